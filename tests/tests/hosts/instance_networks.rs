@@ -49,14 +49,89 @@ fn instances_reach_each_other_on_all_members() -> Result<()> {
     rack.finish()
 }
 
+#[test]
+fn a_network_connects_24_instances_on_4_members() -> Result<()> {
+    let rack = Rack::new("instance-networks-large", Flavour::Ours, 4)?;
+    let _cluster = Cluster::form(&rack)?;
+    rack.serve_images()?;
+    let near = &rack.hosts[0];
+    near.lxc(&["network", "set", "lxdbr0", "ipv6.address=fd42::1/64"])?;
+    let names = Vec::from_iter((0..24).map(|number| format!("c{number}")));
+    let placed = || names.iter().zip(rack.hosts.iter().cycle());
+    let exec = |name: &str, line: &str| near.lxc(&["exec", name, "--", "sh", "-ec", line]);
+    for (name, host) in placed() {
+        host.lxc(&["launch", "demo:busybox", name, "--target", &host.name])?;
+    }
+    for (name, host) in placed() {
+        let assigned = near.lxc(&["config", "get", name, "volatile.eth0.ipv4.address"])?;
+        ensure!(instances::address(host, name)? == assigned.trim(), "{name}: {assigned}");
+        wait_until("the instance has its IPv6 address", LIMIT, || {
+            exec(name, "ip address show eth0 | grep fd42: | grep -v tentative").ok()
+        })?;
+    }
+    let all = "for n in $(seq 0 23); do for v in 4 6; do ping -q -$v -c 1 -W 5 c$n.lxd; done; done";
+    // Docker sends bridged packets through the firewall. The settings only exist with the module br_netfilter.
+    for (filtered, senders) in [(1, 4), (0, 24)] {
+        for host in &rack.hosts {
+            host.sh(&format!(
+                "for key in /proc/sys/net/bridge/bridge-nf-call-*; do [ ! -e $key ] || echo {filtered} >$key; done"
+            ))?;
+        }
+        names.iter().take(senders).try_for_each(|name| exec(name, all).map(drop))?;
+    }
+    for (name, host) in placed().take(4) {
+        let routers = exec(name, "ip -6 route | grep -c ^default")?;
+        let gateway = exec(name, "ip neigh | grep '^10.158.0.1 '")?;
+        let bridge = host.sh("cat /sys/class/net/lxdbr0/address")?;
+        ensure!(routers == "1\n" && gateway.contains(bridge.trim()), "{routers} {gateway}");
+    }
+    // Another network is a separate segment, even for an address of the first.
+    let address = instances::address(near, "c0")?;
+    near.lxc(&[
+        "network",
+        "create",
+        "blue",
+        "ipv4.address=10.159.0.1/24",
+        "ipv6.address=none",
+        "--all-members",
+    ])?;
+    let arping = |bridge| {
+        rack.hosts[1]
+            .sh(&format!("busybox arping -D -f -w 1 -I {bridge} {address} | grep 'reply from'"))
+    };
+    ensure!(arping("lxdbr0").is_ok() && arping("blue").is_err());
+
+    // A lost member does not affect the others. After its removal, they no longer accept its packets.
+    let lost = &rack.hosts[3];
+    ping(lost, &address)?;
+    lost.sh("nft 'table ip deaf { chain in { type filter hook input priority 0; ip protocol tcp drop; }; }'")?;
+    rack.isolate(3)?;
+    reaches(near, "c1", "c2.lxd")?;
+    near.lxc(&["cluster", "remove", "node4", "--force", "--yes"])?;
+    wait_until("the member has left the tunnel", LIMIT, || {
+        near.sh("! (bridge fdb show | grep permanent; nft list ruleset) | grep -F 10.0.0.4").ok()
+    })?;
+    rack.restore_links()?;
+    wait_until("the host is connected", LIMIT, || ping(lost, "10.0.0.1").ok())?;
+    ensure!(ping(lost, &address).is_err());
+    rack.finish()
+}
+
 fn moved_instances_keep_their_address(rack: &Rack, address: &str) -> Result<()> {
     let [one, two, three] = &rack.hosts[..] else { unreachable!("there are three hosts") };
-    one.lxc(&["stop", "a"])?;
-    one.lxc(&["move", "a", "--target", &two.name])?;
-    one.lxc(&["start", "a"])?;
+    // The third member misses the first packets from the new owner, and does not ask for the address again.
+    let hwaddr = one.lxc(&["config", "get", "a", "volatile.eth0.hwaddr"])?;
+    three.sh(&format!("ip neighbour replace {address} dev lxdbr0 lladdr {hwaddr}"))?;
+    ping(three, address)?;
+    three.sh("nft 'table ip deaf { chain in { type filter hook input priority 0; udp dport 4789 drop; }; }'")?;
+    one.lxc(&["move", "a", "--stateless", "--target", &two.name])?;
     ensure!(instances::address(two, "a")? == address);
+    wait_until("the former location is forgotten", LIMIT, || {
+        three.sh(&format!("! bridge fdb show | grep '{}.* dst '", hwaddr.trim())).ok()
+    })?;
+    three.sh("nft delete table ip deaf")?;
     for host in [one, three] {
-        wait_until("the moved instance responds", LIMIT, || ping(host, address).ok())?;
+        ping(host, address)?;
     }
     reaches(one, "c", "a.lxd")
 }

@@ -1,4 +1,4 @@
-//! Names of the instances of all members, which every member resolves.
+//! Names and locations of the instances of all members, which the networks of every member need.
 
 use super::expand::{self, Expanded};
 use crate::app::projects;
@@ -10,6 +10,7 @@ use crate::error::{ErrorContext, Result};
 use crate::host::network::{self, autoconfigured, parse_hwaddr};
 use shared_api::config::nic::bridge;
 use shared_api::config::{Map, device, is_true};
+use std::collections::HashMap;
 use std::fmt::Write;
 use std::net::Ipv6Addr;
 use std::time::{Duration, Instant};
@@ -19,22 +20,22 @@ const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// Writes the names of all instances for the DNS servers of this host whenever the database changes.
 pub async fn publish_names(ctx: Context) {
-    let mut changes = ctx.db.changes();
+    let (mut changes, mut owners) = (ctx.db.changes(), HashMap::new());
     loop {
         tokio::select! {
             () = ctx.stop.cancelled() => return,
             () = changes.next() => {}
         }
         let started = Instant::now();
-        if let Err(error) = write_names(&ctx).await {
+        if let Err(error) = publish(&ctx, &mut owners).await {
             tracing::warn!("Names of instances may be outdated: {}", error.chain());
         }
         tokio::time::sleep((started.elapsed() * 10).max(INTERVAL_MIN)).await;
     }
 }
 
-/// Writes the present names.
-async fn write_names(ctx: &Context) -> Result<()> {
+/// Writes the present names, and follows moves. `owners` has the member of each instance at the previous call.
+async fn publish(ctx: &Context, owners: &mut HashMap<i64, u64>) -> Result<()> {
     let read = ctx.db.read_local(|tx| {
         let all = instances::list(tx, None)?;
         Ok((expand::expand_all(tx, all)?, NETWORKS.list(tx)?))
@@ -44,6 +45,19 @@ async fn write_names(ctx: &Context) -> Result<()> {
         let names = names(network, &instances);
         network::set_names(&ctx.dir, &network.name, &names)
             .context(format_args!("write the names of network {}", network.name))?;
+    }
+    let present = instances.iter().map(|one| (one.row.id, one.row.node)).collect();
+    let former = std::mem::replace(owners, present);
+    for Expanded { row, devices, .. } in &instances {
+        if former.get(&row.id).is_none_or(|node| *node == row.node) {
+            continue;
+        }
+        // A member that has missed the first packets from the new owner would still send to the former one.
+        let hwaddrs =
+            devices.iter().filter_map(|(name, nic)| value(&row.config, name, nic, "hwaddr"));
+        for hwaddr in Vec::from_iter(hwaddrs.filter_map(parse_hwaddr)) {
+            network::forget_location(hwaddr).await.context("follow a moved instance")?;
+        }
     }
     Ok(())
 }
@@ -86,9 +100,7 @@ fn hosts_of(network: &Object, instances: &[Expanded]) -> Vec<(String, String)> {
 
 /// Returns the addresses of an interface.
 pub(super) fn addresses(network: &Map, config: &Map, name: &str, nic: &Map) -> Vec<String> {
-    let value = |key: &str| {
-        device::get(nic, key).or(device::get(config, &format!("volatile.{name}.{key}")))
-    };
+    let value = |key| value(config, name, nic, key);
     let autoconfigured = || {
         let is_stateful = device::get(network, "ipv6.dhcp.stateful").is_some_and(is_true);
         let subnet = device::get(network, "ipv6.address").filter(|_| !is_stateful)?;
@@ -98,4 +110,9 @@ pub(super) fn addresses(network: &Map, config: &Map, name: &str, nic: &Map) -> V
     let ipv6 = value("ipv6.address").map(str::to_owned).or_else(autoconfigured);
     let ipv4 = value("ipv4.address").map(str::to_owned);
     ipv4.into_iter().chain(ipv6).filter(|address| address != "none").collect()
+}
+
+/// Returns a key of an interface, or the value that was chosen for it.
+fn value<'a>(config: &'a Map, name: &str, nic: &'a Map, key: &str) -> Option<&'a str> {
+    device::get(nic, key).or(device::get(config, &format!("volatile.{name}.{key}")))
 }

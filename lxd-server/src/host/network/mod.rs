@@ -36,7 +36,7 @@ pub use names::set_names;
 pub use plan::{ipv4_ranges, parse_hwaddr};
 pub use supervisor::Networks;
 pub use traffic::Traffic;
-pub use tunnel::Tunnel;
+pub use tunnel::{Tunnel, forget_location};
 
 use std::io;
 use std::net::IpAddr;

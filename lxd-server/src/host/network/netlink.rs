@@ -225,6 +225,16 @@ impl Netlink {
         request.execute().await.map_err(failed(format_args!("remove {to} from {:?}", link.name)))
     }
 
+    /// Deletes the host that a tunnel has learned for a hardware address. Fails if it is missing.
+    pub(super) async fn remove_learned_entry(
+        &self,
+        link: &Link,
+        hwaddr: [u8; 6],
+    ) -> Result<(), Error> {
+        let request = self.handle.neighbours().del(forwarding_entry(link, hwaddr));
+        request.execute().await.map_err(failed(format_args!("update {:?}", link.name)))
+    }
+
     /// Sets MTU and hardware address if they differ, and brings the interface up.
     pub(super) async fn configure(
         &self,
@@ -279,15 +289,18 @@ impl Netlink {
 
 /// Returns a forwarding entry for the MAC address that stands for all others.
 fn flood_entry(link: &Link, to: IpAddr) -> NeighbourMessage {
+    let mut entry = forwarding_entry(link, [0; 6]);
+    entry.attributes.push(NeighbourAttribute::Destination(to.into()));
+    entry
+}
+
+fn forwarding_entry(link: &Link, hwaddr: [u8; 6]) -> NeighbourMessage {
     let mut entry = NeighbourMessage::default();
     entry.header.family = AddressFamily::Bridge;
     entry.header.ifindex = link.index;
     entry.header.state = NeighbourState::Permanent;
     entry.header.flags = NeighbourFlags::Own;
-    entry.attributes = vec![
-        NeighbourAttribute::LinkLayerAddress(vec![0; 6]),
-        NeighbourAttribute::Destination(to.into()),
-    ];
+    entry.attributes = vec![NeighbourAttribute::LinkLayerAddress(hwaddr.to_vec())];
     entry
 }
 

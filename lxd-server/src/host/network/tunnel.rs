@@ -68,6 +68,16 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     Ok(())
 }
 
+/// Lets the tunnels learn again which member has a hardware address.
+pub async fn forget_location(hwaddr: [u8; 6]) -> Result<(), Error> {
+    let netlink = Netlink::open()?;
+    for port in netlink.links().await?.iter().filter(|link| is_port(link)) {
+        // Most tunnels do not know the address.
+        let _ = netlink.remove_learned_entry(port, hwaddr).await;
+    }
+    Ok(())
+}
+
 /// Replaces the firewall rules of the tunnel, or removes them if the plan has none.
 pub(super) async fn apply_rules(plan: &Plan) -> Result<(), Error> {
     Program::new("nft").args(["-f", "-"]).stdin(script(plan)).run().await?;
