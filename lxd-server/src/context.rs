@@ -1,6 +1,7 @@
 //! The parts of the daemon, shared by all use cases.
 
 use crate::app::cluster_events::SharedStreams;
+use crate::app::instances::Precopies;
 use crate::app::trust::credentials::Attempts;
 use crate::app::trust::unknown_certificates::UnknownCertificates;
 use crate::app::warnings::Problems;
@@ -16,6 +17,7 @@ use crate::jobs::Jobs;
 use crate::metrics::requests::Requests;
 use crate::operations::Operations;
 use crate::peers::Node;
+use crate::peers::streams::Streams;
 use crate::tls;
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -68,6 +70,10 @@ pub struct Parts {
     pub files: Files,
     /// Sessions on the consoles of instances.
     pub consoles: Consoles,
+    /// Data that this member sends to others.
+    pub streams: Streams,
+    /// Moves of running instances that this member owns.
+    pub precopies: Precopies,
     /// Objects of this host that are not as they should be.
     pub problems: Problems,
     /// Statistics of API requests.

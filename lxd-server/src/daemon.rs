@@ -134,6 +134,8 @@ async fn open(dir: &Path, events: Events) -> Result<Context> {
         dns: dns::Server::default(),
         files: Files::default(),
         consoles: Consoles::default(),
+        streams: Default::default(),
+        precopies: Default::default(),
         problems: Problems::default(),
         requests: Requests::default(),
         started: Instant::now(),

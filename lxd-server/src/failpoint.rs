@@ -7,7 +7,7 @@ use crate::error::Result;
 /// (at the joiner, then at the member that handles it), removal, certificate replacement, leaving, pool creation, creating,
 /// changing and deleting an instance, moving an instance, refreshing a copy, creating, restoring and deleting a snapshot,
 /// changing a network forward, and creating, changing, renaming, restoring, moving and deleting a custom volume.
-pub const NAMES: [&str; 50] = [
+pub const NAMES: [&str; 52] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -42,6 +42,8 @@ pub const NAMES: [&str; 50] = [
     "instance: renamed",
     "instance: hidden",
     "move: begun",
+    "move: copied",
+    "move: stopped",
     "move: received",
     "move: completed",
     "move: answered",

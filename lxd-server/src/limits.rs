@@ -81,6 +81,18 @@ pub const JOIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for unpacking an image, and for copying or deleting the files of an instance.
 pub const VOLUME_TIMEOUT: Duration = Duration::from_secs(3600);
+/// Longest interruption of the network after which a transfer resumes. Its volume stays locked in the meantime.
+pub const TRANSFER_INTERRUPTION_MAX: Duration = Duration::from_secs(120);
+/// Time that a member has to resume a transfer once it responds again.
+pub const TRANSFER_RESUME_TIMEOUT: Duration = Duration::from_secs(30);
+/// Bytes that the sender of a transfer keeps to resume it. This is more than the buffers of a connection hold.
+pub const TRANSFER_WINDOW_BYTES: usize = 16 << 20;
+/// Rounds in which a running instance is moved, including the one after it has stopped.
+pub const PRECOPY_ROUNDS_MAX: u32 = 8;
+/// Duration of a round that is short enough to stop the instance for the next one.
+pub const PRECOPY_ROUND_GOAL: Duration = Duration::from_millis(500);
+/// Files of a moving instance that are compared between rounds, in memory. Further ones are sent in each round.
+pub const UNCHANGED_FILES_MAX: usize = 1_000_000;
 /// Time after which a download fails if the image server sends nothing.
 pub const DOWNLOAD_SILENCE: Duration = Duration::from_secs(30);
 /// Size of the largest index of an image server, in bytes.

@@ -99,6 +99,7 @@ pub const INTERNAL_REQUEST: &str = "/internal/requests/{id}";
 pub const INTERNAL_SHUTDOWN: &str = "/internal/shutdown";
 pub const INTERNAL_SQL: &str = "/internal/sql";
 pub const INTERNAL_STORAGE_POOL: &str = "/internal/storage-pools/{name}";
+pub const INTERNAL_STREAM: &str = "/internal/streams/{id}";
 pub const INTERNAL_VOLUMES: &str = "/internal/volumes";
 pub const INTERNAL_CLUSTER_ACCEPT: &str = "/internal/cluster/accept";
 pub const INTERNAL_CLUSTER_ACTIVATE: &str = "/internal/cluster/activate/{node}";
@@ -211,6 +212,10 @@ pub fn internal_image(fingerprint: &str, part: &str) -> String {
 
 pub fn internal_instance_data(id: i64) -> String {
     fill(INTERNAL_INSTANCE_DATA, &id.to_string())
+}
+
+pub fn internal_stream(id: i64) -> String {
+    fill(INTERNAL_STREAM, &id.to_string())
 }
 
 pub fn internal_instance_move(id: i64) -> String {

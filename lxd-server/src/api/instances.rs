@@ -8,7 +8,6 @@ mod snapshots;
 
 pub(super) use backups::{send_backup, send_file};
 
-use axum::body::Body as HttpBody;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
@@ -30,10 +29,6 @@ use crate::http::filter;
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
 use crate::http::routing::{Router, get, post};
 use std::collections::HashMap;
-use tokio_util::io::ReaderStream;
-
-/// Bytes of a volume that are passed to the connection at once.
-const CHUNK_BYTES: usize = 128 << 10;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -241,15 +236,14 @@ async fn states(
     instances::here(&ctx, query.get("recursion") == Some("2")).await.map(Sync)
 }
 
-/// Sends the data of an instance to another member.
+/// Offers the data of a volume to another member.
 async fn send_data(
     _: Member,
     State(ctx): State<Context>,
     Path(id): Path<i64>,
     Body(request): Body<DataRequest>,
-) -> Result<HttpBody> {
-    let data = instances::send_data(&ctx, id, request).await?;
-    Ok(HttpBody::from_stream(ReaderStream::with_capacity(data, CHUNK_BYTES)))
+) -> Result<Empty> {
+    instances::send_data(&ctx, id, request).await.map(|()| Empty)
 }
 
 /// Receives an instance that moves to this member.
@@ -258,8 +252,8 @@ async fn receive_instance(
     State(ctx): State<Context>,
     Path(id): Path<i64>,
     Body(request): Body<Move>,
-) -> Result<Empty> {
-    instances::receive_instance(&ctx, id, request).await.map(|()| Empty)
+) -> Result<Accepted> {
+    instances::receive_instance(&ctx, id, request).map(Accepted)
 }
 
 /// Returns the project of the request. Fails if the caller may not use it.

@@ -181,8 +181,8 @@ async fn receive(
     _: Member,
     State(ctx): State<Context>,
     Body(request): Body<VolumeCopy>,
-) -> Result<Empty> {
-    volumes::receive(&ctx, request).await.map(|()| Empty)
+) -> Result<Accepted> {
+    volumes::receive(&ctx, request).map(Accepted)
 }
 
 fn tag(volume: &Volume) -> ETag {

@@ -148,13 +148,16 @@ impl Program {
 
     /// Runs the program while `read` receives its standard output, without a time limit. The program is killed when the
     /// future is dropped.
-    pub async fn drain<F>(self, read: impl FnOnce(ChildStdout) -> F) -> Result<(), Failed>
+    pub async fn drain<F>(mut self, read: impl FnOnce(ChildStdout) -> F) -> Result<(), Failed>
     where
         F: Future<Output = io::Result<()>>,
     {
-        let mut child = self.attach([Stdio::null(), Stdio::piped(), Stdio::piped()])?;
+        let mut child = self.attach([Stdio::piped(), Stdio::piped(), Stdio::piped()])?;
+        let mut stdin = child.stdin.take().expect("stdin is piped");
         let stdout = child.stdout.take().expect("stdout is piped");
-        self.finish_stream(child, read(stdout)).await
+        let input = std::mem::take(&mut self.stdin);
+        let write = async move { stdin.write_all(&input).await };
+        self.finish_stream(child, async { tokio::try_join!(write, read(stdout)).map(drop) }).await
     }
 
     async fn finish_stream(

@@ -11,9 +11,14 @@ use crate::limits;
 
 const ATTRIBUTES: [&str; 3] = ["--xattrs", "--xattrs-include=*", "--acls"];
 
-/// Returns a program that writes a directory to its standard output.
-pub(super) fn send(directory: &Path) -> Program {
-    create().args(["--file=-", "--directory"]).arg(directory).arg(".")
+/// The exit status if files have changed while they were read. The archive is still valid.
+pub(super) const FILES_CHANGED: i32 = 1;
+
+/// Returns a program that writes a directory to its standard output, except for some files. Their paths start with `./`.
+pub(super) fn send<'a>(directory: &Path, except: impl Iterator<Item = &'a str>) -> Program {
+    let lines = String::from_iter(except.flat_map(|path| [path, "\n"]));
+    let tar = create().args(["--anchored", "--no-wildcards", "--exclude-from=-"]).stdin(lines);
+    tar.args(["--file=-", "--directory"]).arg(directory).arg(".")
 }
 
 /// Returns a program that extracts an archive into a directory. The option `--file` has to be added.

@@ -5,10 +5,12 @@ mod connect_error;
 pub mod lookup;
 mod moves;
 pub mod notify;
+pub mod reconnect;
 mod remote;
 mod remotes;
 mod replica;
 mod stopped;
+pub mod streams;
 mod transport;
 
 pub use connect_error::ConnectError;

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 
 use lxd_server::host::storage::{Pool, volumes};
 use tokio::io::AsyncReadExt;
-use volumes::{Format, Origin};
+use volumes::{Format, Incoming, Origin, Round, Sent};
 
 use crate::images::{describe, unified};
 use crate::sandbox::{inside, run};
@@ -50,13 +50,7 @@ fn volumes_keep_their_contents_between_all_pools() {
         for from in &pools {
             for to in &pools {
                 // A pool does not send to itself, but other members have pools of the same driver.
-                let mut to = to.clone();
-                if from.name == to.name {
-                    to.name = format!("{}2", to.driver).parse().unwrap();
-                    to.config.remove("source");
-                    to.config = lxd_server::host::storage::plan(&to).await.unwrap();
-                    lxd_server::host::storage::create(&to).await.unwrap();
-                }
+                let to = if from.name == to.name { twin(to).await } else { to.clone() };
                 let context = format!("{} to {}", from.name, to.name);
                 let error = transfer(from, &to, 5000).await.unwrap_err();
                 assert!(error == "The data did not arrive completely", "{context}: {error}");
@@ -79,4 +73,77 @@ fn volumes_keep_their_contents_between_all_pools() {
             }
         }
     });
+}
+
+/// Changes of a volume before each round. `$1` is a directory outside of it.
+const ROUNDS: [&str; 4] = [
+    "mkdir -p a/b one two gone/deep; head -c 3M /dev/urandom >a/b/large; echo 1 >one/f; echo 2 >two/f; \
+     echo old >same; echo x >one/linked; ln one/linked linked; touch gone/deep/f file '*' 'same ' 'a\nsame'; \
+     ln -s \"$1\" escape; setfattr --name=user.old a; sleep 0.05",
+    "mv one tmp; mv two one; mv tmp two; touch --reference=same time; echo new >same; \
+     touch --reference=time same; rm -r gone file escape; mkdir file escape; touch escape/f gone; \
+     setfattr --remove=user.old a; chown 5 a/b",
+    "rm -r one; ln -s \"$1\" one; ln same again; chmod 4700 '*'",
+    "true",
+];
+
+#[test]
+fn later_rounds_contain_exactly_the_changes() {
+    inside("transfer::later_rounds_contain_exactly_the_changes", |sandbox| async move {
+        let (files, name) = (unified(&sandbox), volume("c1"));
+        let outside = sandbox.scratch().join("outside");
+        fs::create_dir(&outside).unwrap();
+        for driver in ["dir", "btrfs"] {
+            let from = pool(&sandbox, driver).await;
+            let to = twin(&from).await;
+            volumes::unpack_image(&from, &files, IMAGE, 1).await.unwrap();
+            volumes::create_volume(&from, &name, Origin::Image(IMAGE), 2).await.unwrap();
+            let root = |pool: &Pool| name.path(&pool.path()).join("rootfs");
+            let sh = |pool: &Pool, line: &str| {
+                let line = format!("cd {}; {line}", root(pool).display());
+                run("sh", &["-euc", &line, "sh", &outside.display().to_string()])
+            };
+            let contents =
+                |pool| describe(&root(pool)) + &sh(pool, "find . -type f -exec md5sum {} + | sort");
+            let format = Format::between(driver, &to);
+            let (mut sent, mut incoming) =
+                (Sent::default(), Incoming::new(&to, &name, format).unwrap());
+            for (id, changes) in (10..).zip(ROUNDS) {
+                sh(&from, changes);
+                let (round, mut data) = (Round::begin(&from).await.unwrap(), Vec::new());
+                sent.push(volumes::prepare(&from, &name, &[None], id).await.unwrap())
+                    .await
+                    .unwrap();
+                sent.send(round, format, &mut data).await.unwrap();
+                assert_eq!(data.len() > 1 << 20, id == 10, "{driver}: {changes}");
+                match id {
+                    10 => incoming.receive(&[None], id, &data[..]).await.unwrap(),
+                    _ => incoming.update(id, &data[..]).await.unwrap(),
+                }
+                assert_eq!(contents(&to), contents(&from), "{driver}: {changes}");
+                assert!(is_empty(&outside));
+            }
+            if format == Format::Tar {
+                // The sender assumes that the receiver has this file.
+                sh(&to, "rm a/b/large");
+                let mut data = Vec::new();
+                sent.send(Round::Last, format, &mut data).await.unwrap();
+                let error = incoming.update(20, &data[..]).await.unwrap_err().to_string();
+                assert!(error.contains("a/b/large\" was moved"), "{error}");
+            }
+            sent.delete().await.unwrap();
+            incoming.delete().await.unwrap();
+            assert!(is_empty(&to.path().join(".new")) && is_empty(&from.path().join(".new")));
+        }
+    });
+}
+
+/// Creates a second pool with the same driver.
+async fn twin(pool: &Pool) -> Pool {
+    let mut twin = pool.clone();
+    twin.name = format!("{}2", pool.driver).parse().unwrap();
+    twin.config.remove("source");
+    twin.config = lxd_server::host::storage::plan(&twin).await.unwrap();
+    lxd_server::host::storage::create(&twin).await.unwrap();
+    twin
 }

@@ -2,7 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use tests::{api::Api, cluster::Cluster, daemon::Daemon, flavour::Flavour, host::Host, rack::Rack};
+use tests::{
+    api::Api, cluster::Cluster, daemon::Daemon, daemon::LIMIT, flavour::Flavour, host::Host,
+    rack::Rack, wait::wait_until,
+};
 
 #[test]
 fn instances_move_and_are_copied_to_other_members_and_pools() -> Result<()> {
@@ -86,6 +89,77 @@ fn a_killed_daemon_leaves_one_instance_at_one_place() -> Result<()> {
         check(&rack, "web", place, "two").with_context(|| format!("after {point}"))?;
     }
     near.lxc(&["start", "web"])?;
+    for (point, killed, place) in [
+        ("move: copied", 1, "node2 local"),
+        ("move: stopped", 1, "node2 local"),
+        ("move: received", 2, "node2 local"),
+        ("move: completed", 2, "node3 local"),
+    ] {
+        cluster.daemons.remove(killed).stop()?;
+        cluster.daemons.insert(killed, Daemon::start_failing(&rack.hosts[killed], point)?);
+        ensure!(near.lxc(&["move", "web", "--stateless", "--target", "node3"]).is_err(), "{point}");
+        cluster.daemons[killed].wait_end()?;
+        cluster.daemons[killed] = Daemon::start_ready(&rack.hosts[killed])?;
+        wait_until(&format!("the instance runs at {place} after {point}"), LIMIT, || {
+            near.lxc(&["exec", "web", "true"]).and_then(|_| check(&rack, "web", place, "two")).ok()
+        })?;
+    }
+    rack.finish()
+}
+
+#[test]
+fn a_running_instance_stops_only_for_its_last_changes() -> Result<()> {
+    let rack = Rack::new("moves-running", Flavour::Ours, 2)?;
+    let _cluster = Cluster::form(&rack)?;
+    rack.serve_images()?;
+    let (near, far) = (&rack.hosts[0], &rack.hosts[1]);
+    let sizes = ["--member", "node1:size=200MiB", "--member", "node2:size=200MiB"];
+    near.lxc(&[&["storage", "create", "fast", "btrfs"][..], &sizes].concat())?;
+    let exec = |line: &str| near.lxc(&["exec", "web", "--", "sh", "-c", line]);
+    let arrived = || {
+        Ok::<u64, anyhow::Error>(
+            far.sh("cat /sys/class/net/eth0/statistics/rx_bytes")?.trim().parse()?,
+        )
+    };
+    for pool in ["local", "fast"] {
+        near.lxc(&["launch", "demo:busybox", "web", "--target", "node1", "--storage", pool])?;
+        near.lxc(&["snapshot", "web", "first"])?;
+        // The instance waits at the start of its shutdown, and then writes a last file.
+        let stop = "touch /stopping; until [ -e /go ]; do sleep 0.05; done; echo last >/mnt/phase";
+        exec(&format!("sed -i 's,exit 0,{stop}; exit 0,' /sbin/init"))?;
+        let sum = exec("dd if=/dev/urandom of=/large bs=1M count=20 && md5sum /large")?;
+        near.lxc(&["restart", "--force", "web"])?;
+        let (words, before) = (["move", "web", "--stateless", "--target", "node2"], arrived()?);
+        let mut moving = near.spawn(&mut near.client(Flavour::Ours, &words)?)?;
+        let root = format!("/run/lxd/storage-pools/{pool}/containers/web/rootfs");
+        wait_until("the instance stops", LIMIT, || near.sh(&format!("ls {root}/stopping")).ok())?;
+        let running = arrived()? - before;
+        near.sh(&format!("touch {root}/go"))?;
+        ensure!(moving.wait()?.success());
+        let stopped = arrived()? - before - running;
+        ensure!(running > 20 << 20 && stopped < 2 << 20, "{pool}: {running}, then {stopped} bytes");
+        ensure!(exec("md5sum /large")? == sum);
+        check(&rack, "web", &format!("node2 {pool}"), "last")?;
+
+        // Only node2 has the directory, so the instance does not start on node1.
+        far.sh("mkdir -p /run/shared")?;
+        far.lxc(&[
+            "config",
+            "device",
+            "add",
+            "web",
+            "shared",
+            "disk",
+            "source=/run/shared",
+            "path=/srv",
+        ])?;
+        let failed = near.lxc(&["move", "web", "--stateless", "--target", "node1"]).unwrap_err();
+        ensure!(format!("{failed:#}").contains("does not start at its new place"), "{failed:#}");
+        ensure!(exec("md5sum /large")? == sum);
+        check(&rack, "web", &format!("node2 {pool}"), "last")?;
+        near.lxc(&["delete", "--force", "web"])?;
+        ensure!(stored(near)?.is_empty() && stored(far)?.is_empty(), "temporary copies are left");
+    }
     rack.finish()
 }
 

@@ -221,28 +221,35 @@ fn a_killed_daemon_leaves_complete_volumes() -> Result<()> {
 }
 
 #[test]
-fn a_copy_continues_after_the_network_was_interrupted() -> Result<()> {
+fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
     let rack = Rack::new("volumes-interrupted", Flavour::Ours, 3)?;
     let _cluster = Cluster::form(&rack)?;
-    let target = &rack.hosts[2];
-    let volume = |line: &str| volume(target, Flavour::Ours, line);
+    let (source, target) = (&rack.hosts[0], &rack.hosts[2]);
+    let volume = |line: &str| volume(source, Flavour::Ours, line);
     volume("create local data --target node1")?;
-    let files = "/run/lxd/storage-pools/local";
-    rack.hosts[0].sh(&format!("yes | head -c 300M >{files}/custom/default_data/large"))?;
+    let file = "/run/lxd/storage-pools/local/custom/default_data/large";
+    let sum = source.sh(&format!("head -c 100M /dev/urandom >{file} && md5sum {file}"))?;
+    let arrived = || {
+        target.sh("cat /sys/class/net/eth0/statistics/rx_bytes").ok()?.trim().parse::<u64>().ok()
+    };
+    source.sh("tc qdisc add dev eth0 root tbf rate 80mbit burst 256kb latency 20ms")?;
     std::thread::scope(|scope| {
-        let copy = scope.spawn(|| volume("copy local/data local/copy --destination-target node3"));
-        wait_until("the data arrives", LIMIT, || {
-            target.sh(&format!("find {files}/.new -size +10M | grep large")).ok()
+        let moved = scope.spawn(|| volume("move local/data local/data --destination-target node3"));
+        wait_until("the data arrives", LIMIT, || arrived().filter(|bytes| *bytes > 30 << 20))?;
+        wait_until("both members report the progress", LIMIT, || {
+            let operations = Api::of(source).get("/1.0/operations?recursion=1").ok()?;
+            (operations.to_string().matches("iB/s)").count() == 2).then_some(())
         })?;
         rack.isolate(2)?;
-        wait_until("the member is alone", LIMIT, || {
-            daemon::log(target).contains("has_quorum=false").then_some(())
+        wait_until("the connection is given up", LIMIT, || {
+            daemon::log(target).contains("waiting to resume").then_some(())
         })?;
-        ensure!(!copy.is_finished(), "the copy ended before the interruption");
+        source.sh("tc qdisc delete dev eth0 root")?;
         rack.restore_links()?;
-        copy.join().map_err(|_| anyhow!("the copy failed"))?
+        moved.join().map_err(|_| anyhow!("the move failed"))?
     })?;
-    target.sh(&format!("yes | head -c 300M | cmp - {files}/custom/default_copy/large"))?;
+    ensure!(target.sh(&format!("md5sum {file}"))? == sum);
+    ensure!(arrived().is_some_and(|bytes| bytes < 120 << 20), "it has started again");
     rack.finish()
 }
 

@@ -21,7 +21,7 @@ pub(crate) struct Arguments {
     /// Move the instance without its snapshots, which are deleted
     #[arg(long)]
     instance_only: bool,
-    /// Stop a running instance, and start it again after the move
+    /// Move a running instance, which restarts at its new place after its data was copied
     #[arg(long)]
     stateless: bool,
     /// Storage pool to move the instance to

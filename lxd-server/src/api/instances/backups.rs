@@ -10,7 +10,7 @@ use shared_api::paths;
 use tokio::fs::File;
 use tokio_util::io::ReaderStream;
 
-use super::{CHUNK_BYTES, allowed};
+use super::allowed;
 use crate::api::images::save;
 use crate::app::instances::{self, Upload};
 use crate::app::profiles::Place;
@@ -20,6 +20,7 @@ use crate::http::authentication::Trusted;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Accepted, Sync};
 use crate::http::routing::{Router, get};
+use crate::peers::streams::CHUNK_BYTES;
 
 pub(super) fn routes() -> Router {
     Router::new()

@@ -7,6 +7,7 @@ mod ready;
 mod requests;
 mod shutdown;
 mod sql;
+mod streams;
 #[cfg(debug_assertions)]
 mod testing;
 
@@ -24,6 +25,7 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_REQUEST, get(requests::get))
         .route(paths::INTERNAL_SHUTDOWN, put(shutdown::put))
         .route(paths::INTERNAL_SQL, get(sql::get).post(sql::post))
+        .route(paths::INTERNAL_STREAM, post(streams::connect).delete(streams::close))
         .merge(cluster::routes());
     #[cfg(debug_assertions)]
     let routes = routes.merge(testing::routes());

@@ -11,6 +11,7 @@ use crate::error::{Error, Result};
 use crate::host::storage::Pool;
 use crate::host::storage::volumes::Volume;
 use crate::jobs::Locked;
+use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
 use shared_api::instances::InstanceSource;
 
@@ -37,6 +38,7 @@ pub(super) struct Original {
     live: bool,
     /// Its owner, or `None` if that is this member. Other members lock it themselves while they send its data.
     owner: Option<OtherMember>,
+    progress: Progress,
     _locked: Locked,
 }
 
@@ -63,7 +65,12 @@ impl Wanted {
     }
 
     /// Finds the original for the instance with the id `copy`. An existing one is locked, too.
-    pub(super) async fn find(&self, ctx: &Context, copy: i64) -> Result<Original> {
+    pub(super) async fn find(
+        &self,
+        ctx: &Context,
+        copy: i64,
+        progress: &Progress,
+    ) -> Result<Original> {
         let Self { project, name, .. } = self;
         let found = ctx.db.read(|tx| expand::find(tx, project, name)).await.map_err(|error| {
             error.prefix(format_args!(
@@ -95,7 +102,15 @@ impl Wanted {
             config.retain(|key, _| !key.starts_with("volatile.") || key == "volatile.base_image");
         }
         let (snapshot, live) = (self.snapshot.clone(), self.live);
-        Ok(Original { instance, snapshot, snapshots, live, owner, _locked: locked })
+        Ok(Original {
+            instance,
+            snapshot,
+            snapshots,
+            live,
+            owner,
+            progress: progress.clone(),
+            _locked: locked,
+        })
     }
 }
 
@@ -119,6 +134,7 @@ impl Original {
             parts,
             names: &names,
             purpose: Purpose::Copy { live: self.live },
+            progress: &self.progress,
         };
         data.into_volume(ctx, target, new).await
     }

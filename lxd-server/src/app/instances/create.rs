@@ -249,7 +249,9 @@ impl Source {
         let report = |done: download::Progress| images::report(progress, done);
         match self {
             Self::Empty => Ok(Origin::Empty),
-            Self::Copy(wanted) => Ok(Origin::Copy(Box::new(wanted.find(ctx, draft.id).await?))),
+            Self::Copy(wanted) => {
+                Ok(Origin::Copy(Box::new(wanted.find(ctx, draft.id, progress).await?)))
+            }
             Self::Server(server) => {
                 images::from_server(ctx, project, server, report).await.map(Origin::Image)
             }

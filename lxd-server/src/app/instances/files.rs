@@ -1,5 +1,6 @@
 //! Files of instances, running or not.
 
+use super::relocate::place_lock;
 use super::{expand, on_host, url};
 use crate::caller::Caller;
 use crate::context::Context;
@@ -71,7 +72,12 @@ async fn open(ctx: &Context, project: &str, name: &str) -> Result<Session> {
 async fn find(ctx: &Context, project: &str, name: &str) -> Result<(i64, FileTree)> {
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
     let (id, volume) = (found.row.id, on_host(ctx, &found)?.volume);
-    let tree = instance::tree(&instance::container(&ctx.dir, id), &volume);
+    let container = instance::container(&ctx.dir, id);
+    // Changes would not reach the new place.
+    if ctx.jobs.is_locked(&place_lock(id)) && container.running().is_none() {
+        return Err(Error::conflict("The instance is being moved"));
+    }
+    let tree = instance::tree(&container, &volume);
     Ok((id, tree.map_err(lost)?))
 }
 

@@ -59,7 +59,7 @@ pub use metadata::{
 pub use pause::Unpause;
 pub use project_limits::{check_change as check_limits, check_disk, resources};
 pub use publish::publish;
-pub use relocate::{Move, MovingData, StartMoved, receive_instance, relocate};
+pub use relocate::{Move, MovingData, Precopies, StartMoved, receive_instance, relocate};
 pub use rename::{RenameInstance, rename};
 pub use resume::{remove_all, resume, stop_all};
 pub use snapshots::{

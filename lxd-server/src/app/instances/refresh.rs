@@ -31,24 +31,28 @@ pub(super) fn refresh(
     copy: Instance,
 ) -> Result<Operation> {
     let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
-    operations.spawn(task("Creating instance", &copy.project, &copy.name), move |_| async move {
-        let mut original = wanted.find(&ctx, copy.id).await?;
-        let read =
-            ctx.db.read(|tx| Ok((expand::by_id(tx, copy.id)?, table::of_instance(tx, copy.id)?)));
-        let (found, present) = read.await?;
-        if found.row.node != ctx.node.id() {
-            return Err(Error::not_found("Instance not found"));
-        }
-        if instance::container(&ctx.dir, copy.id).running().is_some() {
-            let text = "Failed getting exclusive access to instance: Instance is running";
-            return Err(Error::invalid(text));
-        }
-        let outdated = compare(&mut original.snapshots, &present);
-        for old in outdated.into_iter().filter(|_| wanted.has_snapshots) {
-            delete_locked(&ctx, &who, &found, old).await?;
-        }
-        replace(&ctx, &found, &original).await
-    })
+    operations.spawn(
+        task("Creating instance", &copy.project, &copy.name),
+        move |progress| async move {
+            let mut original = wanted.find(&ctx, copy.id, &progress).await?;
+            let read = ctx
+                .db
+                .read(|tx| Ok((expand::by_id(tx, copy.id)?, table::of_instance(tx, copy.id)?)));
+            let (found, present) = read.await?;
+            if found.row.node != ctx.node.id() {
+                return Err(Error::not_found("Instance not found"));
+            }
+            if instance::container(&ctx.dir, copy.id).running().is_some() {
+                let text = "Failed getting exclusive access to instance: Instance is running";
+                return Err(Error::invalid(text));
+            }
+            let outdated = compare(&mut original.snapshots, &present);
+            for old in outdated.into_iter().filter(|_| wanted.has_snapshots) {
+                delete_locked(&ctx, &who, &found, old).await?;
+            }
+            replace(&ctx, &found, &original).await
+        },
+    )
 }
 
 /// Copies the new snapshots, and then the files in one step.

@@ -179,6 +179,8 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
     Ok(())
 }
 
+/// The error for the start of a running instance.
+pub(super) const ALREADY_RUNNING: &str = "The instance is already running";
 /// Time that a running instance has to stop before it is moved or its host is evacuated.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -195,7 +197,7 @@ pub(super) async fn is_active(ctx: &Context, id: i64) -> Result<bool> {
 /// Starts an instance that the caller has locked, with its present configuration.
 pub(super) async fn start(ctx: &Context, id: i64) -> Result<()> {
     if instance::container(&ctx.dir, id).running().is_some() {
-        return Err(Error::invalid("The instance is already running"));
+        return Err(Error::invalid(ALREADY_RUNNING));
     }
     // Without a majority, this member may not know that the instance has moved.
     if ctx.jobs.is_unfinished(&place_lock(id)) {
@@ -237,7 +239,7 @@ pub(super) async fn stop(ctx: &Context, id: i64, how: Stop) -> Result<()> {
     stopped
 }
 
-/// Stops an instance that the caller has locked, because it has to leave this host. It is killed if it does not stop in time.
+/// Stops an instance that the caller has locked, if it runs, because it has to leave this host. It is killed if it does not stop in time.
 pub(super) async fn stop_in_time(ctx: &Context, id: i64) -> Result<()> {
     if stop(ctx, id, Stop::Clean(Some(STOP_TIMEOUT))).await.is_ok() {
         return Ok(());

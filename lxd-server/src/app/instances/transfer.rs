@@ -14,25 +14,32 @@ use crate::host::instance;
 use crate::host::storage::volumes::{self, Origin, Volume};
 use crate::host::storage::{self, Pool};
 use crate::jobs::Locked;
+use crate::operations::{Metadata, Progress};
 use crate::peers::lookup::{self, OtherMember};
+use crate::peers::streams;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
+use shared_api::size::Size;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, DuplexStream};
+use tokio_util::io::InspectReader;
 
 /// Bytes between the program that reads the files and the connection.
 const BUFFER_BYTES: usize = 1 << 20;
+/// Time between two reports of the progress.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A request for the data of a volume, as members send it to the owner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DataRequest {
-    /// A new id for temporary copies at both ends.
-    id: i64,
+    /// A new id for the stream, and for temporary copies at both ends.
+    pub(super) id: i64,
     /// The node id of the member that receives the data.
     receiver: u64,
     /// The names of snapshots, and `None` for the volume.
-    parts: Vec<Option<String>>,
-    format: volumes::Format,
-    purpose: Purpose,
+    pub(super) parts: Vec<Option<String>>,
+    pub(super) format: volumes::Format,
+    pub(super) purpose: Purpose,
 }
 
 /// The reason for which data is sent.
@@ -42,6 +49,8 @@ pub(in crate::app) enum Purpose {
     Copy { live: bool },
     /// The id of the move, during which the owner keeps the volume locked.
     Move(i64),
+    /// A round in the move of a running instance, which stops before the last one.
+    Precopy { id: i64, is_last: bool },
 }
 
 /// The data that a new volume receives.
@@ -57,12 +66,13 @@ pub(in crate::app) struct Fetch<'a> {
     /// The names that the snapshots get, and `None` for the new volume.
     pub names: &'a [Option<String>],
     pub purpose: Purpose,
+    pub progress: &'a Progress,
 }
 
 /// A volume of this member whose files are read.
 pub(in crate::app) struct Source {
     id: i64,
-    volume: Volume,
+    pub(super) volume: Volume,
     /// The instances whose processes can change its files.
     users: Vec<i64>,
 }
@@ -79,26 +89,40 @@ impl Fetch<'_> {
             let (source, _) = Source::find(ctx, self.volume, &self.parts).await?;
             source.copy(ctx, pool, new, self.parts.iter().zip(self.names)).await?;
             return match self.purpose {
-                // The original is deleted soon.
-                Purpose::Move(_) => volumes::flush(pool).await.map_err(|error| host_error(&error)),
                 Purpose::Copy { .. } => Ok(()),
+                // The original is deleted soon.
+                _ => volumes::flush(pool).await.map_err(|error| host_error(&error)),
             };
         }
-        let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
-        let driver = source.map_or(String::new(), |source| source.kind);
-        let format = volumes::Format::between(&driver, pool);
-        let (id, receiver) = (new_id(), ctx.node.id());
-        let request =
-            DataRequest { id, receiver, parts: self.parts, format, purpose: self.purpose };
-        let data: Box<dyn AsyncRead + Send + Unpin> = match self.owner {
-            Some(owner) => {
-                let path = paths::internal_instance_data(self.volume);
-                Box::new(owner.remote.receive(&path, &request).await?)
-            }
-            None => Box::new(open(ctx, self.volume, request, None).await?),
-        };
+        let (id, format) = (new_id(), self.format(ctx, pool).await?);
+        let data = self.open(ctx, id, format).await?;
         let received = volumes::receive(pool, new, self.names, (id, format), data).await;
         received.map_err(|error| host_error(&error))
+    }
+
+    /// Returns the best format for a new volume in this pool.
+    pub(super) async fn format(&self, ctx: &Context, pool: &Pool) -> Result<volumes::Format> {
+        let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
+        let driver = source.map_or(String::new(), |source| source.kind);
+        Ok(volumes::Format::between(&driver, pool))
+    }
+
+    /// Requests the data as a stream with a new id.
+    pub(super) async fn open(
+        &self,
+        ctx: &Context,
+        id: i64,
+        format: volumes::Format,
+    ) -> Result<Box<dyn AsyncRead + Send + Unpin>> {
+        let (receiver, parts, purpose) = (ctx.node.id(), self.parts.clone(), self.purpose);
+        let request = DataRequest { id, receiver, parts, format, purpose };
+        let report = reporter(self.progress.clone());
+        let Some(owner) = self.owner else {
+            let data = open(ctx, self.volume, request, None).await?;
+            return Ok(Box::new(InspectReader::new(data, report)));
+        };
+        owner.remote.work(&paths::internal_instance_data(self.volume), &request).await?;
+        Ok(Box::new(InspectReader::new(streams::receive(ctx, owner, id), report)))
     }
 }
 
@@ -130,6 +154,12 @@ impl Source {
             Kind::Custom => users.into_iter().filter_map(|user| user.instance).collect(),
         };
         Ok((Self { id, volume: found.on_host(), users }, pool))
+    }
+
+    /// Returns whether running instances can change one of these parts.
+    fn may_change(&self, ctx: &Context, parts: &[Option<String>]) -> bool {
+        let is_running = |id: &i64| instance::container(&ctx.dir, *id).running().is_some();
+        parts.contains(&None) && self.users.iter().any(is_running)
     }
 
     /// Copies parts within their pool. The copies share their data if the driver supports that. `parts` contains the
@@ -168,8 +198,9 @@ impl Source {
     }
 }
 
-/// Returns the data of a volume of this member for another one. The volume is locked until everything is sent.
-pub async fn send_data(ctx: &Context, id: i64, request: DataRequest) -> Result<DuplexStream> {
+/// Offers the data of a volume of this member to another one. The volume is locked until everything is sent.
+pub async fn send_data(ctx: &Context, id: i64, request: DataRequest) -> Result<()> {
+    let (receiver, stream) = (lookup::existing(ctx, request.receiver).await?, request.id);
     let locked = match request.purpose {
         Purpose::Copy { live } => {
             let locked = ctx.jobs.lock([lock(id), custom::lock(id)]).await;
@@ -178,12 +209,14 @@ pub async fn send_data(ctx: &Context, id: i64, request: DataRequest) -> Result<D
             }
             Some(locked)
         }
+        Purpose::Precopy { .. } => None,
         Purpose::Move(id) => {
             let is_open = ctx.db.read(|tx| moves::is_open(tx, id)).await?;
             is_open.then_some(None).ok_or_else(|| Error::conflict("The move was cancelled"))?
         }
     };
-    open(ctx, id, request, locked).await
+    streams::offer(ctx, receiver, stream, open(ctx, id, request, locked).await?);
+    Ok(())
 }
 
 /// The error of LXD without CRIU, which is never used here.
@@ -199,8 +232,11 @@ async fn open(
     request: DataRequest,
     locked: Option<Locked>,
 ) -> Result<DuplexStream> {
-    let (source, pool) = Source::find(ctx, id, &request.parts).await?;
     let (from, to) = tokio::io::duplex(BUFFER_BYTES);
+    if let Purpose::Precopy { id, .. } = request.purpose {
+        return ctx.precopies.request(id, (request, to)).map(|()| from);
+    }
+    let (source, pool) = Source::find(ctx, id, &request.parts).await?;
     let ctx = ctx.clone();
     tokio::spawn(async move {
         let _locked = locked;
@@ -220,16 +256,16 @@ async fn send(
     request: &DataRequest,
     to: DuplexStream,
 ) -> Result<()> {
-    let gone = async {
-        match request.receiver == ctx.node.id() {
-            true => std::future::pending().await,
-            false => lookup::gone(ctx, request.receiver).await,
-        }
-    };
     let sent = read_volumes(ctx, source, pool, (&request.parts, request.id), async |volumes| {
+        // Paused instances cannot wait until the network is repaired.
+        let is_urgent = request.receiver != ctx.node.id()
+            && !volumes.is_copy()
+            && source.may_change(ctx, &request.parts);
         tokio::select! {
             sent = volumes.send(request.format, to) => sent.map_err(|error| host_error(&error)),
-            () = gone => Err(Error::unavailable("The receiving member does not answer")),
+            () = lookup::gone(ctx, request.receiver), if is_urgent => {
+                Err(Error::unavailable("The receiving member does not answer"))
+            }
         }
     });
     sent.await
@@ -250,8 +286,7 @@ pub(in crate::app) async fn read_volumes(
         let prepared = volumes::prepare(pool, volume, parts, id).await;
         prepared.map_err(|error| host_error(&error))
     };
-    let is_running = |id: &i64| instance::container(&ctx.dir, *id).running().is_some();
-    if !users.iter().any(is_running) || !parts.contains(&None) {
+    if !source.may_change(ctx, parts) {
         let prepared = prepare.await?;
         let done = read(&prepared).await;
         prepared.delete().await.map_err(|error| host_error(&error))?;
@@ -268,4 +303,20 @@ pub(in crate::app) async fn read_volumes(
         done
     });
     done.await
+}
+
+/// Returns a function that counts received data and publishes the progress: `120.5MiB (98.2MiB/s)`.
+fn reporter(progress: Progress) -> impl FnMut(&[u8]) {
+    let show = |bytes| Size::from_bytes(bytes).unwrap_or(Size::MAX).rounded(1);
+    let (mut total, mut reported, mut since) = (0, 0, Instant::now());
+    move |data| {
+        total += data.len() as u64;
+        if since.elapsed() < REPORT_INTERVAL {
+            return;
+        }
+        let millis = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let text = format!("{} ({}/s)", show(total), show((total - reported) * 1000 / millis));
+        progress.set_metadata(Metadata::from_iter([("fs_progress".to_owned(), text.into())]));
+        (reported, since) = (total, Instant::now());
+    }
 }

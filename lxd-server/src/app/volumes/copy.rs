@@ -12,6 +12,7 @@ use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::host::storage::{self, volumes};
 use crate::jobs::Locked;
+use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
@@ -40,6 +41,7 @@ pub(super) struct Original {
     moves_to: Option<i64>,
     /// Its member, or `None` if that is this one. Other members lock it themselves while they send its data.
     owner: Option<OtherMember>,
+    progress: Progress,
     _locked: Option<Locked>,
 }
 
@@ -54,12 +56,15 @@ pub(super) async fn copy(
     let has_snapshots = snapshot.is_none() && !source.volume_only;
     let copy = VolumeCopy { draft, source: found.id, snapshot, has_snapshots, is_move: false };
     let (own, who) = (ctx.clone(), subject.who.clone());
-    ctx.operations.spawn(task("Copying storage volume", subject.project), move |_| async move {
-        let draft = copy.draft.clone();
-        receive(&own, copy).await?;
-        announce(&own, &who, &draft, &own.events.location());
-        Ok(())
-    })
+    ctx.operations.spawn(
+        task("Copying storage volume", subject.project),
+        move |progress| async move {
+            let draft = copy.draft.clone();
+            create_copy(&own, copy, progress).await?;
+            announce(&own, &who, &draft, &own.events.location());
+            Ok(())
+        },
+    )
 }
 
 /// Returns the volume that is to be copied, and the name of its snapshot if that is to be copied instead.
@@ -93,20 +98,26 @@ pub(super) async fn find_source(
     Ok((found.await?, snapshot))
 }
 
+/// Receives a volume that moves to this member.
+pub fn receive(ctx: &Context, copy: VolumeCopy) -> Result<Operation> {
+    let (own, task) = (ctx.clone(), task("Receiving storage volume", &copy.draft.project));
+    ctx.operations.spawn(task, |progress| async move { create_copy(&own, copy, progress).await })
+}
+
 /// Creates a volume with the contents of another one, which may be on another member.
-pub async fn receive(ctx: &Context, copy: VolumeCopy) -> Result<()> {
+pub(super) async fn create_copy(ctx: &Context, copy: VolumeCopy, progress: Progress) -> Result<()> {
     let draft = copy.draft.clone();
-    build(ctx, &draft, &Origin::Copy(Box::new(Original::find(ctx, copy).await?))).await
+    build(ctx, &draft, &Origin::Copy(Box::new(Original::find(ctx, copy, progress).await?))).await
 }
 
 impl Original {
-    async fn find(ctx: &Context, copy: VolumeCopy) -> Result<Self> {
+    async fn find(ctx: &Context, copy: VolumeCopy, progress: Progress) -> Result<Self> {
         let VolumeCopy { draft, source, snapshot, has_snapshots, is_move } = copy;
         let locked = match is_move {
             true => None,
             false => Some(ctx.jobs.lock([lock(source)]).await),
         };
-        let mut found = Self::read(ctx, source, draft.id).await?;
+        let mut found = Self::read(ctx, source, draft.id, progress).await?;
         if let Some(name) = &snapshot
             && !found.snapshots.iter().any(|snapshot| snapshot.name == *name)
         {
@@ -117,7 +128,12 @@ impl Original {
     }
 
     /// Returns a volume that the caller has locked, with its snapshots as those of the volume with the id `copy`.
-    pub(super) async fn read(ctx: &Context, source: i64, copy: i64) -> Result<Self> {
+    pub(super) async fn read(
+        ctx: &Context,
+        source: i64,
+        copy: i64,
+        progress: Progress,
+    ) -> Result<Self> {
         let read = ctx.db.read(|tx| {
             let row = table::by_id(tx, source)?;
             Ok((row, snapshots::of_volume(tx, source)?))
@@ -131,7 +147,7 @@ impl Original {
             true => None,
             false => Some(lookup::by_id(ctx, row.node).await?.ok_or_else(gone)?),
         };
-        Ok(Self { row, snapshot: None, snapshots, moves_to: None, owner, _locked: None })
+        Ok(Self { row, snapshot: None, snapshots, moves_to: None, owner, progress, _locked: None })
     }
 
     /// Returns whether the copy replaces the original in the same project.
@@ -155,6 +171,7 @@ impl Original {
             parts: snapshots.chain([self.snapshot.clone()]).collect(),
             names: &names,
             purpose: self.moves_to.map_or(Purpose::Copy { live: false }, Purpose::Move),
+            progress: &self.progress,
         };
         data.into_volume(ctx, pool, new).await
     }

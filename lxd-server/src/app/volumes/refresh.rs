@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::db::tables::snapshots;
 use crate::db::tables::volumes::Volume;
 use crate::error::{Error, Result};
+use crate::operations::Progress;
 use shared_api::operations::Operation;
 use shared_api::volumes::VolumeSource;
 
@@ -43,7 +44,7 @@ pub(super) async fn refresh(
     }
     let task = task("Copying storage volume", subject.project);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
-    operations.spawn(task, move |_| async move {
+    operations.spawn(task, move |progress| async move {
         require_stopped_users(&ctx, copy.id, "refresh").await?;
         if !source.volume_only {
             let read = ctx.db.read(|tx| {
@@ -54,17 +55,23 @@ pub(super) async fn refresh(
                 remove(&ctx, &who, &copy, outdated).await?;
             }
         }
-        replace(&ctx, copy.id, found.id, &source).await
+        replace(&ctx, copy.id, found.id, &source, progress).await
     })
 }
 
 /// Copies the new snapshots, and then the files in one step.
-async fn replace(ctx: &Context, id: i64, original: i64, source: &VolumeSource) -> Result<()> {
+async fn replace(
+    ctx: &Context,
+    id: i64,
+    original: i64,
+    source: &VolumeSource,
+    progress: Progress,
+) -> Result<()> {
     let objects = [lock(id), lock(original)];
     let replaced = ctx.jobs.run(ctx, "Refreshing storage volume", objects, async |job| {
         let copy = reload(ctx, id).await?;
         require_stopped_users(ctx, id, "refresh").await?;
-        let mut original = Original::read(ctx, original, id).await?;
+        let mut original = Original::read(ctx, original, id, progress).await?;
         let present = ctx.db.read(|tx| snapshots::of_volume(tx, id)).await?;
         compare(&mut original.snapshots, &present);
         original.snapshots.retain(|_| !source.volume_only);

@@ -4,7 +4,7 @@
 //! So after a crash of either, exactly one of them is ready, and the other one is deleted.
 
 use super::change::rename;
-use super::copy::{VolumeCopy, receive};
+use super::copy::{VolumeCopy, create_copy};
 use super::create::{Draft, announce};
 use super::data::VolumeData;
 use super::list::located;
@@ -17,7 +17,9 @@ use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::Result;
 use crate::failpoint::reached;
 use crate::jobs::Undo;
+use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
+use crate::peers::reconnect::delegate;
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 use shared_api::paths;
@@ -46,14 +48,14 @@ pub async fn relocate(
     let draft = Draft { id: new_id(), pool, project, name, description, config };
     let task = task("Moving storage volume", subject.project);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
-    operations.spawn(task, move |_| async move {
+    operations.spawn(task, move |progress| async move {
         if is_renamed {
             return rename(&ctx, &row, &draft.name).await;
         }
         let has_snapshots = !request.volume_only;
         let (source, snapshot, is_move) = (row.id, None, true);
         let copy = VolumeCopy { draft: draft.clone(), source, snapshot, has_snapshots, is_move };
-        transfer(&ctx, copy, member.as_ref()).await?;
+        transfer(&ctx, copy, member.as_ref(), progress).await?;
         let location = member.map_or(row.member.clone(), |member| member.name);
         announce(&ctx, &who, &draft, &location);
         let old = paths::storage_volume(&row.pool, CUSTOM, &row.name);
@@ -63,7 +65,12 @@ pub async fn relocate(
     })
 }
 
-async fn transfer(ctx: &Context, copy: VolumeCopy, member: Option<&OtherMember>) -> Result<()> {
+async fn transfer(
+    ctx: &Context,
+    copy: VolumeCopy,
+    member: Option<&OtherMember>,
+    progress: Progress,
+) -> Result<()> {
     let id = copy.source;
     let moved = ctx.jobs.run(ctx, "Moving storage volume", [lock(id)], async |job| {
         reload(ctx, id).await?;
@@ -71,11 +78,10 @@ async fn transfer(ctx: &Context, copy: VolumeCopy, member: Option<&OtherMember>)
         let end = EndMove { source: id, copy: copy.draft.id };
         job.undo(&end).await?;
         let received = match member {
-            None => receive(ctx, copy).await,
-            Some(member) => tokio::select! {
-                done = member.remote.work(paths::INTERNAL_VOLUMES, &copy) => done,
-                () = lookup::gone(ctx, member.id) => Err(member.remote.lost()),
-            },
+            None => create_copy(ctx, copy, progress).await,
+            Some(member) => {
+                delegate(ctx, member, (paths::INTERNAL_VOLUMES, &copy), &progress).await
+            }
         };
         reached("volume: moved");
         // The answer may have been lost after the volume had moved.

@@ -145,6 +145,9 @@ pub enum Error {
     /// A stream ended too early.
     #[error("The data did not arrive completely")]
     Interrupted,
+    /// A file did not arrive in an earlier round of a transfer.
+    #[error("The file {0:?} was moved while it was copied; try again, or stop the instance first")]
+    Renamed(PathBuf),
     /// An image could not be unpacked.
     #[error(transparent)]
     Image(#[from] image::Error),

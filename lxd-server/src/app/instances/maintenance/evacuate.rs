@@ -13,7 +13,6 @@ use crate::db::tables::evacuations;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::members::{self, State};
 use crate::error::{Error, Kind, Result};
-use crate::host::instance;
 use crate::operations::{Progress, Task};
 use crate::peers::lookup;
 use shared_api::operations::Operation;
@@ -100,10 +99,7 @@ async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress
             report(progress, format!("Stopping \"{name}\" in project \"{project}\""));
             set_origin(ctx, row).await?;
             let _locked = ctx.jobs.lock([lock(*id)]).await;
-            match instance::container(&ctx.dir, *id).running() {
-                Some(_) => state::stop_in_time(ctx, *id).await,
-                None => Ok(()),
-            }
+            state::stop_in_time(ctx, *id).await
         }
         Action::Migrate(target) => {
             let text =
@@ -113,7 +109,7 @@ async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress
             set_origin(ctx, row).await?;
             let new = Move::to_member(ctx, row).await?;
             let who = Caller::Socket { uid: 0 };
-            let moved = relocate::transfer(ctx, &who, *id, Some(&target), &new).await;
+            let moved = relocate::transfer(ctx, &who, *id, Some(&target), (new, progress)).await;
             let is_own = row.config.get(ORIGIN).is_none_or(|origin| *origin == row.member);
             if moved.is_err() && !is_active && is_own {
                 // The restoration starts instances that are still here with this key.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::transfer::place;
+use super::receive::place;
 use super::{Volume, close, flush, unfinished};
 use crate::host::storage::managed::contents;
 use crate::host::storage::{Error, Pool, blocking, driver};

@@ -5,10 +5,13 @@
 mod backup;
 pub(super) mod btrfs;
 pub(super) mod dir;
+mod receive;
 mod transfer;
+mod unchanged;
 
 pub use backup::{Part, restore_backup};
-pub use transfer::{Format, Outgoing, prepare, receive};
+pub use receive::{Incoming, receive};
+pub use transfer::{Format, Outgoing, Round, Sent, prepare};
 
 use std::fmt::Display;
 use std::fs::{self, Permissions};

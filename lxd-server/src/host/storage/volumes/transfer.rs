@@ -4,25 +4,30 @@
 //! ends a volume and is only sent if the volume is complete.
 
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use futures::{SinkExt, StreamExt};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::process::{ChildStdin, ChildStdout};
+use tokio::io::AsyncWrite;
+use tokio::process::ChildStdout;
 use tokio_util::bytes::Bytes;
-use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
+use tokio_util::codec::{FramedWrite, LengthDelimitedCodec};
 use tokio_util::io::ReaderStream;
 
-use super::{NEW, Volume, btrfs, create, flush, rename, snapshot_path, unfinished};
+use super::unchanged::{Listing, Stamp};
+use super::{Volume, btrfs, flush, snapshot_path, unfinished};
+use crate::clock;
 use crate::host::programs::{Failed, Program, Status};
 use crate::host::storage::driver::{self, Kind};
 use crate::host::storage::managed::contents;
-use crate::host::storage::{self, Error, Pool};
+use crate::host::storage::{self, Error, Pool, blocking};
 use crate::host::tar;
 
 /// Bytes of a frame.
 const FRAME_BYTES: usize = 128 << 10;
+/// Unchanged files that are listed in a frame.
+const FRAME_FILES: usize = 256;
 
 /// The format of the volumes in a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +46,34 @@ pub struct Outgoing {
     driver: Kind,
     paths: Vec<PathBuf>,
     is_copy: bool,
+}
+
+/// A round in the transfer of a volume that is in use.
+///
+/// Each round has its own stream with the changes since the previous one. For tarballs, that stream starts with frames that
+/// list the unchanged files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Round {
+    /// The files may change while they are sent. The next round has those that change after this time.
+    InUse(Timestamp),
+    /// The files do not change.
+    Last,
+}
+
+/// The sender's record of a transfer in rounds.
+#[derive(Default)]
+pub struct Sent {
+    previous: Option<Outgoing>,
+    current: Option<Outgoing>,
+    /// The files at the start of the latest round.
+    listing: Listing,
+}
+
+/// The data that the receiver already has.
+#[derive(Default)]
+struct Base<'a> {
+    volume: Option<&'a PathBuf>,
+    files: Vec<(String, Stamp)>,
 }
 
 impl Format {
@@ -102,11 +135,22 @@ impl Outgoing {
 
     /// Sends the volumes.
     pub async fn send(&self, format: Format, to: impl AsyncWrite + Unpin) -> Result<(), Error> {
-        let mut frames = FramedWrite::new(to, LengthDelimitedCodec::new());
-        let mut before: Option<&Path> = None;
+        let frames = FramedWrite::new(to, LengthDelimitedCodec::new());
+        self.send_since(Base::default(), Round::Last, format, frames).await
+    }
+
+    async fn send_since(
+        &self,
+        base: Base<'_>,
+        round: Round,
+        format: Format,
+        mut frames: FramedWrite<impl AsyncWrite + Unpin, LengthDelimitedCodec>,
+    ) -> Result<(), Error> {
+        let may_change = format == Format::Tar && round != Round::Last;
+        let mut before = base.volume;
         for path in &self.paths {
             let program = match format {
-                Format::Tar => tar::send(path),
+                Format::Tar => tar::send(path, base.files.iter().map(|file| file.0.as_str())),
                 Format::Subvolumes | Format::Changes => {
                     let send = Program::new("btrfs").args(["send", "--quiet"]);
                     let before = before.filter(|_| format == Format::Changes);
@@ -114,7 +158,12 @@ impl Outgoing {
                     send.arg(path)
                 }
             };
-            program.drain(|output| send_data(output, &mut frames)).await?;
+            match program.drain(|output| send_data(output, &mut frames)).await {
+                Err(Failed { status: Status::Ended(status), .. })
+                    if may_change && status.code() == Some(tar::FILES_CHANGED) => {}
+                Err(Failed { status: Status::Io(_), .. }) => return Err(Error::Interrupted),
+                sent => sent?,
+            }
             frames.send(Bytes::new()).await.map_err(|_| Error::Interrupted)?;
             before = Some(path);
         }
@@ -135,71 +184,60 @@ impl Outgoing {
     }
 }
 
-/// Receives a new volume and its snapshots in the order in which they are sent. `parts` contains the names of the
-/// snapshots, and `None` for the volume. After an error, the caller deletes the parts that are complete.
-pub async fn receive(
-    pool: &Pool,
-    volume: &Volume,
-    parts: &[Option<String>],
-    (id, format): (i64, Format),
-    from: impl AsyncRead + Unpin,
-) -> Result<(), Error> {
-    let driver = driver::of(pool)?;
-    let mut frames = FramedRead::new(from, LengthDelimitedCodec::new());
-    let mut new = Vec::new();
-    let received = async {
-        for (number, part) in parts.iter().enumerate() {
-            let path = unfinished(pool, &format_args!("{id}-{number}"));
-            new.push(path.clone());
-            let program = match format {
-                Format::Tar => {
-                    driver.create_volume(&path).await?;
-                    tar::extract(&path).arg("--file=-")
-                }
-                // The name is that of the sender's copy.
-                Format::Subvolumes | Format::Changes => {
-                    let receive = Program::new("btrfs").args(["receive", "--quiet"]);
-                    receive.arg(pool.path().join(NEW))
-                }
-            };
-            let fed = program.feed(|input| receive_data(&mut frames, input)).await;
-            fed.map_err(|failed| match failed {
-                Failed { status: Status::Io(_), .. } => Error::Interrupted,
-                failed => failed.into(),
-            })?;
-            place(pool, &driver, (volume, part.as_deref()), &path).await?;
-        }
-        // The original may be deleted soon.
-        flush(pool).await
-    };
-    let received = received.await;
-    for path in &new {
-        driver.delete_volume(path).await?;
+impl Round {
+    /// Begins a round for a volume that is in use. The caller prepares the volume afterwards.
+    pub async fn begin(pool: &Pool) -> Result<Self, Error> {
+        let time = clock::now();
+        // Writes to a mapped file only change its ctime if the page was on disk.
+        flush(pool).await.map(|()| Self::InUse(time))
     }
-    received
 }
 
-/// Moves or copies new data to its place.
-pub(super) async fn place(
-    pool: &Pool,
-    driver: &Kind,
-    (volume, snapshot): (&Volume, Option<&str>),
-    received: &Path,
-) -> Result<(), Error> {
-    let path = match snapshot {
-        Some(snapshot) => {
-            storage::dir::make(&volume.snapshots_path(&pool.path()), 0o700)?;
-            snapshot_path(pool, volume, snapshot)
-        }
-        None => volume.path(&pool.path()),
-    };
-    if driver.copies_at_once() {
-        // The next volume may contain only the changes since this one.
-        create(pool, &path, Some(received), 0).await?;
-    } else {
-        rename(received, &path).await?;
+impl Sent {
+    /// Adds the volumes for the next round. After the first round, this is only the volume itself.
+    pub async fn push(&mut self, next: Outgoing) -> Result<(), Error> {
+        let outdated = std::mem::replace(&mut self.previous, self.current.replace(next));
+        let Some(outdated) = outdated else { return Ok(()) };
+        outdated.delete().await
     }
-    if snapshot.is_some() { driver.protect_volume(&path, true).await } else { Ok(()) }
+
+    /// Sends the volumes that were added last, without the data that the receiver has.
+    pub async fn send(
+        &mut self,
+        round: Round,
+        format: Format,
+        to: impl AsyncWrite + Unpin,
+    ) -> Result<(), Error> {
+        let Some(current) = &self.current else { return Ok(()) };
+        let mut frames = FramedWrite::new(to, LengthDelimitedCodec::new());
+        let volume = self.previous.as_ref().and_then(|previous| previous.paths.last());
+        let mut base = Base { volume, files: Vec::new() };
+        if let (Format::Tar, Some(path)) = (format, current.paths.last().cloned()) {
+            let time = if let Round::InUse(time) = round { time } else { Timestamp::MAX };
+            let earlier = std::mem::take(&mut self.listing);
+            let compared = blocking(move || {
+                let listing = Listing::read(&path, time);
+                Ok((earlier.unchanged_in(&listing), listing))
+            });
+            (base.files, self.listing) = compared.await?;
+        }
+        if format == Format::Tar && volume.is_some() {
+            for files in base.files.chunks(FRAME_FILES) {
+                let frame = serde_json::to_vec(files).expect("paths and numbers can be written");
+                frames.send(Bytes::from(frame)).await.map_err(|_| Error::Interrupted)?;
+            }
+            frames.send(Bytes::new()).await.map_err(|_| Error::Interrupted)?;
+        }
+        current.send_since(base, round, format, frames).await
+    }
+
+    /// Deletes temporary copies.
+    pub async fn delete(self) -> Result<(), Error> {
+        for outgoing in [self.previous, self.current].into_iter().flatten() {
+            outgoing.delete().await?;
+        }
+        Ok(())
+    }
 }
 
 async fn send_data(
@@ -208,21 +246,8 @@ async fn send_data(
 ) -> io::Result<()> {
     let mut data = ReaderStream::with_capacity(output, FRAME_BYTES);
     while let Some(chunk) = data.next().await {
-        frames.send(chunk?).await?;
+        // A broken pipe would be attributed to the program.
+        frames.send(chunk?).await.map_err(|_| ErrorKind::ConnectionAborted)?;
     }
     Ok(())
-}
-
-async fn receive_data(
-    frames: &mut FramedRead<impl AsyncRead + Unpin, LengthDelimitedCodec>,
-    mut input: ChildStdin,
-) -> io::Result<()> {
-    while let Some(frame) = frames.next().await {
-        let frame = frame?;
-        if frame.is_empty() {
-            return Ok(());
-        }
-        input.write_all(&frame).await?;
-    }
-    Err(ErrorKind::UnexpectedEof.into())
 }

@@ -1,32 +1,36 @@
-//! Moving stopped instances to other members and pools.
+//! Moving instances to other members and pools.
 //!
 //! The new member receives the data and becomes the owner by one write. Each side has recorded before how to clean up: it
 //! cancels the move, unless it is complete, and deletes its data, unless the instance is there. So exactly one remains.
 
+mod precopy;
+mod receive;
+
+pub use precopy::Precopies;
+pub use receive::receive_instance;
+
 use super::delete::{delete_volumes, forget};
 use super::expand::{self, Expanded};
 use super::state;
-use super::transfer::{Fetch, Purpose, no_live_migration};
-use super::{
-    create, data_lock, lock, mounted_pool, no_pool, require_here, root_size, task, url, volume,
-};
-use crate::app::everywhere::{host_error, pools};
+use super::transfer::no_live_migration;
+use super::{create, data_lock, lock, require_here, task, url, volume};
 use crate::app::owned;
 use crate::app::profiles::Place as Client;
 use crate::app::volumes::check_attached;
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::db::tables::instances::Instance;
+use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::moves::{self, Place};
-use crate::db::tables::{instances, snapshots};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
 use crate::failpoint::reached;
 use crate::host::instance;
-use crate::host::storage::volumes;
-use crate::jobs::{Job, Object, Undo};
+use crate::jobs::{Object, Undo};
+use crate::limits;
+use crate::operations::Progress;
 use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
+use crate::peers::reconnect::delegate;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use shared_api::config::Devices;
@@ -34,12 +38,18 @@ use shared_api::instances::InstancePost;
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
 use shared_api::paths;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 /// A move, as the owner describes it to the member that receives the instance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Move {
     /// The id of the reserved volume.
     id: i64,
+    /// The id with which the former place is reserved until the instance runs at the new one.
+    return_id: i64,
+    /// Whether the instance runs, and has to run at its new place.
+    is_active: bool,
     /// The node id of the owner.
     owner: u64,
     /// The new pool.
@@ -56,12 +66,13 @@ impl Move {
     pub(super) async fn to_member(ctx: &Context, row: &Instance) -> Result<Self> {
         let last_used = ctx.local.last_used().await?.remove(&row.id).unwrap_or_default();
         let (id, owner, pool, name) = (new_id(), ctx.node.id(), row.pool.clone(), row.name.clone());
-        Ok(Self { id, owner, pool, name, has_snapshots: true, last_used })
+        let (return_id, is_active) = (new_id(), false);
+        Ok(Self { id, return_id, is_active, owner, pool, name, has_snapshots: true, last_used })
     }
 }
 
-/// Moves an instance of this member to another member or pool. A running one is stopped before and started afterwards,
-/// unless the client wants to move its processes, too.
+/// Moves an instance of this member to another member or pool. A running one restarts there, and is rejected if the
+/// client wants to move its processes, too.
 pub async fn relocate(
     ctx: &Context,
     who: Client<'_>,
@@ -100,7 +111,7 @@ pub async fn relocate(
     let new = Move { pool, name: new.to_owned(), has_snapshots, ..unchanged };
     let (task, operations) = (task("Migrating instance", who.project, &row.name), &ctx.operations);
     let (ctx, who) = (ctx.clone(), who.who.clone());
-    operations.clone().spawn(task, move |_| async move {
+    operations.clone().spawn(task, move |progress| async move {
         if is_there {
             let text = "Target must be different than instance's current location";
             return if is_targeted { Err(Error::invalid(text)) } else { Ok(()) };
@@ -108,34 +119,32 @@ pub async fn relocate(
         if request.live && instance::container(&ctx.dir, row.id).running().is_some() {
             return Err(no_live_migration());
         }
-        transfer(&ctx, &who, row.id, member.as_ref(), &new).await?;
         let source = url(&row.project, &new.name);
+        transfer(&ctx, &who, row.id, member.as_ref(), (new, &progress)).await?;
         let old = [("old_name".to_owned(), row.name.into())].into_iter().collect();
         ctx.events.lifecycle_in(&row.project, "instance-renamed", source, &who, Some(old));
         Ok(())
     })
 }
 
-/// Moves an instance of this member. A running one is stopped before and started afterwards, wherever it is then.
+/// Moves an instance of this member. A running one stops for its last changes and starts again, wherever it is then.
 pub(super) async fn transfer(
     ctx: &Context,
     who: &Caller,
     id: i64,
     member: Option<&OtherMember>,
-    new: &Move,
+    (mut new, progress): (Move, &Progress),
 ) -> Result<()> {
     let moved = ctx.jobs.run(ctx, "Moving instance", [lock(id)], async |job| {
         require_here(ctx, id).await?;
-        let is_active = state::is_active(ctx, id).await?;
-        if is_active {
-            job.undo(&StartMoved(id)).await?;
+        new.is_active = state::is_active(ctx, id).await?;
+        let stopped = CancellationToken::new();
+        let moved = Box::pin(run(ctx, who, id, member, (&new, progress), &stopped));
+        if !new.is_active {
+            return moved.await;
         }
-        if instance::container(&ctx.dir, id).running().is_some() {
-            state::stop_in_time(ctx, id).await?;
-        }
-        ctx.files.close(id).await;
-        run(ctx, who, id, member, new).await?;
-        if is_active { start_moved(ctx, id).await } else { Ok(()) }
+        job.undo(&StartMoved(id)).await?;
+        precopy::Sender { ctx, job, instance: id, stopped: &stopped }.serve(new.id, moved).await
     });
     moved.await
 }
@@ -180,7 +189,12 @@ async fn start_moved(ctx: &Context, id: i64) -> Result<()> {
         let owner = lookup::existing(ctx, row.node).await?;
         let query = [("project", row.project.as_str())];
         let path = paths::with_query(&paths::instance_state(&row.name), &query);
-        owner.remote.perform(Method::PUT, &path, json!({"action": "start"})).await
+        let start = owner.remote.perform(Method::PUT, &path, json!({"action": "start"}));
+        // The owner may be waiting for this job, to move the instance back.
+        match timeout(limits::START_TIMEOUT, start).await.map_err(|_| owner.remote.lost())? {
+            Err(error) if error.message == state::ALREADY_RUNNING => Ok(()),
+            started => started,
+        }
     });
     started.await
 }
@@ -190,13 +204,15 @@ pub(super) fn place_lock(id: i64) -> Object {
     Object::named("place of instance", &id.to_string())
 }
 
-/// Moves a stopped instance that the caller has locked. `member` is `None` if only the pool changes.
+/// Moves an instance that the caller has locked. `member` is `None` if only the pool changes. `stopped` is cancelled when a
+/// running instance stops.
 async fn run(
     ctx: &Context,
     who: &Caller,
     id: i64,
     member: Option<&OtherMember>,
-    new: &Move,
+    (new, progress): (&Move, &Progress),
+    stopped: &CancellationToken,
 ) -> Result<()> {
     let node = member.map_or(ctx.node.id(), |member| member.id);
     let moved = ctx.jobs.run(
@@ -205,28 +221,37 @@ async fn run(
         [data_lock(id), place_lock(id)],
         async |job| {
             let row = ctx.db.read(|tx| check(tx, who, id, (node, &new.pool))).await?;
-            let old = MovingData::new(new.id, &row, &row.pool, &row.name);
+            let old = MovingData::new(new, &row, &row.pool, &row.name);
             job.undo(&old).await?;
             let to = Place { node, pool: &new.pool, project: &row.project, name: &new.name };
             ctx.db.write_idempotent(|tx| moves::begin(tx, new.id, &to)).await?;
             reached("move: begun");
+            ctx.files.close(id).await;
             let path = paths::internal_instance_move(id);
             let received = match member {
-                None => receive(ctx, job, id, new).await,
-                Some(member) => tokio::select! {
-                    done = member.remote.work(&path, new) => done,
-                    () = lookup::gone(ctx, member.id) => Err(member.remote.lost()),
-                },
+                None => receive::receive(ctx, job, id, new, progress).await,
+                Some(member) => {
+                    // An instance that should run cannot wait until the network is repaired.
+                    let gone = async {
+                        stopped.cancelled().await;
+                        lookup::gone(ctx, member.id).await;
+                    };
+                    tokio::select! {
+                        done = delegate(ctx, member, (&path, new), progress) => done,
+                        () = gone => Err(member.remote.lost()),
+                    }
+                }
             };
             reached("move: answered");
-            // The answer may have been lost after the instance had moved.
-            match (received, old.settle(ctx).await?) {
-                (Err(error), true) => Err(error),
-                _ => Ok(()),
-            }
+            Ok((received, old.settle(ctx).await?))
         },
     );
-    moved.await
+    match moved.await? {
+        (Err(error), true) => Err(error),
+        // The answer may have been lost after the instance had moved.
+        (Err(_), false) if new.is_active => start_moved(ctx, id).await,
+        _ => Ok(()),
+    }
 }
 
 /// Checks the instance at its new place, and returns it as it is.
@@ -242,72 +267,6 @@ fn check(tx: &mut Tx<'_>, who: &Caller, id: i64, (node, pool): (u64, &str)) -> R
     Ok(present)
 }
 
-/// Receives an instance that moves to this member.
-pub async fn receive_instance(ctx: &Context, id: i64, new: Move) -> Result<()> {
-    let received = ctx.jobs.run(ctx, "Receiving instance", [data_lock(id)], async |job| {
-        receive(ctx, job, id, &new).await
-    });
-    received.await
-}
-
-async fn receive(ctx: &Context, job: &mut Job, id: i64, new: &Move) -> Result<()> {
-    let read = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, snapshots::of_instance(tx, id)?)));
-    let (found, mut snapshots) = read.await?;
-    snapshots.retain(|_| new.has_snapshots);
-    let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?;
-    let pool = pool.with_volume_size(root_size(&found.devices));
-    job.undo(&MovingData::new(new.id, &found.row, &new.pool, &new.name)).await?;
-    let owner = match new.owner == ctx.node.id() {
-        true => None,
-        false => Some(lookup::existing(ctx, new.owner).await?),
-    };
-    let parts = snapshots.into_iter().map(|snapshot| Some(snapshot.name)).chain([None]);
-    let parts = Vec::from_iter(parts);
-    let volume = volume(&found.row.project, &new.name);
-    let data = Fetch {
-        volume: id,
-        pool: &found.row.pool,
-        owner: owner.as_ref(),
-        names: &parts.clone(),
-        parts,
-        purpose: Purpose::Move(new.id),
-    };
-    data.into_volume(ctx, &pool, &volume).await?;
-    if let Some(size) = root_size(&found.devices) {
-        let limited = volumes::set_volume_size(&pool, &volume, Some(size)).await;
-        limited.map_err(|error| host_error(&error))?;
-    }
-    reached("move: received");
-    let (node, device) = (ctx.node.id(), new_id());
-    ctx.db.write_idempotent(|tx| complete(tx, (id, new), node, device)).await?;
-    reached("move: completed");
-    ctx.local.set_last_used(id, &new.last_used).await
-}
-
-/// Makes this member the owner, and adapts the root disks of the instance and its snapshots to the new pool.
-fn complete(tx: &mut Tx<'_>, (id, new): (i64, &Move), node: u64, device: i64) -> Result<()> {
-    let found = expand::by_id(tx, id)?;
-    let (project, pool) = (&found.row.project, new.pool.as_str());
-    check_attached(tx, node, project, &found.devices)?;
-    pools::require_usable(tx, pool)?;
-    moves::complete(tx, new.id, id, &Place { node, pool, project, name: &new.name })?;
-    if let Some(devices) = with_pool(&found, pool) {
-        instances::set_devices(tx, device, &found.row, &devices)?;
-    }
-    for mut snapshot in snapshots::of_instance(tx, id)? {
-        if !new.has_snapshots {
-            snapshots::delete(tx, snapshot.id)?;
-            continue;
-        }
-        let taken = vec![super::snapshots::restored(&found.row, &snapshot)];
-        if let Some(devices) = with_pool(&expand::expand_all(tx, taken)?.remove(0), pool) {
-            snapshot.saved.devices = devices;
-            snapshots::set_saved(tx, snapshot.id, &snapshot.saved)?;
-        }
-    }
-    Ok(())
-}
-
 fn with_pool(instance: &Expanded, pool: &str) -> Option<Devices> {
     expand::with_pool(&instance.row.devices, &instance.devices, pool)
 }
@@ -317,6 +276,9 @@ fn with_pool(instance: &Expanded, pool: &str) -> Option<Devices> {
 pub struct MovingData {
     /// The id of the move.
     id: i64,
+    /// The id of the move that returns the instance if it does not start.
+    #[serde(default)]
+    return_id: i64,
     instance: i64,
     project: String,
     pool: String,
@@ -332,17 +294,18 @@ impl Undo for MovingData {
 }
 
 impl MovingData {
-    fn new(id: i64, row: &Instance, pool: &str, name: &str) -> Self {
+    fn new(new: &Move, row: &Instance, pool: &str, name: &str) -> Self {
         let [project, pool, name] = [row.project.as_str(), pool, name].map(str::to_owned);
-        Self { id, instance: row.id, project, pool, name }
+        Self { id: new.id, return_id: new.return_id, instance: row.id, project, pool, name }
     }
 
     /// Cancels the move, unless it is complete. Then deletes this data, unless the instance is here. Returns whether it is.
     async fn settle(&self, ctx: &Context) -> Result<bool> {
-        let Self { id, instance, project, pool, name } = self;
+        let Self { id, return_id, instance, project, pool, name } = self;
         let place = Place { node: ctx.node.id(), pool, project, name };
         let settled = ctx.db.write_idempotent(|tx| {
             moves::cancel(tx, *id)?;
+            moves::cancel(tx, *return_id)?;
             let row = instances::by_id(tx, *instance)?;
             Ok((moves::is_at(tx, &place)?, row.is_some_and(|row| row.node == place.node)))
         });

@@ -1,0 +1,28 @@
+//! `/internal/streams`: data that this member sends to another one.
+
+use axum::body::Body as HttpBody;
+use axum::extract::State;
+use tokio_util::io::ReaderStream;
+
+use crate::context::Context;
+use crate::error::Result;
+use crate::http::authentication::Member;
+use crate::http::extract::{Body, Path};
+use crate::http::respond::Empty;
+use crate::peers::streams::{CHUNK_BYTES, Position};
+
+/// Sends the bytes that the other member does not have yet.
+pub(super) async fn connect(
+    _: Member,
+    State(ctx): State<Context>,
+    Path(id): Path<i64>,
+    Body(position): Body<Position>,
+) -> Result<HttpBody> {
+    let data = ctx.streams.connect(id, position.offset).await?;
+    Ok(HttpBody::from_stream(ReaderStream::with_capacity(data, CHUNK_BYTES)))
+}
+
+pub(super) async fn close(_: Member, State(ctx): State<Context>, Path(id): Path<i64>) -> Empty {
+    ctx.streams.close(id);
+    Empty
+}

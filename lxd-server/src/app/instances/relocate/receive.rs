@@ -1,0 +1,128 @@
+//! The side of a move that receives the instance, becomes its owner and starts it.
+
+use super::{Move, MovingData, place_lock, precopy, with_pool};
+use crate::app::everywhere::{host_error, pools};
+use crate::app::instances::snapshots::restored;
+use crate::app::instances::transfer::{Fetch, Purpose};
+use crate::app::instances::{
+    data_lock, expand, lock, mounted_pool, no_pool, root_size, state, volume,
+};
+use crate::app::volumes::check_attached;
+use crate::context::Context;
+use crate::db::tables::instances::{self, Instance};
+use crate::db::tables::moves::{self, Place};
+use crate::db::tables::snapshots;
+use crate::db::{Tx, new_id};
+use crate::error::Result;
+use crate::failpoint::reached;
+use crate::host::instance;
+use crate::host::storage::volumes;
+use crate::jobs::Job;
+use crate::operations::{Progress, Task};
+use crate::peers::lookup;
+use shared_api::operations::Operation;
+
+/// Receives an instance that moves to this member.
+pub fn receive_instance(ctx: &Context, id: i64, new: Move) -> Result<Operation> {
+    const DESCRIPTION: &str = "Receiving instance";
+    let (own, task) =
+        (ctx.clone(), Task { description: DESCRIPTION.to_owned(), ..Task::default() });
+    ctx.operations.spawn(task, move |progress| async move {
+        // The same order as in a move away from this member, which may still be ending.
+        let _locked = own.jobs.lock([lock(id)]).await;
+        let objects = [data_lock(id), place_lock(id)];
+        let steps = async |job: &mut Job| receive(&own, job, id, &new, &progress).await;
+        own.jobs.run(&own, DESCRIPTION, objects, steps).await
+    })
+}
+
+/// Receives an instance that the caller has locked.
+pub(super) async fn receive(
+    ctx: &Context,
+    job: &mut Job,
+    id: i64,
+    new: &Move,
+    progress: &Progress,
+) -> Result<()> {
+    let read = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, snapshots::of_instance(tx, id)?)));
+    let (found, mut snapshots) = read.await?;
+    snapshots.retain(|_| new.has_snapshots);
+    let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?;
+    let pool = pool.with_volume_size(root_size(&found.devices));
+    job.undo(&MovingData::new(new, &found.row, &new.pool, &new.name)).await?;
+    let owner = match new.owner == ctx.node.id() {
+        true => None,
+        false => Some(lookup::existing(ctx, new.owner).await?),
+    };
+    let parts = snapshots.into_iter().map(|snapshot| Some(snapshot.name)).chain([None]);
+    let parts = Vec::from_iter(parts);
+    let volume = volume(&found.row.project, &new.name);
+    let data = Fetch {
+        volume: id,
+        pool: &found.row.pool,
+        owner: owner.as_ref(),
+        names: &parts.clone(),
+        parts,
+        purpose: Purpose::Move(new.id),
+        progress,
+    };
+    match new.is_active {
+        true => precopy::fetch(ctx, new.id, data, (&pool, &volume)).await?,
+        false => data.into_volume(ctx, &pool, &volume).await?,
+    }
+    if let Some(size) = root_size(&found.devices) {
+        let limited = volumes::set_volume_size(&pool, &volume, Some(size)).await;
+        limited.map_err(|error| host_error(&error))?;
+    }
+    reached("move: received");
+    let (node, device) = (ctx.node.id(), new_id());
+    ctx.db.write_idempotent(|tx| complete(tx, (id, new), node, device)).await?;
+    reached("move: completed");
+    ctx.local.set_last_used(id, &new.last_used).await?;
+    if new.is_active { start_or_return(ctx, &found.row, new).await } else { Ok(()) }
+}
+
+/// Starts an instance that has arrived. If that fails, it returns to its former place, unless the data there was given up.
+async fn start_or_return(ctx: &Context, former: &Instance, new: &Move) -> Result<()> {
+    let Err(error) = state::start(ctx, former.id).await else { return Ok(()) };
+    if instance::container(&ctx.dir, former.id).running().is_none() {
+        let returned = ctx.db.write_idempotent(|tx| match moves::is_open(tx, new.return_id)? {
+            true => moves::complete(tx, new.return_id, former.id, &place(former)),
+            false => Ok(()),
+        });
+        returned.await?;
+    }
+    Err(error.prefix("The instance does not start at its new place"))
+}
+
+/// Makes this member the owner, and adapts the root disks of the instance and its snapshots to the new pool.
+fn complete(tx: &mut Tx<'_>, (id, new): (i64, &Move), node: u64, device: i64) -> Result<()> {
+    let found = expand::by_id(tx, id)?;
+    let (project, pool) = (&found.row.project, new.pool.as_str());
+    check_attached(tx, node, project, &found.devices)?;
+    pools::require_usable(tx, pool)?;
+    moves::complete(tx, new.id, id, &Place { node, pool, project, name: &new.name })?;
+    // The changes below cannot be undone. If this write is repeated, the instance is already here.
+    if new.is_active && found.row.node != node && found.row.pool == pool && new.has_snapshots {
+        moves::begin(tx, new.return_id, &place(&found.row))?;
+    }
+    if let Some(devices) = with_pool(&found, pool) {
+        instances::set_devices(tx, device, &found.row, &devices)?;
+    }
+    for mut snapshot in snapshots::of_instance(tx, id)? {
+        if !new.has_snapshots {
+            snapshots::delete(tx, snapshot.id)?;
+            continue;
+        }
+        let taken = vec![restored(&found.row, &snapshot)];
+        if let Some(devices) = with_pool(&expand::expand_all(tx, taken)?.remove(0), pool) {
+            snapshot.saved.devices = devices;
+            snapshots::set_saved(tx, snapshot.id, &snapshot.saved)?;
+        }
+    }
+    Ok(())
+}
+
+fn place(row: &Instance) -> Place<'_> {
+    Place { node: row.node, pool: &row.pool, project: &row.project, name: &row.name }
+}

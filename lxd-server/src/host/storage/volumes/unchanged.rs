@@ -1,0 +1,142 @@
+//! Files that the receiver of a volume keeps, because they have not changed since the previous round of a transfer.
+//!
+//! Only regular files are kept. The receiver deletes everything else before it extracts the next tarball, so that no link of
+//! an earlier round can lead out of the volume. A file that is missing from a listing is merely sent again.
+
+use std::collections::HashMap;
+use std::ffi::OsStr;
+use std::fs::{self, Metadata};
+use std::io::{self, ErrorKind};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::host::storage::Error;
+use crate::limits;
+
+/// Nanoseconds by which the timestamps of file systems may lag behind the clock.
+const CLOCK_TICK: i128 = 20_000_000;
+/// Size of the longest list of extended attributes in Linux, in bytes.
+const XATTR_LIST_MAX: usize = 64 << 10;
+
+/// The regular files of a volume, by relative path.
+#[derive(Default)]
+pub(super) struct Listing(HashMap<String, File>);
+
+#[derive(PartialEq, Eq)]
+struct File {
+    inode: u64,
+    links: u64,
+    /// The ctime in nanoseconds. Unlike the mtime, programs cannot set it.
+    changed: i128,
+    stamp: Stamp,
+}
+
+/// The properties that a file has in common with its copy.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Stamp {
+    size: u64,
+    modified: i64,
+}
+
+impl Listing {
+    /// Lists the files whose last change was before `time`. Further changes of newer ones might get the same ctime.
+    pub(super) fn read(root: &Path, time: Timestamp) -> Self {
+        let (mut files, mut directories) = (HashMap::new(), vec![".".to_owned()]);
+        while let Some(directory) = directories.pop() {
+            for entry in fs::read_dir(root.join(&directory)).into_iter().flatten().flatten() {
+                let (Ok(name), Ok(found)) = (entry.file_name().into_string(), entry.metadata())
+                else {
+                    continue;
+                };
+                // The list of exceptions for tar cannot contain these names.
+                if name.contains(['\n', '\\']) || name.ends_with(char::is_whitespace) {
+                    continue;
+                }
+                let (path, file) = (format!("{directory}/{name}"), File::of(&found));
+                if found.is_dir() {
+                    directories.push(path);
+                } else if found.is_file() && file.changed + CLOCK_TICK < time.as_nanosecond() {
+                    files.insert(path, file);
+                }
+                if files.len() + directories.len() >= limits::UNCHANGED_FILES_MAX {
+                    return Self(files);
+                }
+            }
+        }
+        Self(files)
+    }
+
+    /// Returns the files that are the same in a later listing, under all of their names.
+    pub(super) fn unchanged_in(mut self, later: &Self) -> Vec<(String, Stamp)> {
+        self.0.retain(|path, file| later.0.get(path) == Some(file));
+        let mut names: HashMap<u64, u64> = HashMap::new();
+        for file in self.0.values() {
+            *names.entry(file.inode).or_default() += 1;
+        }
+        let complete = self.0.into_iter().filter(|(_, file)| names[&file.inode] == file.links);
+        complete.map(|(path, file)| (path, file.stamp)).collect()
+    }
+}
+
+/// Deletes everything in a volume that is not in use, except for these files and the directories above them.
+///
+/// # Errors
+/// One of the files is missing or different, because its directory was renamed and renamed back while it was sent.
+pub(super) fn keep_only(root: &Path, mut files: HashMap<PathBuf, Stamp>) -> Result<(), Error> {
+    let (mut pending, mut directories) = (vec![PathBuf::from(".")], Vec::new());
+    while let Some(relative) = pending.pop() {
+        let directory = root.join(&relative);
+        let pruned = fs::read_dir(&directory).and_then(|entries| {
+            for entry in entries {
+                let entry = entry?;
+                let (path, found) = (relative.join(entry.file_name()), entry.metadata()?);
+                if found.is_dir() {
+                    pending.push(path);
+                } else if found.is_file() && files.get(&path) == Some(&File::of(&found).stamp) {
+                    files.remove(&path);
+                } else {
+                    fs::remove_file(entry.path())?;
+                }
+            }
+            remove_attributes(&directory)
+        });
+        pruned.map_err(Error::host("update", &directory))?;
+        directories.push(directory);
+    }
+    for directory in directories.iter().skip(1).rev() {
+        match fs::remove_dir(directory) {
+            Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => {}
+            removed => removed.map_err(Error::host("delete", directory))?,
+        }
+    }
+    files.into_keys().next().map_or(Ok(()), |path| Err(Error::Renamed(path)))
+}
+
+impl File {
+    fn of(found: &Metadata) -> Self {
+        // Some file systems round down to seconds.
+        let seconds = found.ctime() + i64::from(found.ctime_nsec() == 0);
+        let changed = i128::from(seconds) * 1_000_000_000 + i128::from(found.ctime_nsec());
+        let stamp = Stamp { size: found.len(), modified: found.mtime() };
+        Self { inode: found.ino(), links: found.nlink(), changed, stamp }
+    }
+}
+
+/// Removes the extended attributes of a directory, because tar only adds them.
+fn remove_attributes(directory: &Path) -> io::Result<()> {
+    let mut names = vec![0u8; XATTR_LIST_MAX];
+    let length = match rustix::fs::listxattr(directory, &mut names[..]) {
+        Err(rustix::io::Errno::NOTSUP) => 0,
+        length => length?,
+    };
+    for name in names[..length].split(|byte| *byte == 0) {
+        if !name.is_empty() && name != b"security.selinux" {
+            rustix::fs::removexattr(directory, OsStr::from_bytes(name))?;
+        }
+    }
+    Ok(())
+}
