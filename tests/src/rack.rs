@@ -78,11 +78,12 @@ impl Rack {
         &self.switch
     }
 
-    /// Kills all processes of a host and creates it again with the same files, but without a daemon.
+    /// Kills all processes of a host and creates it again with the same files and environment, but without a daemon.
     pub fn reboot(&mut self, index: usize) -> Result<()> {
         let number = u8::try_from(index + 1).context("too many hosts")?;
         let host = &mut self.hosts[index];
         host.end();
+        let environment = std::mem::take(&mut host.environment);
         *host = Host::create(
             &host.name,
             host.address,
@@ -90,6 +91,7 @@ impl Rack {
             host.folder.clone(),
             Life::Creator,
         )?;
+        host.environment = environment;
         plug(&self.switch, number, host)
     }
 

@@ -107,9 +107,9 @@ fn an_evacuation_follows_its_plan_and_reports_instances_that_cannot_move() -> Re
     let before = places(near)?;
     let plan = near.lxc(&["cluster", "evacuate", "node1", "--dry-run", "--format", "csv"])?;
     let expected = [
-        ["pinned,default,STOP,,", "iB,\"The evacuation mode is \"\"stop\"\"\""],
-        ["stuck,default,NONE,,", "iB,No suitable cluster member could be found"],
-        ["web,default,MIGRATE,node2,", "iB,"],
+        ["pinned,default,STOP,,", "iB,,\"The evacuation mode is \"\"stop\"\"\""],
+        ["stuck,default,NONE,,", "iB,,No suitable cluster member could be found"],
+        ["web,default,MIGRATE,node2,", "iB,~1s,"],
     ];
     ensure!(plan.lines().count() == expected.len(), "{plan}");
     for (line, [start, end]) in plan.lines().zip(expected) {
@@ -127,6 +127,8 @@ fn an_evacuation_follows_its_plan_and_reports_instances_that_cannot_move() -> Re
     ensure!(format!("{refused:#}").contains("no majority"), "{refused:#}");
     near.lxc(&["cluster", "restore", "node1", "--force"])?;
     ensure!(places(near)? == before, "{}", places(near)?);
+    near.lxc(&["cluster", "evacuate", "node1", "--force", "--action", "stop"])?;
+    ensure!(places(near)? == before.replace("RUNNING", "STOPPED"), "{}", places(near)?);
     rack.finish()
 }
 
@@ -168,8 +170,6 @@ fn maintenance_reboots_the_host_of_an_evacuated_member() -> Result<()> {
     rack.serve_images()?;
     let near = &rack.hosts[0];
     near.lxc(&["launch", "demo:busybox", "web", "--target", "node2"])?;
-    let own = near.lxc(&["cluster", "maintain", "--reboot"]).unwrap_err();
-    ensure!(format!("{own:#}").contains("would end this command"), "{own:#}");
     let refused = near.lxc(&[
         "query",
         "-X",
@@ -182,16 +182,30 @@ fn maintenance_reboots_the_host_of_an_evacuated_member() -> Result<()> {
     ensure!(format!("{refused:#}").contains("Cluster member is not evacuated"), "{refused:#}");
 
     let maintain = ["cluster", "maintain", "--reboot", "node2"];
-    let mut maintenance = near.spawn(&mut near.client(Flavour::Ours, &maintain)?)?;
-    let words = wait_until("the host reboots", LIMIT, || {
-        fs::read_to_string(&requested).ok().filter(|words| words.ends_with('\n'))
-    })?;
-    ensure!(words == "reboot\n" && places(near)? == "web,RUNNING,node1\n", "{}", places(near)?);
-    rack.reboot(1)?;
-    let _rebooted = Daemon::start_ready(&rack.hosts[1])?;
-    ensure!(maintenance.wait()?.success());
-    let after = places(&rack.hosts[0])?;
-    ensure!(after == "web,RUNNING,node2\n", "{after}");
+    let mut rebooted = Vec::new();
+    // The second command runs on the host that reboots.
+    for index in [0, 1] {
+        let host = &rack.hosts[index];
+        let mut maintenance = host.spawn(&mut host.client(Flavour::Ours, &maintain)?)?;
+        let words = wait_until("the host reboots", LIMIT, || {
+            fs::read_to_string(&requested).ok().filter(|words| words.ends_with('\n'))
+        })?;
+        fs::remove_file(&requested)?;
+        ensure!(words == "reboot\n" && places(host)? == "web,RUNNING,node1\n", "{}", places(host)?);
+        if index == 1 {
+            maintenance.kill()?;
+            maintenance.wait()?;
+        }
+        rack.reboot(1)?;
+        rebooted.push(Daemon::start_ready(&rack.hosts[1])?);
+        if index == 1 {
+            rack.hosts[1].lxc(&maintain)?;
+        } else {
+            ensure!(maintenance.wait()?.success());
+        }
+        let after = places(&rack.hosts[0])?;
+        ensure!(after == "web,RUNNING,node2\n" && !requested.exists(), "{after}");
+    }
     rack.finish()
 }
 

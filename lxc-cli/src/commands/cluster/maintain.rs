@@ -42,6 +42,8 @@ pub(crate) struct Arguments {
 
 /// The key of a member that is finished, with the time and the work. All members lose it at the end.
 const FINISHED: &str = "user.maintenance";
+/// The work in that key once the reboot of the member has been requested.
+const REBOOTING: &str = "rebooting";
 /// Age of that key up to which the member is not maintained again.
 const FINISHED_MAX: SignedDuration = SignedDuration::from_hours(24);
 /// Time that a member has to become healthy, sufficient for servers that start slowly.
@@ -53,14 +55,18 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let (remote, names) = names(ctx, &arguments.members)?;
     let client = ctx.client(&Resource { remote: remote.clone(), name: String::new() })?;
     check_clustered(&client).await?;
-    let members = members(&client, &names).await?;
+    let mut members = members(&client, &names).await?;
     let command = arguments.run.as_deref();
     if command.is_none() && ctx.remote(&remote)?.address.starts_with("unix:") {
         let own = client.get::<Cluster>(paths::CLUSTER).await?.server_name;
-        if members.iter().any(|member| member.server_name == own) {
-            bail!(
-                "A reboot of {own} would end this command. Run it on another machine, or for the other members"
-            );
+        members.sort_by_key(|member| member.server_name == own);
+        if members
+            .last()
+            .is_some_and(|last| last.server_name == own && recorded(last, REBOOTING).is_none())
+        {
+            ctx.ui.note(format_args!(
+                "{own} reboots last, which ends this command. Repeat it afterwards to restore {own}"
+            ))?;
         }
     }
     let work = command.map_or("reboot".to_owned(), |command| format!("run {command}"));
@@ -69,11 +75,11 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     };
     for member in &members {
         let name = &member.server_name;
-        if is_finished(member, &work) {
+        if recorded(member, &work).is_some() {
             ctx.ui.note(format_args!("{name} was finished before"))?;
             continue;
         }
-        maintain(ctx, &client, name, command).await.with_context(|| ErrorWithHint {
+        maintain(ctx, &client, member, command, &set_key).await.with_context(|| ErrorWithHint {
             text: format!("The maintenance stopped at {name}"),
             hint: format!("Solve the problem and repeat the command to continue with {name}"),
         })?;
@@ -109,37 +115,41 @@ async fn members(client: &Client, names: &[String]) -> anyhow::Result<Vec<Member
     Ok(all)
 }
 
-/// Returns whether an earlier, interrupted command has done the same work for a member.
-fn is_finished(member: &Member, work: &str) -> bool {
-    let finished = member.config.get(FINISHED).and_then(|value| value.split_once(' '));
-    finished.is_some_and(|(time, finished)| {
-        let time: Option<Timestamp> = time.parse().ok();
-        finished == work
-            && time.is_some_and(|time| clock::now().duration_since(time) < FINISHED_MAX)
-    })
+/// Returns the time at which an earlier, interrupted command has done this work for a member.
+fn recorded(member: &Member, work: &str) -> Option<Timestamp> {
+    let (time, done) = member.config.get(FINISHED)?.split_once(' ')?;
+    let time = time.parse().ok().filter(|_| done == work);
+    time.filter(|time| clock::now().duration_since(*time) < FINISHED_MAX)
 }
 
 /// Maintains one member, by a command or by a reboot.
 async fn maintain(
     ctx: &Context,
     client: &Client,
-    name: &str,
+    member: &Member,
     command: Option<&str>,
+    set_key: impl AsyncFn(&str, String) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
+    let name = &member.server_name;
     ctx.ui.note(format_args!("Evacuating {name}"))?;
     take_action(client, name, "evacuate").await?;
     let before = client.get::<MemberState>(&paths::cluster_member_state(name)).await?.health;
+    let mut restarted_after = None;
     match command {
         Some(command) => {
             ctx.ui.note(format_args!("Running the command for {name}"))?;
             run_command(command, name).await?;
         }
+        None if recorded(member, REBOOTING).is_some_and(|time| before.started > time) => {
+            ctx.ui.note(format_args!("{name} has already rebooted"))?;
+        }
         None => {
             ctx.ui.note(format_args!("Rebooting {name}"))?;
+            set_key(name, format!("{} {REBOOTING}", before.time)).await?;
             take_action(client, name, "reboot").await?;
+            restarted_after = Some(before.time);
         }
     }
-    let restarted_after = command.is_none().then_some(before.time);
     wait_until_healthy(client, name, &before, restarted_after).await?;
     ctx.ui.note(format_args!("Restoring {name}"))?;
     restore(client, name).await

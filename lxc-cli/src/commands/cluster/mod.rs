@@ -148,7 +148,12 @@ fn editable(member: &Member) -> MemberPut {
 }
 
 /// Evacuates or restores a member, after a confirmation unless `force` is set.
-async fn set_state(ctx: &Context, member: &str, action: &str, force: bool) -> anyhow::Result<()> {
+async fn set_state(
+    ctx: &Context,
+    member: &str,
+    (action, mode): (&str, &str),
+    force: bool,
+) -> anyhow::Result<()> {
     let (client, name) = ctx.object(member, "cluster member")?;
     if !force {
         let question = format!(
@@ -159,7 +164,8 @@ async fn set_state(ctx: &Context, member: &str, action: &str, force: bool) -> an
             return Ok(());
         }
     }
-    take_action(&client, &name, action).await
+    let request = MemberStatePost { action: action.to_owned(), mode: mode.to_owned() };
+    client.run(Method::POST, &paths::cluster_member_state(name), &request).await.map(drop)
 }
 
 /// Evacuates, reboots or restores a member, and waits until this has finished.
