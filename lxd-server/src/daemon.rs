@@ -85,6 +85,7 @@ pub async fn start(dir: &Path, group: Option<&str>, events: Events) -> Result<Co
     tokio::spawn(cluster::recover_stopped_replica(ctx.clone()));
     tokio::spawn(cluster::watch_for_removal(ctx.clone()));
     tokio::spawn(cluster::run_certificate_loop(ctx.clone()));
+    tokio::spawn(cluster::follow_key_rotations(ctx.clone()));
     tokio::spawn(cluster::publish_new_address(ctx.clone()));
     tokio::spawn(cluster::log_changes(ctx.clone()));
     tokio::spawn(cluster::keep_daily_backups(ctx.clone()));

@@ -4,10 +4,10 @@
 use crate::error::Result;
 
 /// Names of all failpoints, in the order in which each use case passes them: bootstrap, disabling clustering, a join
-/// (at the joiner, then at the member that handles it), removal, certificate replacement, leaving, pool creation, creating,
+/// (at the joiner, then at the member that handles it), removal, certificate replacement, key rotation, leaving, pool creation, creating,
 /// changing and deleting an instance, moving an instance, refreshing a copy, creating, restoring and deleting a snapshot,
 /// changing a network forward, and creating, changing, renaming, restoring, moving and deleting a custom volume.
-pub const NAMES: [&str; 52] = [
+pub const NAMES: [&str; 57] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -30,6 +30,11 @@ pub const NAMES: [&str; 52] = [
     "member: join cancelled",
     "member: removed",
     "certificate: replaced",
+    "keys: begun",
+    "keys: trusted",
+    "keys: signed",
+    "keys: presented",
+    "keys: finished",
     "address: verified",
     "leave: pools deleted",
     "leave: replica replaced",

@@ -67,6 +67,8 @@ pub const EVENT_BYTES_MAX: usize = 4 << 20;
 pub const JOIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which the join of a silent joiner is cancelled and its token is valid again.
 pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for which a request waits for the end of a key rotation.
+pub const KEY_ROTATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout of a read or write of the cluster database.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that a joiner waits for further data of the cluster database before it gives up.

@@ -55,7 +55,7 @@ pub struct ClusterCertificatePut {
     pub cluster_certificate_key: String,
 }
 
-/// The tokens that became invalid with the old certificate. LXD's response is empty.
+/// The tokens that became invalid with the old certificate or keys. LXD's response is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct VoidTokens {

@@ -10,6 +10,9 @@ pub const IDEMPOTENCY_KEY: &str = "idempotency_key";
 /// The extension for backups of the cluster database. LXD does not have it.
 pub const CLUSTER_BACKUP: &str = "cluster_backup";
 
+/// The extension for the rotation of the members' authority. LXD does not have it.
+pub const KEY_ROTATION: &str = "cluster_key_rotation";
+
 /// The extension for the state of members, of LXD 5.21.
 pub const MEMBER_STATE: &str = "cluster_member_state";
 
@@ -172,4 +175,5 @@ pub const ALL: &[&str] = &[
     "clustering_evacuation_plan",
     "clustering_reboot",
     CLUSTER_BACKUP,
+    KEY_ROTATION,
 ];

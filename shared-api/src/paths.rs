@@ -11,6 +11,7 @@ pub const CLUSTER_BACKUP: &str = "/1.0/cluster/backup";
 pub const CLUSTER_CERTIFICATE: &str = "/1.0/cluster/certificate";
 pub const CLUSTER_GROUPS: &str = "/1.0/cluster/groups";
 pub const CLUSTER_GROUP: &str = "/1.0/cluster/groups/{name}";
+pub const CLUSTER_KEYS: &str = "/1.0/cluster/keys";
 pub const CLUSTER_MEMBERS: &str = "/1.0/cluster/members";
 pub const CLUSTER_MEMBER: &str = "/1.0/cluster/members/{name}";
 pub const CLUSTER_MEMBER_EVACUATION: &str = "/1.0/cluster/members/{name}/evacuation";

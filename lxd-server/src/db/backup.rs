@@ -2,6 +2,7 @@
 //! `_backup` with everything else that a new cluster needs.
 
 use super::Tx;
+use super::tables::key_rotation;
 use crate::error::{Error, ErrorContext, Result};
 use jiff::Timestamp;
 use replicated_sqlite::{Connection, OpenOptions};
@@ -38,6 +39,9 @@ pub struct Manifest {
     pub authority_certificate: String,
     /// The key of the authority in PEM.
     pub authority_key: String,
+    /// The certificates of further authorities in PEM, during a rotation.
+    #[serde(default)]
+    pub also_trusted: String,
     /// The cluster certificate in PEM.
     pub cluster_certificate: String,
     /// The key of the cluster certificate in PEM.
@@ -113,6 +117,14 @@ pub fn keep_data(tx: &mut Tx<'_>) -> Result<()> {
         tx.execute(change).context("forget unfinished work")?;
     }
     Ok(())
+}
+
+/// Forgets a key rotation that was in progress, because later ones may have replaced its authority.
+pub fn forget_rotation(tx: &mut Tx<'_>) -> Result<()> {
+    // Backups of earlier versions do not have the table.
+    let table = sqlx::query("SELECT 1 FROM sqlite_schema WHERE name = 'key_rotation'");
+    let table = tx.fetch_optional(table).context("look for a key rotation")?;
+    if table.is_some() { key_rotation::end(tx) } else { Ok(()) }
 }
 
 /// Returns the number of objects of each kind.

@@ -40,6 +40,7 @@ pub const SCHEMA: &[&str] = &[
     include_str!("../../migrations/0014_load_balancers.sql"),
     include_str!("../../migrations/0015_zones.sql"),
     include_str!("../../migrations/0016_evacuations.sql"),
+    include_str!("../../migrations/0017_key_rotation.sql"),
 ];
 
 /// The schema version of the cluster database that this daemon supports.

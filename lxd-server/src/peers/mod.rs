@@ -9,6 +9,7 @@ pub mod reconnect;
 mod remote;
 mod remotes;
 mod replica;
+mod revocable;
 mod stopped;
 pub mod streams;
 mod transport;
@@ -30,6 +31,7 @@ use crate::tls::{self, Acceptors, ReplicaHandler};
 use clients::Clients;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use revocable::Revocable;
 use rustls::pki_types::CertificateDer;
 use std::sync::{Arc, PoisonError, RwLock};
 use tokio::net::TcpStream;
@@ -49,7 +51,7 @@ impl Node {
     pub fn new(replica: Arc<Replica>, tls: &tls::Store) -> Result<Arc<Self>> {
         let public = tls::public_server(&tls.public())?;
         let serving = replica.cluster.is_some().then(|| replica.clone());
-        let acceptor = serving.as_ref().map(|replica| replica.acceptor.clone());
+        let acceptor = serving.as_ref().map(|replica| replica.keys().acceptor.clone());
         let acceptors = watch::Sender::new(Acceptors { public, replica: acceptor });
         Ok(Arc::new(Self {
             current: RwLock::new(replica),
@@ -87,7 +89,7 @@ impl Node {
 
     /// Accepts connections from other replicas for this replica from now on, or for none.
     pub fn serve_streams(&self, replica: Option<Arc<Replica>>) {
-        let acceptor = replica.as_ref().map(|replica| replica.acceptor.clone());
+        let acceptor = replica.as_ref().map(|replica| replica.keys().acceptor.clone());
         *self.serving.write().unwrap_or_else(PoisonError::into_inner) = replica;
         self.acceptors.send_modify(|acceptors| acceptors.replica = acceptor);
     }
@@ -116,7 +118,10 @@ impl ReplicaHandler for Node {
         async move {
             let Some(replica) = replica else { return };
             match transport::sender(&peer, &replica.membership) {
-                Ok(from) => replica.db.serve(from, stream).await,
+                Ok(from) => {
+                    let stream = Revocable::new(stream, peer, replica.keys.subscribe());
+                    replica.db.serve(from, stream).await;
+                }
                 Err(error) => {
                     tracing::warn!("Rejected a connection from a replica: {}", error.chain());
                 }

@@ -7,12 +7,14 @@ use super::{MovedMembers, NewAddress, Transport};
 use crate::db::SCHEMA;
 use crate::db::tables::{cluster_certificate, members};
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::tls::{self, Authority, KeyPair, Membership, write_files};
+use crate::tls::{self, Authority, KeyPair, Membership, ReplicaKeys, write_files};
 use replicated_sqlite::{Db, Options};
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// An open replica.
 pub struct Replica {
@@ -20,16 +22,13 @@ pub struct Replica {
     pub directory: String,
     /// The identity of its cluster and its node id.
     pub membership: Membership,
-    /// The authority that signs the members' keys.
-    pub authority: Arc<Authority>,
-    /// TLS settings for connections from other replicas.
-    pub acceptor: Arc<rustls::ServerConfig>,
     /// The cluster certificate, or `None` on a standalone server.
     pub cluster: Option<Arc<KeyPair>>,
     /// The database.
     pub db: Db,
     /// Members whose new addresses are not in the database yet.
     pub moved: MovedMembers,
+    pub(super) keys: watch::Sender<Arc<ReplicaKeys>>,
     path: PathBuf,
 }
 
@@ -97,30 +96,31 @@ impl Replica {
         if !path.exists() {
             return Err(Error::new(Kind::Lost, "The replica's directory is missing"));
         }
-        let authority = Authority::load(&path)?.context("find the members' authority")?;
-        let key_pair = KeyPair::load(&path, "node")?.context("find this member's certificate")?;
-        let membership = Membership::of_certificate(key_pair.der())?;
+        let keys = ReplicaKeys::load(&path)?;
+        let membership = keys.membership()?;
+        let keys = watch::Sender::new(Arc::new(keys));
         let moved = MovedMembers::load(&path)?;
-        let transport = Transport::new(&authority, &key_pair, membership.clone(), moved.clone())?;
+        let transport = Transport::new(keys.clone(), membership.clone(), moved.clone());
         let cluster = KeyPair::load(&path, "cluster")?.map(Arc::new);
-        let acceptor = tls::replica_server(&authority, &key_pair)?;
         let who = replicated_sqlite::MemberIdentity {
             cluster: membership.cluster.clone(),
             incarnation: membership.incarnation,
             node: membership.node,
         };
         let db = Db::open(&path, who, transport, options).await?;
-        let authority = Arc::new(authority);
-        Ok(Self {
-            directory: directory.to_owned(),
-            membership,
-            authority,
-            acceptor,
-            cluster,
-            db,
-            moved,
-            path,
-        })
+        Ok(Self { directory: directory.to_owned(), membership, keys, cluster, db, moved, path })
+    }
+
+    /// Returns the present keys and certificates.
+    pub fn keys(&self) -> Arc<ReplicaKeys> {
+        self.keys.borrow().clone()
+    }
+
+    /// Takes the next step towards a new authority, see [`ReplicaKeys::advance`].
+    pub fn advance_keys(&self, new: &Authority, member_keys: BTreeSet<String>) -> Result<()> {
+        let keys = self.keys().advance(&self.path, new, member_keys)?;
+        self.keys.send_replace(Arc::new(keys));
+        Ok(())
     }
 
     /// Returns the same replica with another cluster certificate, or without one.
@@ -128,8 +128,7 @@ impl Replica {
         Self {
             directory: self.directory.clone(),
             membership: self.membership.clone(),
-            authority: self.authority.clone(),
-            acceptor: self.acceptor.clone(),
+            keys: self.keys.clone(),
             cluster: cluster.map(Arc::new),
             db: self.db.clone(),
             moved: self.moved.clone(),

@@ -6,7 +6,7 @@ use crate::db::backup::Backup;
 use crate::db::tables::cluster_certificate;
 use crate::db::tables::members::{self, Member};
 use crate::error::{Error, ErrorContext, Result};
-use crate::tls::{self, Authority, KeyPair, Membership, NewFile, write_files};
+use crate::tls::{self, Authority, KeyPair, Membership, NewFile, ReplicaKeys, write_files};
 use replicated_sqlite::{Db, LogEnd, MemberIdentity, Network, NodeId, Options};
 use shared_api::paths;
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,15 +118,23 @@ pub fn archive(replica: &Path) -> Result<PathBuf> {
 
 /// Creates a replica from a backup, with `own` as the only member whose replica counts. Returns its directory below
 /// `database`. The file of the backup must be there, too, and is moved.
+///
+/// If `former` is a replica of the same cluster, its authority is kept. That of the backup may have been replaced since.
 pub async fn restore_replica(
     database: &Path,
     (backup, file): (Backup, &Path),
     own: &Member,
+    former: Option<&Path>,
 ) -> Result<String> {
     let manifest = backup.into_database()?;
     let incarnation = next_incarnation(manifest.incarnation);
     let membership = Membership { cluster: manifest.cluster, incarnation, node: own.id };
-    let authority = Authority::from_pem(manifest.authority_certificate, manifest.authority_key)?;
+    // The files of the former replica may be damaged.
+    let authority = match former.and_then(|former| ReplicaKeys::load(former).ok()) {
+        Some(keys) if keys.membership()?.cluster == membership.cluster => keys.authority,
+        _ => Authority::from_pem(manifest.authority_certificate, manifest.authority_key)?
+            .also_trusting(manifest.also_trusted),
+    };
     let (key, public) = tls::member_key()?;
     let parts = Accepted {
         member: KeyPair::from_pem(authority.sign(&public, &membership)?, key)?,

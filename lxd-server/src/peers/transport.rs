@@ -1,23 +1,24 @@
 //! Connections between replicas. They use mutual TLS on the API port and are distinguished from HTTP by ALPN.
 
 use super::MovedMembers;
+use super::revocable::Revocable;
 use crate::error::{ErrorContext, Result};
 use crate::limits;
-use crate::tls::{self, Authority, KeyPair, Membership};
+use crate::tls::{Membership, ReplicaKeys};
 use replicated_sqlite::{Network, NodeId};
 use rustix::net::sockopt::set_tcp_thin_linear_timeouts;
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::io;
 use std::sync::Arc;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// Connects to the replicas of other members.
 #[derive(Clone)]
 pub struct Transport {
-    config: Arc<ClientConfig>,
+    keys: watch::Sender<Arc<ReplicaKeys>>,
     own: Membership,
     moved: MovedMembers,
 }
@@ -25,17 +26,16 @@ pub struct Transport {
 impl Transport {
     /// Creates a transport that authenticates as this member.
     pub fn new(
-        authority: &Authority,
-        key_pair: &KeyPair,
+        keys: watch::Sender<Arc<ReplicaKeys>>,
         own: Membership,
         moved: MovedMembers,
-    ) -> Result<Self> {
-        Ok(Self { config: tls::replica_client(authority, key_pair)?, own, moved })
+    ) -> Self {
+        Self { keys, own, moved }
     }
 }
 
 impl Network for Transport {
-    type Stream = TlsStream<TcpStream>;
+    type Stream = Revocable<TlsStream<TcpStream>>;
 
     async fn connect(&self, target: NodeId, address: &str) -> io::Result<Self::Stream> {
         // The certificate must contain this name, so the connection reaches the intended member or fails.
@@ -47,7 +47,11 @@ impl Network for Transport {
             // Lost packets are retransmitted at a constant rate. With exponential backoff, a bad network would silence
             // a member for longer than the others wait.
             set_tcp_thin_linear_timeouts(&stream, true)?;
-            TlsConnector::from(self.config.clone()).connect(name, stream).await
+            let connector = TlsConnector::from(self.keys.borrow().connector.clone());
+            let stream = connector.connect(name, stream).await?;
+            let peer = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+            let peer = peer.ok_or(io::ErrorKind::InvalidData)?;
+            Ok(Revocable::new(stream, peer, self.keys.subscribe()))
         };
         tokio::time::timeout(limits::PEER_TIMEOUT, connect).await?
     }

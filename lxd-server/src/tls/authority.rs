@@ -3,7 +3,7 @@
 //! The certificates carry cluster id, incarnation and node id as DNS names, so TLS checks that the peer is the intended
 //! member. Their dates are ignored, because a wrong clock must not stop a cluster.
 
-use super::{KeyPair, NewFile};
+use super::{KeyPair, NewFile, read_file};
 use crate::error::{Error, ErrorContext, Result};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, IsCa, Issuer, PKCS_ECDSA_P256_SHA256,
@@ -11,6 +11,9 @@ use rcgen::{
 };
 use std::path::Path;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+
+/// The file with the certificates of further authorities, which is only filled during a rotation.
+const ALSO_TRUSTED: &str = "trusted.crt";
 
 /// The identity of a member's replica, as stated by its certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,10 +66,15 @@ impl Membership {
 }
 
 /// The certificate authority: a certificate and its key. Every member has a copy.
-pub struct Authority(KeyPair);
+///
+/// All authorities of a cluster have the same name, so only the key determines which one has signed a certificate.
+pub struct Authority {
+    key_pair: KeyPair,
+    also_trusted: String,
+}
 
 impl Authority {
-    /// Creates an authority, when a server starts for the first time.
+    /// Creates an authority, when a server starts for the first time or the keys are rotated.
     pub fn generate(cluster: &str) -> Result<Self> {
         let mut params =
             CertificateParams::new(Vec::new()).context("create the certificate authority")?;
@@ -80,38 +88,52 @@ impl Authority {
 
     /// Loads an authority that another member sent.
     pub fn from_pem(certificate: String, key: String) -> Result<Self> {
-        Ok(Self(KeyPair::from_pem(certificate, key)?))
+        Ok(Self { key_pair: KeyPair::from_pem(certificate, key)?, also_trusted: String::new() })
     }
 
-    /// Reads `authority.crt` and `authority.key` from a replica's directory.
+    /// Returns the same authority, beside which those with these certificates in PEM are trusted.
+    pub fn also_trusting(&self, certificates: String) -> Self {
+        Self { key_pair: self.key_pair.clone(), also_trusted: certificates }
+    }
+
+    /// Returns the certificates of further trusted authorities in PEM. They only exist during a rotation.
+    pub fn also_trusted(&self) -> &str {
+        &self.also_trusted
+    }
+
+    /// Reads [`Self::files`] from a replica's directory.
     pub fn load(dir: &Path) -> Result<Option<Self>> {
-        Ok(KeyPair::load(dir, "authority")?.map(Self))
+        let also_trusted = read_file(&dir.join(ALSO_TRUSTED))?.unwrap_or_default();
+        Ok(KeyPair::load(dir, "authority")?.map(|key_pair| Self { key_pair, also_trusted }))
     }
 
-    /// Returns the content of both files.
-    pub fn files(&self) -> [NewFile<'_>; 2] {
-        self.0.files("authority")
+    /// Returns the content of `authority.key`, `authority.crt` and `trusted.crt`.
+    pub fn files(&self) -> [NewFile<'_>; 3] {
+        let [key, certificate] = self.key_pair.files("authority");
+        [
+            key,
+            certificate,
+            NewFile { name: ALSO_TRUSTED.into(), content: &self.also_trusted, mode: 0o644 },
+        ]
     }
 
     /// Returns certificate and key.
     pub fn key_pair(&self) -> &KeyPair {
-        &self.0
+        &self.key_pair
     }
 
     /// Signs the key of a member again, with another identity. Returns the certificate as PEM.
     pub fn renew(&self, key_pair: &KeyPair, member: &Membership) -> Result<String> {
-        let (_, certificate) =
-            X509Certificate::from_der(key_pair.der()).context("parse a member's certificate")?;
-        self.sign(certificate.public_key().raw, member)
+        self.sign(public_key(key_pair.der())?, member)
     }
 
     /// Signs a member's public key (DER of its SubjectPublicKeyInfo) and returns the certificate as PEM.
     pub fn sign(&self, public_key: &[u8], member: &Membership) -> Result<String> {
         let key = SubjectPublicKeyInfo::from_der(public_key)
             .map_err(|_| Error::invalid("The member's public key is malformed"))?;
-        let own = rcgen::KeyPair::from_pem(self.0.secret_key())
+        let own = rcgen::KeyPair::from_pem(self.key_pair.secret_key())
             .context("parse the certificate authority's key")?;
-        let issuer = Issuer::from_ca_cert_pem(&self.0.certificate, own)
+        let issuer = Issuer::from_ca_cert_pem(&self.key_pair.certificate, own)
             .context("parse the certificate authority")?;
         let mut params =
             CertificateParams::new(member.names()).context("create the member's certificate")?;
@@ -126,6 +148,13 @@ pub fn member_key() -> Result<(String, Vec<u8>)> {
     let key =
         rcgen::KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).context("create the member's key")?;
     Ok((key.serialize_pem(), key.subject_public_key_info()))
+}
+
+/// Returns the public key in a certificate, as DER of its SubjectPublicKeyInfo.
+pub(super) fn public_key(der: &[u8]) -> Result<&[u8]> {
+    let (_, certificate) =
+        X509Certificate::from_der(der).context("parse a member's certificate")?;
+    Ok(certificate.tbs_certificate.subject_pki.raw)
 }
 
 #[cfg(test)]

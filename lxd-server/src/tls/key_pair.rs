@@ -1,6 +1,6 @@
 //! Certificates with their private keys.
 
-use super::{NewFile, write_files};
+use super::{NewFile, read_file, write_files};
 use crate::clock;
 use crate::error::{ErrorContext, Result};
 use rcgen::{
@@ -10,7 +10,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha2::{Digest, Sha256};
 use std::fmt;
-use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use std::time::Duration;
 const LIFETIME: Duration = Duration::from_secs(3652 * 24 * 60 * 60);
 
 /// A certificate and its private key. `Debug` does not print the key.
+#[derive(Clone)]
 pub struct KeyPair {
     /// The certificate as PEM.
     pub certificate: String,
@@ -67,14 +67,7 @@ impl KeyPair {
 
     /// Reads `NAME.crt` and `NAME.key`. Returns `None` if one of them is missing.
     pub fn load(dir: &Path, name: &str) -> Result<Option<Self>> {
-        let read = |kind: &str| {
-            let path = dir.join(format!("{name}.{kind}"));
-            match std::fs::read_to_string(&path) {
-                Ok(text) => Ok(Some(text)),
-                Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-                Err(error) => Err(error).context(format_args!("read {}", path.display())),
-            }
-        };
+        let read = |kind: &str| read_file(&dir.join(format!("{name}.{kind}")));
         match (read("crt")?, read("key")?) {
             (Some(certificate), Some(key)) => Self::from_pem(certificate, key).map(Some),
             _ => Ok(None),

@@ -5,12 +5,14 @@
 mod authority;
 mod key_pair;
 mod port;
+mod replica_keys;
 mod settings;
 mod verify;
 
 pub use authority::{Authority, Membership, member_key};
 pub use key_pair::{KeyPair, fingerprint};
 pub use port::{Acceptors, ReplicaHandler};
+pub use replica_keys::{ReplicaKeys, RotationStep};
 pub use settings::{
     REPLICA_PROTOCOL, pinned_client, public_server, replica_client, replica_server,
 };
@@ -94,6 +96,15 @@ pub fn write_files(dir: &Path, files: &[NewFile<'_>]) -> Result<()> {
         fs::File::open(dir)?.sync_all()
     };
     write().context(format_args!("write files in {}", dir.display()))
+}
+
+/// Returns the content of a file, or `None` if it is missing.
+fn read_file(path: &Path) -> Result<Option<String>> {
+    match fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error).context(format_args!("read {}", path.display())),
+    }
 }
 
 fn is_current(dir: &Path, file: &NewFile<'_>) -> bool {

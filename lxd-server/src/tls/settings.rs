@@ -6,6 +6,8 @@ use crate::error::{ErrorContext, Result};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::version::TLS13;
@@ -25,10 +27,7 @@ pub fn public_server(key_pair: &KeyPair) -> Result<Arc<ServerConfig>> {
 
 /// Returns the settings for accepting replica streams from members whose certificate `authority` signed.
 pub fn replica_server(authority: &Authority, node: &KeyPair) -> Result<Arc<ServerConfig>> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots(authority)?, PROVIDER.clone())
-        .build()
-        .context("load the certificate authority")?;
-    server(Arc::new(MemberClient(verifier)), node, &[REPLICA_PROTOCOL])
+    server(Arc::new(member_verifier(authority)?), node, &[REPLICA_PROTOCOL])
 }
 
 /// Returns the settings for requests to the server whose certificate has this fingerprint.
@@ -45,6 +44,14 @@ pub fn replica_client(authority: &Authority, node: &KeyPair) -> Result<Arc<Clien
     let mut config = client(Arc::new(MemberServer(verifier)), node)?;
     config.alpn_protocols = vec![REPLICA_PROTOCOL.to_vec()];
     Ok(Arc::new(config))
+}
+
+/// Returns a verifier for the certificates of members.
+pub(super) fn member_verifier(authority: &Authority) -> Result<MemberClient> {
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots(authority)?, PROVIDER.clone())
+        .build()
+        .context("load the certificate authority")?;
+    Ok(MemberClient(verifier))
 }
 
 fn server(
@@ -75,5 +82,10 @@ fn client(verifier: Arc<dyn ServerCertVerifier>, key_pair: &KeyPair) -> Result<C
 fn roots(authority: &Authority) -> Result<Arc<RootCertStore>> {
     let mut roots = RootCertStore::empty();
     roots.add(authority.key_pair().der().clone()).context("load the certificate authority")?;
+    for other in CertificateDer::pem_slice_iter(authority.also_trusted().as_bytes()) {
+        roots
+            .add(other.context("parse a trusted authority")?)
+            .context("load a trusted authority")?;
+    }
     Ok(Arc::new(roots))
 }

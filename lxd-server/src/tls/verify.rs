@@ -125,6 +125,13 @@ impl ServerCertVerifier for MemberServer {
 #[derive(Debug)]
 pub(super) struct MemberClient(pub(super) Arc<dyn ClientCertVerifier>);
 
+impl MemberClient {
+    /// Returns whether a trusted authority has signed this certificate.
+    pub(super) fn trusts(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.0.verify_client_cert(certificate, &[], fixed_time()).is_ok()
+    }
+}
+
 impl ClientCertVerifier for MemberClient {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]

@@ -37,6 +37,7 @@ mod instance_snapshots;
 mod instance_templates;
 mod instances;
 mod joins;
+mod key_rotation;
 mod kills;
 mod moves;
 mod network_traffic;

@@ -18,6 +18,7 @@ mod rename;
 mod restore;
 mod revoke_token;
 mod role;
+mod rotate_keys;
 mod set;
 mod set_address;
 mod show;
@@ -65,6 +66,7 @@ enum Verb {
     Restore(restore::Arguments),
     RevokeToken(revoke_token::Arguments),
     Role(role::Group),
+    RotateKeys(rotate_keys::Arguments),
     Set(set::Arguments),
     SetAddress(set_address::Arguments),
     Show(show::Arguments),
@@ -92,6 +94,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Restore(arguments) => restore::run(ctx, arguments).await,
         Verb::RevokeToken(arguments) => revoke_token::run(ctx, arguments).await,
         Verb::Role(group) => role::run(ctx, group).await,
+        Verb::RotateKeys(arguments) => rotate_keys::run(ctx, arguments).await,
         Verb::Set(arguments) => set::run(ctx, arguments).await,
         Verb::SetAddress(arguments) => set_address::run(ctx, arguments).await,
         Verb::Show(arguments) => show::run(ctx, arguments).await,

@@ -51,6 +51,14 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         "Successfully updated cluster certificates for remote {}",
         resource.remote
     ))?;
+    report_void_tokens(ctx, invalidated)
+}
+
+/// Names the tokens that are no longer valid.
+pub(super) fn report_void_tokens(
+    ctx: &Context,
+    invalidated: Option<VoidTokens>,
+) -> anyhow::Result<()> {
     let invalidated = invalidated.unwrap_or_default().void_tokens;
     if !invalidated.is_empty() {
         ctx.ui.remark(format_args!(

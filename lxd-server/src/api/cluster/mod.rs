@@ -1,4 +1,4 @@
-//! `/1.0/cluster`: creating, joining and disabling a cluster, its certificate and its backups.
+//! `/1.0/cluster`: creating, joining and disabling a cluster, its certificate, its keys and its backups.
 
 mod groups;
 mod members;
@@ -23,6 +23,7 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER, get(show).put(put))
         .route(paths::CLUSTER_BACKUP, get(back_up))
         .route(paths::CLUSTER_CERTIFICATE, routing::put(put_certificate))
+        .route(paths::CLUSTER_KEYS, routing::post(rotate_keys))
         .merge(groups::routes())
         .merge(members::routes())
 }
@@ -47,6 +48,10 @@ async fn put_certificate(
     Body(request): Body<ClusterCertificatePut>,
 ) -> Result<Sync<VoidTokens>> {
     cluster::replace_certificate(&ctx, &request, &caller).await.map(Sync)
+}
+
+async fn rotate_keys(Admin(caller): Admin, State(ctx): State<Context>) -> Result<Sync<VoidTokens>> {
+    cluster::rotate_keys(&ctx, &caller).await.map(Sync)
 }
 
 /// Sends a backup of the cluster database. It contains private keys, so it is only for administrators.

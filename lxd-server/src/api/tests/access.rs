@@ -21,6 +21,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("GET", "/1.0/cluster", "--++"),
     ("PUT", "/1.0/cluster", "---+"),
     ("GET", "/1.0/cluster/backup", "---+"),
+    ("POST", "/1.0/cluster/keys", "---+"),
     ("GET", "/1.0/cluster/groups", "--++"),
     ("POST", "/1.0/cluster/groups", "---+"),
     ("GET", "/1.0/cluster/groups/{name}", "--++"),

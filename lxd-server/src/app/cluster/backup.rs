@@ -98,7 +98,8 @@ async fn write(ctx: &Context, path: &Path) -> Result<()> {
     let replica = ctx.node.replica();
     replica.db.copy_to(path).await.context("copy the database")?;
     let cluster = replica.cluster.as_ref().context("find the cluster's certificate")?;
-    let authority = replica.authority.key_pair();
+    let keys = replica.keys();
+    let authority = keys.authority.key_pair();
     let manifest = Manifest {
         created_at: clock::now(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -107,6 +108,7 @@ async fn write(ctx: &Context, path: &Path) -> Result<()> {
         incarnation: replica.membership.incarnation,
         authority_certificate: authority.certificate.clone(),
         authority_key: authority.secret_key().to_owned(),
+        also_trusted: keys.authority.also_trusted().to_owned(),
         cluster_certificate: cluster.certificate.clone(),
         cluster_key: cluster.secret_key().to_owned(),
     };

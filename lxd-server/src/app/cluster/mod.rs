@@ -24,6 +24,7 @@ pub use membership::groups::{
     GroupPatch, create_group, delete_group, group, groups, patch_group, rename_group, replace_group,
 };
 pub use membership::invite::{Credential, admit, invite, revoke, token_operations};
+pub use membership::key_rotation::{follow_key_rotations, rotate_keys};
 pub use membership::preflight::{check_joiner, connection_failures, reach};
 pub use membership::remove::{removal, remove};
 pub use membership::rename::rename_member;

@@ -85,6 +85,8 @@ pub struct Accepted {
     pub authority_certificate: String,
     /// The key of the members' authority in PEM.
     pub authority_key: String,
+    /// The certificates of further authorities in PEM, during a rotation.
+    pub also_trusted: String,
     /// The cluster's public certificate in PEM.
     pub cluster_certificate: String,
     /// The key of the public certificate in PEM.

@@ -90,7 +90,8 @@ pub(super) async fn run(arguments: &Restore) -> Result<()> {
         take_place(&dir, &mut backup, &own, &server).await?;
     }
     let former = former.map(|former| peers::archive(&former)).transpose()?;
-    let directory = peers::restore_replica(&database, (backup, &copy), &own).await?;
+    let directory =
+        peers::restore_replica(&database, (backup, &copy), &own, former.as_deref()).await?;
     let mut config = local.config().await?;
     if arguments.address.is_some() {
         config.remove(HTTPS_ADDRESS);
@@ -204,6 +205,7 @@ fn adapt(backup: &mut Backup, own: &Member) -> Result<()> {
         members::set_address(tx, own.id, &own.address)?;
         client_tokens::delete_all(tx)?;
         tokens::delete_all(tx)?;
+        backup::forget_rotation(tx)?;
         backup::keep_data(tx)
     })
 }

@@ -376,8 +376,9 @@ mod tests {
 
     #[test]
     fn a_new_id_applies_to_all_tables() {
-        // Roles are not kept. The others record former ids.
-        let others = ["joins", "nodes_roles", "removals", "requests", "tokens"];
+        // Roles and the progress of a rotation are not kept. The others record former ids.
+        let others =
+            ["joins", "key_rotation_members", "nodes_roles", "removals", "requests", "tokens"];
         for table in SCHEMA.iter().flat_map(|step| step.split("CREATE TABLE ").skip(1)) {
             let (name, columns) = table.split_once(" (").unwrap();
             let columns = columns.split(") STRICT").next().unwrap();

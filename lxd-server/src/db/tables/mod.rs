@@ -11,6 +11,7 @@ pub mod evacuations;
 pub mod groups;
 pub mod images;
 pub mod instances;
+pub mod key_rotation;
 pub mod load_balancers;
 pub mod members;
 pub mod moves;

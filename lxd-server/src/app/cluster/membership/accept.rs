@@ -3,6 +3,7 @@
 //! Until its activation, the joiner is a row in state "joining" that gets a replica and no role. If the joiner dies,
 //! the leader cancels the join (see `leader/joiners.rs`).
 
+use super::key_rotation;
 use crate::app::cluster::{self, Accept, Accepted};
 use crate::app::everywhere::{Networks, ObjectKind, Pools};
 use crate::clock;
@@ -34,6 +35,7 @@ pub async fn accept(ctx: &Context, fingerprint: &str, request: &Accept) -> Resul
         if !join.name.is_empty() && join.name != name {
             return Err(Error::forbidden("No matching cluster join operation found"));
         }
+        key_rotation::require_finished(tx)?;
         if let Some(former) = join.node {
             members::remove(tx, former)?;
         }
@@ -61,14 +63,16 @@ pub(in crate::app::cluster) fn acceptance(
     members: Vec<members::Member>,
 ) -> Result<Accepted> {
     let replica = ctx.node.replica();
+    let keys = replica.keys();
     let membership = Membership { node, ..replica.membership.clone() };
     let cluster = replica.cluster.as_ref().context("find the cluster's certificate")?;
     let others = members.into_iter().filter(|member| member.state == members::State::Member);
     Ok(Accepted {
         node,
-        certificate: replica.authority.sign(key, &membership)?,
-        authority_certificate: replica.authority.key_pair().certificate.clone(),
-        authority_key: replica.authority.key_pair().secret_key().to_owned(),
+        certificate: keys.authority.sign(key, &membership)?,
+        authority_certificate: keys.authority.key_pair().certificate.clone(),
+        authority_key: keys.authority.key_pair().secret_key().to_owned(),
+        also_trusted: keys.authority.also_trusted().to_owned(),
         cluster_certificate: cluster.certificate.clone(),
         cluster_key: cluster.secret_key().to_owned(),
         members: others

@@ -67,7 +67,8 @@ fn check(certificate: &str, key: &str) -> Result<()> {
     Ok(())
 }
 
-fn void_tokens(tx: &mut Tx<'_>) -> Result<VoidTokens> {
+/// Deletes all unused tokens and cancels all joins.
+pub(super) fn void_tokens(tx: &mut Tx<'_>) -> Result<VoidTokens> {
     let mut void = VoidTokens::default();
     for join in tokens::joins(tx)? {
         accept::delete_join(tx, &join)?;

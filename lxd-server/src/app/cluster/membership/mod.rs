@@ -5,6 +5,7 @@ pub(super) mod certificate;
 pub(super) mod edit;
 pub(super) mod groups;
 pub(super) mod invite;
+pub(super) mod key_rotation;
 pub(super) mod preflight;
 pub(super) mod remove;
 pub(super) mod rename;

@@ -71,7 +71,9 @@ async fn check_removal(ctx: &Context) -> Result<Option<String>> {
 /// replica.
 pub(super) async fn removal(ctx: &Context) -> Result<Option<Removal>> {
     let replica = ctx.node.replica();
-    if !replica.is_placeholder() && !replica.db.status().is_removed() {
+    let status = replica.db.status();
+    // After a key rotation, the replica of a removed server cannot connect to learn of its removal.
+    if !replica.is_placeholder() && !status.is_removed() && status.quorum {
         return Ok(None);
     }
     match ask(ctx).await {

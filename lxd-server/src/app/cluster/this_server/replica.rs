@@ -47,7 +47,8 @@ pub(super) async fn prepare(
         authority: Authority::from_pem(
             accepted.authority_certificate.clone(),
             accepted.authority_key.clone(),
-        )?,
+        )?
+        .also_trusting(accepted.also_trusted.clone()),
         member: KeyPair::from_pem(accepted.certificate.clone(), key)?,
         cluster: KeyPair::from_pem(
             accepted.cluster_certificate.clone(),
