@@ -41,6 +41,11 @@ pub enum Command {
     /// Run the daemon
     #[command(alias = "")]
     Daemon,
+    /// Run the daemon as a witness, which votes but has no instances
+    ///
+    /// With a witness on a third machine, either member of a cluster of two can fail. The first start joins the cluster
+    /// with a token from "lxc cluster add NAME --witness". Later starts need no token and ignore the options.
+    Witness(Witness),
     /// Configure this server, standalone or as a cluster member
     Init(Init),
     /// Wait until the daemon is ready to serve requests
@@ -157,6 +162,17 @@ pub struct Init {
     /// With --network-address: password with which clients add themselves to the trust list
     #[arg(long, value_name = "PASSWORD")]
     pub trust_password: Option<String>,
+}
+
+/// Arguments of `lxd witness`.
+#[derive(Debug, Args)]
+pub struct Witness {
+    /// Address at which the members reach the witness [default: the first one of this host, port 8443]
+    #[arg(long, value_name = "ADDRESS")]
+    pub address: Option<String>,
+    /// Read the join token from this file instead of standard input
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
 }
 
 /// Arguments of `lxd waitready`.

@@ -8,7 +8,8 @@ use crate::app::trust::credentials::Attempts;
 use crate::app::trust::unknown_certificates::UnknownCertificates;
 use crate::app::warnings::{self, Problems};
 use crate::app::{actions, cluster, images, instances, server_config, volumes};
-use crate::args::{self, Global};
+use crate::args::{self, Global, Witness};
+use crate::commands;
 use crate::context::{Context, Parts};
 use crate::data_directory;
 use crate::db::{Database, Local};
@@ -45,17 +46,27 @@ const HANDOVER: Duration = Duration::from_secs(2);
 /// Time for which unfinished jobs of an earlier run may delay the start.
 const RECOVERY: Duration = Duration::from_secs(10);
 
-/// Runs the daemon until it is stopped.
-pub fn run(global: &Global) -> Result<()> {
+/// Number of threads for the tasks of a witness. One for each core would only take memory.
+const WITNESS_THREADS: usize = 2;
+
+/// Runs the daemon until it is stopped. `witness` contains the arguments of `lxd witness`.
+pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
     let events = Events::default();
     logging::start(global, &events)?;
     #[cfg(debug_assertions)]
     args::fail_at().map_or(Ok(()), |name| failpoint::choose(&name))?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    runtime.context("start the runtime")?.block_on(async {
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    if witness.is_some() {
+        runtime.worker_threads(WITNESS_THREADS);
+    }
+    runtime.enable_all().build().context("start the runtime")?.block_on(async {
         let dir = args::directory();
         let _reserved = data_directory::reserve(&dir)?;
-        let ctx = start(&dir, global.group.as_deref(), events).await?;
+        let group = global.group.as_deref();
+        let ctx = match witness {
+            Some(witness) => start_witness(&dir, group, events, witness).await?,
+            None => start(&dir, group, events).await?,
+        };
         let reason = wait_for_stop(&ctx).await?;
         stop(&ctx, reason).await;
         Ok(())
@@ -64,7 +75,31 @@ pub fn run(global: &Global) -> Result<()> {
 
 /// Opens the databases, serves the API, then starts storage, networks and instances in the background.
 pub async fn start(dir: &Path, group: Option<&str>, events: Events) -> Result<Context> {
+    serve(open(dir, events).await?, group).await
+}
+
+/// Like [`start`], but only for a witness or an unused server, which then joins a cluster.
+async fn start_witness(
+    dir: &Path,
+    group: Option<&str>,
+    events: Events,
+    arguments: &Witness,
+) -> Result<Context> {
     let ctx = open(dir, events).await?;
+    let started = async {
+        cluster::check_witness(&ctx).await?;
+        commands::join_at_first_start(&serve(ctx.clone(), group).await?, arguments).await
+    };
+    if let Err(error) = started.await {
+        stop(&ctx, StopReason::Restart).await;
+        return Err(error);
+    }
+    Ok(ctx)
+}
+
+/// Serves the API and starts all background work.
+async fn serve(ctx: Context, group: Option<&str>) -> Result<Context> {
+    let dir = &ctx.dir;
     if let Ok(own) = cluster::own(&ctx).await {
         ctx.events.set_location(own.id, &own.name);
     }

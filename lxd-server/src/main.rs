@@ -15,7 +15,8 @@ fn main() -> ExitCode {
     }
     let arguments = Arguments::parse();
     let outcome = match &arguments.command {
-        None | Some(Command::Daemon) => daemon::run(&arguments.global),
+        None | Some(Command::Daemon) => daemon::run(&arguments.global, None),
+        Some(Command::Witness(witness)) => daemon::run(&arguments.global, Some(witness)),
         Some(Command::Init(init)) => return exit_code(init::run(init)),
         Some(Command::Waitready(wait)) => commands::wait_ready(wait),
         Some(Command::Shutdown(shutdown)) => commands::shutdown(shutdown),

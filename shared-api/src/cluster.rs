@@ -14,6 +14,9 @@ use crate::{null, token};
 /// A part of the message of a member that runs, but that others cannot connect to.
 pub const UNREACHABLE: &str = "other members cannot reach it at";
 
+/// The role of members that vote, but have no storage pools, networks, images and instances. LXD does not have it.
+pub const WITNESS: &str = "witness";
+
 /// One member's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -125,6 +128,13 @@ pub struct Member {
     pub status: String,
     pub message: String,
     pub architecture: String,
+}
+
+impl Member {
+    /// Returns whether it has the role [`WITNESS`].
+    pub fn is_witness(&self) -> bool {
+        self.roles.iter().any(|role| role == WITNESS)
+    }
 }
 
 /// The writable part of a [`Member`].
@@ -240,6 +250,9 @@ pub struct MembersPost {
     /// Member-specific keys of the new member. The ones in its request to join take precedence.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub member_config: Vec<MemberConfigKey>,
+    /// Whether the new member is a witness. LXD does not have this field (extension `clustering_witness`).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub witness: bool,
 }
 
 /// A group of cluster members. Each member is in at least one group.

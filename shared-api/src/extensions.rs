@@ -13,6 +13,9 @@ pub const CLUSTER_BACKUP: &str = "cluster_backup";
 /// The extension for the rotation of the members' authority. LXD does not have it.
 pub const KEY_ROTATION: &str = "cluster_key_rotation";
 
+/// The extension for members that only vote. LXD does not have it.
+pub const WITNESS: &str = "clustering_witness";
+
 /// The extension for the state of members, of LXD 5.21.
 pub const MEMBER_STATE: &str = "cluster_member_state";
 
@@ -176,4 +179,5 @@ pub const ALL: &[&str] = &[
     "clustering_reboot",
     CLUSTER_BACKUP,
     KEY_ROTATION,
+    WITNESS,
 ];

@@ -23,12 +23,12 @@ pub struct Daemon {
 impl Daemon {
     /// Starts the host's `lxd` and appends its output to `lxd.log` in the host's folder.
     pub fn start(host: &Host) -> Result<Self> {
-        Self::start_with(host, None)
+        Self::start_with(host, &[], None)
     }
 
     /// Starts a daemon that aborts at the failpoint `name`, and waits until it is ready.
     pub fn start_failing(host: &Host, name: &str) -> Result<Self> {
-        let mut daemon = Self::start_with(host, Some(name))?;
+        let mut daemon = Self::start_with(host, &[], Some(name))?;
         daemon.wait_ready(host)?;
         Ok(daemon)
     }
@@ -85,14 +85,15 @@ impl Daemon {
         kill(pid(self.id()), Signal::SIGCONT).context("resume lxd")
     }
 
-    fn start_with(host: &Host, fail_at: Option<&str>) -> Result<Self> {
+    /// Starts `lxd ARGUMENTS`, which aborts at the failpoint `fail_at`.
+    pub fn start_with(host: &Host, arguments: &[&str], fail_at: Option<&str>) -> Result<Self> {
         let path = host.folder.join("lxd.log");
         let log = File::options().create(true).append(true).open(&path);
         let log = log.with_context(|| format!("open {}", path.display()))?;
         let mut command = host.command(host.flavour.program("lxd")?)?;
         command.envs(host.environment.clone());
         command.envs(fail_at.map(|name| ("LXD_FAIL_AT", name)));
-        command.arg("--verbose").stdout(log.try_clone()?).stderr(log);
+        command.arg("--verbose").args(arguments).stdout(log.try_clone()?).stderr(log);
         // Ctrl-C in the terminal of the test must not reach the daemon.
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         Ok(Self { child: host.spawn(&mut command)? })

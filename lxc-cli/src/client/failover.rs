@@ -141,7 +141,7 @@ impl Failover {
         if server.environment.server_clustered {
             let path = paths::with_query(paths::CLUSTER_MEMBERS, &[("recursion", "1")]);
             let all: Vec<Member> = self.get(&path).await?;
-            members.extend(all.iter().filter_map(|member| {
+            members.extend(all.iter().filter(|member| !member.is_witness()).filter_map(|member| {
                 member.url.strip_prefix("https://").map(|address| address.to_owned())
             }));
         }

@@ -69,6 +69,7 @@ fn routes(ctx: Context) -> Router {
         .layer(middleware::from_fn_with_state(ctx.clone(), idempotency::middleware::once))
         .layer(middleware::from_fn(stale_reads::allow))
         .layer(middleware::from_fn_with_state(ctx.clone(), forward::to_owner))
+        .layer(middleware::from_fn_with_state(ctx.clone(), forward::reject_on_witness))
         .layer(middleware::from_fn(detach_writes::detach))
         .layer(middleware::from_fn(reject_head))
         .layer(middleware::from_fn_with_state(ctx.clone(), authentication::identify))

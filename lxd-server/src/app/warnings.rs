@@ -1,7 +1,7 @@
 //! Warnings: conditions that need the attention of an operator. Each member records its own.
 
 use super::everywhere::pools;
-use super::projects;
+use super::{cluster, projects};
 use crate::clock;
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
@@ -133,7 +133,8 @@ pub async fn record(ctx: Context) {
 
 async fn conditions(ctx: &Context) -> Vec<Condition> {
     let mut all = objects(ctx);
-    all.extend(instance::no_apparmor().map(|reason| Condition {
+    let has_instances = !cluster::is_witness(ctx).await;
+    all.extend(instance::no_apparmor().filter(|_| has_instances).map(|reason| Condition {
         kind: "AppArmor support has been disabled",
         severity: Severity::Low,
         message: reason.to_owned(),

@@ -1,4 +1,4 @@
-//! Commands of `lxd`. Except for those of `lxd cluster`, they use the API of the running daemon over its unix socket.
+//! Commands of `lxd`. Except for `lxd cluster` and `lxd witness`, they use the API of the running daemon over its unix socket.
 
 mod cluster;
 pub mod init;
@@ -6,6 +6,7 @@ mod shutdown;
 mod socket_client;
 mod sql;
 mod waitready;
+mod witness;
 
 use crate::args;
 use crate::error::{Error, ErrorContext, Result};
@@ -16,6 +17,7 @@ pub use shutdown::shutdown;
 pub use socket_client::{Client, Request, Versioned};
 pub use sql::sql;
 pub use waitready::wait_ready;
+pub(crate) use witness::join_at_first_start;
 
 /// Prints an error and its causes to standard error.
 pub fn print_error(error: &Error) {

@@ -60,6 +60,20 @@ pub(crate) async fn to_owner(State(ctx): State<Context>, request: Request, next:
     }
 }
 
+/// Middleware: on a witness, rejects changes of objects that it does not have. Their use cases would change its host.
+pub(crate) async fn reject_on_witness(
+    State(ctx): State<Context>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    let is_change = !request.method().is_safe() && path.is_some_and(is_hosted);
+    if is_change && let Err(error) = cluster::reject_witness(&ctx).await {
+        return error.into_response();
+    }
+    next.run(request).await
+}
+
 /// Returns the other member that has to serve a request, if there is one.
 async fn destination(
     ctx: &Context,
@@ -121,7 +135,10 @@ async fn destination(
         path if has_target(path) => {
             let Ok(query) = Query::from_request_parts(parts, &()).await;
             let Some(name) = query.target() else { return Ok(None) };
-            lookup::by_name(ctx, name).await
+            match is_hosted(path) {
+                true => lookup::by_target(ctx, name).await,
+                false => lookup::by_name(ctx, name).await,
+            }
         }
         _ => Ok(None),
     }
@@ -173,8 +190,8 @@ async fn volume_member(
     match (location.as_deref().or(query.target()), &names[..]) {
         // Clients send the location of the source, which is this on a standalone server.
         (Some("none"), _) if !cluster::is_clustered(ctx) => Ok(None),
-        (Some(member), [_, _, _, ..]) => lookup::by_name(ctx, member).await,
-        (Some(member), _) if is_change => lookup::by_name(ctx, member).await,
+        (Some(member), [_, _, _, ..]) => lookup::by_target(ctx, member).await,
+        (Some(member), _) if is_change => lookup::by_target(ctx, member).await,
         (None, [pool, kind, name, ..]) => {
             let subject = Subject { who: &who, project: query.project(), pool, kind, name };
             owned::volume_owner(ctx, subject).await
@@ -208,6 +225,18 @@ fn is_for_member(path: &str, method: &Method) -> bool {
         paths::CLUSTER_MEMBER_EVACUATION => method == Method::GET,
         _ => false,
     }
+}
+
+/// Returns whether a path belongs to objects that witnesses do not have.
+fn is_hosted(path: &str) -> bool {
+    let hosted = [
+        paths::IMAGES,
+        paths::INSTANCES,
+        paths::NETWORK_ACLS,
+        paths::NETWORKS,
+        paths::STORAGE_POOLS,
+    ];
+    hosted.iter().any(|prefix| path.starts_with(prefix))
 }
 
 /// Returns whether `?target=` selects the member that serves requests for a path.

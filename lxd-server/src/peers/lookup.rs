@@ -28,10 +28,29 @@ pub struct Online {
     pub silent: Vec<String>,
 }
 
-/// Returns the member that a request names by `?target=`.
+/// Returns the member that a request names by `?target=`, which must not be a witness.
 pub fn target(tx: &mut Tx<'_>, name: &str) -> Result<Member> {
     let member = members::by_name(tx, name)?;
-    member.ok_or_else(|| Error::not_found("Cluster member not found"))
+    let member = member.ok_or_else(|| Error::not_found("Cluster member not found"))?;
+    reject_witness(&member)?;
+    Ok(member)
+}
+
+/// Returns an error if this member is a witness.
+pub fn reject_witness(member: &Member) -> Result<()> {
+    if !member.witness {
+        return Ok(());
+    }
+    Err(Error::invalid(format_args!(
+        "Cluster member \"{}\" is a witness, which has no storage pools, networks, images or instances; use another member",
+        member.name
+    )))
+}
+
+/// Like [`by_name`], but rejects witnesses.
+pub async fn by_target(ctx: &Context, name: &str) -> Result<Option<OtherMember>> {
+    ctx.db.read_local(|tx| target(tx, name)).await?;
+    by_name(ctx, name).await
 }
 
 /// Returns the member with this name, or `None` if it is this member.
@@ -62,7 +81,7 @@ pub async fn existing(ctx: &Context, id: u64) -> Result<OtherMember> {
 
 /// Returns the connected members.
 pub async fn answering(ctx: &Context) -> Result<Vec<OtherMember>> {
-    Ok(online(ctx).await?.answering)
+    Ok(online(ctx, members::list).await?.answering)
 }
 
 /// Reads an object from a member. Returns `None` if the member does not answer in time.
@@ -82,13 +101,13 @@ pub async fn any(ctx: &Context) -> Result<Option<OtherMember>> {
     Ok(answering(ctx).await?.pop())
 }
 
-/// Returns the other members that count as online.
-pub async fn online(ctx: &Context) -> Result<Online> {
+/// Returns the other members in a list that count as online.
+pub async fn online(ctx: &Context, list: fn(&mut Tx<'_>) -> Result<Vec<Member>>) -> Result<Online> {
     let mut online = Online::default();
     if !ctx.node.is_clustered() {
         return Ok(online);
     }
-    let members = ctx.db.read_local(members::list).await?;
+    let members = ctx.db.read_local(list).await?;
     let status = ctx.db.replica().status();
     let is_other =
         |member: &Member| member.id != ctx.node.id() && member.online && has_joined(member);

@@ -3,6 +3,7 @@
 //! A member that misses a notification reads the change from the database when it is online again.
 
 use crate::context::Context;
+use crate::db::tables::members::without_witnesses;
 use crate::error::{Error, Kind, Result};
 use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
@@ -17,24 +18,29 @@ pub enum Task {
     Remove,
 }
 
-/// Notifies all other online members at once, and waits until they have made the change. Returns the first error.
+/// Notifies all other online members except witnesses, and waits until they have made the change. Returns the first error.
 ///
 /// `path` is the internal URL of the object. An unreachable member is only an error for [`Task::Remove`]. Changes that
 /// it missed are made when it is online again. Members that are already known to be disconnected are skipped, because
 /// waiting for their timeout could take long.
 pub async fn members(ctx: &Context, task: Task, path: &str) -> Result<()> {
-    let lookup::Online { answering, silent } = lookup::online(ctx).await?;
+    let lookup::Online { answering, silent } = lookup::online(ctx, without_witnesses).await?;
     if matches!(task, Task::Remove) {
         require_none(&silent)?;
     }
+    each(ctx, &answering, task, path).await
+}
+
+/// Notifies these members at once, see [`members`].
+pub async fn each(ctx: &Context, members: &[OtherMember], task: Task, path: &str) -> Result<()> {
     let result =
-        join_all(answering.iter().map(|member| notify_member(ctx, member, task, path))).await;
+        join_all(members.iter().map(|member| notify_member(ctx, member, task, path))).await;
     result.into_iter().collect()
 }
 
-/// Returns an error if a member that counts as online is not connected.
+/// Returns an error if a member that counts as online is not connected. Witnesses are not required.
 pub async fn require_connected_members(ctx: &Context) -> Result<()> {
-    require_none(&lookup::online(ctx).await?.silent)
+    require_none(&lookup::online(ctx, without_witnesses).await?.silent)
 }
 
 fn require_none(silent: &[String]) -> Result<()> {

@@ -54,4 +54,5 @@ mod removals;
 mod restarts;
 mod volumes;
 mod warnings;
+mod witness;
 mod zones;

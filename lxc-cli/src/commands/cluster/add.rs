@@ -31,6 +31,9 @@ pub(crate) struct Arguments {
     /// Member-specific configuration, such as `storage-pool.default.source=/dev/sdb` (repeatable)
     #[arg(long, value_name = "entity.name.key=value", value_parser = member_key)]
     member_config: Vec<MemberConfigKey>,
+    /// Create the token for `lxd witness`, a member that votes but has no instances
+    #[arg(long)]
+    witness: bool,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
@@ -52,6 +55,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         failure_domain: arguments.failure_domain.unwrap_or_default(),
         groups: arguments.group,
         member_config: arguments.member_config,
+        witness: arguments.witness,
     };
     check_options(&client, &request).await?;
     let operation: Option<Operation> = client.post(paths::CLUSTER_MEMBERS, &request).await?;
@@ -68,9 +72,15 @@ async fn check_options(client: &Client, request: &MembersPost) -> anyhow::Result
         return Ok(());
     }
     let server: Server = client.get(paths::API).await?;
-    let is_supported =
-        server.api_extensions.iter().any(|name| name == extensions::JOIN_TOKEN_OPTIONS);
-    ensure!(is_supported, "The server does not support options of join tokens");
+    let supports = |extension| server.api_extensions.iter().any(|name| name == extension);
+    ensure!(
+        !request.witness || supports(extensions::WITNESS),
+        "The server does not support witnesses"
+    );
+    ensure!(
+        supports(extensions::JOIN_TOKEN_OPTIONS),
+        "The server does not support options of join tokens"
+    );
     Ok(())
 }
 

@@ -70,7 +70,7 @@ impl Members {
         let path = paths::with_query(paths::CLUSTER_MEMBERS, &[("recursion", "1")]);
         let members: Vec<Member> = client.get(&path).await?;
         let mut all: BTreeMap<_, _> =
-            members.into_iter().map(|member| (member.server_name, Map::new())).collect();
+            members.iter().map(|member| (member.server_name.clone(), Map::new())).collect();
         for text in &self.own {
             let parts =
                 text.split_once(':').and_then(|(name, pair)| Some((name, pair.split_once('=')?)));
@@ -81,6 +81,10 @@ impl Members {
                 all.get_mut(name).with_context(|| format!("No cluster member called '{name}'"))?;
             own.insert(key.to_owned(), value.to_owned());
         }
+        // The server explains why a witness cannot have keys.
+        let is_witness =
+            |name: &str| members.iter().any(|one| one.server_name == name && one.is_witness());
+        all.retain(|name, own| !is_witness(name) || !own.is_empty());
         Ok(all)
     }
 }

@@ -10,7 +10,7 @@ use crate::host::facts;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use replicated_sqlite::Status;
-use shared_api::cluster::{Cluster, Member, UNREACHABLE};
+use shared_api::cluster::{Cluster, Member, UNREACHABLE, WITNESS};
 use std::collections::BTreeSet;
 
 /// A role that users can give to members. LXD sends events through these members. This server does not need it, because
@@ -88,6 +88,9 @@ pub(super) fn show(member: members::Member, status: &Status, now: Timestamp) -> 
         roles.push("database-standby".to_owned());
     }
     let database = !roles.is_empty();
+    if member.witness {
+        roles.push(WITNESS.to_owned());
+    }
     if member.event_hub {
         roles.insert(0, EVENT_HUB.to_owned());
     }
@@ -186,6 +189,7 @@ mod tests {
             failure_domain: "default".to_owned(),
             standby: false,
             event_hub: false,
+            witness: false,
             groups: Vec::new(),
             config: std::collections::BTreeMap::new(),
         }

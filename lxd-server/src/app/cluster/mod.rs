@@ -41,6 +41,7 @@ pub use this_server::leave::{LeaveCluster, leave_now, watch_for_removal};
 pub use this_server::recovery::recover_stopped_replica;
 pub use this_server::rejoin::{readmit, rejoin};
 pub use this_server::replica::{RemoveReplica, remove_unused_replicas};
+pub use this_server::witness::{check_witness, is_witness, join_as_witness, reject_witness};
 pub use wire::{
     Accept, Accepted, MemberAddress, Preflight, PreflightReport, Reach, Rejoin, Removal,
 };

@@ -7,6 +7,16 @@ use shared_api::cluster::MemberConfigKey;
 use shared_api::config::Map;
 use std::collections::BTreeMap;
 
+/// The kind of member that a joiner wants to become.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JoinAs {
+    /// A member with storage pools, networks, images and instances.
+    #[default]
+    Member,
+    /// A member that only votes.
+    Witness,
+}
+
 /// The description of a joiner, sent before the joiner changes anything.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Preflight {
@@ -22,6 +32,9 @@ pub struct Preflight {
     pub architecture: i64,
     /// Its current time, to detect clock differences.
     pub now: Timestamp,
+    /// The kind of member, which must match its token.
+    #[serde(default)]
+    pub kind: JoinAs,
 }
 
 /// The cluster's response to a [`Preflight`].

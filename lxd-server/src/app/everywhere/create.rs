@@ -126,7 +126,7 @@ fn begin(
     requested: &Requested,
     config: &Map,
 ) -> Result<(i64, Before)> {
-    let mut members = members::list(tx)?;
+    let mut members = members::without_witnesses(tx)?;
     members.retain(|member| member.state != members::State::Joining);
     let Some(object) = rules.tables.by_name(tx, &requested.name)? else {
         if members.len() > 1 {

@@ -150,13 +150,13 @@ async fn delete_recorded<K: ObjectKind>(ctx: &Context) -> Result<()> {
     delete_missed::<K>(ctx).await
 }
 
-/// Reads the objects from this member's replica, which needs no quorum. Returns none if this server was removed from
-/// its cluster.
+/// Reads the objects from this member's replica, which needs no quorum. Returns none if this server is a witness
+/// or was removed from its cluster.
 pub(super) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> {
     let node = ctx.node.id();
     let read = ctx.db.read_local(|tx| match members::get(tx, node)? {
-        Some(_) => K::RULES.tables.list(tx),
-        None => Ok(Vec::new()),
+        Some(own) if !own.witness => K::RULES.tables.list(tx),
+        _ => Ok(Vec::new()),
     });
     read.await.unwrap_or_else(|error| {
         tracing::warn!("Could not read the {}s: {}", K::RULES.noun, error.chain());

@@ -21,7 +21,7 @@ pub(super) async fn tunnel(ctx: &Context, network: &HostObject) -> Result<Option
     if !cluster::is_clustered(ctx) || !has_tunnel(&network.config) {
         return Ok(None);
     }
-    let members = ctx.db.read_local(members::list).await?;
+    let members = ctx.db.read_local(members::without_witnesses).await?;
     let (own, others): (Vec<_>, Vec<_>) =
         members.iter().partition(|member| member.id == ctx.node.id());
     let Some(own) = own.first() else { return Ok(None) };

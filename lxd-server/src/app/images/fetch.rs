@@ -1,6 +1,7 @@
 //! Copying images to this member. The cluster downloads each image once: the other members copy it from the first one.
 
 use super::{directory, files, lock};
+use crate::app::cluster;
 use crate::app::everywhere::host_error;
 use crate::context::Context;
 use crate::db::Tx;
@@ -37,6 +38,7 @@ pub async fn fetch(
     server: Option<(&Client, &simplestreams::Image)>,
     mut progress: impl FnMut(Progress) + Send,
 ) -> Result<()> {
+    cluster::reject_witness(ctx).await?;
     let _locked = ctx.jobs.lock([lock(fingerprint)]).await;
     let node = ctx.node.id();
     loop {

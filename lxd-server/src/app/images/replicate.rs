@@ -35,14 +35,15 @@ pub async fn replicate(ctx: Context) {
 async fn copy_missing(ctx: &Context) -> Result<()> {
     let own = ctx.node.id();
     let others = lookup::answering(ctx).await?;
-    let online = BTreeSet::from_iter(others.iter().map(|member| member.id).chain([own]));
+    let mut online = BTreeSet::from_iter(others.iter().map(|member| member.id).chain([own]));
     let read = ctx.db.read_local(|tx| {
-        Ok((config::all(tx)?, members::list(tx)?.len(), images::all_members(tx)?))
+        Ok((config::all(tx)?, members::without_witnesses(tx)?, images::all_members(tx)?))
     });
     let (settings, members, images) = read.await?;
+    online.retain(|id| members.iter().any(|member| member.id == *id));
     let copies = server::get(&settings, "cluster.images_minimal_replica").parse();
     // All members have a copy if the number is -1.
-    let copies = copies.map_or(members, |copies: usize| copies.min(members));
+    let copies = copies.map_or(members.len(), |copies: usize| copies.min(members.len()));
     let mut copied = Ok(());
     for (fingerprint, present) in images {
         if is_next(&fingerprint, &present, &online, copies, own) {

@@ -1,6 +1,7 @@
 //! Names and locations of the instances of all members, which the networks of every member need.
 
 use super::expand::{self, Expanded};
+use crate::app::cluster;
 use crate::app::projects;
 use crate::context::Context;
 use crate::db::Tx;
@@ -36,6 +37,10 @@ pub async fn publish_names(ctx: Context) {
 
 /// Writes the present names, and follows moves. `owners` has the member of each instance at the previous call.
 async fn publish(ctx: &Context, owners: &mut HashMap<i64, u64>) -> Result<()> {
+    // A witness has no networks, and should not need the memory for all instances.
+    if cluster::is_witness(ctx).await {
+        return Ok(());
+    }
     let read = ctx.db.read_local(|tx| {
         let all = instances::list(tx, None)?;
         Ok((expand::expand_all(tx, all)?, NETWORKS.list(tx)?))

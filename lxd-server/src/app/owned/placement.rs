@@ -28,7 +28,8 @@ impl Candidates {
     /// Returns the online members that accept instances for which no member was chosen, in the whole cluster or in a group.
     pub async fn find(ctx: &Context, group: Option<&str>) -> Result<Self> {
         let (online, own) = (lookup::answering(ctx).await?, ctx.node.id());
-        let read = ctx.db.read_local(|tx| Ok((instances::counts(tx)?, members::list(tx)?)));
+        let read =
+            ctx.db.read_local(|tx| Ok((instances::counts(tx)?, members::without_witnesses(tx)?)));
         let (counts, all) = read.await?;
         let accepts = |member: &Member| {
             let is_online = member.id == own || online.iter().any(|other| other.id == member.id);
@@ -80,7 +81,7 @@ pub async fn place_instance(ctx: &Context, target: Option<&str>) -> Result<Optio
         if member.is_some_and(|member| member.state == State::Evacuated) {
             return Err(Error::invalid("Cluster member is evacuated"));
         }
-        return lookup::by_name(ctx, target).await;
+        return lookup::by_target(ctx, target).await;
     }
     let chosen = Candidates::find(ctx, group).await?.choose(|_| true)?;
     if chosen.is_other { lookup::existing(ctx, chosen.id).await.map(Some) } else { Ok(None) }

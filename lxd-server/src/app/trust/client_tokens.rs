@@ -136,7 +136,7 @@ fn is_expired(token: &Token, now: Timestamp) -> bool {
 /// Returns the addresses at which clients reach this server or the members of its cluster.
 async fn addresses(ctx: &Context) -> Result<Vec<String>> {
     let addresses: Vec<String> = if cluster::is_clustered(ctx) {
-        let members = ctx.db.read(members::list).await?;
+        let members = ctx.db.read(members::without_witnesses).await?;
         let online = members
             .iter()
             .filter(|member| member.online && member.state != members::State::Joining);

@@ -34,7 +34,7 @@ pub async fn relocate(
 ) -> Result<Operation> {
     let row = subject.custom(ctx, RENAMED).await?;
     let member = match target {
-        Some(target) => lookup::by_name(ctx, target).await?,
+        Some(target) => lookup::by_target(ctx, target).await?,
         None => None,
     };
     let (name, pool) =

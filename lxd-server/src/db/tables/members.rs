@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 const STANDBY: i64 = 1;
 /// The value of `nodes_roles.role` for event hubs.
 const EVENT_HUB: i64 = 2;
+/// The value of `nodes_roles.role` for witnesses.
+const WITNESS: i64 = 3;
 
 /// The state of a membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +51,8 @@ pub struct Member {
     pub standby: bool,
     /// Whether the user made the member an event hub, which has no effect.
     pub event_hub: bool,
+    /// Whether the member only votes, and has no storage pools, networks, images and instances.
+    pub witness: bool,
     /// The names of its cluster groups, sorted.
     pub groups: Vec<String>,
     /// The configuration keys of the member.
@@ -86,7 +90,8 @@ const MEMBER_TABLES: [&str; 13] = [
 const SELECT: &str = "
 SELECT nodes.id, nodes.name, nodes.description, address, state, online, heartbeat, arch, domains.name,
     EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 1),
-    EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 2)
+    EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 2),
+    EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 3)
 FROM nodes JOIN nodes_failure_domains AS domains ON domains.id = failure_domain_id";
 
 /// Returns all members, sorted by name.
@@ -106,6 +111,11 @@ pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Member>> {
         }
     }
     Ok(members)
+}
+
+/// Returns the members that have storage pools, networks, images and instances, sorted by name.
+pub fn without_witnesses(tx: &mut Tx<'_>) -> Result<Vec<Member>> {
+    Ok(list(tx)?.into_iter().filter(|member| !member.witness).collect())
 }
 
 /// Returns the member with this id, without groups and configuration.
@@ -279,7 +289,8 @@ pub fn remove(tx: &mut Tx<'_>, id: u64) -> Result<()> {
 
 /// Gives a member that lost its replica a new node id, which it returns.
 ///
-/// The member keeps its data except for its roles. It is marked as online, so that the leader adds a replica for it.
+/// The member keeps its data except for its roles, but a witness stays one. It is marked as online, so that the leader
+/// adds a replica for it.
 pub fn replace_id(tx: &mut Tx<'_>, previous: u64) -> Result<u64> {
     let id = next_id(tx)?;
     // Both rows exist for a moment, but names and addresses are unique.
@@ -290,6 +301,9 @@ pub fn replace_id(tx: &mut Tx<'_>, previous: u64) -> Result<u64> {
         let update = format!("UPDATE {table} SET node_id = ? WHERE node_id = ?");
         let update = sqlx::query(sqlx::AssertSqlSafe(update)).bind(id).bind(key(previous));
         tx.execute(update).context("move the member's data")?;
+    }
+    if get(tx, previous)?.is_some_and(|member| member.witness) {
+        make_witness(tx, id.cast_unsigned())?;
     }
     remove(tx, previous)?;
     let update = "UPDATE nodes SET name = rtrim(name), address = rtrim(address) WHERE id = ?";
@@ -318,6 +332,11 @@ pub fn remove_standby(tx: &mut Tx<'_>, id: u64) -> Result<()> {
 /// Makes a member an event hub, or a normal member again.
 pub fn set_event_hub(tx: &mut Tx<'_>, id: u64, is_event_hub: bool) -> Result<()> {
     if is_event_hub { add_role(tx, id, EVENT_HUB) } else { remove_role(tx, id, EVENT_HUB) }
+}
+
+/// Makes a new member a witness.
+pub fn make_witness(tx: &mut Tx<'_>, id: u64) -> Result<()> {
+    add_role(tx, id, WITNESS)
 }
 
 fn add_role(tx: &mut Tx<'_>, id: u64, role: i64) -> Result<()> {
@@ -352,6 +371,7 @@ fn member(row: &SqliteRow) -> Member {
         failure_domain: row.get(8),
         standby: row.get(9),
         event_hub: row.get(10),
+        witness: row.get(11),
         groups: Vec::new(),
         config: BTreeMap::new(),
     }

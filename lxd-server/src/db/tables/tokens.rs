@@ -13,6 +13,8 @@ use uuid::Uuid;
 
 /// The key in [`Token::config`] for the failure domain of the new member.
 pub const FAILURE_DOMAIN: &str = "failure_domain";
+/// The key in [`Token::config`] that makes the new member a witness.
+pub const WITNESS: &str = "witness";
 /// The prefix of keys in [`Token::config`] for cluster groups. The id of a group follows.
 const GROUP: &str = "group.";
 /// Time for which the end of a token is recorded.
@@ -34,7 +36,7 @@ pub struct Token {
     pub created_at: Timestamp,
     /// The time of expiry.
     pub expires_at: Timestamp,
-    /// Settings for the new member: `failure_domain`, `group.ID`, and member-specific keys as `ENTITY.NAME.KEY`.
+    /// Settings for the new member: `failure_domain`, `witness`, `group.ID`, and member-specific keys as `ENTITY.NAME.KEY`.
     pub config: BTreeMap<String, String>,
 }
 

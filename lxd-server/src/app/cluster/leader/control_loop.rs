@@ -27,6 +27,9 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 const LAG_MAX: u64 = 1000;
 /// A member that responded within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(3);
+/// Time for which a witness keeps the leadership. If the other members cannot reach each other, they elect it again after
+/// each transfer, and some of them can only use the database while it leads.
+const WITNESS_TERM: Duration = Duration::from_secs(5);
 
 /// The state of the cluster in the database.
 struct Stored {
@@ -82,6 +85,10 @@ async fn run_step(
         return Ok(true);
     }
     let Some(step) = roles::plan(&view(&stored, &status)) else { return Ok(false) };
+    let is_witness = stored.members.iter().any(|member| member.id == status.node && member.witness);
+    if is_witness && matches!(step, Step::Transfer(_)) && led_since.elapsed() < WITNESS_TERM {
+        return Ok(false);
+    }
     tracing::debug!(?step, "Changing database roles");
     if matches!(step, Step::SetVoters(_)) {
         // No time limit: an unfinished change of voters requires a majority of both the old and the new ones.
@@ -112,6 +119,7 @@ fn view(stored: &Stored, status: &Status) -> View {
         online: member.online,
         evacuated: member.state == State::Evacuated,
         standby: member.standby,
+        witness: member.witness,
         caught_up: status.peers.get(&member.id).is_some_and(|peer| {
             peer.connected
                 && peer.matched.is_some_and(|matched| matched + LAG_MAX >= status.committed)

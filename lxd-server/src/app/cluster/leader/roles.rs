@@ -39,6 +39,8 @@ pub struct MemberView {
     pub evacuated: bool,
     /// Whether it is a standby, which is promoted first.
     pub standby: bool,
+    /// Whether it is a witness, which may run on a small or distant machine.
+    pub witness: bool,
     /// Whether its replica has all but the latest log entries.
     pub caught_up: bool,
     /// The label of members that are likely to fail together.
@@ -66,8 +68,8 @@ pub enum Step {
 ///
 /// Clusters of one or two members have a single voter, so that the other member can fail without harm. Larger ones have
 /// the largest possible odd number of voters up to `voters_max`. An offline or evacuated voter is replaced if another
-/// member is available, preferably a standby. Otherwise it keeps its vote. An evacuated member does not lead if another
-/// one can.
+/// member is available, preferably a standby. Otherwise it keeps its vote. Evacuated members and witnesses do not lead
+/// if another member can.
 pub fn plan(view: &View) -> Option<Step> {
     replicas(view).or_else(|| voters(view)).or_else(|| standbys(view))
 }
@@ -110,17 +112,20 @@ fn is_orphan(view: &View, id: u64) -> bool {
 fn voters(view: &View) -> Option<Step> {
     let mut wanted = desired_voters(view);
     let successor = successor(view, &wanted);
-    let is_evacuated =
-        |id: u64| view.members.iter().any(|member| member.id == id && member.evacuated);
-    if is_evacuated(view.leader) && successor.is_some_and(|id| !is_evacuated(id)) {
-        return successor.map(Step::Transfer);
+    let leader = view.members.iter().find(|member| member.id == view.leader);
+    // A member counts as online for some time after its failure, but not as caught up.
+    if let Some((leader, successor)) = leader.zip(successor)
+        && successor.caught_up
+        && leader_rank(successor) < leader_rank(leader)
+    {
+        return Some(Step::Transfer(successor.id));
     }
     if (wanted == view.voters && !view.changing) || wanted.is_empty() {
         return None;
     }
     if !wanted.contains(&view.leader) {
         if let Some(successor) = successor {
-            return Some(Step::Transfer(successor));
+            return Some(Step::Transfer(successor.id));
         }
         // No remaining member votes yet.
         wanted.insert(view.leader);
@@ -140,7 +145,9 @@ fn desired_voters(view: &View) -> BTreeSet<u64> {
     let mut ranked = members.clone();
     ranked.retain(|member| can_vote(view, member));
     ranked.sort_by_key(|member| rank(view, member));
-    let mut chosen: Vec<&MemberView> = Vec::new();
+    // The member that is best suited to lead always votes.
+    let first = (0..ranked.len()).min_by_key(|index| leader_rank(ranked[*index]));
+    let mut chosen = Vec::from_iter(first.map(|index| ranked.remove(index)));
     while chosen.len() < count && !ranked.is_empty() {
         // Among candidates of equal rank, a new failure domain is preferred.
         let best = rank(view, ranked[0]).0;
@@ -193,13 +200,18 @@ fn rank(view: &View, member: &MemberView) -> (u8, u64) {
     (class, member.id)
 }
 
-/// Returns the voter among `wanted` that can take over from the leader, preferably one that was not evacuated.
-fn successor(view: &View, wanted: &BTreeSet<u64>) -> Option<u64> {
+/// Returns a key that is lower for members which are better suited to lead.
+fn leader_rank(member: &MemberView) -> (bool, bool) {
+    (member.evacuated, member.witness)
+}
+
+/// Returns the voter among `wanted` that is best suited to take over from the leader.
+fn successor<'a>(view: &'a View, wanted: &BTreeSet<u64>) -> Option<&'a MemberView> {
     let others = view.members.iter().filter(|member| {
         let votes = wanted.contains(&member.id) && view.voters.contains(&member.id);
         member.online && votes && member.id != view.leader
     });
-    others.min_by_key(|member| member.evacuated).map(|member| member.id)
+    others.min_by_key(|member| (!member.caught_up, leader_rank(member)))
 }
 
 fn standbys(view: &View) -> Option<Step> {

@@ -45,6 +45,12 @@ pub async fn accept(ctx: &Context, fingerprint: &str, request: &Accept) -> Resul
         };
         let domain = given.get(tokens::FAILURE_DOMAIN).map(|domain| (domain.as_str(), id));
         let node = insert_joiner(tx, request, name, domain)?;
+        if given.contains_key(tokens::WITNESS) {
+            members::make_witness(tx, node)?;
+        } else {
+            Pools::RULES.add_member(tx, node, &request.storage_pools)?;
+            Networks::RULES.add_member(tx, node, &request.networks)?;
+        }
         groups::assign(tx, node, &tokens::groups(&given))?;
         tokens::set_node(tx, fingerprint, node)?;
         tokens::renew(tx, fingerprint, until)?;
@@ -96,8 +102,6 @@ fn insert_joiner(
     if let Some(domain) = domain {
         members::set_failure_domain(tx, node, domain)?;
     }
-    Pools::RULES.add_member(tx, node, &request.storage_pools)?;
-    Networks::RULES.add_member(tx, node, &request.networks)?;
     Ok(node)
 }
 

@@ -11,6 +11,7 @@ use crate::db::Tx;
 use crate::db::tables::{client_tokens, cluster_certificate, tokens};
 use crate::error::{Error, ErrorContext, Result};
 use crate::failpoint::reached;
+use crate::peers::lookup;
 use crate::peers::notify::{self, Task};
 use crate::tls::{self, KeyPair};
 use shared_api::cluster::{ClusterCertificatePut, VoidTokens};
@@ -42,7 +43,9 @@ pub async fn replace_certificate(
     let void = write.await?;
     reached("certificate: replaced");
     // This member authenticates the others by the previous certificate until it presents the new one itself.
-    if let Err(error) = notify::members(ctx, Task::Apply, paths::INTERNAL_CLUSTER_CERTIFICATE).await
+    let others = lookup::answering(ctx).await?;
+    if let Err(error) =
+        notify::each(ctx, &others, Task::Apply, paths::INTERNAL_CLUSTER_CERTIFICATE).await
     {
         tracing::warn!(
             "A member still presents the previous cluster certificate: {}",

@@ -12,14 +12,14 @@ use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
 use crate::limits;
 use serde::Deserialize;
-use shared_api::cluster::{Member, MemberPut};
+use shared_api::cluster::{Member, MemberPut, WITNESS};
 use shared_api::config::{self, Map, member};
 
 /// LXD's error prefix for unknown groups.
 const NO_GROUP: &str =
     "Update cluster groups: Failed to add member to cluster group: Failed to get cluster group ID";
 /// All roles. The leader assigns those of the database, and users cannot change them.
-const ROLES: [&str; 4] = ["database", "database-leader", "database-standby", EVENT_HUB];
+const ROLES: [&str; 5] = ["database", "database-leader", "database-standby", EVENT_HUB, WITNESS];
 
 /// A partial change of a member. Omitted fields are kept, and an empty value removes a configuration key.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -106,6 +106,10 @@ fn check(roles: &[String], wanted: &MemberPut) -> Result<()> {
     if roles.contains(&voter) && !wanted.roles.contains(&voter) {
         let text = "The \"database\" role cannot be dropped at this time";
         return Err(Error::invalid(text));
+    }
+    let witness = WITNESS.to_owned();
+    if roles.contains(&witness) != wanted.roles.contains(&witness) {
+        return Err(Error::invalid("The \"witness\" role can only be chosen when a member joins"));
     }
     member::validate(&wanted.config).map_err(Error::invalid)?;
     if wanted.groups.is_empty() {

@@ -108,6 +108,12 @@ fn token_config(request: &MembersPost) -> Result<BTreeMap<String, String>> {
         check_failure_domain(&request.failure_domain)?;
         config.insert(FAILURE_DOMAIN.to_owned(), request.failure_domain.clone());
     }
+    if request.witness {
+        if !request.member_config.is_empty() {
+            return Err(Error::invalid("A witness has no storage pools and networks to configure"));
+        }
+        config.insert(tokens::WITNESS.to_owned(), String::new());
+    }
     for given in &request.member_config {
         let entity = &given.entity;
         if !matches!(entity.as_str(), "storage-pool" | "network") {

@@ -17,7 +17,7 @@ use shared_api::cluster::MemberConfigKey;
 use shared_api::paths;
 use std::time::Duration;
 use tokio::time::timeout;
-use wire::{Preflight, PreflightReport, Reach};
+use wire::{JoinAs, Preflight, PreflightReport, Reach};
 
 /// Largest accepted difference between the clocks of a joiner and the member that checks it.
 const SKEW_MAX: Duration = Duration::from_secs(30);
@@ -32,6 +32,8 @@ pub(in crate::app::cluster) struct Joiner<'a> {
     pub(in crate::app::cluster) address: &'a str,
     /// The member-specific keys that the operator has chosen for it.
     pub(in crate::app::cluster) own: &'a [MemberConfigKey],
+    /// The kind of member that it wants to become.
+    pub(in crate::app::cluster) kind: JoinAs,
 }
 
 /// Checks the join with the cluster and on this host. `listening` is the result of listening at this server's address.
@@ -45,7 +47,7 @@ pub(in crate::app::cluster) async fn check(
     joiner: &Joiner<'_>,
     listening: Result<()>,
 ) -> Result<Vec<MemberConfigKey>> {
-    let Joiner { name, address, own } = *joiner;
+    let Joiner { name, address, own, kind } = *joiner;
     let request = Preflight {
         name: name.to_owned(),
         address: address.to_owned(),
@@ -53,6 +55,7 @@ pub(in crate::app::cluster) async fn check(
         api: shared_api::extensions::ALL.len(),
         architecture: facts::architecture_id(),
         now: clock::now(),
+        kind,
     };
     let found: PreflightReport = cluster.post(paths::INTERNAL_CLUSTER_PREFLIGHT, &request).await?;
     let mut keys = found.member_config;
@@ -61,8 +64,10 @@ pub(in crate::app::cluster) async fn check(
     let mut problems = Vec::from_iter(listening.err().map(|error| error.message));
     problems.extend(require_no_instances(ctx).await.err().map(|error| error.message));
     problems.extend(found.problems);
-    problems.extend(everywhere::conflicts::<Pools>(ctx, cluster, &keys, own).await?);
-    problems.extend(everywhere::conflicts::<Networks>(ctx, cluster, &keys, own).await?);
+    if kind == JoinAs::Member {
+        problems.extend(everywhere::conflicts::<Pools>(ctx, cluster, &keys, own).await?);
+        problems.extend(everywhere::conflicts::<Networks>(ctx, cluster, &keys, own).await?);
+    }
     problems.extend(own.iter().filter_map(unknown_entity));
     if problems.is_empty() { Ok(keys) } else { Err(Error::conflict(problems.join("; "))) }
 }
@@ -120,6 +125,14 @@ pub async fn check_joiner(
         problems.push(format!("The cluster already has a member with address: {}", joiner.address));
     }
     problems.extend(accept::check_versions(joiner.schema, joiner.api).err().map(|no| no.message));
+    let mismatch = match (joiner.kind, config.contains_key(tokens::WITNESS)) {
+        (JoinAs::Member, true) => Some("The token is for a witness, which joins with: lxd witness"),
+        (JoinAs::Witness, false) => {
+            Some("A witness needs a token from: lxc cluster add NAME --witness")
+        }
+        _ => None,
+    };
+    problems.extend(mismatch.map(str::to_owned));
     problems.extend(skew(joiner.now, now));
     if joiner.architecture == 0 {
         problems.push("The joiner's architecture is not supported".to_owned());

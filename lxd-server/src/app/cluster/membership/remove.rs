@@ -52,6 +52,10 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
                 "Member is the only member in the cluster; to make it a standalone server, run: lxc cluster disable",
             ));
         }
+        let remains = |other: &members::Member| is_member(other) && other.id != member.id;
+        if !members::without_witnesses(tx)?.iter().any(remains) {
+            return Err(Error::invalid("Only witnesses would remain; remove them or add another member first"));
+        }
         if member.id == own {
             // Requests to remove this member are forwarded to another one, if one is reachable.
             return Err(Error::unavailable(

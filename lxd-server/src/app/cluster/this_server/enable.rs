@@ -3,6 +3,7 @@
 use super::bootstrap::bootstrap;
 use super::join::join;
 use super::{disable, leave};
+use crate::app::cluster::wire::JoinAs;
 use crate::app::{cluster, server_config};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -31,7 +32,8 @@ pub async fn enable(ctx: &Context, request: ClusterPut) -> Result<Operation> {
     let task = Task { description, may_cancel, ..Task::default() };
     if joins {
         let own = ctx.clone();
-        let join = |progress| async move { join(&own, &request, &progress).await };
+        let join =
+            |progress| async move { join(&own, &request, JoinAs::Member, Some(&progress)).await };
         return ctx.operations.spawn(task, join);
     }
     let name: MemberName = request.server_name.parse().map_err(Error::invalid)?;

@@ -7,6 +7,7 @@ use super::invitation::{self, Invitation};
 use super::{MEMBERSHIP, inspect, replica};
 use crate::app::cluster::leader::control_loop;
 use crate::app::cluster::membership::preflight;
+use crate::app::cluster::wire::JoinAs;
 use crate::app::cluster::{Accept, Accepted};
 use crate::app::everywhere::{self, Networks, Pools};
 use crate::app::server_config;
@@ -15,15 +16,17 @@ use crate::db::SCHEMA_VERSION;
 use crate::error::Result;
 use crate::failpoint::reached;
 use crate::host::facts;
-use crate::jobs::Job;
+use crate::jobs::{Job, StoredAction};
 use crate::limits;
 use crate::operations::Progress;
 use crate::peers::Remotes;
 use crate::tls;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use shared_api::cluster::ClusterPut;
+use shared_api::cluster::{ClusterPut, MemberConfigKey};
+use shared_api::config::Map;
 use shared_api::paths;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
@@ -31,13 +34,31 @@ use tokio_util::task::AbortOnDropHandle;
 /// Time to wait for role changes before the join is reported as complete.
 const SETTLE: Duration = Duration::from_secs(3);
 
+/// The storage pools and networks of a joiner.
+#[derive(Default)]
+struct Objects {
+    /// The member-specific keys of each pool.
+    storage_pools: BTreeMap<String, Map>,
+    /// The member-specific keys of each network.
+    networks: BTreeMap<String, Map>,
+    /// Actions that delete the objects which the cluster does not have.
+    deleted: Vec<StoredAction>,
+}
+
 /// Joins a cluster. If the join fails or is cancelled, it is rolled back on both sides.
-pub(super) async fn join(ctx: &Context, request: &ClusterPut, progress: &Progress) -> Result<()> {
+pub(super) async fn join(
+    ctx: &Context,
+    request: &ClusterPut,
+    kind: JoinAs,
+    progress: Option<&Progress>,
+) -> Result<()> {
     let joined = ctx.jobs.run(ctx, "Joining cluster", [MEMBERSHIP], async |job| {
-        job.follow(progress)?;
+        if let Some(progress) = progress {
+            job.follow(progress)?;
+        }
         activation::require_standalone(ctx)?;
         let invitation = Invitation::of(request)?;
-        let joined = take_steps(ctx, job, request, &invitation).await;
+        let joined = take_steps(ctx, job, request, kind, &invitation).await;
         joined.map_err(|error| error.prefix("Failed to join cluster"))
     });
     joined.await?;
@@ -51,6 +72,7 @@ async fn take_steps(
     ctx: &Context,
     job: &mut Job,
     request: &ClusterPut,
+    kind: JoinAs,
     invitation: &Invitation,
 ) -> Result<()> {
     reached("join: started");
@@ -63,18 +85,13 @@ async fn take_steps(
     reached("join: admitted");
     let keepalives = send_keepalives(cluster.clone());
     let (name, own) = (invitation.name.as_str(), &request.member_config);
-    let joiner = preflight::Joiner { name, address: &address, own };
+    let joiner = preflight::Joiner { name, address: &address, own, kind };
     let keys = preflight::check(ctx, &cluster, &joiner, listening.map(drop)).await?;
     reached("join: checked");
-    let deleted = inspect::deleted_by_join(ctx, &cluster).await?;
-    for object in deleted.keys() {
-        tracing::info!("The cluster does not have {object}, so the join deletes it");
-    }
-    let deleted = deleted.into_values().collect();
-    let storage_pools = everywhere::prepare_join::<Pools>(ctx, job, &cluster, &keys).await?;
-    reached("join: pools created");
-    let networks = everywhere::prepare_join::<Networks>(ctx, job, &cluster, &keys).await?;
-    reached("join: networks created");
+    let Objects { storage_pools, networks, deleted } = match kind {
+        JoinAs::Member => create_objects(ctx, job, &cluster, &keys).await?,
+        JoinAs::Witness => Objects::default(),
+    };
     let (key, public_key) = tls::member_key()?;
     let accept = Accept {
         name: invitation.name.to_string(),
@@ -102,6 +119,25 @@ async fn take_steps(
     job.must_finish(ActivateMember::new(&replica, addresses, deleted)).await?;
     reached("join: replica in use");
     Ok(())
+}
+
+/// Creates the cluster's storage pools and networks on this host.
+async fn create_objects(
+    ctx: &Context,
+    job: &mut Job,
+    cluster: &Remotes,
+    keys: &[MemberConfigKey],
+) -> Result<Objects> {
+    let deleted = inspect::deleted_by_join(ctx, cluster).await?;
+    for object in deleted.keys() {
+        tracing::info!("The cluster does not have {object}, so the join deletes it");
+    }
+    let deleted = deleted.into_values().collect();
+    let storage_pools = everywhere::prepare_join::<Pools>(ctx, job, cluster, keys).await?;
+    reached("join: pools created");
+    let networks = everywhere::prepare_join::<Networks>(ctx, job, cluster, keys).await?;
+    reached("join: networks created");
+    Ok(Objects { storage_pools, networks, deleted })
 }
 
 /// Sends keepalives to the cluster until the handle is dropped.

@@ -12,6 +12,7 @@ pub(super) mod leave;
 pub(super) mod recovery;
 pub(super) mod rejoin;
 pub(super) mod replica;
+pub(super) mod witness;
 
 use crate::jobs::Object;
 

@@ -12,6 +12,7 @@ fn seen(id: u64) -> MemberView {
         online: true,
         evacuated: false,
         standby: false,
+        witness: false,
         caught_up: true,
         failure_domain: "default".to_owned(),
     }
@@ -211,17 +212,32 @@ fn voters_are_spread_over_failure_domains() {
     assert_eq!(cluster.voters, BTreeSet::from([1, 2, 4]));
 }
 
+#[test]
+fn a_witness_gives_two_members_three_votes_and_only_transfers_to_one_that_responds() {
+    let mut cluster = view(&[1], &[], vec![seen(1), MemberView { witness: true, ..seen(3) }]);
+    settle(&mut cluster);
+    assert_eq!(cluster.voters, BTreeSet::from([1]));
+    cluster.members.push(seen(2));
+    settle(&mut cluster);
+    assert_eq!(cluster.voters, BTreeSet::from([1, 2, 3]));
+    // The leader has failed, which the database does not show yet.
+    cluster.leader = 3;
+    find(&mut cluster, 1).caught_up = false;
+    assert_eq!(plan(&cluster), Some(Step::Transfer(2)));
+    find(&mut cluster, 2).caught_up = false;
+    assert_eq!(plan(&cluster), None);
+}
+
 /// Generates a view, and the ids of all nodes that respond, members or not.
 fn any_view() -> impl Strategy<Value = (View, BTreeSet<u64>)> {
-    let member = (any::<[bool; 6]>(), 0..3u8, 0..3u8);
+    let member = (any::<[bool; 7]>(), 0..3u8, 0..3u8);
     (proptest::collection::vec(member, 1..9), 1..3usize, 0..4usize).prop_map(
         |(drawn, half, standbys_max)| {
             let (mut view, mut live) = (view(&[1], &[], vec![]), BTreeSet::new());
             view.voters_max = 2 * half + 1;
             view.standbys_max = standbys_max;
-            for (id, ([joining, online, evacuated, standby, caught_up, removed], part, domain)) in
-                (1..).zip(drawn)
-            {
+            for (id, (flags, part, domain)) in (1..).zip(drawn) {
+                let [joining, online, evacuated, standby, witness, caught_up, removed] = flags;
                 let leads = id == 1;
                 let joining = joining && !leads && !removed;
                 match if joining { part % 2 } else { part } {
@@ -240,6 +256,7 @@ fn any_view() -> impl Strategy<Value = (View, BTreeSet<u64>)> {
                     online: online || leads,
                     evacuated: evacuated && !joining,
                     standby: standby && !joining,
+                    witness,
                     caught_up,
                     failure_domain: domain.to_string(),
                     ..seen(id)
@@ -262,6 +279,15 @@ fn has_successor(view: &View) -> bool {
 }
 
 proptest! {
+    #[test]
+    fn a_witness_only_leads_if_no_other_member_can((mut view, _) in any_view()) {
+        view.members.iter_mut().for_each(|member| member.caught_up = member.online);
+        settle(&mut view);
+        let can_lead = |one: &&MemberView| one.online && !(one.joining || one.evacuated || one.witness);
+        let able = Vec::from_iter(view.members.iter().filter(can_lead).map(|member| member.id));
+        prop_assert!(able.is_empty() || able.contains(&view.leader), "{view:?}");
+    }
+
     #[test]
     fn role_assignment_terminates_and_keeps_the_quorum((mut view, live) in any_view()) {
         for _ in 0..100 {
