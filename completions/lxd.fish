@@ -31,6 +31,7 @@ complete -c lxd -n "__fish_lxd_needs_command" -s v -l verbose -d 'Log informatio
 complete -c lxd -n "__fish_lxd_needs_command" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c lxd -n "__fish_lxd_needs_command" -s V -l version -d 'Print version'
 complete -c lxd -n "__fish_lxd_needs_command" -f -a "daemon" -d 'Run the daemon'
+complete -c lxd -n "__fish_lxd_needs_command" -f -a "witness" -d 'Run the daemon as a witness, which votes but has no instances'
 complete -c lxd -n "__fish_lxd_needs_command" -f -a "init" -d 'Configure this server, standalone or as a cluster member'
 complete -c lxd -n "__fish_lxd_needs_command" -f -a "waitready" -d 'Wait until the daemon is ready to serve requests'
 complete -c lxd -n "__fish_lxd_needs_command" -f -a "shutdown" -d 'Stop the daemon'
@@ -39,6 +40,11 @@ complete -c lxd -n "__fish_lxd_needs_command" -f -a "cluster" -d 'Inspect and re
 complete -c lxd -n "__fish_lxd_using_subcommand daemon" -s d -l debug -d 'Log debug messages'
 complete -c lxd -n "__fish_lxd_using_subcommand daemon" -s v -l verbose -d 'Log informational messages'
 complete -c lxd -n "__fish_lxd_using_subcommand daemon" -s h -l help -d 'Print help'
+complete -c lxd -n "__fish_lxd_using_subcommand witness" -l address -d 'Address at which the members reach the witness [default: the first one of this host, port 8443]' -r
+complete -c lxd -n "__fish_lxd_using_subcommand witness" -l token-file -d 'Read the join token from this file instead of standard input' -r -F
+complete -c lxd -n "__fish_lxd_using_subcommand witness" -s d -l debug -d 'Log debug messages'
+complete -c lxd -n "__fish_lxd_using_subcommand witness" -s v -l verbose -d 'Log informational messages'
+complete -c lxd -n "__fish_lxd_using_subcommand witness" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c lxd -n "__fish_lxd_using_subcommand init" -l wait -d 'When joining, wait up to this many seconds for a cluster member to become reachable' -r
 complete -c lxd -n "__fish_lxd_using_subcommand init" -l network-address -d 'With --auto: address at which the API is available over the network' -r
 complete -c lxd -n "__fish_lxd_using_subcommand init" -l network-port -d 'With --network-address: port of the API [default: 8443]' -r
