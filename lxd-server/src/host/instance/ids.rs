@@ -109,6 +109,17 @@ fn reserve(container: &Container, count: u32, all: (u32, u32)) -> io::Result<(u3
     Ok((base, count))
 }
 
+/// Gives the files of a new container the ids that they have inside, if the mount can translate them. Otherwise its
+/// first start would do that, and a crash could leave owners of both kinds.
+pub(in crate::host) fn unshift(root: &Path) -> io::Result<()> {
+    match shift(root)? {
+        first if first != 0 && containers::supports_idmap(root) => {
+            containers::shift(root, first, 0)
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Returns the difference between the ids of files on disk and those in the container.
 pub(super) fn shift(root: &Path) -> io::Result<u32> {
     // The root directory belongs to the container's root, unless the container has given it to another of its users.

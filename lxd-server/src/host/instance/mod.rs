@@ -18,6 +18,7 @@ pub use containers::{
     container_of_peer, end_of, no_apparmor,
 };
 pub use files::{Files, Session, Sftp, tree};
+pub(super) use ids::unshift;
 pub use metadata::{defer_templates, pending as pending_templates};
 pub use program::{Exit, Program as Command, Remote, Streams};
 pub use templates::apply as apply_templates;

@@ -6,7 +6,7 @@ use super::receive::place;
 use super::{Volume, close, flush, unfinished};
 use crate::host::storage::managed::contents;
 use crate::host::storage::{Error, Pool, blocking, driver};
-use crate::host::{backup, image};
+use crate::host::{backup, image, instance};
 
 /// A part of a backup to restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +37,9 @@ pub async fn restore_backup(
             if let Volume::Instance(_) = volume {
                 backup::extract(file, snapshot, &new).await?;
                 image::check(&new)?;
+                let files = new.join("rootfs");
+                let shifted = blocking(move || Ok(instance::unshift(&files))).await?;
+                shifted.map_err(Error::host("change the owners of", &new))?;
                 blocking(move || close(&root)).await?;
             } else {
                 backup::extract_custom(file, snapshot, &new).await?;
