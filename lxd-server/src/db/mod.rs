@@ -2,6 +2,7 @@
 //! module.
 
 pub mod backup;
+pub mod inventory;
 mod local;
 mod outage;
 pub mod sql;

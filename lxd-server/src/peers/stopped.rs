@@ -3,6 +3,7 @@
 use super::{Accepted, MovedMembers, NewAddress, Remote, Replica, directory_name};
 use crate::clock;
 use crate::db::backup::Backup;
+use crate::db::inventory::{self, Object, Schema};
 use crate::db::tables::cluster_certificate;
 use crate::db::tables::members::{self, Member};
 use crate::error::{Error, ErrorContext, Result};
@@ -66,6 +67,11 @@ impl StoppedReplica {
         let own = all.iter().position(|member| member.id == self.membership.node);
         let own = all.remove(own.context("find this member in its database")?);
         Ok((own, all))
+    }
+
+    /// Returns the objects of the cluster, as far as this member knows them.
+    pub async fn objects(&self) -> Result<Vec<Object>> {
+        self.db.read_local(|tx| inventory::read(tx, Schema::Own)).await
     }
 
     /// Returns the node ids of the voters.

@@ -11,7 +11,7 @@ use sqlx::AssertSqlSafe;
 use std::collections::BTreeMap;
 
 /// Device types. `profiles_devices.type` contains the index.
-const TYPES: [&str; 12] = [
+pub(in crate::db) const TYPES: [&str; 12] = [
     "none",
     "nic",
     "disk",

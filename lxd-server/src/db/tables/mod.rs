@@ -6,7 +6,7 @@ pub mod client_tokens;
 pub mod cluster_certificate;
 pub mod config;
 pub mod deletions;
-mod devices;
+pub(super) mod devices;
 pub mod evacuations;
 pub mod groups;
 pub mod images;

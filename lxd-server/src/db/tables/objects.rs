@@ -75,7 +75,7 @@ pub struct Tables {
     /// The column of the other tables that refers to the object.
     key: &'static str,
     /// The SQL expression for [`Object::kind`].
-    kind: &'static str,
+    pub(in crate::db) kind: &'static str,
     /// The statement that inserts id, name, description, state and kind.
     insert: &'static str,
 }

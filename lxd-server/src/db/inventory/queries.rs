@@ -1,0 +1,213 @@
+//! Queries that return each object as the JSON of an `Object`. Its row is called `o`.
+
+use super::{Kind, Schema};
+use crate::db::tables::devices::TYPES;
+use crate::db::tables::objects::NETWORKS;
+use serde_json::json;
+use shared_api::config::server::TRUST_PASSWORD;
+use shared_api::instances::NEVER;
+
+const PROJECT: &str = "'project', (SELECT name FROM projects WHERE id = o.project_id)";
+const MEMBER: &str = "'member', coalesce((SELECT name FROM nodes WHERE id = o.node_id), '')";
+const STATE: &str = "'state', iif(state = 1, 'Ready', 'Unfinished')";
+
+/// The query for one kind of object.
+pub(super) struct Query {
+    pub(super) kind: Kind,
+    pub(super) table: &'static str,
+    pub(super) sql: String,
+}
+
+/// Returns the queries for all kinds.
+pub(super) fn all(schema: Schema) -> Vec<Query> {
+    let mut all = vec![instances(schema), volumes(schema)];
+    all.extend(cluster());
+    all.extend(networks(schema));
+    all
+}
+
+impl Query {
+    /// Creates a query from arguments of `json_object`.
+    fn new(kind: Kind, table: &'static str, pairs: &[&str]) -> Self {
+        let sql = format!("SELECT json_object({}) FROM {table} o", pairs.join(", "));
+        Self { kind, table, sql }
+    }
+
+    fn only(self, condition: &str) -> Self {
+        Self { sql: format!("{} WHERE {condition}", self.sql), ..self }
+    }
+}
+
+fn cluster() -> [Query; 8] {
+    let members = names("nodes", "nodes_cluster_groups", "node_id", "group_id", "name");
+    let projects =
+        names("projects", "certificates_projects", "project_id", "certificate_id", "name");
+    let certificate = format!(
+        "'name', fingerprint, 'fields', json_object('name', name, 'certificate', certificate,
+            'type', iif(type = 3, 'metrics', 'client'), 'projects', {projects},
+            'restricted', json(iif(restricted, 'true', 'false')))"
+    );
+    let image = "'name', fingerprint, 'fields', json_object('size', size, 'aliases', json((
+        SELECT json_group_array(name ORDER BY name) FROM images_aliases WHERE image_id = o.id)))";
+    let member = [named(&["'address', address"]), config("nodes", "node")].join(", ");
+    let pool = everywhere("storage_pools", "storage_pool");
+    let profile = with_devices("profiles", "profile");
+    [
+        Query::new(Kind::Config, "config", &["'config', json_group_object(key, value)"])
+            .only(&format!("key <> '{TRUST_PASSWORD}' AND value <> ''")),
+        // Servers in state 1 are still joining.
+        Query::new(Kind::Member, "nodes", &[&member]).only("state <> 1"),
+        Query::new(Kind::Group, "cluster_groups", &[&named(&["'members'", &members])]),
+        Query::new(Kind::Pool, "storage_pools", &[&named(&["'driver', driver"]), &pool]),
+        Query::new(Kind::Project, "projects", &[&named(&[]), &config("projects", "project")]),
+        Query::new(Kind::Certificate, "certificates", &[&certificate]).only("type IN (1, 3)"),
+        Query::new(Kind::Image, "images", &[image, PROJECT]),
+        Query::new(Kind::Profile, "profiles", &[&named(&[]), PROJECT, &profile]),
+    ]
+}
+
+fn networks(schema: Schema) -> [Query; 6] {
+    let query = |kind, table, column, pairs: &[&str]| {
+        let config = match schema {
+            Schema::Own => "'config', json(config)".to_owned(),
+            Schema::Lxd => config(table, column),
+        };
+        Query::new(kind, table, &[&config, &pairs.join(", ")])
+    };
+    // Only LXD has these objects in other projects than the default one.
+    let project = match schema {
+        Schema::Own => "'project', ''",
+        Schema::Lxd => {
+            "'project', (SELECT iif(name = 'default', '', name) FROM projects WHERE id = o.project_id)"
+        }
+    };
+    let zone = if schema == Schema::Own { "zone_id" } else { "network_zone_id" };
+    let zone = format!("'parent', (SELECT name FROM networks_zones WHERE id = o.{zone})");
+    let listener =
+        "'name', listen_address, 'parent', (SELECT name FROM networks WHERE id = o.network_id)";
+    let [ingress, egress, entries, ports, backends] =
+        ["ingress", "egress", "entries", "ports", "backends"]
+            .map(|list| format!("'{list}', json(nullif(CAST({list} AS TEXT), ''))"));
+    let (network, record) = (named(&["'type'", NETWORKS.kind]), named(&[&entries]));
+    let (forward, balancer) = (fields(&[&ports]), fields(&[&ports, &backends]));
+    let keys = everywhere("networks", "network");
+    [
+        Query::new(Kind::Network, "networks", &[&network, project, &keys]),
+        query(Kind::Acl, "networks_acls", "network_acl", &[&named(&[&ingress, &egress]), project]),
+        query(Kind::Zone, "networks_zones", "network_zone", &[&named(&[]), project]),
+        query(Kind::Record, "networks_zones_records", "network_zone_record", &[&record, &zone]),
+        query(Kind::Forward, "networks_forwards", "network_forward", &[listener, MEMBER, &forward]),
+        query(Kind::LoadBalancer, "networks_load_balancers", "", &[listener, &balancer]),
+    ]
+}
+
+fn instances(schema: Schema) -> Query {
+    let fields = named(&[
+        "'type', iif(type = 0, 'container', 'virtual-machine')",
+        "'ephemeral', json(iif(ephemeral, 'true', 'false'))",
+        "'profiles'",
+        &names("profiles", "instances_profiles", "profile_id", "instance_id", "apply_order"),
+    ]);
+    let specific = match schema {
+        Schema::Own => STATE.to_owned(),
+        Schema::Lxd => {
+            let dates = [date("created_at", "creation_date"), date("expires_at", "expiry_date")];
+            let keys = with_devices("instances_snapshots", "instance_snapshot");
+            format!(
+                "{}, 'parent', coalesce((SELECT p.name FROM storage_volumes v
+                    JOIN storage_pools p ON p.id = storage_pool_id
+                    WHERE v.type = 0 AND v.project_id = o.project_id AND v.name = o.name), '')",
+                snapshots("instances", "instance", &dates.join(", "), &keys)
+            )
+        }
+    };
+    let keys = with_devices("instances", "instance");
+    Query::new(Kind::Instance, "instances", &[&fields, PROJECT, MEMBER, &keys, &specific])
+}
+
+fn volumes(schema: Schema) -> Query {
+    let (table, column) = ("storage_volumes", "storage_volume");
+    let [fields, specific] = match schema {
+        Schema::Own => [named(&[]), STATE.to_owned()],
+        Schema::Lxd => {
+            let keys = config("storage_volumes_snapshots", "storage_volume_snapshot");
+            [
+                named(&["'content_type', iif(content_type = 0, 'filesystem', 'block')"]),
+                snapshots(table, column, &date("expires_at", "expiry_date"), &keys),
+            ]
+        }
+    };
+    let pool = "'parent', (SELECT name FROM storage_pools WHERE id = o.storage_pool_id)";
+    let keys = config(table, column);
+    Query::new(Kind::Volume, table, &[&fields, PROJECT, MEMBER, pool, &keys, &specific])
+        .only("type = 2")
+}
+
+/// Selects the snapshots of an object of LXD. In `dates` and `keys`, `o` is the snapshot.
+fn snapshots(table: &str, column: &str, dates: &str, keys: &str) -> String {
+    format!(
+        "'snapshots', json((SELECT json_group_array(json(snapshot) ORDER BY id) FROM (
+            SELECT id, {column}_id AS owner, json_object({}, {keys}) AS snapshot FROM {table}_snapshots o
+        ) WHERE owner = o.id))",
+        named(&[dates])
+    )
+}
+
+/// Selects a date of LXD, which stores "never" as `NULL` or as the beginning of the years 1 or 1970.
+fn date(field: &str, column: &str) -> String {
+    format!(
+        "'{field}', iif(unixepoch({column}, 'auto') > 0,
+            strftime('%Y-%m-%dT%H:%M:%fZ', {column}, 'auto'), '{NEVER}')"
+    )
+}
+
+/// Selects the name, the description and further fields.
+fn named(others: &[&str]) -> String {
+    format!("'name', name, {}", fields(others))
+}
+
+fn fields(others: &[&str]) -> String {
+    let all = [&["'description', coalesce(description, '')"], others].concat();
+    format!("'fields', json_object({})", all.join(", "))
+}
+
+/// Selects the names of the rows of `table` that the table `links` assigns to an object.
+fn names(table: &str, links: &str, to: &str, from: &str, order: &str) -> String {
+    format!(
+        "json((SELECT json_group_array(name ORDER BY {order}) FROM {links}
+            JOIN {table} ON {table}.id = {to} WHERE {from} = o.id))"
+    )
+}
+
+fn config(table: &str, column: &str) -> String {
+    format!("'config', {}", keys(table, &format!("{column}_id = o.id")))
+}
+
+/// Selects the keys and the devices.
+fn with_devices(table: &str, column: &str) -> String {
+    let keys = keys(&format!("{table}_devices"), &format!("{column}_device_id = d.id"));
+    format!(
+        "{}, 'devices', json((SELECT json_group_object(name, json_set({keys}, '$.type', '{}' ->> type))
+            FROM {table}_devices d WHERE {column}_id = o.id))",
+        config(table, column),
+        json!(TYPES)
+    )
+}
+
+/// Selects the state, the shared keys and the member-specific keys of a storage pool or network.
+fn everywhere(table: &str, column: &str) -> String {
+    let of = |node| keys(table, &format!("{column}_id = o.id AND coalesce(node_id, 0) = {node}"));
+    format!(
+        "'state', CASE state WHEN 0 THEN 'Pending' WHEN 1 THEN 'Ready' ELSE 'Unfinished' END,
+        'config', {}, 'parts', json((SELECT json_group_object(n.name, {}) FROM {table}_nodes
+            JOIN nodes n ON n.id = node_id WHERE {column}_id = o.id))",
+        of("0"),
+        of("n.id")
+    )
+}
+
+fn keys(table: &str, condition: &str) -> String {
+    format!(
+        "json((SELECT json_group_object(key, value) FROM {table}_config WHERE value <> '' AND {condition}))"
+    )
+}
