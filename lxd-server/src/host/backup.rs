@@ -1,10 +1,12 @@
 //! Files of backups, in LXD's format: `backup/index.yaml`, a directory for the instance or custom volume and one for each
 //! snapshot.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
+use futures::Stream;
 use shared_api::backups::{Compression, Config, Index};
+use tokio_util::bytes::Bytes;
 
 use super::image::{self, Error};
 use super::tar::{self, Archive};
@@ -30,24 +32,8 @@ pub async fn write(
     compression: &Compression,
     directory: &Path,
 ) -> Result<(), Error> {
-    let index = directory.join("index.yaml");
-    write_yaml(&index, &contents.index)?;
-    let mut archive = Archive::new(&directory.join("backup"), compression);
-    archive = archive.add(&index, "backup/index.yaml");
-    let snapshots = contents.index.snapshots.iter().map(Some).chain([None]);
-    let is_custom = contents.index.kind == CUSTOM;
-    for (number, (volume, snapshot)) in contents.volumes.iter().zip(snapshots).enumerate() {
-        if is_custom {
-            archive = archive.add(volume, &custom_path(snapshot.map(String::as_str)));
-            continue;
-        }
-        let file = directory.join(format!("{number}.yaml"));
-        write_yaml(&file, &config(&contents.index, snapshot))?;
-        let name = path(snapshot.map(String::as_str));
-        archive = archive.without(&volume.join(CONFIG)).add(volume, &name);
-        archive = archive.add(&file, &format!("{name}/{CONFIG}"));
-    }
-    archive.write().await?;
+    let archive = Archive::new(&directory.join("backup"), compression);
+    fill(archive, contents, directory)?.write().await?;
     for entry in fs::read_dir(directory).map_err(Error::file("read", directory))? {
         let path = entry.map_err(Error::file("read", directory))?.path();
         if path.extension().is_some() {
@@ -55,6 +41,15 @@ pub async fn write(
         }
     }
     Ok(())
+}
+
+/// Returns a backup without storing or compressing it. Only its configuration is written to `directory`.
+pub fn stream(
+    contents: &Contents,
+    directory: &Path,
+) -> Result<impl Stream<Item = io::Result<Bytes>> + use<>, Error> {
+    let none = "none".parse().expect("this is a valid compression");
+    Ok(fill(Archive::new(Path::new("-"), &none), contents, directory)?.stream())
 }
 
 /// Reads the index of a backup.
@@ -91,6 +86,27 @@ pub async fn extract_custom(file: &Path, snapshot: Option<&str>, into: &Path) ->
     let tar = tar::extract_directory(file, &custom_path(snapshot), into);
     tar.limit(limits::VOLUME_TIMEOUT).run().await?;
     Ok(())
+}
+
+/// Adds the contents to an archive, and writes their configuration to `directory`.
+fn fill(mut archive: Archive, contents: &Contents, directory: &Path) -> Result<Archive, Error> {
+    let index = directory.join("index.yaml");
+    write_yaml(&index, &contents.index)?;
+    archive = archive.add(&index, "backup/index.yaml");
+    let snapshots = contents.index.snapshots.iter().map(Some).chain([None]);
+    let is_custom = contents.index.kind == CUSTOM;
+    for (number, (volume, snapshot)) in contents.volumes.iter().zip(snapshots).enumerate() {
+        if is_custom {
+            archive = archive.add(volume, &custom_path(snapshot.map(String::as_str)));
+            continue;
+        }
+        let file = directory.join(format!("{number}.yaml"));
+        write_yaml(&file, &config(&contents.index, snapshot))?;
+        let name = path(snapshot.map(String::as_str));
+        archive = archive.without(&volume.join(CONFIG)).add(volume, &name);
+        archive = archive.add(&file, &format!("{name}/{CONFIG}"));
+    }
+    Ok(archive)
 }
 
 /// Returns the name of a directory in the archive of an instance.

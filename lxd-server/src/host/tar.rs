@@ -2,12 +2,19 @@
 //! capabilities, access control lists, devices, links and holes.
 
 use std::fmt::Write;
+use std::io;
 use std::path::Path;
 
+use futures::{Stream, StreamExt, stream};
 use shared_api::backups::Compression;
+use tokio_util::bytes::Bytes;
+use tokio_util::io::ReaderStream;
 
 use super::programs::{Failed, Program};
 use crate::limits;
+
+/// The size of the pieces of a streamed archive.
+const CHUNK_BYTES: usize = 256 << 10;
 
 const ATTRIBUTES: [&str; 3] = ["--xattrs", "--xattrs-include=*", "--acls"];
 
@@ -67,6 +74,18 @@ impl Archive {
     pub(super) async fn write(self) -> Result<(), Failed> {
         let tar = self.tar.arg("--").args(self.paths).limit(limits::VOLUME_TIMEOUT);
         tar.run().await.map(drop)
+    }
+
+    /// Returns an archive whose file is `-`. If tar fails, the stream ends with an error, because an archive that
+    /// lacks files is still valid.
+    pub(super) fn stream(self) -> impl Stream<Item = io::Result<Bytes>> {
+        let (mut writer, reader) = tokio::io::duplex(CHUNK_BYTES);
+        let tar = self.tar.arg("--").args(self.paths).drain(|mut output| async move {
+            tokio::io::copy(&mut output, &mut writer).await.map(drop)
+        });
+        let tar = tokio::spawn(tar);
+        let end = async { tar.await?.map(|()| Bytes::new()).map_err(io::Error::other) };
+        ReaderStream::with_capacity(reader, CHUNK_BYTES).chain(stream::once(end))
     }
 }
 

@@ -132,7 +132,7 @@ pub fn url(project: &str, name: &str) -> String {
 }
 
 /// Returns the volume of an instance.
-pub(in crate::app) fn volume(project: &str, name: &str) -> Volume {
+pub(crate) fn volume(project: &str, name: &str) -> Volume {
     Volume::Instance(match project {
         projects::DEFAULT => name.to_owned(),
         _ => format!("{project}_{name}"),

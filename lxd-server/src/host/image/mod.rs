@@ -7,7 +7,8 @@ pub mod simplestreams;
 mod unpack;
 
 pub use pack::{metadata, pack};
-pub(super) use unpack::{check, read_file};
+pub use unpack::check;
+pub(super) use unpack::read_file;
 pub use unpack::{extension, unpack};
 
 use std::fs::File;

@@ -90,7 +90,7 @@ pub async fn unpack(image: &Files, into: &Path) -> Result<(), Error> {
 }
 
 /// Rejects links in places where the daemon reads or writes files later.
-pub(in crate::host) fn check(image: &Path) -> Result<(), Error> {
+pub fn check(image: &Path) -> Result<(), Error> {
     let is = |path: &Path, expected: fn(&fs::FileType) -> bool| {
         fs::symlink_metadata(path).is_ok_and(|found| expected(&found.file_type()))
     };

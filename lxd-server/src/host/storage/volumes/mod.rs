@@ -59,7 +59,8 @@ impl Volume {
         }
     }
 
-    fn snapshots_path(&self, pool: &Path) -> PathBuf {
+    /// Returns the directory that contains the snapshots of the volume.
+    pub fn snapshots_path(&self, pool: &Path) -> PathBuf {
         match self {
             Self::Instance(name) => pool.join("containers-snapshots").join(name),
             Self::Custom { custom } => pool.join("custom-snapshots").join(custom),
