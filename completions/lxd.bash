@@ -22,6 +22,9 @@ _lxd() {
             lxd,daemon)
                 cmd="lxd__subcmd__daemon"
                 ;;
+            lxd,import-lxd)
+                cmd="lxd__subcmd__import__subcmd__lxd"
+                ;;
             lxd,init)
                 cmd="lxd__subcmd__init"
                 ;;
@@ -33,9 +36,6 @@ _lxd() {
                 ;;
             lxd,waitready)
                 cmd="lxd__subcmd__waitready"
-                ;;
-            lxd,witness)
-                cmd="lxd__subcmd__witness"
                 ;;
             lxd__subcmd__cluster,doctor)
                 cmd="lxd__subcmd__cluster__subcmd__doctor"
@@ -52,6 +52,9 @@ _lxd() {
             lxd__subcmd__cluster,recover-from-quorum-loss)
                 cmd="lxd__subcmd__cluster__subcmd__recover__subcmd__from__subcmd__quorum__subcmd__loss"
                 ;;
+            lxd__subcmd__cluster,remove-raft-node)
+                cmd="lxd__subcmd__cluster__subcmd__remove__subcmd__raft__subcmd__node"
+                ;;
             lxd__subcmd__cluster,restore)
                 cmd="lxd__subcmd__cluster__subcmd__restore"
                 ;;
@@ -65,7 +68,7 @@ _lxd() {
 
     case "${cmd}" in
         lxd)
-            opts="-d -v -h -V --group --logfile --debug --verbose --help --version daemon witness init waitready shutdown sql cluster"
+            opts="-d -v -h -V --group --logfile --debug --verbose --help --version daemon init import-lxd waitready shutdown sql cluster"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -87,7 +90,7 @@ _lxd() {
             return 0
             ;;
         lxd__subcmd__cluster)
-            opts="-d -v -h --debug --verbose --help doctor edit list-database ls recover-from-quorum-loss restore show"
+            opts="-d -v -h --debug --verbose --help doctor edit list-database ls recover-from-quorum-loss remove-raft-node restore show"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -151,7 +154,21 @@ _lxd() {
             return 0
             ;;
         lxd__subcmd__cluster__subcmd__recover__subcmd__from__subcmd__quorum__subcmd__loss)
-            opts="-d -v -h --debug --verbose --help"
+            opts="-q -d -v -h --dry-run --quiet --debug --verbose --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        lxd__subcmd__cluster__subcmd__remove__subcmd__raft__subcmd__node)
+            opts="-q -d -v -h --quiet --debug --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -165,12 +182,16 @@ _lxd() {
             return 0
             ;;
         lxd__subcmd__cluster__subcmd__restore)
-            opts="-d -v -h --inspect --member --address --debug --verbose --help"
+            opts="-d -v -h --inspect --diff --object --member --address --debug --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --object)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --member)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -207,6 +228,32 @@ _lxd() {
                 return 0
             fi
             case "${prev}" in
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        lxd__subcmd__import__subcmd__lxd)
+            opts="-d -v -h --dry-run --skip --data --member --debug --verbose --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --skip)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --data)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --member)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 *)
                     COMPREPLY=()
                     ;;
@@ -308,28 +355,6 @@ _lxd() {
                     return 0
                     ;;
                 -t)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                *)
-                    COMPREPLY=()
-                    ;;
-            esac
-            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
-            return 0
-            ;;
-        lxd__subcmd__witness)
-            opts="-d -v -h --address --token-file --debug --verbose --help"
-            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
-                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
-                return 0
-            fi
-            case "${prev}" in
-                --address)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --token-file)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -48,13 +48,18 @@ pub enum Command {
     Witness(Witness),
     /// Configure this server, standalone or as a cluster member
     Init(Init),
+    /// Copy the configuration, instances and storage volumes of a stopped LXD 5.0 to this server
+    ///
+    /// This daemon must run. All conflicts and unsupported settings are reported before anything is created. The data of
+    /// LXD is not changed. After an interruption, repeat the command. See "Moving from LXD" in lxd-differences(7).
+    ImportLxd(ImportLxd),
     /// Wait until the daemon is ready to serve requests
     Waitready(WaitReady),
     /// Stop the daemon
     Shutdown(Shutdown),
     /// Run SQL statements on the daemon's databases
     Sql(Sql),
-    /// Inspect and repair this member while its daemon does not run
+    /// Inspect and repair the cluster, also while the daemon does not run
     #[command(subcommand)]
     Cluster(Cluster),
 }
@@ -79,11 +84,17 @@ pub enum Cluster {
     ///
     /// Stop the daemon before. The command shows the other members and asks for confirmation. Members that return
     /// receive the database of this one.
-    RecoverFromQuorumLoss,
-    /// Create the cluster again from a backup, with this server as its first member
+    RecoverFromQuorumLoss(Recover),
+    /// Remove a lost member and its replica of the database, by its address
     ///
-    /// Stop the daemons of all members before. This server can be a member or a new host. The command asks for
-    /// confirmation and keeps a copy of the former database. Members that return receive the restored database.
+    /// The daemon must run, and the cluster must have a quorum. Members that respond or have instances or storage volumes
+    /// are rejected; use "lxc cluster remove" for them. The replicas of former members are removed automatically.
+    RemoveRaftNode(RemoveRaftNode),
+    /// Restore the cluster or single objects from a backup
+    ///
+    /// To restore the whole cluster, stop the daemons of all members before. This server, a member or a new host, becomes
+    /// the first member. The command asks for confirmation and keeps a copy of the former database. Members that return
+    /// receive the restored database.
     Restore(Restore),
     /// Print the members and their addresses as YAML
     Show,
@@ -97,6 +108,27 @@ pub struct Doctor {
     pub format: Format,
 }
 
+/// Arguments of `lxd cluster recover-from-quorum-loss`.
+#[derive(Debug, Args)]
+pub struct Recover {
+    /// Ask the other members and print the plan, but change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub quiet: bool,
+}
+
+/// Arguments of `lxd cluster remove-raft-node`.
+#[derive(Debug, Args)]
+pub struct RemoveRaftNode {
+    /// Address of the member, as in "lxd cluster show"
+    pub address: String,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub quiet: bool,
+}
+
 /// Arguments of `lxd cluster restore`.
 #[derive(Debug, Args)]
 pub struct Restore {
@@ -105,6 +137,12 @@ pub struct Restore {
     /// Print the date, the members and the number of objects in the backup, and change nothing
     #[arg(long)]
     pub inspect: bool,
+    /// Print the changes that a restore would make, and change nothing; exit with status 2 if there are any
+    #[arg(long, conflicts_with_all = ["inspect", "member", "address"])]
+    pub diff: bool,
+    /// Restore only this object into the running cluster, such as profiles/default/web; --diff prints the names (repeatable)
+    #[arg(long, value_name = "OBJECT", conflicts_with_all = ["inspect", "member", "address"])]
+    pub object: Vec<String>,
     /// Member whose place a new host takes [default: the one with its host name]
     #[arg(long, value_name = "NAME")]
     pub member: Option<String>,
@@ -173,6 +211,26 @@ pub struct Witness {
     /// Read the join token from this file instead of standard input
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
+}
+
+/// Arguments of `lxd import-lxd`.
+#[derive(Debug, Args)]
+pub struct ImportLxd {
+    /// Data directory of LXD, or a file with the output of its "lxd sql global .dump"
+    #[arg(value_name = "DIR|DUMP")]
+    pub source: PathBuf,
+    /// Print the problems or the objects to import, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Leave out an object, or with OBJECT:NAME one of its keys or devices (repeatable)
+    #[arg(long, value_name = "ENTRY")]
+    pub skip: Vec<String>,
+    /// With a dump: data directory of LXD on this host, for instances and storage volumes
+    #[arg(long, value_name = "DIR")]
+    pub data: Option<PathBuf>,
+    /// Member of LXD's cluster whose place this server takes [default: the one with its name]
+    #[arg(long, value_name = "NAME")]
+    pub member: Option<String>,
 }
 
 /// Arguments of `lxd waitready`.

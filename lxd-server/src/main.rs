@@ -18,6 +18,7 @@ fn main() -> ExitCode {
         None | Some(Command::Daemon) => daemon::run(&arguments.global, None),
         Some(Command::Witness(witness)) => daemon::run(&arguments.global, Some(witness)),
         Some(Command::Init(init)) => return exit_code(init::run(init)),
+        Some(Command::ImportLxd(import)) => commands::import_lxd(import),
         Some(Command::Waitready(wait)) => commands::wait_ready(wait),
         Some(Command::Shutdown(shutdown)) => commands::shutdown(shutdown),
         Some(Command::Sql(sql)) => commands::sql(sql),

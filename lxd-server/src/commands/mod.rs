@@ -1,7 +1,9 @@
 //! Commands of `lxd`. Except for `lxd cluster` and `lxd witness`, they use the API of the running daemon over its unix socket.
 
 mod cluster;
+mod import;
 pub mod init;
+mod objects;
 mod shutdown;
 mod socket_client;
 mod sql;
@@ -13,6 +15,7 @@ use crate::error::{Error, ErrorContext, Result};
 use std::io::{self, ErrorKind, Write};
 
 pub use cluster::cluster;
+pub use import::import_lxd;
 pub use shutdown::shutdown;
 pub use socket_client::{Client, Request, Versioned};
 pub use sql::sql;

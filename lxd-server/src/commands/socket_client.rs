@@ -86,7 +86,18 @@ impl Client {
 
     /// Sends a request that starts an operation, and waits until the operation succeeds or fails.
     pub async fn run_operation(&self, request: &Request) -> Result<()> {
-        let started: Option<Operation> = self.request(request).await?.metadata;
+        self.wait(self.request(request).await?.metadata).await
+    }
+
+    /// Sends a backup, and waits until it is restored.
+    pub async fn upload(&self, url: &str, backup: reqwest::Body) -> Result<()> {
+        let request = self.http.post(format!("http://unix.socket{url}"));
+        let request = request.header(header::CONTENT_TYPE, "application/octet-stream");
+        let response = request.body(backup).send().await.context("send the files")?;
+        self.wait(self.decode(url, response).await?.metadata).await
+    }
+
+    async fn wait(&self, started: Option<Operation>) -> Result<()> {
         let id = started.context("read the id of the operation")?.id.to_string();
         let wait = paths::with_query(&paths::operation_wait(id), &[("timeout", "-1")]);
         let ended: Operation = self.get(&wait).await?;
@@ -109,6 +120,14 @@ impl Client {
             builder = builder.header(header::IF_MATCH, etag);
         }
         let response = builder.send().await.map_err(|error| self.unreachable(&error))?;
+        self.decode(url, response).await
+    }
+
+    async fn decode<T: DeserializeOwned>(
+        &self,
+        url: &str,
+        response: reqwest::Response,
+    ) -> Result<Versioned<Option<T>>> {
         let etag = response.headers().get(header::ETAG).and_then(|etag| etag.to_str().ok());
         let etag = etag.map(str::to_owned);
         let bytes = response.bytes().await.map_err(|error| self.unreachable(&error))?;

@@ -43,7 +43,7 @@ pub fn sql(arguments: &Sql) -> Result<()> {
     print(&text?)
 }
 
-async fn dump(client: &Client, database: &str, schema: &str) -> Result<String> {
+pub(super) async fn dump(client: &Client, database: &str, schema: &str) -> Result<String> {
     let pairs = [("database", database), ("schema", schema)];
     let dump: Dump = client.get(&paths::with_query(paths::INTERNAL_SQL, &pairs)).await?;
     Ok(dump.text)

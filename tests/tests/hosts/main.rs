@@ -24,6 +24,7 @@ mod groups;
 mod harness;
 mod idempotency;
 mod images;
+mod import;
 mod instance_console;
 mod instance_devices;
 mod instance_escapes;

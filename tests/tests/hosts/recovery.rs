@@ -14,6 +14,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::import::fails;
+
 /// Replaces the address of each member by that of another one.
 const ROTATE: &str = "s/0.4:/0.x:/; s/0.2:/0.4:/; s/0.1:/0.2:/; s/0.x:/0.1:/";
 const RECOVER: [&str; 2] = ["cluster", "recover-from-quorum-loss"];
@@ -36,6 +38,8 @@ fn the_member_with_the_newest_data_continues_and_others_return_to_it() -> Result
     let rejected = recover(four, "yes\n")?;
     ensure!(rejected.contains("node1 (10.0.0.1:8443) has newer data. Run this"), "{rejected}");
     daemons.pop().map_or(Ok(()), |daemon| daemon.stop().map(drop))?;
+    let plan = one.sh("lxd cluster recover-from-quorum-loss --dry-run --quiet")?;
+    ensure!(plan.ends_with("changes that only this member has are lost\n"), "{plan}");
     let aborted = recover(one, "no\n")?;
     ensure!(aborted.contains("nothing was changed"), "{aborted}");
     let recovered = recover(one, "yes\n")?;
@@ -46,7 +50,11 @@ fn the_member_with_the_newest_data_continues_and_others_return_to_it() -> Result
     let _fourth = Daemon::start(four)?;
     cluster::wait_write(four, "later")?;
     four.lxc(&["profile", "show", "newest"])?;
-    one.lxc(&["cluster", "remove", "--force", "--yes", "node3"])?;
+    fails(one, "lxd cluster remove-raft-node -q 10.0.0.4", &["still responds"])?;
+    fails(one, "echo no | lxd cluster remove-raft-node 10.0.0.3", &["nothing was changed"])?;
+    one.sh("lxd cluster remove-raft-node -q 10.0.0.3")?;
+    fails(one, "lxd cluster remove-raft-node -q 10.0.0.3", &["No member with address"])?;
+    fails(three, "lxd cluster recover-from-quorum-loss -q", &["would create a second cluster"])?;
     let _third = Daemon::start(three)?;
     wait_until("node3 reports its removal", LIMIT, || {
         let error = three.lxc(&["profile", "create", "lost"]).err()?;

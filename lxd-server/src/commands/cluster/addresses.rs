@@ -92,7 +92,11 @@ async fn nodes() -> Result<Vec<RaftNode>> {
     let query = Query { database: "local".to_owned(), query: RAFT_NODES.to_owned() };
     let batch: Batch = match client.post(paths::INTERNAL_SQL, &query).await {
         Err(error) if error.kind == Kind::Unavailable => {
-            return Ok(StoppedMember::open().await?.nodes());
+            return match StoppedMember::open().await {
+                // A standalone server has no members.
+                Err(error) if error.kind == Kind::Invalid => Ok(Vec::new()),
+                member => Ok(member?.nodes()),
+            };
         }
         batch => batch?,
     };

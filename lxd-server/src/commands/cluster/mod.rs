@@ -1,8 +1,10 @@
-//! `lxd cluster`: commands for a member whose daemon does not run.
+//! `lxd cluster`: repairs, most of them for a member whose daemon does not run.
 
 mod addresses;
 mod doctor;
+mod partial_restore;
 mod recover;
+mod remove;
 mod restore;
 
 use super::print;
@@ -36,10 +38,13 @@ pub fn cluster(command: &Cluster) -> Result<ExitCode> {
             Cluster::Doctor(arguments) => doctor::run(arguments).await,
             Cluster::Edit => addresses::edit().await.map(|()| ExitCode::SUCCESS),
             Cluster::ListDatabase => addresses::list_database().await.map(|()| ExitCode::SUCCESS),
-            Cluster::RecoverFromQuorumLoss => recover::run().await.map(|()| ExitCode::SUCCESS),
-            Cluster::Restore(arguments) => {
-                restore::run(arguments).await.map(|()| ExitCode::SUCCESS)
+            Cluster::RecoverFromQuorumLoss(arguments) => {
+                recover::run(arguments).await.map(|()| ExitCode::SUCCESS)
             }
+            Cluster::RemoveRaftNode(arguments) => {
+                remove::run(arguments).await.map(|()| ExitCode::SUCCESS)
+            }
+            Cluster::Restore(arguments) => restore::run(arguments).await,
             Cluster::Show => addresses::show().await.map(|()| ExitCode::SUCCESS),
         }
     })
@@ -125,16 +130,18 @@ async fn open_local(database: &Path) -> Result<Local> {
 
 /// Asks the operator whether this server should become the only member with a current database.
 fn confirm(question: &str) -> Result<()> {
-    print(&format!(
-        "{question}\nMembers that return receive the database of this one.\n\
-         Do you want to proceed? (yes/no): "
-    ))?;
+    match ask(&format!("{question}\nMembers that return receive the database of this one."))? {
+        true => Ok(()),
+        false => Err(Error::invalid("Recover operation aborted; nothing was changed")),
+    }
+}
+
+/// Prints a warning, and returns whether the operator wants to proceed.
+fn ask(warning: &str) -> Result<bool> {
+    print(&format!("{warning}\nDo you want to proceed? (yes/no): "))?;
     let mut answer = String::new();
     stdin().read_line(&mut answer).context("read the answer")?;
-    match answer.trim() {
-        "yes" => Ok(()),
-        _ => Err(Error::invalid("Recovery aborted; nothing was changed")),
-    }
+    Ok(answer.trim() == "yes")
 }
 
 /// Prints how to continue with this server as the only member, and where its former database is.

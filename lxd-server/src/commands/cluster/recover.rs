@@ -1,11 +1,13 @@
 //! `lxd cluster recover-from-quorum-loss`.
 
 use super::{StoppedMember, confirm, print_next_steps};
+use crate::args::Recover;
+use crate::commands::print;
 use crate::db::tables::members::Member;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 
 /// Makes this server the only voter of its cluster.
-pub(super) async fn run() -> Result<()> {
+pub(super) async fn run(arguments: &Recover) -> Result<()> {
     let member = StoppedMember::open().await?;
     let answers = member.ask_others().await;
     let (available, voters) = member.available_voters(&answers);
@@ -26,12 +28,23 @@ pub(super) async fn run() -> Result<()> {
                     "{name} ({address}) has newer data. Run this command there"
                 )));
             }
+            Err(error) if error.kind == Kind::Forbidden => {
+                return Err(Error::conflict(format_args!(
+                    "{name} ({address}) does not accept this server as a member, so a recovery would create a second \
+                     cluster. Run \"lxd cluster doctor\""
+                )));
+            }
             Ok(false) => "responds, and has no newer data",
             Err(_) => "does not respond; changes that only this member has are lost",
         };
         question += &format!("  {name} ({address}): {state}\n");
     }
-    confirm(&question)?;
+    if arguments.dry_run {
+        return print(&question);
+    }
+    if !arguments.quiet {
+        confirm(&question)?;
+    }
     let copy = member.replica.recover(&member.own.address).await?;
     print_next_steps(Some(&copy))
 }

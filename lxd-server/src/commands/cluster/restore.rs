@@ -1,6 +1,6 @@
 //! `lxd cluster restore`: a cluster that starts again from a backup, on one of its members or on a new host.
 
-use super::{confirm, member_address, open_local, print_next_steps};
+use super::{confirm, member_address, open_local, partial_restore, print_next_steps};
 use crate::args::{self, Restore};
 use crate::commands::print;
 use crate::data_directory;
@@ -24,6 +24,7 @@ use shared_api::yaml;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
+use std::process::ExitCode;
 use tokio::net::TcpListener;
 
 /// The content of a backup, for operators.
@@ -45,11 +46,11 @@ struct Place {
     is_new: bool,
 }
 
-/// Replaces the database of this host by a backup, or shows the content of the backup.
-pub(super) async fn run(arguments: &Restore) -> Result<()> {
-    let mut backup = Backup::open(&arguments.file)?;
+/// Shows or restores a backup, or a part of it.
+pub(super) async fn run(arguments: &Restore) -> Result<ExitCode> {
+    let backup = Backup::open(&arguments.file)?;
     if arguments.inspect {
-        return inspect(backup);
+        return inspect(backup).map(|()| ExitCode::SUCCESS);
     }
     if backup.manifest.schema > SCHEMA_VERSION {
         return Err(Error::invalid(format_args!(
@@ -57,6 +58,14 @@ pub(super) async fn run(arguments: &Restore) -> Result<()> {
             backup.manifest.version
         )));
     }
+    if arguments.diff || !arguments.object.is_empty() {
+        return partial_restore::run(backup, arguments).await;
+    }
+    replace_database(backup, arguments).await.map(|()| ExitCode::SUCCESS)
+}
+
+/// Replaces the database of this host by a backup.
+async fn replace_database(mut backup: Backup, arguments: &Restore) -> Result<()> {
     let dir = args::directory();
     let _reserved = data_directory::reserve(&dir)?;
     data_directory::create(&dir)?;

@@ -30,13 +30,15 @@ fn step(step: &Step) -> String {
     section(&step.object, &old, &yaml::to_string(&new))
 }
 
-fn section(object: &str, old: &str, new: &str) -> String {
+/// Formats the change of one object. An empty text stands for a missing object.
+pub(in crate::commands) fn section(object: &str, old: &str, new: &str) -> String {
     let from = if old.is_empty() { "/dev/null" } else { object };
+    let to = if new.is_empty() { "/dev/null" } else { object };
     let (old, new) = (old.lines().collect::<Vec<_>>(), new.lines().collect::<Vec<_>>());
     let range = |lines: &[&str]| format!("{},{}", usize::from(!lines.is_empty()), lines.len());
     let (before, after) = (range(&old), range(&new));
     let body = diff_lines(&old, &new);
-    format!("--- {from}\n+++ {object}\n@@ -{before} +{after} @@\n{body}")
+    format!("--- {from}\n+++ {to}\n@@ -{before} +{after} @@\n{body}")
 }
 
 /// Returns removed, added and common lines with their signs, based on a longest common subsequence.

@@ -7,7 +7,7 @@ mod apply;
 mod automatic;
 mod compare;
 mod dialog;
-mod diff;
+pub(super) mod diff;
 mod dump;
 mod mode;
 mod plan;
@@ -25,8 +25,8 @@ use shared_api::paths;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Exit status of `lxd init --dry-run` if there are changes.
-const EXIT_CHANGES: u8 = 2;
+/// Exit status of `lxd init --dry-run` and `lxd cluster restore --diff` if there are changes.
+pub(super) const EXIT_CHANGES: u8 = 2;
 
 /// Notice about objects in the preseed of a joining server.
 const DISCARDED_BY_JOIN: &str = "Joining replaces all storage pools, networks, projects and profiles of this server, \
