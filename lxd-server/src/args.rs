@@ -229,6 +229,12 @@ pub fn fail_at() -> Option<String> {
     std::env::var("LXD_FAIL_AT").ok()
 }
 
+/// Returns whether the daemon acts as the next release: `LXD_NEXT_RELEASE`, only in debug builds.
+#[allow(clippy::disallowed_methods, reason = "only this file reads the environment")]
+pub fn is_next_release() -> bool {
+    cfg!(debug_assertions) && std::env::var_os("LXD_NEXT_RELEASE").is_some()
+}
+
 /// Returns the definition of the command line, for man pages and completions.
 pub fn command() -> clap::Command {
     <Arguments as clap::CommandFactory>::command()

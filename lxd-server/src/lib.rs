@@ -22,4 +22,5 @@ pub mod logging;
 pub mod metrics;
 pub mod operations;
 pub mod peers;
+pub mod release;
 pub mod tls;

@@ -31,6 +31,7 @@ pub mod size;
 pub mod sql;
 pub mod storage;
 pub mod token;
+pub mod upgrades;
 pub mod volumes;
 pub mod warnings;
 pub mod yaml;

@@ -3,8 +3,8 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use shared_api::config::Values;
+use shared_api::paths;
 use shared_api::server::{Server, ServerPut, ServerUntrusted};
-use shared_api::{extensions, paths};
 
 use crate::app::environment::environment;
 use crate::app::server_config::{self, OmittedKeys};
@@ -16,6 +16,7 @@ use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Query};
 use crate::http::respond::{Empty, Sync, Tagged};
 use crate::http::routing::{Router, get};
+use crate::release;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -81,7 +82,7 @@ async fn update(
 
 fn untrusted() -> ServerUntrusted {
     ServerUntrusted {
-        api_extensions: extensions::ALL.iter().map(|&name| name.into()).collect(),
+        api_extensions: release::extensions().map(Into::into).collect(),
         api_status: "stable".to_owned(),
         api_version: "1.0".to_owned(),
         auth: "untrusted".to_owned(),

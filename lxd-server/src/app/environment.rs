@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::db::tables::objects;
 use crate::error::{ErrorContext, Result};
 use crate::host::{facts, network, resources, storage};
+use crate::release;
 use shared_api::resources::Resources;
 use shared_api::server::{Environment, StorageDriver};
 use std::net::SocketAddr;
@@ -47,7 +48,7 @@ pub async fn environment(ctx: &Context, project: &str) -> Result<Environment> {
         server_event_mode: "full-mesh".to_owned(),
         server_name: name(ctx),
         server_pid: std::process::id(),
-        server_version: env!("CARGO_PKG_VERSION").to_owned(),
+        server_version: release::version(),
         storage,
         storage_version,
         storage_supported_drivers: drivers.iter().map(driver).collect(),

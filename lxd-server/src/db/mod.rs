@@ -42,9 +42,6 @@ pub const SCHEMA: &[&str] = &[
     include_str!("../../migrations/0016_evacuations.sql"),
 ];
 
-/// The schema version of the cluster database that this daemon supports.
-pub const SCHEMA_VERSION: u64 = SCHEMA.len() as u64;
-
 /// Notifications of changes of this member's copy of the database, also when another replica takes its place.
 pub struct Changes {
     replicas: watch::Receiver<Db>,

@@ -4,9 +4,9 @@
 //! removed at the next start.
 
 use super::{MovedMembers, NewAddress, Transport};
-use crate::db::SCHEMA;
 use crate::db::tables::{cluster_certificate, members};
 use crate::error::{Error, ErrorContext, Kind, Result};
+use crate::release;
 use crate::tls::{self, Authority, KeyPair, Membership, write_files};
 use replicated_sqlite::{Db, Options};
 use std::fs;
@@ -55,7 +55,7 @@ impl Replica {
         create_directory(database, &directory, &authority, &member, None)?;
         let replica = Self::open(database, &directory, options).await?;
         replica.db.bootstrap("").await?;
-        replica.db.migrate(SCHEMA).await?;
+        replica.db.migrate(&release::schema()).await?;
         Ok(replica)
     }
 

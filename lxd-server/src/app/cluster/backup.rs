@@ -4,9 +4,9 @@
 use crate::caller::Caller;
 use crate::clock;
 use crate::context::Context;
-use crate::db::SCHEMA_VERSION;
 use crate::db::backup::{self, Manifest};
 use crate::error::{ErrorContext, Kind, Result};
+use crate::release;
 use jiff::tz::TimeZone;
 use shared_api::paths;
 use std::fs::{self, File};
@@ -101,8 +101,8 @@ async fn write(ctx: &Context, path: &Path) -> Result<()> {
     let authority = replica.authority.key_pair();
     let manifest = Manifest {
         created_at: clock::now(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        schema: SCHEMA_VERSION,
+        version: release::version(),
+        schema: release::schema_version(),
         cluster: replica.membership.cluster.clone(),
         incarnation: replica.membership.incarnation,
         authority_certificate: authority.certificate.clone(),

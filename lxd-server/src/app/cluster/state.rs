@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::db::tables::members::{self, State};
 use crate::error::{ErrorContext, Result};
 use crate::host::{disk, facts};
+use crate::release;
 use shared_api::cluster::{Health, MemberState};
 use shared_api::resources::Memory;
 use shared_api::storage::Usage;
@@ -35,7 +36,7 @@ async fn health(ctx: &Context) -> Result<Health> {
     let time = clock::now();
     let Memory { used, total, .. } = environment::resources().await?.memory;
     Ok(Health {
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: release::version(),
         time,
         started: time.saturating_sub(ctx.started.elapsed()).unwrap_or(time),
         disk: disk::usage(&database_dir(ctx)).context("measure the disk of the database")?,

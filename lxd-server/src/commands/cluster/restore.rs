@@ -9,10 +9,11 @@ use crate::db::tables::certificates::{self, Certificate, Kind};
 use crate::db::tables::members::{self, Member, State};
 use crate::db::tables::objects::{self, Object, POOLS};
 use crate::db::tables::{client_tokens, images, tokens};
-use crate::db::{self, SCHEMA_VERSION, Tx};
+use crate::db::{self, Tx};
 use crate::error::{Error, ErrorContext, Result};
 use crate::host::{facts, storage};
 use crate::peers::{self, Remote};
+use crate::release;
 use crate::tls::{self, KeyPair};
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -51,7 +52,7 @@ pub(super) async fn run(arguments: &Restore) -> Result<()> {
     if arguments.inspect {
         return inspect(backup);
     }
-    if backup.manifest.schema > SCHEMA_VERSION {
+    if backup.manifest.schema > release::schema_version() {
         return Err(Error::invalid(format_args!(
             "The backup was created by a later version, {}. Install that version first",
             backup.manifest.version

@@ -1,8 +1,9 @@
 //! Members of the cluster: `nodes` and related tables.
 
+use crate::db::Tx;
 use crate::db::tables::insert_keys;
-use crate::db::{SCHEMA_VERSION, Tx};
 use crate::error::{Error, ErrorContext, Result};
+use crate::release;
 use jiff::Timestamp;
 use replicated_sqlite::SqliteRow;
 use sqlx::Row;
@@ -195,7 +196,7 @@ pub fn accept(tx: &mut Tx<'_>, joiner: &Joiner) -> Result<u64> {
         .bind(id)
         .bind(&joiner.name)
         .bind(&joiner.address)
-        .bind(SCHEMA_VERSION.cast_signed())
+        .bind(release::schema_version().cast_signed())
         .bind(joiner.architecture);
     tx.execute(insert).context("insert the member")?;
     Ok(id.cast_unsigned())

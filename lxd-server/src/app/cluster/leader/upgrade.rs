@@ -2,9 +2,10 @@
 //! members support the newest one, the leader applies the missing steps. Steps only add tables and columns, so older
 //! members continue to work in the meantime.
 
+use crate::db::Database;
 use crate::db::tables::members;
-use crate::db::{Database, SCHEMA, SCHEMA_VERSION};
 use crate::error::{Error, Result};
+use crate::release;
 
 /// Takes the next step of the upgrade, if the schema is older than this version's.
 pub async fn advance(db: &Database) -> Result<()> {
@@ -13,14 +14,15 @@ pub async fn advance(db: &Database) -> Result<()> {
         return Ok(());
     }
     let known = db.read_local(members::schemas).await?;
-    if known.get(&own.node).is_some_and(|version| *version < SCHEMA_VERSION) {
-        db.write_idempotent(|tx| members::set_schema(tx, own.node, SCHEMA_VERSION)).await?;
+    if known.get(&own.node).is_some_and(|version| *version < release::schema_version()) {
+        db.write_idempotent(|tx| members::set_schema(tx, own.node, release::schema_version()))
+            .await?;
     }
     if own.leads() {
         let known = db.read(members::schemas).await?;
-        if known.values().all(|version| *version >= SCHEMA_VERSION) {
-            tracing::info!(version = SCHEMA_VERSION, "Upgrading the database schema");
-            replica.migrate(SCHEMA).await?;
+        if known.values().all(|version| *version >= release::schema_version()) {
+            tracing::info!(version = release::schema_version(), "Upgrading the database schema");
+            replica.migrate(&release::schema()).await?;
         }
     }
     Ok(())
@@ -36,14 +38,14 @@ pub fn require_done(db: &Database) -> Result<()> {
 }
 
 fn is_done(db: &Database) -> bool {
-    u64::from(db.replica().status().schema) >= SCHEMA_VERSION
+    u64::from(db.replica().status().schema) >= release::schema_version()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::db::tables::members::Joiner;
-    use crate::db::testing;
+    use crate::db::{SCHEMA, testing};
     use crate::error::Kind;
 
     const NEW: &str = "SELECT * FROM requests";
@@ -68,7 +70,9 @@ mod tests {
         advance(&db).await.unwrap();
         assert!(db.execute(NEW).await.is_err());
 
-        db.write_idempotent(|tx| members::set_schema(tx, id, SCHEMA_VERSION)).await.unwrap();
+        db.write_idempotent(|tx| members::set_schema(tx, id, release::schema_version()))
+            .await
+            .unwrap();
         advance(&db).await.unwrap();
         db.execute(NEW).await.unwrap();
     }

@@ -10,10 +10,11 @@ use crate::context::Context;
 use crate::db::tables::members::{self, Member};
 use crate::db::tables::tokens::{self, End, Join};
 use crate::db::tables::{certificates, groups};
-use crate::db::{self, SCHEMA_VERSION, Tx};
+use crate::db::{self, Tx};
 use crate::error::{Error, ErrorContext, Result};
 use crate::failpoint::reached;
 use crate::limits;
+use crate::release;
 use crate::tls::Membership;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -170,7 +171,7 @@ pub(super) fn current(tx: &mut Tx<'_>, fingerprint: &str) -> Result<Join> {
 
 /// Rejects a server of another version, by its schema and its number of API extensions.
 pub(in crate::app::cluster) fn check_versions(schema: u64, api: usize) -> Result<()> {
-    let same = schema == SCHEMA_VERSION && api == shared_api::extensions::ALL.len();
+    let same = schema == release::schema_version() && api == release::extensions().count();
     if same {
         return Ok(());
     }

@@ -5,12 +5,12 @@ use crate::app::cluster::{self, wire};
 use crate::app::everywhere::{self, Networks, Pools};
 use crate::clock;
 use crate::context::Context;
-use crate::db::SCHEMA_VERSION;
 use crate::db::tables::{instances, members, tokens, volumes};
 use crate::error::{Error, Result};
 use crate::failpoint::reached;
 use crate::host::facts;
 use crate::peers::{Method, Remote, Remotes, lookup};
+use crate::release;
 use futures::future::join_all;
 use jiff::Timestamp;
 use shared_api::cluster::MemberConfigKey;
@@ -49,8 +49,8 @@ pub(in crate::app::cluster) async fn check(
     let request = Preflight {
         name: name.to_owned(),
         address: address.to_owned(),
-        schema: SCHEMA_VERSION,
-        api: shared_api::extensions::ALL.len(),
+        schema: release::schema_version(),
+        api: release::extensions().count(),
         architecture: facts::architecture_id(),
         now: clock::now(),
     };

@@ -11,7 +11,6 @@ use crate::app::cluster::{Accept, Accepted};
 use crate::app::everywhere::{self, Networks, Pools};
 use crate::app::server_config;
 use crate::context::Context;
-use crate::db::SCHEMA_VERSION;
 use crate::error::Result;
 use crate::failpoint::reached;
 use crate::host::facts;
@@ -19,6 +18,7 @@ use crate::jobs::Job;
 use crate::limits;
 use crate::operations::Progress;
 use crate::peers::Remotes;
+use crate::release;
 use crate::tls;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -80,8 +80,8 @@ async fn take_steps(
         name: invitation.name.to_string(),
         address,
         architecture: facts::architecture_id(),
-        schema: SCHEMA_VERSION,
-        api: shared_api::extensions::ALL.len(),
+        schema: release::schema_version(),
+        api: release::extensions().count(),
         public_key: STANDARD.encode(public_key),
         storage_pools,
         networks,

@@ -8,11 +8,11 @@ use super::{MEMBERSHIP, leave, replica};
 use crate::app::cluster::membership::accept;
 use crate::app::cluster::{Accepted, Rejoin};
 use crate::context::Context;
-use crate::db::SCHEMA_VERSION;
 use crate::db::tables::certificates::{self, Kind};
 use crate::db::tables::members;
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::{Remote, Replica};
+use crate::release;
 use crate::tls;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -57,8 +57,8 @@ pub(super) async fn attempt(ctx: &Context, lost: &Arc<Replica>) -> Result<()> {
         }
         let (key, public_key) = tls::member_key()?;
         let request = Rejoin {
-            schema: SCHEMA_VERSION,
-            api: shared_api::extensions::ALL.len(),
+            schema: release::schema_version(),
+            api: release::extensions().count(),
             public_key: STANDARD.encode(public_key),
         };
         let accepted = ask(ctx, &request).await?;
