@@ -79,7 +79,7 @@ impl Default for RunningRequests {
 /// Mismatch if the key was used for another request. Busy if too many requests are recorded for this caller.
 /// Conflict if the request is still in progress. Unavailable while the members are being upgraded.
 pub async fn begin(ctx: &Context, request: &Request) -> Result<Start> {
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::REQUESTS)?;
     let deadline = Instant::now() + limits::JOIN_REQUEST_TIMEOUT;
     let guard = ctx.running_requests.register(request, deadline).await?;
     let mut failed = None;

@@ -24,7 +24,7 @@ const EXPIRY: &str = "core.remote_token_expiry";
 
 /// Creates a token for one client, with the name, restriction and projects of the request.
 pub async fn create(ctx: &Context, request: &CertificatesPost) -> Result<Operation> {
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::CLIENT_TOKENS)?;
     if request.kind != "client" {
         return Err(Error::invalid("Tokens can only be issued for client certificates"));
     }
@@ -66,7 +66,7 @@ pub async fn create(ctx: &Context, request: &CertificatesPost) -> Result<Operati
 
 /// Returns the valid tokens, each as a running operation like LXD.
 pub async fn operations(ctx: &Context) -> Result<Vec<Operation>> {
-    if upgrade::require_done(&ctx.db).is_err() {
+    if upgrade::require_step(&ctx.db, upgrade::CLIENT_TOKENS).is_err() {
         return Ok(Vec::new());
     }
     let now = clock::now();
@@ -86,7 +86,7 @@ pub async fn redeem(
     new: &Certificate,
     caller: &Caller,
 ) -> Result<()> {
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::CLIENT_TOKENS)?;
     let source = caller.address().map(|address| address.ip());
     ctx.trust.delay(source).await?;
     let (row, now) = (crate::db::new_id(), clock::now());

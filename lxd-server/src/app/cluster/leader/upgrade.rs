@@ -7,21 +7,29 @@ use crate::db::tables::members;
 use crate::error::{Error, Result};
 use crate::release;
 
+/// The schema step after which requests with an `Idempotency-Key` can be recorded.
+pub const REQUESTS: u64 = 2;
+/// The schema step that tokens of clients need.
+pub const CLIENT_TOKENS: u64 = 4;
+/// The schema step that stores the cluster certificate.
+pub const CERTIFICATE: u64 = 6;
+/// The last schema step that the removal of a member needs.
+pub const REMOVALS: u64 = 13;
+
 /// Takes the next step of the upgrade, if the schema is older than this version's.
 pub async fn advance(db: &Database) -> Result<()> {
-    let (replica, own) = (db.replica(), db.replica().status());
-    if is_done(db) {
-        return Ok(());
+    let (replica, own, supported) =
+        (db.replica(), db.replica().status(), release::schema_version());
+    let present = u64::from(own.schema);
+    let recorded = db.read_local(members::schemas).await?.remove(&own.node);
+    // The recorded version is too high if this member has returned to its former release.
+    if present <= supported && recorded.is_some_and(|version| version.max(present) != supported) {
+        db.write_idempotent(|tx| members::set_schema(tx, own.node, supported)).await?;
     }
-    let known = db.read_local(members::schemas).await?;
-    if known.get(&own.node).is_some_and(|version| *version < release::schema_version()) {
-        db.write_idempotent(|tx| members::set_schema(tx, own.node, release::schema_version()))
-            .await?;
-    }
-    if own.leads() {
+    if present < supported && own.leads() {
         let known = db.read(members::schemas).await?;
-        if known.values().all(|version| *version >= release::schema_version()) {
-            tracing::info!(version = release::schema_version(), "Upgrading the database schema");
+        if known.values().all(|version| *version >= supported) {
+            tracing::info!(version = supported, "Upgrading the database schema");
             replica.migrate(&release::schema()).await?;
         }
     }
@@ -33,12 +41,17 @@ pub async fn advance(db: &Database) -> Result<()> {
 /// # Errors
 /// Unavailable until the upgrade is complete.
 pub fn require_done(db: &Database) -> Result<()> {
-    let reason = "Not available until all members run the same version";
-    if is_done(db) { Ok(()) } else { Err(Error::unavailable(reason)) }
+    require_step(db, release::schema_version())
 }
 
-fn is_done(db: &Database) -> bool {
-    u64::from(db.replica().status().schema) >= release::schema_version()
+/// Returns an error if the schema step with this number has not been applied.
+///
+/// # Errors
+/// Unavailable until all members support the step.
+pub fn require_step(db: &Database, step: u64) -> Result<()> {
+    let reason = "Not available until all members run the same version";
+    let is_applied = u64::from(db.replica().status().schema) >= step;
+    if is_applied { Ok(()) } else { Err(Error::unavailable(reason)) }
 }
 
 #[cfg(test)]

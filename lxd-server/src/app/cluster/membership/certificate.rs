@@ -32,7 +32,7 @@ pub async fn replace_certificate(
     caller: &Caller,
 ) -> Result<VoidTokens> {
     cluster::require_clustered(ctx)?;
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::CERTIFICATE)?;
     let (certificate, key) = (&request.cluster_certificate, &request.cluster_certificate_key);
     check(certificate, key)?;
     let write = ctx.db.write("replace certificate", |tx| {
@@ -107,7 +107,7 @@ pub async fn use_stored_certificate(ctx: &Context) -> Result<()> {
 
 /// Presents the cluster certificate in this member's replica.
 async fn present_certificate(ctx: &Context) -> Result<()> {
-    if !ctx.node.is_clustered() || upgrade::require_done(&ctx.db).is_err() {
+    if !ctx.node.is_clustered() || upgrade::require_step(&ctx.db, upgrade::CERTIFICATE).is_err() {
         return Ok(());
     }
     // Joining or leaving a cluster changes the certificate, too.

@@ -39,7 +39,7 @@ struct RemovedMember {
 /// Nothing is changed then.
 pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> Result<()> {
     cluster::require_clustered(ctx)?;
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::REMOVALS)?;
     let attended = is_attended(ctx, name, force).await?;
     let (now, own) = (clock::now(), ctx.node.id());
     let write = ctx.db.write("remove", |tx| {
@@ -164,7 +164,7 @@ async fn notify_removed_member(ctx: &Context, removed: &RemovedMember) -> Result
 /// # Errors
 /// Forbidden, as for any untrusted client, if it was not removed.
 pub async fn removal(ctx: &Context, fingerprint: &str) -> Result<Removal> {
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::REMOVALS)?;
     let read = ctx.db.read(|tx| {
         let trusted = certificates::get(tx, fingerprint)?.is_some();
         if trusted { Ok(None) } else { removals::get(tx, fingerprint) }
