@@ -208,6 +208,7 @@ fn no_other_copy(database: &Path, error: &Error) -> Error {
 /// Completes unfinished jobs of an earlier run, then applies the pools and networks in the database to this host. After
 /// that, the daemon is ready.
 async fn restore(ctx: Context) {
+    ctx.db.wait_until_supported().await;
     instances::clean_backups(&ctx);
     recover_jobs(&ctx).await;
     let replica = ctx.node.replica();

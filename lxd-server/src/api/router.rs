@@ -1,7 +1,7 @@
 //! The router with all paths, and the middleware around the handlers.
 
 use axum::Router;
-use axum::extract::{MatchedPath, Request};
+use axum::extract::{MatchedPath, Request, State};
 use axum::http::Method;
 use axum::http::uri::PathAndQuery;
 use axum::middleware::{self, Next};
@@ -70,7 +70,7 @@ fn routes(ctx: Context) -> Router {
         .layer(middleware::from_fn(stale_reads::allow))
         .layer(middleware::from_fn_with_state(ctx.clone(), forward::to_owner))
         .layer(middleware::from_fn(detach_writes::detach))
-        .layer(middleware::from_fn(reject_head))
+        .layer(middleware::from_fn_with_state(ctx.clone(), reject_methods))
         .layer(middleware::from_fn_with_state(ctx.clone(), authentication::identify))
         .layer(middleware::from_fn_with_state(ctx.clone(), cors::allow))
         .layer(middleware::from_fn(error::report))
@@ -79,7 +79,15 @@ fn routes(ctx: Context) -> Router {
 }
 
 /// Rejects HEAD requests except for files, as LXD does. axum would answer them like GET on every path.
-async fn reject_head(request: Request, next: Next) -> Response {
+///
+/// Also rejects changes while this member waits for its upgrade, because not all of them write to the database.
+async fn reject_methods(State(ctx): State<Context>, request: Request, next: Next) -> Response {
+    if !request.method().is_safe()
+        && request.uri().path().starts_with(paths::API)
+        && let Err(error) = ctx.db.require_supported()
+    {
+        return error.into_response();
+    }
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let is_rejected = path.is_some_and(|path| path != paths::INSTANCE_FILES);
     if is_rejected && request.method() == Method::HEAD {

@@ -15,6 +15,7 @@ pub use replicated_sqlite::Tx;
 
 use crate::error::{Error, Kind, Result};
 use crate::idempotency::request_log::RequestScope;
+use crate::release;
 use outage::Action;
 use replicated_sqlite::{Db, Table};
 use serde::Serialize;
@@ -63,27 +64,62 @@ impl Changes {
 /// users.
 ///
 /// Joining a cluster replaces the replica with one of the cluster's database.
-pub struct Database(watch::Sender<Db>);
+pub struct Database {
+    replicas: watch::Sender<Db>,
+    /// The reason why this release must not change the database.
+    unsupported: watch::Sender<Option<String>>,
+}
 
 impl Database {
     /// Creates a database that uses this replica.
     pub fn new(db: Db) -> Self {
-        Self(watch::Sender::new(db))
+        let new = Self { replicas: watch::Sender::new(db), unsupported: watch::Sender::new(None) };
+        new.check_schema();
+        new
+    }
+
+    /// Checks whether the schema is newer than this release's. If so, writes fail, and the other members learn the reason.
+    /// The replica keeps its vote, because replication does not depend on the meaning of the tables.
+    pub fn check_schema(&self) {
+        let replica = self.replica();
+        let (present, supported) = (replica.status().schema, release::schema_version());
+        let problem = (u64::from(present) > supported).then(|| format!(
+            "waiting for an upgrade, because the database has schema {present} and lxd {} only supports {supported}",
+            release::version()
+        ));
+        if self.unsupported.send_replace(problem.clone()) != problem
+            && let Some(problem) = problem
+        {
+            tracing::warn!("This server is {problem}");
+            replica.set_problem(Some(problem));
+        }
+    }
+
+    /// Returns an error if [`Self::check_schema`] has found a newer schema.
+    pub fn require_supported(&self) -> Result<()> {
+        let error = |problem| Err(Error::unavailable(format_args!("This server is {problem}")));
+        self.unsupported.borrow().clone().map_or(Ok(()), error)
+    }
+
+    /// Waits until this release supports the schema.
+    pub async fn wait_until_supported(&self) {
+        // Cannot fail, because the sender exists.
+        let _ = self.unsupported.subscribe().wait_for(Option::is_none).await;
     }
 
     /// Returns the replica that is currently in use.
     pub fn replica(&self) -> Db {
-        self.0.borrow().clone()
+        self.replicas.borrow().clone()
     }
 
     /// Switches to another replica and returns the previous one, which is still open.
     pub fn exchange(&self, db: Db) -> Db {
-        self.0.send_replace(db)
+        self.replicas.send_replace(db)
     }
 
     /// Returns the changes of this member's copy of the database. The first one is the present state.
     pub fn changes(&self) -> Changes {
-        Changes { replicas: self.0.subscribe(), applied: 0 }
+        Changes { replicas: self.replicas.subscribe(), applied: 0 }
     }
 
     /// Runs a transaction and replicates its changes. `step` names it within its request.
@@ -140,6 +176,7 @@ impl Database {
     }
 
     async fn write_erased(&self, work: &Work<'_>) -> Result<Erased> {
+        self.require_supported()?;
         let db = self.replica();
         match db.write(work).await {
             Err(error) => Err(outage::explain(&db, error, Action::Write).await),

@@ -15,6 +15,7 @@ use crate::http::respond::Empty;
 pub(super) async fn get(_: Local, State(ctx): State<Context>, query: Query) -> Result<Empty> {
     let seconds = query.get("timeout").map_or(Ok(0), str::parse::<i64>);
     let seconds = seconds.map_err(|_| Error::invalid("Bad timeout"))?;
+    ctx.db.require_supported()?;
     let mut changes = ctx.ready.subscribe();
     let ready = async {
         tokio::select! {

@@ -27,7 +27,9 @@ pub struct Candidate {
 impl Candidates {
     /// Returns the online members that accept instances for which no member was chosen, in the whole cluster or in a group.
     pub async fn find(ctx: &Context, group: Option<&str>) -> Result<Self> {
-        let (online, own) = (lookup::answering(ctx).await?, ctx.node.id());
+        let (mut online, own) = (lookup::answering(ctx).await?, ctx.node.id());
+        let peers = ctx.db.replica().status().peers;
+        online.retain(|other| peers.get(&other.id).is_none_or(|peer| peer.problem.is_none()));
         let read = ctx.db.read_local(|tx| Ok((instances::counts(tx)?, members::list(tx)?)));
         let (counts, all) = read.await?;
         let accepts = |member: &Member| {

@@ -42,7 +42,10 @@ pub async fn run_control_loop(ctx: Context) {
         let replica = ctx.db.replica();
         let mut changes = replica.watch();
         let status = replica.status();
-        if let Err(error) = upgrade::advance(&ctx.db).await {
+        ctx.db.check_schema();
+        if ctx.db.require_supported().is_err() {
+            transfer_leadership(&ctx).await;
+        } else if let Err(error) = upgrade::advance(&ctx.db).await {
             tracing::debug!("Database upgrade postponed: {}", error.chain());
         }
         let leads = status.leads() && cluster::is_clustered(&ctx);
@@ -253,6 +256,7 @@ pub async fn transfer_leadership(ctx: &Context) {
         return;
     }
     let mut others: Vec<_> = status.voters.iter().filter(|id| **id != status.node).collect();
+    others.retain(|id| status.peers.get(id).is_none_or(|peer| peer.problem.is_none()));
     others.sort_by_key(|id| std::cmp::Reverse(status.peers.get(id).and_then(|peer| peer.matched)));
     for successor in others {
         match replica.transfer_leader(*successor).await {
