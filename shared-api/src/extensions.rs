@@ -171,5 +171,6 @@ pub const ALL: &[&str] = &[
     JOIN_TOKEN_OPTIONS,
     "clustering_evacuation_plan",
     "clustering_reboot",
+    "cluster_upgrade_status",
     CLUSTER_BACKUP,
 ];

@@ -12,3 +12,28 @@ pub struct Release {
     /// The number of its API extensions.
     pub api_extensions: usize,
 }
+
+/// The progress of an upgrade.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Upgrade {
+    /// The version of the schema that the database has.
+    pub schema: u64,
+    pub members: Vec<MemberUpgrade>,
+}
+
+/// A member and its release.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberUpgrade {
+    pub server_name: String,
+    /// Whether it responds. Otherwise only the schema that it has recorded last is known.
+    pub online: bool,
+    /// Whether the database or another member is known to be newer.
+    pub outdated: bool,
+    #[serde(flatten)]
+    pub release: Release,
+}
+
+/// Returns the numbers of a version, by which versions are ordered.
+pub fn version_numbers(version: &str) -> Vec<u32> {
+    version.split('.').map(|part| part.parse().unwrap_or_default()).collect()
+}

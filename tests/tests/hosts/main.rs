@@ -51,6 +51,7 @@ mod recovery;
 mod remotes;
 mod removals;
 mod restarts;
+mod upgrades;
 mod volumes;
 mod warnings;
 mod zones;

@@ -24,6 +24,7 @@ mod show;
 pub(crate) mod tokens;
 mod unset;
 mod update_certificate;
+mod upgrade;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -70,6 +71,7 @@ enum Verb {
     Show(show::Arguments),
     Unset(unset::Arguments),
     UpdateCertificate(update_certificate::Arguments),
+    Upgrade(upgrade::Group),
 }
 
 pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
@@ -97,6 +99,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Show(arguments) => show::run(ctx, arguments).await,
         Verb::Unset(arguments) => unset::run(ctx, arguments).await,
         Verb::UpdateCertificate(arguments) => update_certificate::run(ctx, arguments).await,
+        Verb::Upgrade(group) => upgrade::run(ctx, group).await,
     }
 }
 

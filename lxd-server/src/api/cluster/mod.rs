@@ -16,6 +16,7 @@ use axum::extract::State;
 use axum::response::Response;
 use shared_api::cluster::{Cluster, ClusterCertificatePut, ClusterPut, VoidTokens};
 use shared_api::paths;
+use shared_api::upgrades::Upgrade;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -23,6 +24,7 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER, get(show).put(put))
         .route(paths::CLUSTER_BACKUP, get(back_up))
         .route(paths::CLUSTER_CERTIFICATE, routing::put(put_certificate))
+        .route(paths::CLUSTER_UPGRADE, get(upgrade))
         .merge(groups::routes())
         .merge(members::routes())
 }
@@ -52,4 +54,8 @@ async fn put_certificate(
 /// Sends a backup of the cluster database. It contains private keys, so it is only for administrators.
 async fn back_up(Admin(caller): Admin, State(ctx): State<Context>) -> Result<Response> {
     send_file(cluster::back_up(&ctx, &caller).await?.into()).await
+}
+
+async fn upgrade(_: Admin, State(ctx): State<Context>) -> Result<Sync<Upgrade>> {
+    cluster::upgrade_status(&ctx).await.map(Sync)
 }

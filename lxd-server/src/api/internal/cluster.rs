@@ -22,6 +22,7 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_CLUSTER_ACTIVATE, post(activate))
         .route(paths::INTERNAL_CLUSTER_ADDRESS, post(record_address))
         .route(paths::INTERNAL_CLUSTER_CERTIFICATE, put(show_certificate))
+        .route(paths::INTERNAL_CLUSTER_DAEMON, get(daemon))
         .route(paths::INTERNAL_CLUSTER_JOIN, delete(abandon).post(renew))
         .route(paths::INTERNAL_CLUSTER_LEAVE, post(leave))
         .route(paths::INTERNAL_CLUSTER_LOG, get(log_end))
@@ -37,6 +38,10 @@ async fn accept(
     Body(request): Body<Accept>,
 ) -> Result<Sync<Accepted>> {
     cluster::accept(&ctx, &joiner.fingerprint, &request).await.map(Sync)
+}
+
+async fn daemon(_: Member) -> Sync<cluster::Daemon> {
+    Sync(cluster::daemon())
 }
 
 async fn preflight(

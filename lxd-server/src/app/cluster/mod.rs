@@ -2,6 +2,7 @@
 
 mod backup;
 mod changes;
+mod daemons;
 pub mod leader;
 mod listing;
 mod membership;
@@ -11,6 +12,7 @@ mod wire;
 
 pub use backup::{back_up, keep_daily_backups};
 pub use changes::log_changes;
+pub use daemons::{Daemon, daemon, daemons, upgrade_status};
 pub use leader::control_loop::{
     require_dispensable, run_control_loop, transfer_leadership, wait_until_stable,
 };

@@ -7,6 +7,7 @@ use shared_api::cluster::{Member, UNREACHABLE};
 use shared_api::finding::Finding;
 use shared_api::paths;
 use shared_api::storage::Usage;
+use shared_api::upgrades::version_numbers;
 use shared_api::warnings::{Severity, Status, Warning};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -133,9 +134,7 @@ fn clocks(facts: &Facts) -> Vec<Finding> {
 /// Reports members that run an older version than others.
 fn versions(facts: &Facts) -> Vec<Finding> {
     let version = |name: &str| Some(facts.observed(name)?.state.health.version.as_str());
-    let number = |version: &&str| -> Vec<u32> {
-        version.split('.').map(|part| part.parse().unwrap_or_default()).collect()
-    };
+    let number = |version: &&str| version_numbers(version);
     let names = || facts.members.iter().map(|member| member.server_name.as_str());
     let Some(newest) = names().filter_map(version).max_by_key(number) else { return vec![] };
     let finding = |name: &str| {

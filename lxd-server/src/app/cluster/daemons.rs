@@ -1,0 +1,57 @@
+//! Compares the daemons of the members: their releases and their clocks.
+
+use crate::context::Context;
+use crate::db::tables::members::{self, Member};
+use crate::error::Result;
+use crate::peers::lookup;
+use crate::{clock, release};
+use futures::future::join_all;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use shared_api::paths;
+use shared_api::upgrades::{MemberUpgrade, Release, Upgrade, version_numbers};
+use std::collections::BTreeMap;
+
+/// The description of a daemon for other members.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Daemon {
+    release: Release,
+    /// The time on its clock.
+    pub time: Timestamp,
+}
+
+/// Describes this daemon.
+pub fn daemon() -> Daemon {
+    Daemon { release: release::own(), time: clock::now() }
+}
+
+/// Returns the daemons that respond, including this one, by the names of their members.
+pub async fn daemons(ctx: &Context) -> Result<BTreeMap<String, Daemon>> {
+    let others = lookup::answering(ctx).await?.into_iter().map(async |member| {
+        let daemon = lookup::ask(ctx, &member, paths::INTERNAL_CLUSTER_DAEMON).await?;
+        Some((member.name, daemon))
+    });
+    let own = (ctx.events.location(), daemon());
+    Ok(join_all(others).await.into_iter().flatten().chain([own]).collect())
+}
+
+/// Returns the release of each member, and whether it has to be upgraded.
+pub async fn upgrade_status(ctx: &Context) -> Result<Upgrade> {
+    super::require_clustered(ctx)?;
+    let (all, recorded) = ctx.db.read(|tx| Ok((members::list(tx)?, members::schemas(tx)?))).await?;
+    let schema = u64::from(ctx.db.replica().status().schema);
+    let newest_schema = recorded.values().copied().fold(schema, u64::max);
+    let daemons = daemons(ctx).await?;
+    let order = |one: &Release| (one.schema, one.api_extensions, version_numbers(&one.version));
+    let newest = daemons.values().map(|daemon| order(&daemon.release)).max();
+    let describe = |member: Member| {
+        let running = daemons.get(&member.name).map(|daemon| daemon.release.clone());
+        let online = running.is_some();
+        // The first member records nothing until the schema changes.
+        let schema = recorded.get(&member.id).map_or(schema, |recorded| schema.max(*recorded));
+        let release = running.unwrap_or(Release { schema, ..Release::default() });
+        let outdated = release.schema < newest_schema || online && Some(order(&release)) < newest;
+        MemberUpgrade { server_name: member.name, online, outdated, release }
+    };
+    Ok(Upgrade { schema, members: all.into_iter().map(describe).collect() })
+}
