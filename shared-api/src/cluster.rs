@@ -127,6 +127,17 @@ pub struct Member {
     pub architecture: String,
 }
 
+/// The roles of a member with their reasons. LXD does not have this type (extension `cluster_role_reasons`).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberRoles {
+    pub server_name: String,
+    pub roles: Vec<String>,
+    pub failure_domain: String,
+    /// Sentences for operators.
+    pub reasons: Vec<String>,
+}
+
 /// The writable part of a [`Member`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

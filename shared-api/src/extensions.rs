@@ -172,5 +172,6 @@ pub const ALL: &[&str] = &[
     "clustering_evacuation_plan",
     "clustering_reboot",
     "cluster_upgrade_status",
+    "cluster_role_reasons",
     CLUSTER_BACKUP,
 ];

@@ -16,6 +16,7 @@ pub const CLUSTER_MEMBER: &str = "/1.0/cluster/members/{name}";
 pub const CLUSTER_MEMBER_EVACUATION: &str = "/1.0/cluster/members/{name}/evacuation";
 pub const CLUSTER_MEMBER_STATE: &str = "/1.0/cluster/members/{name}/state";
 pub const CLUSTER_UPGRADE: &str = "/1.0/cluster/upgrade";
+pub const CLUSTER_ROLES: &str = "/1.0/cluster/roles";
 pub const EVENTS: &str = "/1.0/events";
 pub const IMAGES: &str = "/1.0/images";
 pub const IMAGE_ALIASES: &str = "/1.0/images/aliases";

@@ -92,6 +92,8 @@ async fn destination(
             let Path(name) = Path::<String>::from_request_parts(parts, &()).await?;
             lookup::by_name(ctx, &name).await
         }
+        // Only the leader knows which replicas are up to date.
+        paths::CLUSTER_ROLES => lookup::leader(ctx).await,
         paths::INSTANCES if parts.method == Method::POST => creator(ctx, parts, body).await,
         // Everything else is the file of an image.
         paths::IMAGES if parts.method == Method::POST && is_json(parts) => {

@@ -77,6 +77,12 @@ pub async fn ask<T: DeserializeOwned>(
     }
 }
 
+/// Returns the leader, if it is another member and connected.
+pub async fn leader(ctx: &Context) -> Result<Option<OtherMember>> {
+    let leader = ctx.db.replica().status().leader;
+    Ok(answering(ctx).await?.into_iter().find(|member| Some(member.id) == leader))
+}
+
 /// Returns any connected member.
 pub async fn any(ctx: &Context) -> Result<Option<OtherMember>> {
     Ok(answering(ctx).await?.pop())

@@ -14,7 +14,7 @@ use crate::http::respond::{Accepted, Sync, Tagged};
 use crate::http::routing::{self, Router, get};
 use axum::extract::State;
 use axum::response::Response;
-use shared_api::cluster::{Cluster, ClusterCertificatePut, ClusterPut, VoidTokens};
+use shared_api::cluster::{Cluster, ClusterCertificatePut, ClusterPut, MemberRoles, VoidTokens};
 use shared_api::paths;
 use shared_api::upgrades::Upgrade;
 
@@ -25,6 +25,7 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER_BACKUP, get(back_up))
         .route(paths::CLUSTER_CERTIFICATE, routing::put(put_certificate))
         .route(paths::CLUSTER_UPGRADE, get(upgrade))
+        .route(paths::CLUSTER_ROLES, get(roles))
         .merge(groups::routes())
         .merge(members::routes())
 }
@@ -58,4 +59,8 @@ async fn back_up(Admin(caller): Admin, State(ctx): State<Context>) -> Result<Res
 
 async fn upgrade(_: Admin, State(ctx): State<Context>) -> Result<Sync<Upgrade>> {
     cluster::upgrade_status(&ctx).await.map(Sync)
+}
+
+async fn roles(_: Trusted, State(ctx): State<Context>) -> Result<Sync<Vec<MemberRoles>>> {
+    cluster::explain_roles(&ctx).await.map(Sync)
 }

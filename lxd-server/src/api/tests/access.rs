@@ -40,6 +40,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("GET", "/1.0/cluster/members/{name}/state", "--++"),
     ("POST", "/1.0/cluster/members/{name}/state", "---+"),
     ("GET", "/1.0/cluster/upgrade", "---+"),
+    ("GET", "/1.0/cluster/roles", "--++"),
     ("GET", "/1.0/events", "--++"),
     ("GET", "/1.0/images", "++++"),
     ("POST", "/1.0/images", "--++"),

@@ -14,7 +14,7 @@ pub use backup::{back_up, keep_daily_backups};
 pub use changes::log_changes;
 pub use daemons::{Daemon, daemon, daemons, upgrade_status};
 pub use leader::control_loop::{
-    require_dispensable, run_control_loop, transfer_leadership, wait_until_stable,
+    explain_roles, require_dispensable, run_control_loop, transfer_leadership, wait_until_stable,
 };
 pub use listing::{database_members, member, members, overview, raft_nodes};
 pub use membership::accept::{abandon, accept, activate, renew};

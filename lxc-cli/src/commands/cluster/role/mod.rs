@@ -1,11 +1,13 @@
 //! `lxc cluster role …`
 
 mod add;
+mod explain;
 mod remove;
 
 use clap::{Args, Subcommand};
 
 use crate::context::Context;
+use crate::table::ListArguments;
 
 /// Manage cluster roles
 ///
@@ -19,12 +21,15 @@ pub(crate) struct Group {
 #[derive(Subcommand)]
 enum Verb {
     Add(add::Arguments),
+    /// Show why each cluster member has its database role
+    Explain(ListArguments),
     Remove(remove::Arguments),
 }
 
 pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
     match group.verb {
         Verb::Add(arguments) => add::run(ctx, arguments).await,
+        Verb::Explain(arguments) => explain::run(ctx, arguments).await,
         Verb::Remove(arguments) => remove::run(ctx, arguments).await,
     }
 }

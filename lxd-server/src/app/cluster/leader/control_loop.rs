@@ -14,6 +14,7 @@ use crate::db::tables::{config, tokens};
 use crate::error::{Error, Result};
 use jiff::Timestamp;
 use replicated_sqlite::{Db, Status};
+use shared_api::cluster::MemberRoles;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -218,6 +219,28 @@ pub fn require_dispensable(tx: &mut Tx<'_>, status: &Status) -> Result<()> {
     Err(Error::invalid(
         "Without this member, the cluster would have no majority. Start or restore other members first",
     ))
+}
+
+/// Returns the roles of the members with their reasons.
+pub async fn explain_roles(ctx: &Context) -> Result<Vec<MemberRoles>> {
+    cluster::require_clustered(ctx)?;
+    let stored = ctx.db.read(stored).await?;
+    let status = ctx.db.replica().status();
+    if !status.quorum || status.leader.is_none() {
+        return Err(Error::unavailable("No roles are assigned while the cluster has no leader"));
+    }
+    let view = if status.leads() { view(&stored, &status) } else { observed(&stored, &status) };
+    let explain = |(member, seen): (Member, &MemberView)| {
+        let shown = cluster::listing::show(member, &status, clock::now());
+        MemberRoles {
+            server_name: shown.server_name,
+            roles: shown.roles,
+            failure_domain: shown.failure_domain,
+            reasons: roles::explain(&view, seen),
+        }
+    };
+    let members = stored.members.into_iter().zip(&view.members);
+    Ok(members.filter(|(_, seen)| !seen.joining).map(explain).collect())
 }
 
 /// Returns the view of a member that may not be the leader. It does not know which replicas have caught up.

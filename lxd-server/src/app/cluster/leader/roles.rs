@@ -1,6 +1,10 @@
 //! Assigns database roles to members. A pure function computes the next single step from the leader's view, so a
 //! new leader continues where the previous one stopped.
 
+mod explain;
+
+pub use explain::explain;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The leader's view of the cluster.

@@ -57,6 +57,23 @@ fn find(view: &mut View, id: u64) -> &mut MemberView {
     view.members.iter_mut().find(|member| member.id == id).unwrap()
 }
 
+#[test]
+fn explanations_follow_the_replacement_of_a_voter() {
+    let mut view = view(&[1, 2, 3], &[4], (1..=4).map(seen).collect());
+    let text = |view: &View, id: usize| explain(view, &view.members[id - 1]).join(" ");
+    assert_eq!(text(&view, 2), "Votes: cluster.max_voters is 3.");
+    assert_eq!(text(&view, 4), "Is not needed as a voter: cluster.max_voters is 3.");
+    (view.members[2].online, view.members[3].caught_up) = (false, false);
+    assert_eq!(text(&view, 3), "Votes although it is offline, because no member can replace it.");
+    assert_eq!(text(&view, 4), "Does not vote: its copy of the database is not up to date.");
+    view.members[3].caught_up = true;
+    assert_eq!(text(&view, 3), "Is about to lose its vote: it is offline.");
+    assert_eq!(text(&view, 4), "Is about to become a voter.");
+    settle(&mut view);
+    assert_eq!(text(&view, 3), "Does not vote: it is offline.");
+    assert!(text(&view, 4).ends_with("No member could take its vote over."));
+}
+
 fn settle(view: &mut View) -> usize {
     for steps in 0..100 {
         match plan(view) {
