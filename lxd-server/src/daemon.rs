@@ -86,6 +86,7 @@ pub async fn start(dir: &Path, group: Option<&str>, events: Events) -> Result<Co
     tokio::spawn(cluster::watch_for_removal(ctx.clone()));
     tokio::spawn(cluster::run_certificate_loop(ctx.clone()));
     tokio::spawn(cluster::publish_new_address(ctx.clone()));
+    tokio::spawn(cluster::history::record(ctx.clone()));
     tokio::spawn(cluster::log_changes(ctx.clone()));
     tokio::spawn(cluster::keep_daily_backups(ctx.clone()));
     tokio::spawn(restore(ctx.clone()));
@@ -286,6 +287,7 @@ pub async fn stop(ctx: &Context, reason: StopReason) {
     }
     // From now on, systemd kills the daemon after TimeoutStopSec.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
+    cluster::history::write(ctx, Vec::new()).await;
     ctx.db.replica().close().await;
     ctx.local.close().await;
     tracing::info!("The daemon has stopped");

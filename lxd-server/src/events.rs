@@ -3,7 +3,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 
 use serde_json::{Map, Value};
-use shared_api::events::{Event, Kind, Lifecycle, Logging};
+use shared_api::events::{Change, Event, Kind, Lifecycle, Logging};
 use shared_api::operations::Operation;
 use shared_api::projects::DEFAULT;
 use tokio::sync::broadcast;
@@ -12,6 +12,7 @@ use tracing_subscriber::layer;
 
 use crate::caller::Caller;
 use crate::clock;
+use crate::history::{self, History};
 use crate::limits;
 
 /// The events of this server, and those relayed from other members. Clones share the stream.
@@ -21,6 +22,7 @@ pub struct Events(Arc<Inner>);
 struct Inner {
     sender: broadcast::Sender<Published>,
     location: RwLock<Location>,
+    history: History,
 }
 
 #[derive(Clone)]
@@ -55,7 +57,11 @@ impl Default for Events {
     fn default() -> Self {
         let (sender, _) = broadcast::channel(limits::EVENT_BACKLOG);
         let location = Location { node: 0, name: "none".to_owned() };
-        Self(Arc::new(Inner { sender, location: RwLock::new(location) }))
+        Self(Arc::new(Inner {
+            sender,
+            location: RwLock::new(location),
+            history: History::default(),
+        }))
     }
 }
 
@@ -74,6 +80,11 @@ impl Events {
     /// Returns the node id of this member.
     pub fn node(&self) -> u64 {
         self.0.location.read().unwrap_or_else(PoisonError::into_inner).node
+    }
+
+    /// Returns the lifecycle events that this server has recorded as a member of a cluster.
+    pub fn history(&self) -> &History {
+        &self.0.history
     }
 
     /// Subscribes a listener to all future events of the cluster.
@@ -109,10 +120,20 @@ impl Events {
         caller: &Caller,
         context: Option<Map<String, Value>>,
     ) {
+        let (action, source, location) = (action.to_owned(), source.into(), self.location());
+        if location != "none" && history::is_recorded(&action) {
+            let (action, source, requestor) = (action.clone(), source.clone(), caller.requestor());
+            self.0.history.add(Change {
+                timestamp: clock::now(),
+                location,
+                action,
+                source,
+                requestor,
+            });
+        }
         if self.0.sender.receiver_count() == 0 {
             return;
         }
-        let (action, source) = (action.to_owned(), source.into());
         let event = Lifecycle { action, source, context, requestor: Some(caller.requestor()) };
         self.publish(Kind::Lifecycle, event, project.to_owned());
     }

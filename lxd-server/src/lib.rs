@@ -13,6 +13,7 @@ pub mod db;
 pub mod error;
 pub mod events;
 pub mod failpoint;
+pub mod history;
 pub mod host;
 pub mod http;
 pub mod idempotency;

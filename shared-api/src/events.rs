@@ -42,6 +42,28 @@ pub struct Lifecycle {
     pub requestor: Option<Requestor>,
 }
 
+/// The latest changes of a cluster. LXD does not have this type (extension `cluster_history`).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct History {
+    /// The changes, oldest first.
+    pub changes: Vec<Change>,
+    /// Names of the members that did not report their changes.
+    pub missing: Vec<String>,
+}
+
+/// A recorded [`Lifecycle`] event without its context, which can contain secrets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Change {
+    pub timestamp: Timestamp,
+    /// Name of the member that made the change.
+    pub location: String,
+    pub action: String,
+    pub source: String,
+    pub requestor: Requestor,
+}
+
 /// The sender of the request that caused an event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -173,5 +173,6 @@ pub const ALL: &[&str] = &[
     "clustering_reboot",
     "cluster_upgrade_status",
     "cluster_role_reasons",
+    "cluster_history",
     CLUSTER_BACKUP,
 ];

@@ -9,6 +9,7 @@ mod enable;
 mod evacuate;
 mod get;
 mod group;
+mod history;
 mod info;
 mod list;
 mod list_tokens;
@@ -56,6 +57,7 @@ enum Verb {
     Evacuate(evacuate::Arguments),
     Get(get::Arguments),
     Group(group::Group),
+    History(history::Arguments),
     Info(info::Arguments),
     List(list::Arguments),
     /// List all active cluster member join tokens
@@ -85,6 +87,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Evacuate(arguments) => evacuate::run(ctx, arguments).await,
         Verb::Get(arguments) => get::run(ctx, arguments).await,
         Verb::Group(group) => group::run(ctx, group).await,
+        Verb::History(arguments) => history::run(ctx, arguments).await,
         Verb::Info(arguments) => info::run(ctx, arguments).await,
         Verb::List(arguments) => list::run(ctx, arguments).await,
         Verb::ListTokens(arguments) => list_tokens::run(ctx, arguments).await,

@@ -1,6 +1,7 @@
 //! `/1.0/cluster`: creating, joining and disabling a cluster, its certificate and its backups.
 
 mod groups;
+mod history;
 mod members;
 
 use crate::api::instances::send_file;
@@ -27,6 +28,7 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER_UPGRADE, get(upgrade))
         .route(paths::CLUSTER_ROLES, get(roles))
         .merge(groups::routes())
+        .merge(history::routes())
         .merge(members::routes())
 }
 

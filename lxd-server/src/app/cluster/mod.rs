@@ -3,6 +3,7 @@
 mod backup;
 mod changes;
 mod daemons;
+pub mod history;
 pub mod leader;
 mod listing;
 mod membership;

@@ -41,6 +41,7 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
     cluster::require_clustered(ctx)?;
     upgrade::require_step(&ctx.db, upgrade::REMOVALS)?;
     let attended = is_attended(ctx, name, force).await?;
+    let history = cluster::history::of_leaving(ctx, name).await;
     let (now, own) = (clock::now(), ctx.node.id());
     let write = ctx.db.write("remove", |tx| {
         let member = members::by_name(tx, name)?;
@@ -68,6 +69,7 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
     let removed = write.await?;
     reached("member: removed");
     ctx.events.lifecycle("cluster-member-removed", paths::cluster_member(name), caller, None);
+    cluster::history::write(ctx, history.unwrap_or_default()).await;
     match tokio::time::timeout(
         REMOVAL_TIMEOUT,
         control_loop::wait_for_replica_removal(ctx, removed.node),

@@ -41,6 +41,7 @@ async fn end_cluster(ctx: &Context) -> Result<()> {
             return Err(error);
         }
     }
+    cluster::history::clear(ctx).await;
     reached("disable: name removed");
     own.delete_cluster_certificate();
     tls::KeyPair::remove(&ctx.dir, "cluster");

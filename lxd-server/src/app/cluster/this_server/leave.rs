@@ -5,6 +5,7 @@
 use super::MEMBERSHIP;
 use super::rejoin;
 use super::replica::{self, database_dir};
+use crate::app::cluster::history;
 use crate::app::cluster::{self, Removal, backup};
 use crate::app::everywhere::{self, Networks, Pools};
 use crate::app::{instances, server_config};
@@ -177,6 +178,7 @@ impl Finish for LeaveCluster {
             ctx.jobs.undo(ctx, part).await?;
         }
         reached("leave: pools deleted");
+        history::clear(ctx).await;
         server_config::forget_cluster_address(ctx).await?;
         let own = Arc::new(Replica::create(&database_dir(ctx), &ctx.options).await?);
         ctx.local.use_replica(&own.directory, &[]).await?;

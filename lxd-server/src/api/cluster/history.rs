@@ -1,0 +1,32 @@
+//! `/1.0/cluster/history`: the latest changes, selected by `?search=` and `?limit=`.
+
+use crate::app::cluster::history::{self, Selection};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::http::authentication::{Admin, Member};
+use crate::http::extract::Query;
+use crate::http::respond::Sync;
+use crate::http::routing::{Router, get};
+use axum::extract::State;
+use shared_api::events::{Change, History};
+use shared_api::paths;
+
+pub(super) fn routes() -> Router {
+    Router::new()
+        .route(paths::CLUSTER_HISTORY, get(of_cluster))
+        .route(paths::INTERNAL_CLUSTER_HISTORY, get(own))
+}
+
+async fn of_cluster(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Sync<History>> {
+    history::of_cluster(&ctx, selection(&query)?).await.map(Sync)
+}
+
+async fn own(_: Member, State(ctx): State<Context>, query: Query) -> Result<Sync<Vec<Change>>> {
+    history::own(&ctx, selection(&query)?).await.map(Sync)
+}
+
+fn selection(query: &Query) -> Result<Selection<'_>> {
+    let limit = query.get("limit").map_or(Ok(usize::MAX), str::parse);
+    let limit = limit.map_err(|_| Error::invalid("The limit must be a number of changes"))?;
+    Ok(Selection { search: query.get("search").unwrap_or_default(), limit })
+}

@@ -1,0 +1,95 @@
+//! The history of the cluster. Each member records its own changes, and a request merges them.
+
+use crate::context::Context;
+use crate::db::tables::members::{self, State};
+use crate::error::{ErrorContext, Result};
+use crate::history;
+use crate::peers::lookup::{self, OtherMember};
+use futures::future::join_all;
+use shared_api::events::{Change, History};
+use shared_api::paths;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+/// Pause between two writes of the file. A crash loses the changes of this time.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The requested part of the history.
+#[derive(Clone, Copy, Debug)]
+pub struct Selection<'a> {
+    /// A part of the action or of the object's URL.
+    pub search: &'a str,
+    /// The number of the latest changes.
+    pub limit: usize,
+}
+
+/// Returns the changes of all members that respond. It needs no quorum.
+pub async fn of_cluster(ctx: &Context, selection: Selection<'_>) -> Result<History> {
+    super::require_clustered(ctx)?;
+    let mut changes = own(ctx, selection).await?;
+    let mut missing = ctx.db.read_local(members::list).await?;
+    missing.retain(|member| member.id != ctx.node.id() && member.state != State::Joining);
+    let others = lookup::answering(ctx).await?;
+    let answers = join_all(others.iter().map(|member| ask(ctx, member, selection))).await;
+    for (member, answer) in others.iter().zip(answers) {
+        let Some(answer) = answer else { continue };
+        changes.extend(answer);
+        missing.retain(|other| other.id != member.id);
+    }
+    let missing = missing.into_iter().map(|member| member.name).collect();
+    Ok(History { changes: select(changes, selection), missing })
+}
+
+/// Returns the changes that this member has recorded.
+pub async fn own(ctx: &Context, selection: Selection<'_>) -> Result<Vec<Change>> {
+    Ok(select(with_file(ctx, history::History::read).await?, selection))
+}
+
+/// Writes the queued changes until the daemon stops.
+pub async fn record(ctx: Context) {
+    while ctx.stop.run_until_cancelled(ctx.events.history().queued()).await.is_some() {
+        write(&ctx, Vec::new()).await;
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Writes these changes and the queued ones. A failure is only logged, because the changes were made.
+pub async fn write(ctx: &Context, changes: Vec<Change>) {
+    if let Err(error) = with_file(ctx, |history, path| history.write(path, changes)).await {
+        tracing::warn!("Changes were not recorded: {}", error.chain());
+    }
+}
+
+/// Returns all changes of a member that is about to be removed, if it responds.
+pub(super) async fn of_leaving(ctx: &Context, name: &str) -> Option<Vec<Change>> {
+    let member = lookup::by_name(ctx, name).await.ok()??;
+    ask(ctx, &member, Selection { search: "", limit: usize::MAX }).await
+}
+
+/// Deletes the history of a server that leaves its cluster.
+pub(super) async fn clear(ctx: &Context) {
+    if let Err(error) = with_file(ctx, history::History::clear).await {
+        tracing::warn!("The history of the former cluster remains: {}", error.chain());
+    }
+}
+
+async fn ask(ctx: &Context, member: &OtherMember, selection: Selection<'_>) -> Option<Vec<Change>> {
+    let query = [("search", selection.search), ("limit", &selection.limit.to_string())];
+    lookup::ask(ctx, member, &paths::with_query(paths::INTERNAL_CLUSTER_HISTORY, &query)).await
+}
+
+fn select(mut changes: Vec<Change>, Selection { search, limit }: Selection<'_>) -> Vec<Change> {
+    changes.retain(|change| change.action.contains(search) || change.source.contains(search));
+    changes.sort_by_key(|change| change.timestamp);
+    changes.split_off(changes.len().saturating_sub(limit))
+}
+
+async fn with_file<T: Send + 'static>(
+    ctx: &Context,
+    work: impl FnOnce(&history::History, &Path) -> io::Result<T> + Send + 'static,
+) -> Result<T> {
+    let (events, path) = (ctx.events.clone(), ctx.dir.join("history.jsonl"));
+    let done = tokio::task::spawn_blocking(move || work(events.history(), &path)).await;
+    done.context("wait for the history")?.context("access the history")
+}

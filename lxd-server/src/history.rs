@@ -1,0 +1,127 @@
+//! The changes that this member has made, in a file with a line of JSON for each. Requests only add them to a queue.
+
+use crate::limits;
+use shared_api::events::Change;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
+
+/// The queue and the lock of the file. Methods with a path wait for the disk.
+#[derive(Default)]
+pub struct History {
+    queue: Mutex<Vec<Change>>,
+    queued: Notify,
+    file: Mutex<()>,
+}
+
+/// Returns whether events with this action are recorded. Work inside instances would displace the changes of the cluster,
+/// and so could untrusted clients with wrong tokens.
+pub fn is_recorded(action: &str) -> bool {
+    let is_read = action.starts_with("instance-") && action.ends_with("-retrieved");
+    let others = ["instance-exec", "instance-file-", "cluster-token-refused"];
+    !is_read && !others.iter().any(|prefix| action.starts_with(prefix))
+}
+
+impl History {
+    /// Queues a change.
+    pub fn add(&self, change: Change) {
+        let mut queue = lock(&self.queue);
+        if queue.len() < limits::HISTORY_BACKLOG {
+            queue.push(change);
+        }
+        self.queued.notify_one();
+    }
+
+    /// Waits until a change has been queued since the last call.
+    pub async fn queued(&self) {
+        self.queued.notified().await;
+    }
+
+    /// Appends these changes and the queued ones to the file.
+    pub fn write(&self, path: &Path, mut changes: Vec<Change>) -> io::Result<()> {
+        let _locked = lock(&self.file);
+        changes.append(&mut lock(&self.queue));
+        let mut text = Vec::new();
+        for change in changes {
+            // The line break comes first, because a crash can leave an incomplete line.
+            text.push(b'\n');
+            serde_json::to_writer(&mut text, &change)?;
+        }
+        let mut file = private().append(true).open(path)?;
+        file.write_all(&text)?;
+        let is_full = file.metadata()?.len() > limits::HISTORY_BYTES_MAX as u64;
+        if is_full { shorten(path) } else { Ok(()) }
+    }
+
+    /// Returns all changes, including the queued ones.
+    pub fn read(&self, path: &Path) -> io::Result<Vec<Change>> {
+        let _locked = lock(&self.file);
+        let text = if path.exists() { fs::read(path)? } else { Vec::new() };
+        let mut changes: Vec<_> = lines(&text).flat_map(serde_json::from_slice).collect();
+        changes.extend_from_slice(&lock(&self.queue));
+        Ok(changes)
+    }
+
+    /// Deletes all changes.
+    pub fn clear(&self, path: &Path) -> io::Result<()> {
+        let _locked = lock(&self.file);
+        lock(&self.queue).clear();
+        private().truncate(true).open(path).map(drop)
+    }
+}
+
+/// Keeps the latest changes, up to half of the limit.
+fn shorten(path: &Path) -> io::Result<()> {
+    let text = fs::read(path)?;
+    let mut lines: Vec<_> = lines(&text).collect();
+    // Lines begin with their time. The changes of removed members were appended later.
+    lines.sort_unstable();
+    let text = lines.join(&b'\n');
+    let new = path.with_extension("new");
+    let mut file = private().truncate(true).open(&new)?;
+    let latest = &text[text.len().saturating_sub(limits::HISTORY_BYTES_MAX / 2)..];
+    file.write_all(latest.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default())?;
+    file.sync_data()?;
+    fs::rename(new, path)
+}
+
+fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.split(|byte| *byte == b'\n')
+}
+
+fn private() -> OpenOptions {
+    File::options().create(true).write(true).mode(0o600).clone()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use jiff::Timestamp;
+
+    #[test]
+    fn the_latest_changes_survive_an_incomplete_line_and_the_limit() {
+        let (dir, history) = (tempfile::tempdir().unwrap(), History::default());
+        let path = dir.path().join("history");
+        let change = |second| Change {
+            timestamp: Timestamp::from_second(second).unwrap(),
+            source: "x".repeat(limits::HISTORY_BYTES_MAX / 7),
+            ..Change::default()
+        };
+        let seconds = || {
+            Vec::from_iter(history.read(&path).unwrap().iter().map(|one| one.timestamp.as_second()))
+        };
+        fs::write(&path, r#"{"timestamp":"19"#).unwrap();
+        history.write(&path, vec![change(8)]).unwrap();
+        history.add(change(9));
+        assert_eq!(seconds(), [8, 9]);
+        history.write(&path, (1..8).map(change).collect()).unwrap();
+        assert_eq!(seconds(), [7, 8, 9]);
+    }
+}
