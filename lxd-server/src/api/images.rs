@@ -79,6 +79,13 @@ async fn put(
     let unchanged = |image: &Image| condition.check(&tag(image));
     let project = changeable(&ctx, &who, &query).await?;
     images::update(&ctx, project, &fingerprint, unchanged, |_| request.clone()).await?;
+    ctx.events.lifecycle_in(
+        project,
+        "image-updated",
+        images::url(&fingerprint, project),
+        &who,
+        None,
+    );
     Ok(Empty)
 }
 
@@ -93,6 +100,13 @@ async fn patch(
     let unchanged = |image: &Image| condition.check(&tag(image));
     let project = changeable(&ctx, &who, &query).await?;
     images::update(&ctx, project, &fingerprint, unchanged, |image| request.apply(image)).await?;
+    ctx.events.lifecycle_in(
+        project,
+        "image-updated",
+        images::url(&fingerprint, project),
+        &who,
+        None,
+    );
     Ok(Empty)
 }
 
@@ -343,9 +357,10 @@ async fn put_alias(
     query: Query,
     Body(request): Body<ImageAliasesEntryPut>,
 ) -> Result<Empty> {
-    images::update_alias(&ctx.db, changeable(&ctx, &who, &query).await?, &name, &request)
-        .await
-        .map(|()| Empty)
+    let project = changeable(&ctx, &who, &query).await?;
+    images::update_alias(&ctx.db, project, &name, &request).await?;
+    ctx.events.lifecycle_in(project, "image-alias-updated", alias_url(&name, project), &who, None);
+    Ok(Empty)
 }
 
 async fn rename_alias(
@@ -357,7 +372,10 @@ async fn rename_alias(
 ) -> Result<Created> {
     let project = changeable(&ctx, &who, &query).await?;
     images::rename_alias(&ctx.db, project, &name, &request.name).await?;
-    Ok(Created { location: alias_url(&request.name, project) })
+    let location = alias_url(&request.name, project);
+    let old = [("old_name".to_owned(), name.into())].into_iter().collect();
+    ctx.events.lifecycle_in(project, "image-alias-renamed", &location, &who, Some(old));
+    Ok(Created { location })
 }
 
 async fn delete_alias(
@@ -366,9 +384,10 @@ async fn delete_alias(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    images::delete_alias(&ctx.db, changeable(&ctx, &who, &query).await?, &name)
-        .await
-        .map(|()| Empty)
+    let project = changeable(&ctx, &who, &query).await?;
+    images::delete_alias(&ctx.db, project, &name).await?;
+    ctx.events.lifecycle_in(project, "image-alias-deleted", alias_url(&name, project), &who, None);
+    Ok(Empty)
 }
 
 /// Returns the project of a request that untrusted clients may send, and whether the caller only sees public images.

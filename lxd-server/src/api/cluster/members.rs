@@ -35,11 +35,14 @@ async fn list(_: Trusted, State(ctx): State<Context>, query: Query) -> Result<Re
 }
 
 async fn post(
-    _: Admin,
+    Admin(caller): Admin,
     State(ctx): State<Context>,
     Body(request): Body<MembersPost>,
 ) -> Result<Accepted> {
-    cluster::invite(&ctx, &request).await.map(Accepted)
+    let token = cluster::invite(&ctx, &request).await?;
+    let source = paths::cluster_member(&request.server_name);
+    ctx.events.lifecycle("cluster-token-created", source, &caller, None);
+    Ok(Accepted(token))
 }
 
 async fn show(
@@ -130,9 +133,9 @@ async fn plan_evacuation(
 
 /// Evacuates, reboots or restores this member, to which the request was forwarded.
 async fn change_state(
-    _: Admin,
+    Admin(caller): Admin,
     State(ctx): State<Context>,
-    Path(_): Path<String>,
+    Path(name): Path<String>,
     Body(request): Body<MemberStatePost>,
 ) -> Result<Accepted> {
     let started = match request.action.as_str() {
@@ -140,6 +143,8 @@ async fn change_state(
         "reboot" => instances::reboot(&ctx).await,
         "restore" => instances::restore(&ctx).await,
         action => Err(Error::invalid(format_args!("Unknown action \"{action}\""))),
-    };
-    started.map(Accepted)
+    }?;
+    let action = format!("cluster-member-{}-requested", request.action);
+    ctx.events.lifecycle(&action, paths::cluster_member(name), &caller, None);
+    Ok(Accepted(started))
 }

@@ -12,6 +12,7 @@ use crate::http::authentication::{Anyone, Joiner, Member};
 use crate::http::extract::{Body, Path};
 use crate::http::respond::{Empty, Sync};
 use crate::http::routing::{Router, delete, get, post, put};
+use crate::peers::lookup;
 use axum::extract::State;
 use shared_api::paths;
 
@@ -61,11 +62,21 @@ async fn reach(
 }
 
 async fn activate(
+    Anyone(caller): Anyone,
     joiner: Joiner,
     State(ctx): State<Context>,
     Path(node): Path<u64>,
 ) -> Result<Empty> {
     cluster::activate(&ctx, &joiner.fingerprint, node).await?;
+    // If the request is repeated, its sender is a member already.
+    if let (Caller::Joiner { .. }, Ok(new)) = (&caller, lookup::existing(&ctx, node).await) {
+        ctx.events.lifecycle(
+            "cluster-member-added",
+            paths::cluster_member(new.name),
+            &caller,
+            None,
+        );
+    }
     Ok(Empty)
 }
 
