@@ -361,7 +361,7 @@ async fn sender(
     }
     match holder(ctx, &client.username, address, method).await? {
         Caller::Client(client) => Ok(Caller::Client(ClientCaller { forwarded: true, ..client })),
-        untrusted @ Caller::Untrusted { .. } => Ok(untrusted),
+        other @ (Caller::Metrics { .. } | Caller::Untrusted { .. }) => Ok(other),
         _ => Err(not_authorized()),
     }
 }

@@ -22,7 +22,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::authentication::{FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_USERNAME};
 use super::extract::{self, Path, Query};
 use crate::app::volumes::Subject;
-use crate::app::{cluster, owned};
+use crate::app::{cluster, metrics, owned};
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind, Result};
@@ -66,13 +66,7 @@ async fn destination(
     parts: &mut Parts,
     body: &mut Body,
 ) -> Result<Option<OtherMember>> {
-    let path = parts.extensions.get::<MatchedPath>().cloned();
-    let caller = parts.extensions.get::<Caller>();
-    // Untrusted clients may only use an operation's WebSockets, and only its own member serves them.
-    let is_direct = |path: &MatchedPath| {
-        path.as_str() == paths::OPERATION_WEBSOCKET || caller.is_some_and(Caller::is_direct_client)
-    };
-    let Some(path) = path.filter(is_direct) else { return Ok(None) };
+    let Some(path) = forwardable_path(ctx, parts).await else { return Ok(None) };
     match path.as_str() {
         // A member is removed by one that remains.
         paths::CLUSTER_MEMBER if parts.method == Method::DELETE => {
@@ -127,6 +121,22 @@ async fn destination(
         }
         _ => Ok(None),
     }
+}
+
+/// Returns the route of a request, if its caller may have it forwarded.
+async fn forwardable_path(ctx: &Context, parts: &Parts) -> Option<MatchedPath> {
+    let (path, caller) =
+        (parts.extensions.get::<MatchedPath>()?, parts.extensions.get::<Caller>()?);
+    let is_allowed = match (path.as_str(), caller) {
+        // Untrusted clients may use an operation's WebSockets, and only its own member serves them.
+        (paths::OPERATION_WEBSOCKET, _) => true,
+        (paths::METRICS, Caller::Metrics { .. } | Caller::Untrusted { .. }) => {
+            !parts.headers.contains_key(FORWARDED_ADDRESS)
+                && metrics::check_reader(ctx, caller).await.is_ok()
+        }
+        _ => caller.is_direct_client(),
+    };
+    is_allowed.then(|| path.clone())
 }
 
 /// Returns the other member that has to create an instance: the owner of the source, or the one that is chosen.
