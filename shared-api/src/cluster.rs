@@ -203,6 +203,12 @@ pub struct Health {
     pub memory: Usage,
     /// Names of the members to which its database has no connection.
     pub disconnected: Vec<String>,
+    /// The number of committed log entries that each member lacks, by name. Only the leader reports it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub lag: BTreeMap<String, u64>,
+    /// The end of the certificate that the member presents to clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_expires_at: Option<Timestamp>,
 }
 
 /// A request to evacuate, reboot or restore a member.

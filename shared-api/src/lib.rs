@@ -12,6 +12,7 @@ pub mod expiry;
 pub mod extensions;
 pub mod finding;
 pub mod fingerprint;
+pub mod health;
 pub mod images;
 pub mod init;
 pub mod instances;

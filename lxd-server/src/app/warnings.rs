@@ -1,7 +1,7 @@
 //! Warnings: conditions that need the attention of an operator. Each member records its own.
 
 use super::everywhere::pools;
-use super::projects;
+use super::{cluster, projects};
 use crate::clock;
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
@@ -10,8 +10,8 @@ use crate::db::tables::{images, instances};
 use crate::error::{self, Error, Result};
 use crate::host::instance;
 use jiff::ToSpan;
-use shared_api::paths;
 use shared_api::warnings::{Severity, Status, Warning};
+use shared_api::{health, paths};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,12 +19,14 @@ use uuid::Uuid;
 
 /// Interval at which members check their conditions.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// Number of intervals between two comparisons of the clocks, which need a request to each member.
+const CLOCK_INTERVALS: usize = 3;
 /// Percentages of a storage pool's space or inodes at which it is reported.
 const SPACE_MODERATE: u64 = 80;
 const SPACE_HIGH: u64 = 95;
 
 /// The types of the warnings that only the leader records.
-const LEADER: [&str; 2] = [OFFLINE, NO_FILES];
+const LEADER: [&str; 4] = [OFFLINE, NO_FILES, health::CERTIFICATE, health::CLOCK];
 const OFFLINE: &str = "Offline cluster member";
 const NO_FILES: &str = "Image unavailable";
 
@@ -97,15 +99,20 @@ fn missing() -> Error {
 
 /// Records the conditions of this member until the daemon stops.
 pub async fn record(ctx: Context) {
-    let mut recorded = None;
-    loop {
+    let (mut recorded, mut clocks) = (None, Vec::new());
+    for interval in (0..CLOCK_INTERVALS).cycle() {
         tokio::select! {
             () = ctx.stop.cancelled() => return,
             () = tokio::time::sleep(INTERVAL) => {}
         }
-        // A server gets a new id when it joins a cluster.
         let leads = ctx.db.replica().status().leads();
-        let present = (ctx.node.id(), leads, conditions(&ctx).await);
+        if !leads {
+            clocks.clear();
+        } else if interval == 0 {
+            clocks = wrong_clocks(&ctx).await;
+        }
+        // A server gets a new id when it joins a cluster.
+        let present = (ctx.node.id(), leads, [conditions(&ctx).await, clocks.clone()].concat());
         if recorded.as_ref() == Some(&present) {
             continue;
         }
@@ -139,9 +146,11 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
         message: reason.to_owned(),
         ..Condition::default()
     }));
+    all.extend(full_disk(ctx));
     all.extend(full_pools(ctx).await);
     all.extend(failed_starts(ctx).await);
     if ctx.db.replica().status().leads() {
+        all.extend(expiring_certificate(ctx));
         all.extend(offline_members(ctx).await);
         all.extend(images_without_files(ctx).await);
     }
@@ -166,6 +175,43 @@ fn objects(ctx: &Context) -> Vec<Condition> {
         ..Condition::default()
     };
     all.map(condition).collect()
+}
+
+/// Returns a condition if the disk with the database is almost full.
+fn full_disk(ctx: &Context) -> Option<Condition> {
+    let used = health::percent(cluster::database_disk(ctx).ok()?);
+    (used >= health::DISK_MAX).then(|| Condition {
+        kind: health::DISK,
+        severity: Severity::High,
+        message: format!("More than {} % of its space is used", health::DISK_MAX),
+        ..Condition::default()
+    })
+}
+
+/// Returns a condition if the certificate that clients see has expired or will expire soon.
+fn expiring_certificate(ctx: &Context) -> Option<Condition> {
+    let expiry = health::expiry(ctx.tls.public().expires_at()?, clock::now())?;
+    let owner = if ctx.node.is_clustered() { "cluster" } else { "server" };
+    Some(Condition {
+        kind: health::CERTIFICATE,
+        severity: Severity::High,
+        message: format!("The certificate of the {owner} {expiry}"),
+        ..Condition::default()
+    })
+}
+
+/// Returns the members whose clocks differ from that of most members.
+async fn wrong_clocks(ctx: &Context) -> Vec<Condition> {
+    let daemons = cluster::daemons(ctx).await.unwrap_or_default();
+    let clocks = daemons.into_iter().map(|(name, daemon)| (daemon.time.as_second(), name));
+    let condition = |(_, name): (i64, String)| Condition {
+        kind: health::CLOCK,
+        severity: Severity::Moderate,
+        message: format!("The clock of {name} differs by more than {} seconds", health::SKEW_MAX),
+        url: paths::cluster_member(name),
+        ..Condition::default()
+    };
+    health::skewed(clocks.collect()).into_iter().map(condition).collect()
 }
 
 /// Returns the storage pools that are almost full.

@@ -3,6 +3,7 @@
 use super::{NewFile, write_files};
 use crate::clock;
 use crate::error::{ErrorContext, Result};
+use jiff::Timestamp;
 use rcgen::{
     CertificateParams, DnType, ExtendedKeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
@@ -13,6 +14,7 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// The lifetime of new certificates: ten years, as in LXD.
 const LIFETIME: Duration = Duration::from_secs(3652 * 24 * 60 * 60);
@@ -112,6 +114,12 @@ impl KeyPair {
         &self.key
     }
 
+    /// Returns the end of the certificate's validity, or `None` if it cannot be read.
+    pub fn expires_at(&self) -> Option<Timestamp> {
+        let (_, parsed) = X509Certificate::from_der(&self.der).ok()?;
+        Timestamp::from_second(parsed.validity().not_after.timestamp()).ok()
+    }
+
     pub(super) fn private_key(&self) -> PrivateKeyDer<'static> {
         PrivateKeyDer::from_pem_slice(self.key.as_bytes()).expect("it was checked in from_pem")
     }
@@ -126,7 +134,6 @@ pub fn fingerprint(der: &[u8]) -> String {
 mod tests {
     use super::*;
     use std::os::unix::fs::MetadataExt;
-    use x509_parser::prelude::{FromDer, X509Certificate};
 
     #[test]
     fn certificates_are_valid_from_their_creation() {

@@ -59,6 +59,7 @@ fn the_doctor_finds_every_problem_and_its_solution() -> Result<()> {
         "Image unavailable on ",
     ];
     wait_for_problems(first, &expected)?;
+    wait_for_warnings(first)?;
 
     let stopped = doctor(fourth, "lxd")?;
     ensure!(stopped == ["The daemon does not run on this host"], "{stopped:?}");
@@ -93,6 +94,16 @@ fn wait_for_problems(host: &Host, expected: &[&str]) -> Result<()> {
         expected.iter().all(is_reported).then_some(())
     });
     waited.with_context(|| format!("{found:#?}"))
+}
+
+/// Waits until the members have recorded the problems that the doctor measures itself.
+fn wait_for_warnings(host: &Host) -> Result<()> {
+    let expected =
+        ["expired on 2020-01-01", "Database disk almost full", "The clock of node3 differs"];
+    wait_until("the members record warnings", LIMIT, || {
+        let list = host.lxc(&["warning", "list", "-f", "json"]).ok()?;
+        expected.iter().all(|text| list.contains(text)).then_some(())
+    })
 }
 
 /// Returns the problems that `lxc cluster doctor` or `lxd cluster doctor` reports.

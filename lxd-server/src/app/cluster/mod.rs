@@ -31,7 +31,7 @@ pub use membership::preflight::{check_joiner, connection_failures, reach};
 pub use membership::remove::{removal, remove};
 pub use membership::rename::rename_member;
 pub use replicated_sqlite::LogEnd;
-pub use state::state;
+pub use state::{database_disk, state};
 pub use this_server::MEMBERSHIP;
 pub use this_server::activation::ActivateMember;
 pub use this_server::address::{change_address, new_address, publish_new_address, record_address};

@@ -27,8 +27,19 @@ pub async fn state(ctx: &Context) -> Result<MemberState> {
     Ok(MemberState { sysinfo: facts::system(), storage_pools, health: health(ctx).await? })
 }
 
+/// Returns the usage of the disk with the database.
+pub fn database_disk(ctx: &Context) -> Result<Usage> {
+    disk::usage(&database_dir(ctx)).context("measure the disk of the database")
+}
+
 async fn health(ctx: &Context) -> Result<Health> {
-    let peers = ctx.db.replica().status().peers;
+    let status = ctx.db.replica().status();
+    let peers = &status.peers;
+    let lag = |member: &members::Member| {
+        let is_own = member.id == status.node;
+        let matched = if is_own { status.committed } else { peers.get(&member.id)?.matched? };
+        status.leads().then(|| (member.name.clone(), status.committed.saturating_sub(matched)))
+    };
     let is_disconnected = |member: &members::Member| {
         member.state != State::Joining && peers.get(&member.id).is_some_and(|peer| !peer.connected)
     };
@@ -39,8 +50,10 @@ async fn health(ctx: &Context) -> Result<Health> {
         version: release::version(),
         time,
         started: time.saturating_sub(ctx.started.elapsed()).unwrap_or(time),
-        disk: disk::usage(&database_dir(ctx)).context("measure the disk of the database")?,
+        disk: database_disk(ctx)?,
         memory: Usage { used, total },
+        lag: members.iter().filter_map(lag).collect(),
+        certificate_expires_at: ctx.tls.public().expires_at(),
         disconnected: members.into_iter().filter(is_disconnected).map(|one| one.name).collect(),
     })
 }

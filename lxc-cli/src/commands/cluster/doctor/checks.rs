@@ -5,20 +5,13 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use shared_api::cluster::{Member, UNREACHABLE};
 use shared_api::finding::Finding;
+use shared_api::health::{self, DISK_MAX, LAG_MAX, percent};
 use shared_api::paths;
-use shared_api::storage::Usage;
 use shared_api::upgrades::version_numbers;
 use shared_api::warnings::{Severity, Status, Warning};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::{Facts, Observed};
-
-/// Largest difference between clocks in seconds that is not reported.
-const SKEW_MAX: i64 = 10;
-/// Percentage of the disk with the database at which it is reported.
-const DISK_MAX: u64 = 95;
-/// Number of days before its end from which a certificate is reported.
-const EXPIRY_DAYS: i64 = 30;
 
 /// Number of characters of a fingerprint that identify an image.
 const FINGERPRINT_SHOWN: usize = 12;
@@ -28,6 +21,7 @@ pub(super) fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::from_iter(majority(facts));
     findings.extend(facts.members.iter().filter_map(|member| availability(facts, member)));
     findings.extend(connections(facts));
+    findings.extend(replication(facts));
     findings.extend(clocks(facts));
     findings.extend(versions(facts));
     findings.extend(expiry(&facts.certificate, now));
@@ -112,23 +106,30 @@ fn connections(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
+/// Reports members that respond, but whose copy of the database is far behind.
+fn replication(facts: &Facts) -> impl Iterator<Item = Finding> {
+    let lags = facts.states.values().flatten().flat_map(|observed| &observed.state.health.lag);
+    lags.filter(|(name, lag)| **lag > LAG_MAX && facts.observed(name).is_some()).map(|(name, lag)| {
+        Finding::new(
+            format!("The database of {name} is {lag} log entries behind the leader"),
+            format!("Unless {name} has just returned, check its disk and network: journalctl -u lxd --since -1h"),
+        )
+    })
+}
+
 /// Reports clocks that differ from that of most members.
 fn clocks(facts: &Facts) -> Vec<Finding> {
     let clocks = facts.members.iter().map(|member| &member.server_name);
     let clocks = clocks.filter_map(|name| Some((facts.observed(name)?.ahead, name)));
-    let mut clocks: Vec<_> = clocks.collect();
-    clocks.sort_unstable();
-    let Some(&(median, _)) = clocks.get(clocks.len().saturating_sub(1) / 2) else { return vec![] };
-    clocks.retain(|(ahead, _)| (ahead - median).abs() > SKEW_MAX);
     let finding = |(ahead, name): (i64, &String)| {
-        let way = if ahead < median { "behind" } else { "ahead of" };
-        let seconds = (ahead - median).abs();
+        let way = if ahead < 0 { "behind" } else { "ahead of" };
+        let seconds = ahead.abs();
         Finding::new(
             format!("The clock of {name} is {seconds} seconds {way} the others"),
             format!("On {name}: timedatectl set-ntp true"),
         )
     };
-    clocks.into_iter().map(finding).collect()
+    health::skewed(clocks.collect()).into_iter().map(finding).collect()
 }
 
 /// Reports members that run an older version than others.
@@ -152,22 +153,17 @@ fn expiry(certificate: &str, now: Timestamp) -> Option<Finding> {
     let der = CertificateDer::from_pem_slice(certificate.as_bytes()).ok()?;
     let (_, parsed) = X509Certificate::from_der(&der).ok()?;
     let end = Timestamp::from_second(parsed.validity().not_after.timestamp()).ok()?;
-    let seconds = end.as_second() - now.as_second();
-    let verb = match seconds {
-        ..0 => "expired",
-        _ if seconds < EXPIRY_DAYS * 24 * 3600 => "expires",
-        _ => return None,
-    };
     Some(Finding::new(
-        format!("The certificate of the cluster {verb} on {}", end.strftime("%Y-%m-%d")),
+        format!("The certificate of the cluster {}", health::expiry(end, now)?),
         "Create a new one, and accept it on the clients: lxc cluster update-certificate cluster.crt cluster.key",
     ))
 }
 
-/// Reports a condition that a member has recorded. Offline members were checked already.
+/// Reports a condition that a member has recorded. Some types were checked already.
 fn warning(warning: &Warning) -> Option<Finding> {
     let Warning { kind, location, project, last_message: message, .. } = warning;
-    let is_known = warning.severity == Severity::Low || kind == "Offline cluster member";
+    let checked = ["Offline cluster member", health::CERTIFICATE, health::CLOCK, health::DISK];
+    let is_known = warning.severity == Severity::Low || checked.contains(&kind.as_str());
     if warning.status != Status::New || is_known {
         return None;
     }
@@ -203,10 +199,6 @@ fn instances(facts: &Facts, member: &str) -> String {
 
 fn address(member: &Member) -> &str {
     member.url.trim_start_matches("https://")
-}
-
-fn percent(disk: Usage) -> u64 {
-    disk.used.saturating_mul(100) / disk.total.max(1)
 }
 
 impl Facts {

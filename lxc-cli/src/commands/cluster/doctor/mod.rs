@@ -23,7 +23,7 @@ use crate::{clock, json};
 /// Find the problems of the cluster and their solutions
 #[derive(clap::Args)]
 #[command(
-    after_help = "Checks the members, their connections, clocks, versions and disks, the majority of the \
+    after_help = "Checks the members, their connections, clocks, versions and disks, the majority and replication of the \
     database, the certificate, and all warnings that are not acknowledged. The exit code is 1 if there are problems. \
     On a host whose daemon does not run, use \"lxd cluster doctor\"."
 )]

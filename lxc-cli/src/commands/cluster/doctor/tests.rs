@@ -79,11 +79,14 @@ fn members_that_are_down_are_named_with_their_instances() {
 fn differences_between_members_are_reported() {
     let mut facts = healthy();
     state(&mut facts, "node1").state.health.disconnected = vec!["node2".to_owned()];
+    state(&mut facts, "node1").state.health.lag =
+        [("node2".into(), 1000), ("node3".into(), 1001)].into();
     state(&mut facts, "node2").ahead = 7190;
     state(&mut facts, "node3").ahead = 7211;
     state(&mut facts, "node3").state.health.version = "0.10.0".to_owned();
     let expected = [
         "node1 cannot connect to node2",
+        "The database of node3 is 1001 log entries behind the leader",
         "The clock of node3 is 11 seconds ahead of the others",
         "node1 runs version 0.9.0, and others 0.10.0",
         "node2 runs version 0.9.0, and others 0.10.0",

@@ -15,6 +15,7 @@ use crate::error::{Error, Result};
 use jiff::Timestamp;
 use replicated_sqlite::{Db, Status};
 use shared_api::cluster::MemberRoles;
+use shared_api::health::LAG_MAX;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -24,8 +25,6 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const DEBOUNCE: Duration = Duration::from_millis(20);
 /// Time limit for one step, after which the next iteration starts.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Number of log entries that a replica may lag behind and still count as caught up.
-const LAG_MAX: u64 = 1000;
 /// A member that responded within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(3);
 

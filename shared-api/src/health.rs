@@ -1,0 +1,41 @@
+//! The conditions that both warnings and `lxc cluster doctor` report.
+
+use jiff::Timestamp;
+
+use crate::storage::Usage;
+
+/// The type of the warning about a wrong clock.
+pub const CLOCK: &str = "Time skew detected between cluster members";
+/// The type of the warning about the disk with the database.
+pub const DISK: &str = "Database disk almost full";
+/// The type of the warning about the certificate that clients see.
+pub const CERTIFICATE: &str = "Certificate expiring";
+
+/// Largest difference between clocks in seconds that is not reported.
+pub const SKEW_MAX: i64 = 10;
+/// Percentage of the disk with the database at which it is reported.
+pub const DISK_MAX: u64 = 95;
+/// Number of log entries that a replica may lag behind and still count as caught up.
+pub const LAG_MAX: u64 = 1000;
+/// Number of days before its end from which a certificate is reported.
+const EXPIRY_DAYS: i64 = 30;
+
+/// Returns the clocks that differ from the median, with the seconds by which they are ahead of it.
+pub fn skewed<Name: Ord>(mut clocks: Vec<(i64, Name)>) -> Vec<(i64, Name)> {
+    clocks.sort_unstable();
+    let Some(&(median, _)) = clocks.get(clocks.len().saturating_sub(1) / 2) else { return vec![] };
+    let clocks = clocks.into_iter().map(|(seconds, name)| (seconds - median, name));
+    clocks.filter(|(ahead, _)| ahead.abs() > SKEW_MAX).collect()
+}
+
+/// Returns a text such as `expires on 2027-01-19` if a certificate has expired or will expire soon.
+pub fn expiry(end: Timestamp, now: Timestamp) -> Option<String> {
+    let verb = if end < now { "expired" } else { "expires" };
+    let is_near = end.as_second() - now.as_second() < EXPIRY_DAYS * 24 * 3600;
+    is_near.then(|| format!("{verb} on {}", end.strftime("%Y-%m-%d")))
+}
+
+/// Returns the used percentage of a disk.
+pub fn percent(disk: Usage) -> u64 {
+    disk.used.saturating_mul(100) / disk.total.max(1)
+}
