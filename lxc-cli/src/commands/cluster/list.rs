@@ -1,5 +1,9 @@
 //! `lxc cluster list`
 
+use std::collections::BTreeMap;
+use std::slice;
+
+use anyhow::bail;
 use futures::future::join_all;
 use serde::Deserialize;
 use shared_api::cluster::{Member, MemberState};
@@ -9,20 +13,30 @@ use shared_api::storage::Usage;
 
 use crate::client::Client;
 use crate::context::Context;
-use crate::table::{self, Column, Format, ListArguments};
+use crate::pattern::Pattern;
+use crate::table::{self, Column, Format, OutputArguments};
+use crate::{clock, remote};
 
 /// List all the cluster members
 #[derive(clap::Args)]
 #[command(visible_alias = "ls", after_long_help = HELP)]
 pub(crate) struct Arguments {
+    /// Remote to query instead of the default one, and filters
+    #[arg(value_name = "[remote:]member")]
+    filters: Vec<String>,
     #[command(flatten)]
-    list: ListArguments,
+    output: OutputArguments,
     /// Columns of tables and CSV
     #[arg(short, long, value_name = "columns", default_value = DEFAULT)]
     columns: String,
 }
 
 const HELP: &str = "\
+Filters:
+  node                      name begins with \"node\", or matches the regular expression
+  status=offline,evacuated  also architecture, failure_domain, group, name and role
+  user.rack=7               key has the value
+
 Columns:
   a  architecture          m  message
   d  description           M  used memory
@@ -30,19 +44,23 @@ Columns:
   i  number of instances   r  roles
   l  load average          s  state
   u  URL                   U  time since the host was started
-  v  version
+  v  version               L  replication lag in log entries
+  e  expiry of the certificate
 
 Examples:
-  lxc cluster list -c nsvUlMi";
+  lxc cluster list -c nsvUlMi
+  lxc cluster list role=database -c nsL";
 
 const DEFAULT: &str = "nurafdsm";
 
-const COLUMNS: [Column<Listed>; 13] = [
+const COLUMNS: [Column<Listed>; 15] = [
     ('a', "ARCHITECTURE", |one| one.member.architecture.clone()),
     ('d', "DESCRIPTION", |one| one.member.description.clone()),
+    ('e', "CERTIFICATE EXPIRY", |one| one.state(expiry)),
     ('f', "FAILURE DOMAIN", |one| one.member.failure_domain.clone()),
     ('i', "INSTANCES", |one| one.instances.to_string()),
     ('l', "LOAD", |one| one.state(load)),
+    ('L', "LAG", |one| one.lag.map(|lag| lag.to_string()).unwrap_or_default()),
     ('m', "MESSAGE", |one| one.member.message.clone()),
     ('M', "MEMORY", |one| one.state(memory)),
     ('n', "NAME", |one| one.member.server_name.clone()),
@@ -59,6 +77,8 @@ struct Listed {
     /// `None` if no column shows it or the member does not respond.
     state: Option<MemberState>,
     instances: usize,
+    /// `None` if no column shows it or the leader does not know it.
+    lag: Option<u64>,
 }
 
 /// The part of an instance that is needed.
@@ -75,15 +95,22 @@ impl Listed {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    let ListArguments { remote, output } = arguments.list;
+    let ((remote, filters), output) = (remote::split(&arguments.filters), arguments.output);
     let columns = table::choose(&COLUMNS, &arguments.columns)?;
-    let client = ctx.server(remote.as_deref())?;
+    let client = ctx.server(Some(remote))?;
     let path = paths::with_query(paths::CLUSTER_MEMBERS, &[("recursion", "1")]);
     let (clustered, members) =
         tokio::join!(super::check_clustered(&client), client.get::<Vec<Member>>(&path));
     clustered?;
-    let members = members?;
-    let mut rows = table::cells(&columns, &listed(&client, &columns, &members).await?);
+    let mut shown = Vec::new();
+    for one in listed(&client, &columns, &members?).await? {
+        let results = filters.iter().map(|filter| matches(&one.member, filter));
+        if !results.collect::<anyhow::Result<Vec<_>>>()?.contains(&false) {
+            shown.push(one);
+        }
+    }
+    let members: Vec<_> = shown.iter().map(|one| &one.member).collect();
+    let mut rows = table::cells(&columns, &shown);
     let roles = columns.iter().position(|(letter, ..)| *letter == 'r');
     if let Some(roles) = roles.filter(|_| output.format == Format::Csv) {
         rows.rows.iter_mut().for_each(|row| row[roles] = row[roles].replace('\n', ","));
@@ -107,12 +134,42 @@ async fn listed(
         let name = &member.server_name;
         let path = paths::cluster_member_state(name);
         Listed {
-            state: if shows("lMUv") { client.get(&path).await.ok() } else { None },
+            state: if shows("elLMUv") { client.get(&path).await.ok() } else { None },
             instances: instances.iter().filter(|one| one.location == *name).count(),
             member: member.clone(),
+            lag: None,
         }
     });
-    Ok(join_all(listed).await)
+    let mut listed = join_all(listed).await;
+    let states = listed.iter().filter_map(|one| one.state.as_ref());
+    let lags: BTreeMap<_, _> = states.flat_map(|state| state.health.lag.clone()).collect();
+    listed.iter_mut().for_each(|one| one.lag = lags.get(&one.member.server_name).copied());
+    Ok(listed)
+}
+
+/// Returns whether a member passes a filter.
+fn matches(member: &Member, filter: &str) -> anyhow::Result<bool> {
+    let name = &member.server_name;
+    let Some((key, wanted)) = filter.split_once('=') else {
+        return Ok(name.starts_with(filter) || Pattern::new(filter).matches(name));
+    };
+    let values = match key {
+        "architecture" => slice::from_ref(&member.architecture),
+        "failure_domain" => slice::from_ref(&member.failure_domain),
+        "group" => &member.groups,
+        "name" => slice::from_ref(name),
+        "role" => &member.roles,
+        "status" => slice::from_ref(&member.status),
+        _ if key.contains('.') => {
+            return Ok(member.config.get(key).map_or("", String::as_str) == wanted);
+        }
+        _ => bail!("Unknown filter \"{key}\""),
+    };
+    Ok(wanted.split(',').any(|one| values.iter().any(|value| value.eq_ignore_ascii_case(one))))
+}
+
+fn expiry(state: &MemberState) -> String {
+    state.health.certificate_expires_at.map(clock::minute).unwrap_or_default()
 }
 
 /// Returns the load of the last minute.
