@@ -111,6 +111,12 @@ const OWN_KEYS: &[Key] = &[
     key("volatile.*.name", Text(interface), "", "Name of a network interface in the instance"),
     key("volatile.base_image", Text(any), "", "Fingerprint of the image"),
     key("volatile.cloud-init.instance-id", Text(any), "", "Instance ID for cloud-init"),
+    key(
+        "volatile.evacuate.origin",
+        Text(any),
+        "",
+        "Evacuated member to which the instance returns",
+    ),
     key("volatile.uuid", Text(any), "", "UUID of the instance"),
 ];
 

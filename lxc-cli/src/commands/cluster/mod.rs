@@ -16,6 +16,7 @@ mod list_tokens;
 mod maintain;
 mod remove;
 mod rename;
+mod replace;
 mod restore;
 mod revoke_token;
 mod role;
@@ -65,6 +66,7 @@ enum Verb {
     Maintain(maintain::Arguments),
     Remove(remove::Arguments),
     Rename(rename::Arguments),
+    Replace(replace::Arguments),
     Restore(restore::Arguments),
     RevokeToken(revoke_token::Arguments),
     Role(role::Group),
@@ -94,6 +96,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Maintain(arguments) => maintain::run(ctx, arguments).await,
         Verb::Remove(arguments) => remove::run(ctx, arguments).await,
         Verb::Rename(arguments) => rename::run(ctx, arguments).await,
+        Verb::Replace(arguments) => replace::run(ctx, arguments).await,
         Verb::Restore(arguments) => restore::run(ctx, arguments).await,
         Verb::RevokeToken(arguments) => revoke_token::run(ctx, arguments).await,
         Verb::Role(group) => role::run(ctx, group).await,

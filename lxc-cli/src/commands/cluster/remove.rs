@@ -47,7 +47,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     Ok(ctx.ui.note(format_args!("Member {name} removed"))?)
 }
 
-async fn confirm(ctx: &Context, name: &str) -> anyhow::Result<()> {
+pub(super) async fn confirm(ctx: &Context, name: &str) -> anyhow::Result<()> {
     let question =
         format!("{WARNING}\nAre you really sure you want to force removing {name}? (yes/no): ");
     let answer = ctx.ui.ask(&question).await?;
