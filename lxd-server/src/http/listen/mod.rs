@@ -65,6 +65,8 @@ struct Inner {
     bound: AsyncMutex<BTreeMap<SocketAddr, Bound>>,
     addresses: Mutex<Vec<SocketAddr>>,
     stop: CancellationToken,
+    /// Cancelled after the last request. Ends the connections from other replicas.
+    drained: CancellationToken,
     connections: TaskTracker,
     capacity: Capacity,
 }
@@ -167,6 +169,7 @@ impl Listeners {
                 "Connections were aborted at shutdown"
             );
         }
+        self.0.drained.cancel();
     }
 
     fn accept_on(&self, bound: &mut BTreeMap<SocketAddr, Bound>, sockets: Vec<Socket>) {
@@ -178,6 +181,7 @@ impl Listeners {
                 capacity: self.0.capacity.clone(),
                 connections: self.0.connections.clone(),
                 stop: self.0.stop.clone(),
+                drained: self.0.drained.clone(),
             };
             let accepting = tokio::spawn(tls::accept(listener, port, stop.clone()));
             bound.insert(wanted, Bound { address, stop, accepting });

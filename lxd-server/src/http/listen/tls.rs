@@ -28,6 +28,7 @@ pub(super) struct Port {
     pub(super) capacity: Capacity,
     pub(super) connections: TaskTracker,
     pub(super) stop: CancellationToken,
+    pub(super) drained: CancellationToken,
 }
 
 /// Accepts connections until `stop`. Each has a separate task from its first byte.
@@ -96,10 +97,9 @@ async fn serve(stream: TcpStream, address: SocketAddr, port: Port, evicted: ones
         Established::Replica(stream) => {
             let peer = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
             let Some(peer) = peer.cloned() else { return };
-            tokio::select! {
-                () = port.services.replica.serve(peer, *stream) => {}
-                () = port.stop.cancelled() => {}
-            }
+            // A separate task, because the requests for which a shutdown waits need the database.
+            let served = port.services.replica.serve(peer, *stream);
+            tokio::spawn(port.drained.run_until_cancelled_owned(served));
         }
         Established::Http(stream) => {
             let Some(admission) = port.capacity.admit(address) else {
