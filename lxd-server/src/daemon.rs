@@ -122,6 +122,7 @@ async fn serve(ctx: Context, group: Option<&str>) -> Result<Context> {
     tokio::spawn(cluster::run_certificate_loop(ctx.clone()));
     tokio::spawn(cluster::follow_key_rotations(ctx.clone()));
     tokio::spawn(cluster::publish_new_address(ctx.clone()));
+    tokio::spawn(cluster::history::record(ctx.clone()));
     tokio::spawn(cluster::log_changes(ctx.clone()));
     tokio::spawn(cluster::keep_daily_backups(ctx.clone()));
     tokio::spawn(restore(ctx.clone()));
@@ -244,6 +245,7 @@ fn no_other_copy(database: &Path, error: &Error) -> Error {
 /// Completes unfinished jobs of an earlier run, then applies the pools and networks in the database to this host. After
 /// that, the daemon is ready.
 async fn restore(ctx: Context) {
+    ctx.db.wait_until_supported().await;
     instances::clean_backups(&ctx);
     recover_jobs(&ctx).await;
     let replica = ctx.node.replica();
@@ -321,6 +323,7 @@ pub async fn stop(ctx: &Context, reason: StopReason) {
     }
     // From now on, systemd kills the daemon after TimeoutStopSec.
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Stopping]);
+    cluster::history::write(ctx, Vec::new()).await;
     ctx.db.replica().close().await;
     ctx.local.close().await;
     tracing::info!("The daemon has stopped");

@@ -9,12 +9,14 @@ mod enable;
 mod evacuate;
 mod get;
 mod group;
+mod history;
 mod info;
 mod list;
 mod list_tokens;
 mod maintain;
 mod remove;
 mod rename;
+mod replace;
 mod restore;
 mod revoke_token;
 mod role;
@@ -25,6 +27,7 @@ mod show;
 pub(crate) mod tokens;
 mod unset;
 mod update_certificate;
+mod upgrade;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -56,6 +59,7 @@ enum Verb {
     Evacuate(evacuate::Arguments),
     Get(get::Arguments),
     Group(group::Group),
+    History(history::Arguments),
     Info(info::Arguments),
     List(list::Arguments),
     /// List all active cluster member join tokens
@@ -63,6 +67,7 @@ enum Verb {
     Maintain(maintain::Arguments),
     Remove(remove::Arguments),
     Rename(rename::Arguments),
+    Replace(replace::Arguments),
     Restore(restore::Arguments),
     RevokeToken(revoke_token::Arguments),
     Role(role::Group),
@@ -72,6 +77,7 @@ enum Verb {
     Show(show::Arguments),
     Unset(unset::Arguments),
     UpdateCertificate(update_certificate::Arguments),
+    Upgrade(upgrade::Group),
 }
 
 pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
@@ -85,12 +91,14 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Evacuate(arguments) => evacuate::run(ctx, arguments).await,
         Verb::Get(arguments) => get::run(ctx, arguments).await,
         Verb::Group(group) => group::run(ctx, group).await,
+        Verb::History(arguments) => history::run(ctx, arguments).await,
         Verb::Info(arguments) => info::run(ctx, arguments).await,
         Verb::List(arguments) => list::run(ctx, arguments).await,
         Verb::ListTokens(arguments) => list_tokens::run(ctx, arguments).await,
         Verb::Maintain(arguments) => maintain::run(ctx, arguments).await,
         Verb::Remove(arguments) => remove::run(ctx, arguments).await,
         Verb::Rename(arguments) => rename::run(ctx, arguments).await,
+        Verb::Replace(arguments) => replace::run(ctx, arguments).await,
         Verb::Restore(arguments) => restore::run(ctx, arguments).await,
         Verb::RevokeToken(arguments) => revoke_token::run(ctx, arguments).await,
         Verb::Role(group) => role::run(ctx, group).await,
@@ -100,6 +108,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Show(arguments) => show::run(ctx, arguments).await,
         Verb::Unset(arguments) => unset::run(ctx, arguments).await,
         Verb::UpdateCertificate(arguments) => update_certificate::run(ctx, arguments).await,
+        Verb::Upgrade(group) => upgrade::run(ctx, group).await,
     }
 }
 

@@ -12,6 +12,7 @@ use crate::http::authentication::{Anyone, Joiner, Member};
 use crate::http::extract::{Body, Path};
 use crate::http::respond::{Empty, Sync};
 use crate::http::routing::{Router, delete, get, post, put};
+use crate::peers::lookup;
 use axum::extract::State;
 use shared_api::paths;
 
@@ -22,6 +23,7 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_CLUSTER_ACTIVATE, post(activate))
         .route(paths::INTERNAL_CLUSTER_ADDRESS, post(record_address))
         .route(paths::INTERNAL_CLUSTER_CERTIFICATE, put(show_certificate))
+        .route(paths::INTERNAL_CLUSTER_DAEMON, get(daemon))
         .route(paths::INTERNAL_CLUSTER_JOIN, delete(abandon).post(renew))
         .route(paths::INTERNAL_CLUSTER_LEAVE, post(leave))
         .route(paths::INTERNAL_CLUSTER_LOG, get(log_end))
@@ -37,6 +39,10 @@ async fn accept(
     Body(request): Body<Accept>,
 ) -> Result<Sync<Accepted>> {
     cluster::accept(&ctx, &joiner.fingerprint, &request).await.map(Sync)
+}
+
+async fn daemon(_: Member) -> Sync<cluster::Daemon> {
+    Sync(cluster::daemon())
 }
 
 async fn preflight(
@@ -56,11 +62,21 @@ async fn reach(
 }
 
 async fn activate(
+    Anyone(caller): Anyone,
     joiner: Joiner,
     State(ctx): State<Context>,
     Path(node): Path<u64>,
 ) -> Result<Empty> {
     cluster::activate(&ctx, &joiner.fingerprint, node).await?;
+    // If the request is repeated, its sender is a member already.
+    if let (Caller::Joiner { .. }, Ok(new)) = (&caller, lookup::existing(&ctx, node).await) {
+        ctx.events.lifecycle(
+            "cluster-member-added",
+            paths::cluster_member(new.name),
+            &caller,
+            None,
+        );
+    }
     Ok(Empty)
 }
 

@@ -2,6 +2,8 @@
 
 mod backup;
 mod changes;
+mod daemons;
+pub mod history;
 pub mod leader;
 mod listing;
 mod membership;
@@ -11,8 +13,9 @@ mod wire;
 
 pub use backup::{back_up, keep_daily_backups};
 pub use changes::log_changes;
+pub use daemons::{Daemon, daemon, daemons, upgrade_status};
 pub use leader::control_loop::{
-    require_dispensable, run_control_loop, transfer_leadership, wait_until_stable,
+    explain_roles, require_dispensable, run_control_loop, transfer_leadership, wait_until_stable,
 };
 pub use listing::{database_members, member, members, overview, raft_nodes};
 pub use membership::accept::{abandon, accept, activate, renew};
@@ -29,7 +32,7 @@ pub use membership::preflight::{check_joiner, connection_failures, reach};
 pub use membership::remove::{removal, remove};
 pub use membership::rename::rename_member;
 pub use replicated_sqlite::LogEnd;
-pub use state::state;
+pub use state::{database_disk, state};
 pub use this_server::MEMBERSHIP;
 pub use this_server::activation::ActivateMember;
 pub use this_server::address::{change_address, new_address, publish_new_address, record_address};

@@ -14,6 +14,8 @@ use crate::db::tables::{config, tokens};
 use crate::error::{Error, Result};
 use jiff::Timestamp;
 use replicated_sqlite::{Db, Status};
+use shared_api::cluster::MemberRoles;
+use shared_api::health::LAG_MAX;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -23,8 +25,6 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const DEBOUNCE: Duration = Duration::from_millis(20);
 /// Time limit for one step, after which the next iteration starts.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Number of log entries that a replica may lag behind and still count as caught up.
-const LAG_MAX: u64 = 1000;
 /// A member that responded within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(3);
 /// Time for which a witness keeps the leadership. If the other members cannot reach each other, they elect it again after
@@ -45,7 +45,10 @@ pub async fn run_control_loop(ctx: Context) {
         let replica = ctx.db.replica();
         let mut changes = replica.watch();
         let status = replica.status();
-        if let Err(error) = upgrade::advance(&ctx.db).await {
+        ctx.db.check_schema();
+        if ctx.db.require_supported().is_err() {
+            transfer_leadership(&ctx).await;
+        } else if let Err(error) = upgrade::advance(&ctx.db).await {
             tracing::debug!("Database upgrade postponed: {}", error.chain());
         }
         let leads = status.leads() && cluster::is_clustered(&ctx);
@@ -225,6 +228,28 @@ pub fn require_dispensable(tx: &mut Tx<'_>, status: &Status) -> Result<()> {
     ))
 }
 
+/// Returns the roles of the members with their reasons.
+pub async fn explain_roles(ctx: &Context) -> Result<Vec<MemberRoles>> {
+    cluster::require_clustered(ctx)?;
+    let stored = ctx.db.read(stored).await?;
+    let status = ctx.db.replica().status();
+    if !status.quorum || status.leader.is_none() {
+        return Err(Error::unavailable("No roles are assigned while the cluster has no leader"));
+    }
+    let view = if status.leads() { view(&stored, &status) } else { observed(&stored, &status) };
+    let explain = |(member, seen): (Member, &MemberView)| {
+        let shown = cluster::listing::show(member, &status, clock::now());
+        MemberRoles {
+            server_name: shown.server_name,
+            roles: shown.roles,
+            failure_domain: shown.failure_domain,
+            reasons: roles::explain(&view, seen),
+        }
+    };
+    let members = stored.members.into_iter().zip(&view.members);
+    Ok(members.filter(|(_, seen)| !seen.joining).map(explain).collect())
+}
+
 /// Returns the view of a member that may not be the leader. It does not know which replicas have caught up.
 fn observed(stored: &Stored, status: &Status) -> View {
     let mut view = view(stored, status);
@@ -261,6 +286,7 @@ pub async fn transfer_leadership(ctx: &Context) {
         return;
     }
     let mut others: Vec<_> = status.voters.iter().filter(|id| **id != status.node).collect();
+    others.retain(|id| status.peers.get(id).is_none_or(|peer| peer.problem.is_none()));
     others.sort_by_key(|id| std::cmp::Reverse(status.peers.get(id).and_then(|peer| peer.matched)));
     for successor in others {
         match replica.transfer_leader(*successor).await {

@@ -2,25 +2,35 @@
 //! members support the newest one, the leader applies the missing steps. Steps only add tables and columns, so older
 //! members continue to work in the meantime.
 
+use crate::db::Database;
 use crate::db::tables::members;
-use crate::db::{Database, SCHEMA, SCHEMA_VERSION};
 use crate::error::{Error, Result};
+use crate::release;
+
+/// The schema step after which requests with an `Idempotency-Key` can be recorded.
+pub const REQUESTS: u64 = 2;
+/// The schema step that tokens of clients need.
+pub const CLIENT_TOKENS: u64 = 4;
+/// The schema step that stores the cluster certificate.
+pub const CERTIFICATE: u64 = 6;
+/// The last schema step that the removal of a member needs.
+pub const REMOVALS: u64 = 13;
 
 /// Takes the next step of the upgrade, if the schema is older than this version's.
 pub async fn advance(db: &Database) -> Result<()> {
-    let (replica, own) = (db.replica(), db.replica().status());
-    if is_done(db) {
-        return Ok(());
+    let (replica, own, supported) =
+        (db.replica(), db.replica().status(), release::schema_version());
+    let present = u64::from(own.schema);
+    let recorded = db.read_local(members::schemas).await?.remove(&own.node);
+    // The recorded version is too high if this member has returned to its former release.
+    if present <= supported && recorded.is_some_and(|version| version.max(present) != supported) {
+        db.write_idempotent(|tx| members::set_schema(tx, own.node, supported)).await?;
     }
-    let known = db.read_local(members::schemas).await?;
-    if known.get(&own.node).is_some_and(|version| *version < SCHEMA_VERSION) {
-        db.write_idempotent(|tx| members::set_schema(tx, own.node, SCHEMA_VERSION)).await?;
-    }
-    if own.leads() {
+    if present < supported && own.leads() {
         let known = db.read(members::schemas).await?;
-        if known.values().all(|version| *version >= SCHEMA_VERSION) {
-            tracing::info!(version = SCHEMA_VERSION, "Upgrading the database schema");
-            replica.migrate(SCHEMA).await?;
+        if known.values().all(|version| *version >= supported) {
+            tracing::info!(version = supported, "Upgrading the database schema");
+            replica.migrate(&release::schema()).await?;
         }
     }
     Ok(())
@@ -31,19 +41,24 @@ pub async fn advance(db: &Database) -> Result<()> {
 /// # Errors
 /// Unavailable until the upgrade is complete.
 pub fn require_done(db: &Database) -> Result<()> {
-    let reason = "Not available until all members run the same version";
-    if is_done(db) { Ok(()) } else { Err(Error::unavailable(reason)) }
+    require_step(db, release::schema_version())
 }
 
-fn is_done(db: &Database) -> bool {
-    u64::from(db.replica().status().schema) >= SCHEMA_VERSION
+/// Returns an error if the schema step with this number has not been applied.
+///
+/// # Errors
+/// Unavailable until all members support the step.
+pub fn require_step(db: &Database, step: u64) -> Result<()> {
+    let reason = "Not available until all members run the same version";
+    let is_applied = u64::from(db.replica().status().schema) >= step;
+    if is_applied { Ok(()) } else { Err(Error::unavailable(reason)) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::db::tables::members::Joiner;
-    use crate::db::testing;
+    use crate::db::{SCHEMA, testing};
     use crate::error::Kind;
 
     const NEW: &str = "SELECT * FROM requests";
@@ -68,7 +83,9 @@ mod tests {
         advance(&db).await.unwrap();
         assert!(db.execute(NEW).await.is_err());
 
-        db.write_idempotent(|tx| members::set_schema(tx, id, SCHEMA_VERSION)).await.unwrap();
+        db.write_idempotent(|tx| members::set_schema(tx, id, release::schema_version()))
+            .await
+            .unwrap();
         advance(&db).await.unwrap();
         db.execute(NEW).await.unwrap();
     }

@@ -39,8 +39,9 @@ struct RemovedMember {
 /// Nothing is changed then.
 pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> Result<()> {
     cluster::require_clustered(ctx)?;
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::REMOVALS)?;
     let attended = is_attended(ctx, name, force).await?;
+    let history = cluster::history::of_leaving(ctx, name).await;
     let (now, own) = (clock::now(), ctx.node.id());
     let write = ctx.db.write("remove", |tx| {
         let member = members::by_name(tx, name)?;
@@ -72,6 +73,7 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
     let removed = write.await?;
     reached("member: removed");
     ctx.events.lifecycle("cluster-member-removed", paths::cluster_member(name), caller, None);
+    cluster::history::write(ctx, history.unwrap_or_default()).await;
     match tokio::time::timeout(
         REMOVAL_TIMEOUT,
         control_loop::wait_for_replica_removal(ctx, removed.node),
@@ -168,7 +170,7 @@ async fn notify_removed_member(ctx: &Context, removed: &RemovedMember) -> Result
 /// # Errors
 /// Forbidden, as for any untrusted client, if it was not removed.
 pub async fn removal(ctx: &Context, fingerprint: &str) -> Result<Removal> {
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::REMOVALS)?;
     let read = ctx.db.read(|tx| {
         let trusted = certificates::get(tx, fingerprint)?.is_some();
         if trusted { Ok(None) } else { removals::get(tx, fingerprint) }
