@@ -15,6 +15,10 @@ pub const CLIENT_TOKENS: u64 = 4;
 pub const CERTIFICATE: u64 = 6;
 /// The last schema step that the removal of a member needs.
 pub const REMOVALS: u64 = 13;
+/// The schema step that records evacuations.
+pub const EVACUATIONS: u64 = 16;
+/// The schema step that records key rotations.
+pub const KEY_ROTATION: u64 = 17;
 
 /// Takes the next step of the upgrade, if the schema is older than this version's.
 pub async fn advance(db: &Database) -> Result<()> {

@@ -35,7 +35,7 @@ const RETRY: Duration = Duration::from_secs(2);
 /// case it continues.
 pub async fn rotate_keys(ctx: &Context, caller: &Caller) -> Result<VoidTokens> {
     cluster::require_clustered(ctx)?;
-    upgrade::require_done(&ctx.db)?;
+    upgrade::require_step(&ctx.db, upgrade::KEY_ROTATION)?;
     let new = Authority::generate(&ctx.node.replica().membership.cluster)?;
     let others = lookup::answering(ctx).await?;
     let responding = Vec::from_iter(others.iter().map(|other| other.id).chain([ctx.node.id()]));
@@ -101,7 +101,8 @@ fn require_all_members(tx: &mut Tx<'_>, responding: &[u64]) -> Result<()> {
 
 /// Takes and records this member's next step, if the others are ready for it.
 async fn take_step(ctx: &Context) -> Result<()> {
-    let is_possible = cluster::is_clustered(ctx) && upgrade::require_done(&ctx.db).is_ok();
+    let is_possible =
+        cluster::is_clustered(ctx) && upgrade::require_step(&ctx.db, upgrade::KEY_ROTATION).is_ok();
     if !is_possible || ctx.db.read_local(key_rotation::get).await?.is_none() {
         return Ok(());
     }

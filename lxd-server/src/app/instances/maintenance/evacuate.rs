@@ -30,7 +30,7 @@ const HANDOVER: Duration = Duration::from_secs(10);
 pub async fn evacuate(ctx: &Context, mode: &str) -> Result<Operation> {
     plan::check_mode(ctx, mode)?;
     // Members are evacuated for upgrades, too. Until all have the new version, an interruption ends the evacuation.
-    let is_recorded = upgrade::require_done(&ctx.db).is_ok();
+    let is_recorded = upgrade::require_step(&ctx.db, upgrade::EVACUATIONS).is_ok();
     let (node, status) = (ctx.node.id(), ctx.db.replica().status());
     let begun = ctx.db.write_idempotent(|tx| {
         cluster::require_dispensable(tx, &status)?;
@@ -64,7 +64,8 @@ fn start(ctx: &Context, mode: String) -> Result<Operation> {
         cluster::wait_until_stable(&own, HANDOVER).await;
         let ended = take_steps(&own, &mode, &progress).await;
         // Otherwise the next run of the daemon continues.
-        if !own.stop.is_cancelled() && upgrade::require_done(&own.db).is_ok() {
+        if !own.stop.is_cancelled() && upgrade::require_step(&own.db, upgrade::EVACUATIONS).is_ok()
+        {
             let node = own.node.id();
             own.db.write_idempotent(|tx| evacuations::end(tx, node)).await?;
         }

@@ -11,6 +11,9 @@ pub fn explain(view: &View, member: &MemberView) -> Vec<String> {
             _ => "Was elected leader by the voters.".to_owned(),
         });
     }
+    if member.witness {
+        reasons.push("Is a witness: leads only if no other member can.".to_owned());
+    }
     let votes = view.voters.contains(&member.id);
     let obstacle = obstacle(view, member);
     reasons.push(match (votes, desired_voters(view).contains(&member.id), obstacle) {
