@@ -5,6 +5,7 @@ use crate::db::inventory::{self, Kind, Object, Schema, State};
 use crate::error::{Error, Result};
 use reqwest::Method;
 use serde_json::{Value, json};
+use shared_api::cluster::WITNESS;
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
 use shared_api::config::{Map, project};
 use shared_api::paths;
@@ -30,9 +31,10 @@ pub(super) fn by_id(objects: Vec<Object>) -> Objects {
     objects.into_iter().map(|object| (object.id(), object)).collect()
 }
 
-/// Returns the names of the members. A standalone server is called `none`.
+/// Returns the names of the members, except for witnesses. A standalone server is called `none`.
 pub(super) fn members(objects: &Objects) -> Vec<&str> {
     let members = objects.values().filter(|object| object.kind == Kind::Member);
+    let members = members.filter(|member| member.text("role") != WITNESS);
     members.map(|member| member.name.as_str()).collect()
 }
 

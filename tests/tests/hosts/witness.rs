@@ -70,11 +70,14 @@ fn a_witness_hosts_nothing_even_after_it_has_lost_its_replica() -> Result<()> {
     one.sh(
         "set -e; lxc storage create fast dir --all-members; lxc network create blue --all-members
         lxc storage volume create local data; lxc cluster rotate-keys
+        lxc cluster backup /run/backup; lxc storage delete fast
+        lxd cluster restore /run/backup --object storage_pools/fast
         for name in a b c; do lxc init demo:busybox $name; done",
     )?;
     for line in [
         "init demo:busybox d --target node3",
         "move a --target node3",
+        "cluster replace node2 node3 --yes",
         "storage create other dir --member node3:source=/mnt",
         "storage info local --target node3",
         "storage volume create local other --target node3",

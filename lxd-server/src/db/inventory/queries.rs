@@ -2,6 +2,7 @@
 
 use super::{Kind, Schema};
 use crate::db::tables::devices::TYPES;
+use crate::db::tables::members::WITNESS;
 use crate::db::tables::objects::NETWORKS;
 use serde_json::json;
 use shared_api::config::server::TRUST_PASSWORD;
@@ -49,7 +50,10 @@ fn cluster() -> [Query; 8] {
     );
     let image = "'name', fingerprint, 'fields', json_object('size', size, 'aliases', json((
         SELECT json_group_array(name ORDER BY name) FROM images_aliases WHERE image_id = o.id)))";
-    let member = [named(&["'address', address"]), config("nodes", "node")].join(", ");
+    let role = format!(
+        "'role', (SELECT 'witness' FROM nodes_roles WHERE node_id = o.id AND role = {WITNESS})"
+    );
+    let member = [named(&["'address', address", &role]), config("nodes", "node")].join(", ");
     let pool = everywhere("storage_pools", "storage_pool");
     let profile = with_devices("profiles", "profile");
     [

@@ -14,7 +14,7 @@ const STANDBY: i64 = 1;
 /// The value of `nodes_roles.role` for event hubs.
 const EVENT_HUB: i64 = 2;
 /// The value of `nodes_roles.role` for witnesses.
-const WITNESS: i64 = 3;
+pub(in crate::db) const WITNESS: i64 = 3;
 
 /// The state of a membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

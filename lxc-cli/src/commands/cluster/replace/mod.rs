@@ -106,6 +106,13 @@ impl Replacement<'_> {
             member.with_context(|| format!("Failed to get \"{name}\""))
         };
         let (member, successor) = (get(old).await?, get(new).await?);
+        for one in [&member, &successor] {
+            let name = &one.server_name;
+            ensure!(
+                !one.is_witness(),
+                "{name} is a witness. Add the new member and remove the old one instead"
+            );
+        }
         ensure!(successor.status == "Online", "{new} is not available: {}", successor.message);
         ensure!(
             member.architecture == successor.architecture,
