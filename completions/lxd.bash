@@ -37,6 +37,9 @@ _lxd() {
             lxd,waitready)
                 cmd="lxd__subcmd__waitready"
                 ;;
+            lxd,witness)
+                cmd="lxd__subcmd__witness"
+                ;;
             lxd__subcmd__cluster,doctor)
                 cmd="lxd__subcmd__cluster__subcmd__doctor"
                 ;;
@@ -68,7 +71,7 @@ _lxd() {
 
     case "${cmd}" in
         lxd)
-            opts="-d -v -h -V --group --logfile --debug --verbose --help --version daemon init import-lxd waitready shutdown sql cluster"
+            opts="-d -v -h -V --group --logfile --debug --verbose --help --version daemon witness init import-lxd waitready shutdown sql cluster"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -355,6 +358,28 @@ _lxd() {
                     return 0
                     ;;
                 -t)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        lxd__subcmd__witness)
+            opts="-d -v -h --address --token-file --debug --verbose --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --address)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --token-file)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
