@@ -9,6 +9,7 @@ use crate::db::tables::members::{self, Member};
 use crate::error::{Error, ErrorContext, Result};
 use crate::tls::{self, Authority, KeyPair, Membership, NewFile, ReplicaKeys, write_files};
 use replicated_sqlite::{Db, LogEnd, MemberIdentity, Network, NodeId, Options};
+use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
 use shared_api::paths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -104,20 +105,25 @@ impl StoppedReplica {
     pub async fn recover(self, address: &str) -> Result<PathBuf> {
         self.db.close().await;
         let copy = archive(&self.path)?;
-        Db::make_only_member(&self.path, self.membership.node, address).await?;
+        // The log and the certificate change in one step. A sole voter with its former incarnation would split the cluster.
+        let new = self.path.with_file_name("recovering");
+        let _ = fs::remove_dir_all(&new);
+        copy_files(&self.path, &new).context("copy the database")?;
+        Db::make_only_member(&new, self.membership.node, address).await?;
         let authority = Authority::load(&self.path)?.context("find the members' authority")?;
         let incarnation = next_incarnation(self.membership.incarnation);
         let next = Membership { incarnation, ..self.membership };
         let content = authority.renew(&self.own, &next)?;
         let certificate = NewFile { name: "node.crt".into(), content: &content, mode: 0o644 };
-        write_files(&self.path, &[certificate])?;
+        write_files(&new, &[certificate])?;
+        replace_directory(&self.path, &new).context("replace the database")?;
         Ok(copy)
     }
 }
 
 /// Copies a replica that is not open to a new directory beside it, which is returned.
 pub fn archive(replica: &Path) -> Result<PathBuf> {
-    let copy = replica.with_file_name(format!("before-recovery-{}", clock::now().as_second()));
+    let copy = replica.with_file_name(format!("before-recovery-{}", clock::now().as_millisecond()));
     copy_files(replica, &copy).context(format_args!("copy the database to {}", copy.display()))?;
     Ok(copy)
 }
@@ -156,6 +162,15 @@ pub async fn restore_replica(
 /// Returns the incarnation of a recovered cluster. It contains the time, so that two recoveries of the same cluster differ.
 fn next_incarnation(last: u64) -> u64 {
     clock::now().as_second().unsigned_abs().max(last + 1)
+}
+
+/// Replaces a directory with another one in one step, which a power failure does not undo.
+fn replace_directory(path: &Path, new: &Path) -> io::Result<()> {
+    let directory = fs::File::open(new)?;
+    syncfs(&directory)?;
+    renameat_with(CWD, new, CWD, path, RenameFlags::EXCHANGE)?;
+    syncfs(&directory)?;
+    fs::remove_dir_all(new)
 }
 
 fn copy_files(from: &Path, to: &Path) -> io::Result<()> {

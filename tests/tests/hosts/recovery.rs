@@ -42,6 +42,10 @@ fn the_member_with_the_newest_data_continues_and_others_return_to_it() -> Result
     ensure!(plan.ends_with("changes that only this member has are lost\n"), "{plan}");
     let aborted = recover(one, "no\n")?;
     ensure!(aborted.contains("nothing was changed"), "{aborted}");
+    // A recovery that fails after its first step changes nothing.
+    one.sh("mv /run/lxd/database/replica-*/authority.* /run")?;
+    fails(one, "lxd cluster recover-from-quorum-loss -q", &["authority"])?;
+    one.sh("mv /run/authority.* /run/lxd/database/replica-*/")?;
     let recovered = recover(one, "yes\n")?;
     ensure!(recovered.contains("node3 (10.0.0.3:8443): does not respond"), "{recovered}");
 
