@@ -52,6 +52,11 @@ struct Record {
 impl Load {
     /// Starts clients on the socket of every host.
     pub fn start(rack: &Rack) -> Self {
+        Self::with_clients(rack, CLIENTS)
+    }
+
+    /// Like [`Self::start`], with a limit of concurrent operations at each member.
+    pub fn with_clients(rack: &Rack, clients: usize) -> Self {
         let record = Record {
             start: Instant::now(),
             stop: AtomicBool::new(false),
@@ -60,7 +65,7 @@ impl Load {
         let record = Arc::new(record);
         let apis: Vec<_> = rack.hosts.iter().map(Api::of).collect();
         let members = apis.iter().enumerate().map(|(member, api)| {
-            runtime().spawn(operate(Client::new(member, api.clone(), record.clone())))
+            runtime().spawn(operate(Client::new(member, api.clone(), record.clone()), clients))
         });
         Self { members: members.collect(), apis, record }
     }
@@ -130,8 +135,8 @@ pub fn longest_gap(events: &[Event], member: usize, from: Duration, to: Duration
     ends.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }
 
-async fn operate(client: Client) -> Result<()> {
-    let (client, permits) = (Arc::new(client), Arc::new(Semaphore::new(CLIENTS)));
+async fn operate(client: Client, clients: usize) -> Result<()> {
+    let (client, permits) = (Arc::new(client), Arc::new(Semaphore::new(clients)));
     let mut pace = interval(PACE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut tasks = JoinSet::new();

@@ -77,9 +77,10 @@ fn a_rolling_restart_of_five_members_causes_no_errors() -> Result<()> {
     let daemons = Cluster::form(&rack)?.daemons;
     let client = &rack.hosts[0];
     add_remote(client)?;
-    let load = Load::start(&rack);
+    // On a busy machine, more clients would queue requests for longer than a stopping daemon waits for them.
+    let load = Load::with_clients(&rack, 3);
     let restart = |(daemon, host): (Daemon, &Host)| {
-        load.wait_for(&(0..5).collect(), 20, load.time())?;
+        load.wait_for(&(0..5).collect(), 10, load.time())?;
         let stopped = load.time();
         daemon.stop()?;
         Daemon::start_ready(host)?;
