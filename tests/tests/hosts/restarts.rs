@@ -124,13 +124,13 @@ fn containers_start_again_after_an_interrupted_shutdown() -> Result<()> {
     let cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
     let host = &rack.hosts[0];
-    for name in ["fast", "slow"] {
+    for name in ["fast", "slow", "slowest"] {
         host.lxc(&["launch", "demo:busybox", name])?;
     }
     let pid = |name| anyhow::Ok(instances::state(host, name)?["pid"].to_string());
-    let (fast, slow) = (pid("fast")?, pid("slow")?);
+    let (fast, slow, slowest) = (pid("fast")?, pid("slow")?, pid("slowest")?);
     host.sh(&format!(
-        "kill -STOP {slow}; {} shutdown >/dev/null 2>&1 &",
+        "kill -STOP {slow} {slowest}; {} shutdown >/dev/null 2>&1 &",
         Flavour::Ours.program("lxd")?.display()
     ))?;
     wait_until("one container stops", LIMIT, || host.sh(&format!("kill -0 {fast}")).err())?;
@@ -138,8 +138,12 @@ fn containers_start_again_after_an_interrupted_shutdown() -> Result<()> {
         daemon.kill()?;
     }
     host.sh(&format!("kill -KILL {slow}"))?;
-    let _daemon = Daemon::start_ready(host)?;
-    for name in ["fast", "slow"] {
+    let _daemon = Daemon::start(host)?;
+    wait_until("the daemon finds a container that is still stopping", LIMIT, || {
+        tests::daemon::log(host).contains("shutdown instance=\"slowest").then_some(())
+    })?;
+    host.sh(&format!("kill -CONT {slowest}; lxd waitready"))?;
+    for name in ["fast", "slow", "slowest"] {
         wait_until("it runs again", LIMIT, || {
             (instances::state(host, name).ok()?["status"] == "Running").then_some(())
         })?;

@@ -112,8 +112,13 @@ async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
     let id = one.row.id;
     let container = instance::container(&ctx.dir, id);
     let shutdown = records(ctx, id).join(SHUTDOWN);
+    if shutdown.exists() && container.running().is_some() {
+        // Its end would otherwise count as a shutdown from inside.
+        tracing::warn!(instance = one.row.name, "Completing an interrupted shutdown");
+        let _locked = ctx.jobs.lock([lock(id)]).await;
+        stop_one(ctx, one).await?;
+    }
     if let Some(running) = container.running() {
-        let _ = fs::remove_file(shutdown);
         watch::watch(ctx, id, running);
         // The daemon may have been killed before it had applied a change.
         let _locked = ctx.jobs.lock([lock(id)]).await;
@@ -140,10 +145,7 @@ pub async fn stop_all(ctx: &Context) {
     for group in by_priority(stored(ctx).await.into_iter(), "boot.stop.priority") {
         let each = stream::iter(group);
         each.for_each_concurrent(None, async |one| {
-            let timeout = number(&one, "boot.host_shutdown_timeout");
-            let timeout = timeout.and_then(|seconds| seconds.try_into().ok());
-            let timeout = timeout.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs);
-            if let Err(error) = stop_one(ctx, one.row.id, timeout).await {
+            if let Err(error) = stop_one(ctx, &one).await {
                 let name = &one.row.name;
                 tracing::warn!(instance = name, "An instance is still running: {}", error.chain());
             }
@@ -188,7 +190,10 @@ fn report(one: &Expanded, error: &Error) {
     tracing::error!(instance = name, "An instance could not be restored: {}", error.chain());
 }
 
-async fn stop_one(ctx: &Context, id: i64, timeout: Duration) -> Result<()> {
+async fn stop_one(ctx: &Context, one: &Expanded) -> Result<()> {
+    let (id, timeout) = (one.row.id, number(one, "boot.host_shutdown_timeout"));
+    let timeout = timeout.and_then(|seconds| seconds.try_into().ok());
+    let timeout = timeout.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs);
     let container = instance::container(&ctx.dir, id);
     let Some(running) = container.running() else { return Ok(()) };
     fs::write(records(ctx, id).join(SHUTDOWN), "").context("record the shutdown of the host")?;
