@@ -153,14 +153,12 @@ fn desired_voters(view: &View) -> BTreeSet<u64> {
     let first = (0..ranked.len()).min_by_key(|index| leader_rank(ranked[*index]));
     let mut chosen = Vec::from_iter(first.map(|index| ranked.remove(index)));
     while chosen.len() < count && !ranked.is_empty() {
-        // Among candidates of equal rank, a new failure domain is preferred.
-        let best = rank(view, ranked[0]).0;
-        let equals = ranked.iter().take_while(|member| rank(view, member).0 == best);
-        let apart = |seen: &&&MemberView| {
-            chosen.iter().all(|one| one.failure_domain != seen.failure_domain)
-        };
-        let pick = equals.clone().position(|seen| apart(&seen)).unwrap_or(0);
-        chosen.push(ranked.remove(pick));
+        // The failure domain with the fewest voters is next, even if a healthy voter has to give up its vote for that.
+        let pick = ranked.iter().enumerate().min_by_key(|(_, member)| {
+            let near = chosen.iter().filter(|one| one.failure_domain == member.failure_domain);
+            (member.evacuated, near.count())
+        });
+        chosen.push(ranked.remove(pick.map_or(0, |(index, _)| index)));
     }
     let mut wanted: BTreeSet<u64> = chosen.iter().map(|member| member.id).collect();
     let lost = members.iter().filter(|member| view.voters.contains(&member.id));

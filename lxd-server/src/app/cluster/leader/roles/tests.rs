@@ -222,6 +222,16 @@ fn the_address_of_a_replica_follows_its_member() {
 }
 
 #[test]
+fn votes_move_to_failure_domains_that_are_added_later() {
+    let mut cluster = view(&[1, 2, 3], &[4, 5, 6], (1..=6).map(seen).collect());
+    for (id, domain) in [(4, "second"), (5, "second"), (6, "third")] {
+        find(&mut cluster, id).failure_domain = domain.to_owned();
+    }
+    settle(&mut cluster);
+    assert_eq!(cluster.voters, BTreeSet::from([1, 4, 6]));
+}
+
+#[test]
 fn voters_are_spread_over_failure_domains() {
     let mut cluster = view(&[1], &[2, 3, 4], (1..=4).map(seen).collect());
     find(&mut cluster, 4).failure_domain = "other".to_owned();
