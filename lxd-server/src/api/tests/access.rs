@@ -216,6 +216,8 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("POST", "/internal/sql", "----"),
     ("PUT", "/internal/storage-pools/{name}", "----"),
     ("DELETE", "/internal/storage-pools/{name}", "----"),
+    ("POST", "/internal/streams/{id}", "----"),
+    ("DELETE", "/internal/streams/{id}", "----"),
     ("POST", "/internal/volumes", "----"),
     ("POST", "/internal/cluster/accept", "----"),
     ("POST", "/internal/cluster/activate/{node}", "----"),
