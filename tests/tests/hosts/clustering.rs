@@ -109,7 +109,7 @@ pub(crate) fn configuration(host: &Host) -> Result<Vec<Value>> {
         found.push(server["environment"][key].clone());
     }
     for command in [
-        "ls /run/lxd",
+        "ls --ignore=history.jsonl /run/lxd",
         // Bridges are UP or DOWN some time after their ports change.
         "ip -brief address show | cut -d @ -f 1 | sed -E 's/ (UP|DOWN) +//' | sort",
         "ss -Hltn | sort",

@@ -424,7 +424,7 @@ fn state(rack: &Rack) -> Result<Vec<(String, Value)>> {
 
 /// Returns the names of the files in a data directory, except for those of the database.
 fn files(host: &Host) -> Result<String> {
-    host.sh("cd /run/lxd && find . -path ./database -prune -o -path ./logs -prune -o -print | sort")
+    host.sh("cd /run/lxd && find . -path ./database -prune -o -path ./logs -prune -o ! -name history.jsonl -print | sort")
 }
 
 fn decode(token: &str) -> Result<Value> {

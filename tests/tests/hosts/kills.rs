@@ -225,7 +225,7 @@ fn pending(host: &Host) -> Result<String> {
 /// Returns the state of the joiner's host that a join changes.
 fn at_joiner(host: &Host) -> Result<Vec<Value>> {
     let commands = [
-        "cd /run/lxd && find . -path ./database/replica-* -o -path ./logs -prune -o -print | sort",
+        "cd /run/lxd && find . -path ./database/replica-* -o -path ./logs -prune -o ! -name history.jsonl -print | sort",
         "ls /run/lxd/database | grep -c replica-",
         "ip -brief address show | sort",
         "nft list ruleset",
