@@ -176,13 +176,22 @@ async fn set_state(
             return Ok(());
         }
     }
-    let request = MemberStatePost { action: action.to_owned(), mode: mode.to_owned() };
-    client.run(Method::POST, &paths::cluster_member_state(name), &request).await.map(drop)
+    take_action_in_mode(&client, &name, action, mode).await
 }
 
 /// Evacuates, reboots or restores a member, and waits until this has finished.
 async fn take_action(client: &Client, member: &str, action: &str) -> anyhow::Result<()> {
-    let request = MemberStatePost { action: action.to_owned(), mode: String::new() };
+    take_action_in_mode(client, member, action, "").await
+}
+
+/// Like [`take_action`]. `mode` replaces the key `cluster.evacuate` of the instances, unless it is empty.
+async fn take_action_in_mode(
+    client: &Client,
+    member: &str,
+    action: &str,
+    mode: &str,
+) -> anyhow::Result<()> {
+    let request = MemberStatePost { action: action.to_owned(), mode: mode.to_owned() };
     client.run(Method::POST, &paths::cluster_member_state(member), &request).await.map(drop)
 }
 

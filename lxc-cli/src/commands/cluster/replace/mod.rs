@@ -5,12 +5,12 @@ mod volumes;
 use anyhow::{Context as _, ensure};
 use reqwest::Method;
 use serde_json::json;
-use shared_api::cluster::{Member, MemberState, MemberStatePost};
+use shared_api::cluster::{Member, MemberState};
 use shared_api::config::device;
 use shared_api::instances::{Instance, InstancePost};
 use shared_api::paths;
 
-use super::{check_clustered, remove, take_action};
+use super::{check_clustered, remove, take_action, take_action_in_mode};
 use crate::client::{Client, is_unavailable};
 use crate::context::Context;
 use crate::error::ErrorWithHint;
@@ -137,8 +137,7 @@ impl Replacement<'_> {
         self.move_instances(|instance| !has_volumes(instance)).await?;
         self.move_unused_volumes().await?;
         self.ctx.ui.note(format_args!("Evacuating {}", self.old))?;
-        let stop = MemberStatePost { action: "evacuate".to_owned(), mode: "stop".to_owned() };
-        self.client.run(Method::POST, &paths::cluster_member_state(self.old), &stop).await?;
+        take_action_in_mode(self.client, self.old, "evacuate", "stop").await?;
         self.copy_volumes().await?;
         self.move_instances(|_| true).await?;
         self.delete_originals().await
