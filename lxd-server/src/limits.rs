@@ -93,7 +93,7 @@ pub const TRANSFER_WINDOW_BYTES: usize = 16 << 20;
 pub const PRECOPY_ROUNDS_MAX: u32 = 8;
 /// Duration of a round that is short enough to stop the instance for the next one.
 pub const PRECOPY_ROUND_GOAL: Duration = Duration::from_millis(500);
-/// Files of a moving instance that are compared between rounds, in memory. Further ones are sent in each round.
+/// Files of a volume that are compared with those of the receiver, in memory. Further ones are always sent.
 pub const UNCHANGED_FILES_MAX: usize = 1_000_000;
 /// Time after which a download fails if the image server sends nothing.
 pub const DOWNLOAD_SILENCE: Duration = Duration::from_secs(30);

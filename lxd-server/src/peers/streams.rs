@@ -58,7 +58,12 @@ impl Streams {
 }
 
 /// Offers data to a member, until it closes the stream or does not return. `data` is dropped then.
-pub fn offer(ctx: &Context, receiver: OtherMember, id: i64, data: DuplexStream) {
+pub fn offer(
+    ctx: &Context,
+    receiver: OtherMember,
+    id: i64,
+    data: impl AsyncRead + Send + Unpin + 'static,
+) {
     let (sender, mut connections) = mpsc::channel(1);
     ctx.streams.lock().insert(id, sender);
     let ctx = ctx.clone();

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 
 use lxd_server::host::storage::{Pool, volumes};
 use tokio::io::AsyncReadExt;
-use volumes::{Format, Incoming, Origin, Round, Sent};
+use volumes::{Checksums, Format, Incoming, Origin, Round, Sent};
 
 use crate::images::{describe, unified};
 use crate::sandbox::{inside, run};
@@ -20,11 +21,13 @@ async fn transfer(from: &Pool, to: &Pool, limit: u64) -> Result<(), String> {
     let parts = [Some("s1".to_owned()), None];
     let (input, output) = tokio::io::duplex(1 << 16);
     let outgoing = volumes::prepare(from, &volume("c1"), &parts, 10).await.unwrap();
-    let send = outgoing.send(format, input);
+    let send = outgoing.send(format, Checksums::default(), input);
     let copy = volume("c2");
-    let receive = volumes::receive(to, &copy, &parts, (10, format), output.take(limit));
+    let mut incoming = Incoming::new(to, &copy, format).unwrap();
+    let receive = incoming.receive(&parts, 10, output.take(limit));
     let (sent, received) = tokio::join!(send, receive);
     outgoing.delete().await.unwrap();
+    incoming.delete().await.unwrap();
     received.map_err(|error| error.to_string())?;
     sent.map_err(|error| error.to_string())
 }
@@ -99,12 +102,8 @@ fn later_rounds_contain_exactly_the_changes() {
             volumes::unpack_image(&from, &files, IMAGE, 1).await.unwrap();
             volumes::create_volume(&from, &name, Origin::Image(IMAGE), 2).await.unwrap();
             let root = |pool: &Pool| name.path(&pool.path()).join("rootfs");
-            let sh = |pool: &Pool, line: &str| {
-                let line = format!("cd {}; {line}", root(pool).display());
-                run("sh", &["-euc", &line, "sh", &outside.display().to_string()])
-            };
-            let contents =
-                |pool| describe(&root(pool)) + &sh(pool, "find . -type f -exec md5sum {} + | sort");
+            let sh = |pool: &Pool, line: &str| sh(&root(pool), line, &outside);
+            let contents = |pool| contents(&root(pool));
             let format = Format::between(driver, &to);
             let (mut sent, mut incoming) =
                 (Sent::default(), Incoming::new(&to, &name, format).unwrap());
@@ -136,6 +135,93 @@ fn later_rounds_contain_exactly_the_changes() {
             assert!(is_empty(&to.path().join(".new")) && is_empty(&from.path().join(".new")));
         }
     });
+}
+
+/// Changes of large files, each with the number of blocks of 1 MiB that it makes necessary to send.
+const PATCHES: [(&str, usize); 8] = [
+    ("head -c 8M /dev/urandom >large; chmod 4755 large; ln large link; sleep 0.05; echo >new", 8),
+    (
+        "touch -r large t; echo x | dd of=large bs=1M seek=2 conv=notrunc; touch -r t large; sleep 0.05; echo >new",
+        1,
+    ),
+    ("fallocate --punch-hole --offset 3M --length 2M large", 0),
+    ("truncate --size 6M large; truncate --size 20M large; echo end >>large", 0),
+    ("truncate --size 2100000 large", 0),
+    ("touch --date '1960-01-01 00:00:00.5' large", 0),
+    ("cp -a large link2; mv link2 link", 4),
+    ("setfattr --name=user.a --value=b large; chown 3 link", 4),
+];
+
+#[test]
+fn a_refresh_sends_exactly_the_changed_blocks() {
+    inside("transfer::a_refresh_sends_exactly_the_changed_blocks", |sandbox| async move {
+        let (name, outside) = (volume("c1"), sandbox.scratch().join("outside"));
+        fs::create_dir(&outside).unwrap();
+        let [dir, btrfs] = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
+        for (from, to) in [(&dir, &btrfs), (&btrfs, &dir)] {
+            let original = volumes::create_volume(from, &name, Origin::Empty, 1).await.unwrap();
+            let copy = volumes::create_volume(to, &name, Origin::Empty, 1).await.unwrap();
+            let snapshot = |pool: &Pool, part: &str| name.snapshots_path(&pool.path()).join(part);
+            let (mut parts, mut total) = (Vec::new(), 0);
+            for (changes, blocks) in ROUNDS.into_iter().zip([3, 0, 0, 0]).chain(PATCHES) {
+                sh(&original, changes, &outside);
+                // The copy was used in the meantime.
+                sh(&copy, "echo own >same; touch own; rm -rf two; ln -s \"$1\" two", &outside);
+                let part = parts.len().to_string();
+                volumes::create_snapshot(from, &name, &part, 2).await.unwrap();
+                assert_eq!(
+                    refresh(from, to, &[Some(part.clone())]).await >> 20,
+                    blocks,
+                    "{changes}"
+                );
+                volumes::restore_snapshot(to, &name, &part, (None, 3)).await.unwrap();
+                assert_eq!(contents(&copy), contents(&original), "{changes}");
+                volumes::delete_snapshots(to, &name, 4).await.unwrap();
+                parts.push(Some(part));
+                total += blocks;
+            }
+            // In one stream, each snapshot is the base of the next one.
+            sh(&copy, "rm -r a", &outside);
+            assert_eq!(refresh(from, to, &parts).await >> 20, total);
+            for part in parts.iter().flatten() {
+                assert_eq!(
+                    contents(&snapshot(to, part)),
+                    contents(&snapshot(from, part)),
+                    "{part}"
+                );
+            }
+            for pool in [from, to] {
+                volumes::delete_snapshots(pool, &name, 4).await.unwrap();
+                volumes::delete_volume(pool, &name, 4).await.unwrap();
+                assert!(is_empty(&outside) && is_empty(&pool.path().join(".new")));
+            }
+        }
+    });
+}
+
+/// Adds snapshots of `c1` to its copy, and returns the length of the stream.
+async fn refresh(from: &Pool, to: &Pool, parts: &[Option<String>]) -> usize {
+    let (name, mut data) = (volume("c1"), Vec::new());
+    let mut incoming = Incoming::new(to, &name, Format::Patches).unwrap();
+    let base = Checksums::decode(&incoming.reuse(10).await.unwrap().encode()).unwrap();
+    let outgoing = volumes::prepare(from, &name, parts, 10).await.unwrap();
+    outgoing.send(Format::Patches, base, &mut data).await.unwrap();
+    incoming.receive(parts, 10, &data[..]).await.unwrap();
+    outgoing.delete().await.unwrap();
+    incoming.delete().await.unwrap();
+    data.len()
+}
+
+/// Runs a line in a directory, with `argument` as `$1`.
+fn sh(directory: &Path, line: &str, argument: &Path) -> String {
+    let line = format!("cd {}; {line}", directory.display());
+    run("sh", &["-euc", &line, "sh", &argument.display().to_string()])
+}
+
+/// Describes the files in a directory with their data.
+fn contents(root: &Path) -> String {
+    let files = r"find . -type f -printf '%p %n %T@\n' -exec md5sum {} + | sort";
+    describe(root) + &sh(root, files, root)
 }
 
 /// Creates a second pool with the same driver.

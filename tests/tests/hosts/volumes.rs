@@ -229,9 +229,7 @@ fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
     volume("create local data --target node1")?;
     let file = "/run/lxd/storage-pools/local/custom/default_data/large";
     let sum = source.sh(&format!("head -c 100M /dev/urandom >{file} && md5sum {file}"))?;
-    let arrived = || {
-        target.sh("cat /sys/class/net/eth0/statistics/rx_bytes").ok()?.trim().parse::<u64>().ok()
-    };
+    let arrived = || received(target).ok();
     source.sh("tc qdisc add dev eth0 root tbf rate 80mbit burst 256kb latency 20ms")?;
     std::thread::scope(|scope| {
         let moved = scope.spawn(|| volume("move local/data local/data --destination-target node3"));
@@ -250,7 +248,23 @@ fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
     })?;
     ensure!(target.sh(&format!("md5sum {file}"))? == sum);
     ensure!(arrived().is_some_and(|bytes| bytes < 120 << 20), "it has started again");
+
+    // A copy receives the common data of its snapshots once, and a refresh only the changes.
+    let change = format!("date +%N | dd of={file} bs=1M seek=5 conv=notrunc && md5sum <{file}");
+    target.sh(&format!("truncate --size 20M {file}"))?;
+    for mebibytes in [25, 3] {
+        volume("snapshot local data")?;
+        let (sum, before) = (target.sh(&change)?, received(source)?);
+        volume("copy local/data local/copy --refresh --destination-target node1")?;
+        ensure!(source.sh(&format!("md5sum <{}", file.replace("_data", "_copy")))? == sum);
+        ensure!(received(source)? - before < mebibytes << 20);
+    }
     rack.finish()
+}
+
+/// Returns the bytes that a host has received from the network.
+fn received(host: &Host) -> Result<u64> {
+    Ok(host.sh("cat /sys/class/net/eth0/statistics/rx_bytes")?.trim().parse()?)
 }
 
 /// An interrupted refresh leaves the copy as it was.

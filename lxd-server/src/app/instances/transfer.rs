@@ -9,9 +9,9 @@ use crate::db::new_id;
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::volumes::{self as table, Kind};
 use crate::db::tables::{moves, snapshots};
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorContext, Result};
 use crate::host::instance;
-use crate::host::storage::volumes::{self, Origin, Volume};
+use crate::host::storage::volumes::{self, Checksums, Format, Incoming, Origin, Volume};
 use crate::host::storage::{self, Pool};
 use crate::jobs::Locked;
 use crate::operations::{Metadata, Progress};
@@ -20,8 +20,9 @@ use crate::peers::streams;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use shared_api::size::Size;
+use std::io::Cursor;
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, DuplexStream};
+use tokio::io::{AsyncRead, AsyncReadExt, DuplexStream};
 use tokio_util::io::InspectReader;
 
 /// Bytes between the program that reads the files and the connection.
@@ -38,7 +39,7 @@ pub struct DataRequest {
     receiver: u64,
     /// The names of snapshots, and `None` for the volume.
     pub(super) parts: Vec<Option<String>>,
-    pub(super) format: volumes::Format,
+    pub(super) format: Format,
     pub(super) purpose: Purpose,
 }
 
@@ -78,7 +79,8 @@ pub(in crate::app) struct Source {
 }
 
 impl Fetch<'_> {
-    /// Creates a volume with the data, and its snapshots.
+    /// Creates a volume with the data, and its snapshots. An existing volume only receives snapshots, without the data that
+    /// it already has.
     pub(in crate::app) async fn into_volume(
         self,
         ctx: &Context,
@@ -94,33 +96,51 @@ impl Fetch<'_> {
                 _ => volumes::flush(pool).await.map_err(|error| host_error(&error)),
             };
         }
-        let (id, format) = (new_id(), self.format(ctx, pool).await?);
-        let data = self.open(ctx, id, format).await?;
-        let received = volumes::receive(pool, new, self.names, (id, format), data).await;
-        received.map_err(|error| host_error(&error))
+        let host = |error: storage::Error| host_error(&error);
+        let (id, exists) = (new_id(), !self.names.contains(&None));
+        let format = match self.format(ctx, pool).await? {
+            Format::Tar if self.parts.len() > 1 => Format::Patches,
+            _ if exists => Format::Patches,
+            format => format,
+        };
+        let mut incoming = Incoming::new(pool, new, format).map_err(host)?;
+        let received = async {
+            let base = match exists {
+                true => incoming.reuse(id).await.map_err(host)?,
+                false => Checksums::default(),
+            };
+            let data = self.open(ctx, id, format, base).await?;
+            incoming.receive(self.names, id, data).await.map_err(host)
+        };
+        let received = Box::pin(received).await;
+        received.and(incoming.delete().await.map_err(host))
     }
 
     /// Returns the best format for a new volume in this pool.
-    pub(super) async fn format(&self, ctx: &Context, pool: &Pool) -> Result<volumes::Format> {
+    pub(super) async fn format(&self, ctx: &Context, pool: &Pool) -> Result<Format> {
         let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
         let driver = source.map_or(String::new(), |source| source.kind);
-        Ok(volumes::Format::between(&driver, pool))
+        Ok(Format::between(&driver, pool))
     }
 
-    /// Requests the data as a stream with a new id.
+    /// Requests the data as a stream with a new id. `base` describes the files to which patches are applied.
     pub(super) async fn open(
         &self,
         ctx: &Context,
         id: i64,
-        format: volumes::Format,
+        format: Format,
+        base: Checksums,
     ) -> Result<Box<dyn AsyncRead + Send + Unpin>> {
         let (receiver, parts, purpose) = (ctx.node.id(), self.parts.clone(), self.purpose);
         let request = DataRequest { id, receiver, parts, format, purpose };
         let report = reporter(self.progress.clone());
         let Some(owner) = self.owner else {
-            let data = open(ctx, self.volume, request, None).await?;
+            let data = open(ctx, self.volume, request, base, None).await?;
             return Ok(Box::new(InspectReader::new(data, report)));
         };
+        if format == Format::Patches {
+            streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode()));
+        }
         owner.remote.work(&paths::internal_instance_data(self.volume), &request).await?;
         Ok(Box::new(InspectReader::new(streams::receive(ctx, owner, id), report)))
     }
@@ -201,6 +221,10 @@ impl Source {
 /// Offers the data of a volume of this member to another one. The volume is locked until everything is sent.
 pub async fn send_data(ctx: &Context, id: i64, request: DataRequest) -> Result<()> {
     let (receiver, stream) = (lookup::existing(ctx, request.receiver).await?, request.id);
+    let base = match request.format {
+        Format::Patches => receive_checksums(ctx, &receiver, stream).await?,
+        _ => Checksums::default(),
+    };
     let locked = match request.purpose {
         Purpose::Copy { live } => {
             let locked = ctx.jobs.lock([lock(id), custom::lock(id)]).await;
@@ -215,7 +239,7 @@ pub async fn send_data(ctx: &Context, id: i64, request: DataRequest) -> Result<(
             is_open.then_some(None).ok_or_else(|| Error::conflict("The move was cancelled"))?
         }
     };
-    streams::offer(ctx, receiver, stream, open(ctx, id, request, locked).await?);
+    streams::offer(ctx, receiver, stream, open(ctx, id, request, base, locked).await?);
     Ok(())
 }
 
@@ -226,10 +250,19 @@ pub(super) fn no_live_migration() -> Error {
     Error::invalid(text)
 }
 
+/// Reads the checksums that the receiver of a stream offers with the same id.
+async fn receive_checksums(ctx: &Context, receiver: &OtherMember, id: i64) -> Result<Checksums> {
+    let mut bytes = Vec::new();
+    let received = streams::receive(ctx, receiver, id).read_to_end(&mut bytes).await;
+    received.context("receive the checksums of the copy")?;
+    Checksums::decode(&bytes).ok_or_else(|| receiver.remote.lost())
+}
+
 async fn open(
     ctx: &Context,
     id: i64,
     request: DataRequest,
+    base: Checksums,
     locked: Option<Locked>,
 ) -> Result<DuplexStream> {
     let (from, to) = tokio::io::duplex(BUFFER_BYTES);
@@ -241,7 +274,7 @@ async fn open(
     tokio::spawn(async move {
         let _locked = locked;
         // The receiver notices that the end is missing.
-        if let Err(error) = send(&ctx, &source, &pool, &request, to).await {
+        if let Err(error) = send(&ctx, &source, &pool, (&request, base), to).await {
             let volume = source.volume;
             tracing::warn!(?volume, "The data was not sent: {}", error.chain());
         }
@@ -253,7 +286,7 @@ async fn send(
     ctx: &Context,
     source: &Source,
     pool: &Pool,
-    request: &DataRequest,
+    (request, base): (&DataRequest, Checksums),
     to: DuplexStream,
 ) -> Result<()> {
     let sent = read_volumes(ctx, source, pool, (&request.parts, request.id), async |volumes| {
@@ -262,7 +295,7 @@ async fn send(
             && !volumes.is_copy()
             && source.may_change(ctx, &request.parts);
         tokio::select! {
-            sent = volumes.send(request.format, to) => sent.map_err(|error| host_error(&error)),
+            sent = volumes.send(request.format, base, to) => sent.map_err(|error| host_error(&error)),
             () = lookup::gone(ctx, request.receiver), if is_urgent => {
                 Err(Error::unavailable("The receiving member does not answer"))
             }

@@ -168,7 +168,7 @@ pub enum Error {
 }
 
 impl Error {
-    fn host(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    fn host(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Host { action, path, source }
     }

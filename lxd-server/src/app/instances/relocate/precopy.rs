@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::db::new_id;
 use crate::error::{Error, Result};
 use crate::failpoint::reached;
-use crate::host::storage::volumes::{self, Format, Incoming, Round, Sent, Volume};
+use crate::host::storage::volumes::{self, Checksums, Format, Incoming, Round, Sent, Volume};
 use crate::host::storage::{self, Pool};
 use crate::jobs::Job;
 use crate::limits;
@@ -121,7 +121,7 @@ pub(super) async fn fetch(
 ) -> Result<()> {
     let format = match data.format(ctx, pool).await? {
         Format::Changes => Format::Changes,
-        Format::Subvolumes | Format::Tar => Format::Tar,
+        Format::Subvolumes | Format::Tar | Format::Patches => Format::Tar,
     };
     let mut incoming = Incoming::new(pool, volume, format).map_err(host)?;
     let received = async {
@@ -130,7 +130,7 @@ pub(super) async fn fetch(
             is_last |= round == limits::PRECOPY_ROUNDS_MAX;
             data.purpose = Purpose::Precopy { id, is_last };
             let (started, stream) = (Instant::now(), new_id());
-            let from = data.open(ctx, stream, format).await?;
+            let from = data.open(ctx, stream, format, Checksums::default()).await?;
             match round {
                 1 => incoming.receive(data.names, stream, from).await.map_err(host)?,
                 _ => incoming.update(stream, from).await.map_err(host)?,

@@ -4,13 +4,17 @@
 
 mod backup;
 pub(super) mod btrfs;
+mod checksums;
 pub(super) mod dir;
+mod frames;
+mod patch;
 mod receive;
 mod transfer;
 mod unchanged;
 
 pub use backup::{Part, restore_backup};
-pub use receive::{Incoming, receive};
+pub use checksums::Checksums;
+pub use receive::Incoming;
 pub use transfer::{Format, Outgoing, Round, Sent, prepare};
 
 use std::fmt::Display;

@@ -4,13 +4,14 @@ use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use futures::StreamExt;
 use tokio::io::{AsyncRead, AsyncWriteExt};
 use tokio::process::ChildStdin;
-use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 
+use super::frames::Reader;
 use super::unchanged::{self, Stamp};
-use super::{Format, NEW, Volume, create, flush, rename, snapshot_path, unfinished};
+use super::{
+    Checksums, Format, NEW, Volume, create, flush, patch, rename, snapshot_path, unfinished,
+};
 use crate::host::programs::{Failed, Program, Status};
 use crate::host::storage::driver::{self, Kind};
 use crate::host::storage::{self, Error, Pool, blocking};
@@ -26,23 +27,25 @@ pub struct Incoming<'a> {
     copies: Vec<PathBuf>,
 }
 
-/// Receives a new volume and its snapshots in a single round, see [`Incoming::receive`].
-pub async fn receive(
-    pool: &Pool,
-    volume: &Volume,
-    parts: &[Option<String>],
-    (id, format): (i64, Format),
-    from: impl AsyncRead + Unpin,
-) -> Result<(), Error> {
-    let mut incoming = Incoming::new(pool, volume, format)?;
-    let received = incoming.receive(parts, id, from).await;
-    incoming.delete().await.and(received)
-}
-
 impl<'a> Incoming<'a> {
     /// Prepares the first round. The caller ends the transfer with [`Self::delete`].
     pub fn new(pool: &'a Pool, volume: &'a Volume, format: Format) -> Result<Self, Error> {
         Ok(Self { pool, volume, driver: driver::of(pool)?, format, copies: Vec::new() })
+    }
+
+    /// Makes the present files of the volume the base of [`Format::Patches`], and returns their checksums for the sender.
+    /// The volume itself does not change.
+    pub async fn reuse(&mut self, id: i64) -> Result<Checksums, Error> {
+        let path = unfinished(self.pool, &format_args!("{id}-0"));
+        self.copies.push(path.clone());
+        self.driver.copy_volume(&self.volume.path(&self.pool.path()), &path).await?;
+        if let Kind::Btrfs = self.driver {
+            // The copy has inherited the limit, but snapshots may be larger.
+            self.driver.limit_volume(self.pool, &path, None).await?;
+        }
+        let mut checksums = Checksums::default();
+        checksums.advance(&path).await?;
+        Ok(checksums)
     }
 
     /// Receives the volume and its snapshots in the order in which they are sent. `parts` contains the names of the
@@ -54,13 +57,26 @@ impl<'a> Incoming<'a> {
         from: impl AsyncRead + Unpin,
     ) -> Result<(), Error> {
         let pool = self.pool;
-        let mut frames = FramedRead::new(from, LengthDelimitedCodec::new());
+        let (mut frames, mut before) = (Reader::new(from), None::<PathBuf>);
         for (number, part) in parts.iter().enumerate() {
             let path = unfinished(pool, &format_args!("{id}-{number}"));
-            self.copies.push(path.clone());
+            let is_reused = self.copies.contains(&path);
+            if !is_reused {
+                self.copies.push(path.clone());
+            }
             let program = match self.format {
                 Format::Tar => {
                     self.driver.create_volume(&path).await?;
+                    tar::extract(&path).arg("--file=-")
+                }
+                Format::Patches => {
+                    match &before {
+                        Some(before) => self.driver.copy_volume(before, &path).await?,
+                        None if is_reused => {}
+                        None => self.driver.create_volume(&path).await?,
+                    }
+                    keep_listed(&path, &mut frames).await?;
+                    patch::receive(&path, &mut frames).await?;
                     tar::extract(&path).arg("--file=-")
                 }
                 // The name is that of the sender's copy.
@@ -70,7 +86,7 @@ impl<'a> Incoming<'a> {
                 }
             };
             feed(program, &mut frames).await?;
-            place(pool, &self.driver, (self.volume, part.as_deref()), &path).await?;
+            before = Some(place(pool, &self.driver, (self.volume, part.as_deref()), &path).await?);
             if self.copies.len() > 1 {
                 self.driver.delete_volume(&self.copies.remove(0)).await?;
             }
@@ -86,11 +102,9 @@ impl<'a> Incoming<'a> {
             self.driver.delete_volume(&path).await?;
             return self.receive(&[None], id, from).await;
         }
-        let mut frames = FramedRead::new(from, LengthDelimitedCodec::new());
-        let files = receive_listing(&mut frames).await.ok_or(Error::Interrupted)?;
-        let extract = tar::extract(&path).arg("--file=-");
-        blocking(move || unchanged::keep_only(&path, files)).await?;
-        feed(extract, &mut frames).await?;
+        let mut frames = Reader::new(from);
+        keep_listed(&path, &mut frames).await?;
+        feed(tar::extract(&path).arg("--file=-"), &mut frames).await?;
         flush(self.pool).await
     }
 
@@ -103,13 +117,13 @@ impl<'a> Incoming<'a> {
     }
 }
 
-/// Moves or copies new data to its place.
+/// Moves or copies new data to its place, and returns that.
 pub(super) async fn place(
     pool: &Pool,
     driver: &Kind,
     (volume, snapshot): (&Volume, Option<&str>),
     received: &Path,
-) -> Result<(), Error> {
+) -> Result<PathBuf, Error> {
     let path = match snapshot {
         Some(snapshot) => {
             storage::dir::make(&volume.snapshots_path(&pool.path()), 0o700)?;
@@ -123,27 +137,26 @@ pub(super) async fn place(
     } else {
         rename(received, &path).await?;
     }
-    if snapshot.is_some() { driver.protect_volume(&path, true).await } else { Ok(()) }
+    if snapshot.is_some() {
+        driver.protect_volume(&path, true).await?;
+    }
+    Ok(path)
 }
 
-async fn receive_listing(
-    frames: &mut FramedRead<impl AsyncRead + Unpin, LengthDelimitedCodec>,
-) -> Option<HashMap<PathBuf, Stamp>> {
-    let mut files = HashMap::new();
-    loop {
-        let frame = frames.next().await?.ok()?;
-        if frame.is_empty() {
-            return Some(files);
-        }
-        files.extend(serde_json::from_slice::<Vec<(PathBuf, Stamp)>>(&frame).ok()?);
+/// Deletes the files of a volume that the next section of a stream does not list.
+async fn keep_listed(
+    root: &Path,
+    frames: &mut Reader<impl AsyncRead + Unpin>,
+) -> Result<(), Error> {
+    let (root, mut files) = (root.to_owned(), HashMap::new());
+    while let Some(listed) = frames.next_value::<Vec<(PathBuf, Stamp)>>().await? {
+        files.extend(listed);
     }
+    blocking(move || unchanged::keep_only(&root, files)).await
 }
 
 /// Passes the next volume of a stream to a program.
-async fn feed(
-    program: Program,
-    frames: &mut FramedRead<impl AsyncRead + Unpin, LengthDelimitedCodec>,
-) -> Result<(), Error> {
+async fn feed(program: Program, frames: &mut Reader<impl AsyncRead + Unpin>) -> Result<(), Error> {
     program.feed(|input| receive_data(frames, input)).await.map_err(|failed| match failed {
         Failed { status: Status::Io(_), .. } => Error::Interrupted,
         failed => failed.into(),
@@ -151,15 +164,11 @@ async fn feed(
 }
 
 async fn receive_data(
-    frames: &mut FramedRead<impl AsyncRead + Unpin, LengthDelimitedCodec>,
+    frames: &mut Reader<impl AsyncRead + Unpin>,
     mut input: ChildStdin,
 ) -> io::Result<()> {
-    while let Some(frame) = frames.next().await {
-        let frame = frame?;
-        if frame.is_empty() {
-            return Ok(());
-        }
+    while let Some(frame) = frames.next().await.map_err(|_| ErrorKind::UnexpectedEof)? {
         input.write_all(&frame).await?;
     }
-    Err(ErrorKind::UnexpectedEof.into())
+    Ok(())
 }

@@ -1,22 +1,20 @@
 //! Volumes as streams, for other hosts and pools. Nothing is stored on the way.
 //!
-//! A stream contains volumes one after the other. Each is a sequence of frames: the length, then the data. An empty frame
-//! ends a volume and is only sent if the volume is complete.
+//! A stream contains volumes one after the other, in [`super::frames`].
 
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use futures::{SinkExt, StreamExt};
+use futures::StreamExt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWrite;
 use tokio::process::ChildStdout;
-use tokio_util::bytes::Bytes;
-use tokio_util::codec::{FramedWrite, LengthDelimitedCodec};
 use tokio_util::io::ReaderStream;
 
+use super::frames::Writer;
 use super::unchanged::{Listing, Stamp};
-use super::{Volume, btrfs, flush, snapshot_path, unfinished};
+use super::{Checksums, Volume, btrfs, flush, patch, snapshot_path, unfinished};
 use crate::clock;
 use crate::host::programs::{Failed, Program, Status};
 use crate::host::storage::driver::{self, Kind};
@@ -35,6 +33,8 @@ const FRAME_FILES: usize = 256;
 pub enum Format {
     /// Tarballs, for all pools.
     Tar,
+    /// The changes since the volume before, for all pools: the files to keep, patches for them, and a tarball with the others.
+    Patches,
     /// Btrfs subvolumes.
     Subvolumes,
     /// Btrfs subvolumes, of which all but the first contain only the changes since the one before.
@@ -74,6 +74,7 @@ pub struct Sent {
 struct Base<'a> {
     volume: Option<&'a PathBuf>,
     files: Vec<(String, Stamp)>,
+    checksums: Checksums,
 }
 
 impl Format {
@@ -133,24 +134,34 @@ impl Outgoing {
         self.is_copy
     }
 
-    /// Sends the volumes.
-    pub async fn send(&self, format: Format, to: impl AsyncWrite + Unpin) -> Result<(), Error> {
-        let frames = FramedWrite::new(to, LengthDelimitedCodec::new());
-        self.send_since(Base::default(), Round::Last, format, frames).await
+    /// Sends the volumes. `checksums` describes the volume to which the receiver applies [`Format::Patches`].
+    pub async fn send(
+        &self,
+        format: Format,
+        checksums: Checksums,
+        to: impl AsyncWrite + Unpin,
+    ) -> Result<(), Error> {
+        let base = Base { checksums, ..Base::default() };
+        self.send_since(base, Round::Last, format, Writer::new(to)).await
     }
 
     async fn send_since(
         &self,
-        base: Base<'_>,
+        mut base: Base<'_>,
         round: Round,
         format: Format,
-        mut frames: FramedWrite<impl AsyncWrite + Unpin, LengthDelimitedCodec>,
+        mut frames: Writer<impl AsyncWrite + Unpin>,
     ) -> Result<(), Error> {
         let may_change = format == Format::Tar && round != Round::Last;
         let mut before = base.volume;
         for path in &self.paths {
+            if format == Format::Patches {
+                base.send_patches(path, &mut frames).await?;
+            }
             let program = match format {
-                Format::Tar => tar::send(path, base.files.iter().map(|file| file.0.as_str())),
+                Format::Tar | Format::Patches => {
+                    tar::send(path, base.files.iter().map(|file| file.0.as_str()))
+                }
                 Format::Subvolumes | Format::Changes => {
                     let send = Program::new("btrfs").args(["send", "--quiet"]);
                     let before = before.filter(|_| format == Format::Changes);
@@ -164,7 +175,7 @@ impl Outgoing {
                 Err(Failed { status: Status::Io(_), .. }) => return Err(Error::Interrupted),
                 sent => sent?,
             }
-            frames.send(Bytes::new()).await.map_err(|_| Error::Interrupted)?;
+            frames.end().await?;
             before = Some(path);
         }
         Ok(())
@@ -209,9 +220,9 @@ impl Sent {
         to: impl AsyncWrite + Unpin,
     ) -> Result<(), Error> {
         let Some(current) = &self.current else { return Ok(()) };
-        let mut frames = FramedWrite::new(to, LengthDelimitedCodec::new());
+        let mut frames = Writer::new(to);
         let volume = self.previous.as_ref().and_then(|previous| previous.paths.last());
-        let mut base = Base { volume, files: Vec::new() };
+        let mut base = Base { volume, ..Base::default() };
         if let (Format::Tar, Some(path)) = (format, current.paths.last().cloned()) {
             let time = if let Round::InUse(time) = round { time } else { Timestamp::MAX };
             let earlier = std::mem::take(&mut self.listing);
@@ -222,11 +233,7 @@ impl Sent {
             (base.files, self.listing) = compared.await?;
         }
         if format == Format::Tar && volume.is_some() {
-            for files in base.files.chunks(FRAME_FILES) {
-                let frame = serde_json::to_vec(files).expect("paths and numbers can be written");
-                frames.send(Bytes::from(frame)).await.map_err(|_| Error::Interrupted)?;
-            }
-            frames.send(Bytes::new()).await.map_err(|_| Error::Interrupted)?;
+            base.send_listing(&mut frames).await?;
         }
         current.send_since(base, round, format, frames).await
     }
@@ -240,9 +247,33 @@ impl Sent {
     }
 }
 
+impl Base<'_> {
+    /// Sends the files that the receiver keeps for the volume at `path`, and their changes.
+    async fn send_patches(
+        &mut self,
+        path: &Path,
+        frames: &mut Writer<impl AsyncWrite + Unpin>,
+    ) -> Result<(), Error> {
+        let patches;
+        (self.files, patches) = self.checksums.advance(path).await?;
+        self.send_listing(frames).await?;
+        patch::send(path, &patches, frames).await
+    }
+
+    async fn send_listing(
+        &self,
+        frames: &mut Writer<impl AsyncWrite + Unpin>,
+    ) -> Result<(), Error> {
+        for files in self.files.chunks(FRAME_FILES) {
+            frames.send_value(files).await?;
+        }
+        frames.end().await
+    }
+}
+
 async fn send_data(
     output: ChildStdout,
-    frames: &mut FramedWrite<impl AsyncWrite + Unpin, LengthDelimitedCodec>,
+    frames: &mut Writer<impl AsyncWrite + Unpin>,
 ) -> io::Result<()> {
     let mut data = ReaderStream::with_capacity(output, FRAME_BYTES);
     while let Some(chunk) = data.next().await {

@@ -19,8 +19,8 @@ use crate::limits;
 
 /// Nanoseconds by which the timestamps of file systems may lag behind the clock.
 const CLOCK_TICK: i128 = 20_000_000;
-/// Size of the longest list of extended attributes in Linux, in bytes.
-const XATTR_LIST_MAX: usize = 64 << 10;
+/// Size of the longest extended attribute in Linux, and of the longest list of their names.
+pub(super) const XATTR_BYTES_MAX: usize = 64 << 10;
 
 /// The regular files of a volume, by relative path.
 #[derive(Default)]
@@ -38,9 +38,13 @@ struct File {
 /// The properties that a file has in common with its copy.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stamp {
-    size: u64,
-    modified: i64,
+    pub(super) size: u64,
+    /// The mtime in seconds.
+    pub(super) modified: i64,
 }
+
+/// The inode and the ctime of a file. If they are equal in two snapshots of a volume, so are the contents.
+pub(super) type Version = (u64, i128);
 
 impl Listing {
     /// Lists the files whose last change was before `time`. Further changes of newer ones might get the same ctime.
@@ -80,6 +84,22 @@ impl Listing {
         let complete = self.0.into_iter().filter(|(_, file)| names[&file.inode] == file.links);
         complete.map(|(path, file)| (path, file.stamp)).collect()
     }
+
+    /// Returns the sorted names of each file whose names are all listed. Files that may have been changed immediately before
+    /// the snapshot have no version, because a later change could have got the same ctime.
+    pub(super) fn into_inodes(self) -> impl Iterator<Item = (Vec<String>, Option<Version>)> {
+        let latest = self.0.values().map(|file| file.changed).max().unwrap_or_default();
+        let mut inodes = HashMap::new();
+        for (path, file) in self.0 {
+            inodes.entry(file.inode).or_insert_with(|| (Vec::with_capacity(1), file)).0.push(path);
+        }
+        let complete =
+            inodes.into_values().filter(|(names, file)| names.len() as u64 == file.links);
+        complete.map(move |(mut names, File { inode, changed, .. })| {
+            names.sort();
+            (names, (changed + CLOCK_TICK < latest).then_some((inode, changed)))
+        })
+    }
 }
 
 /// Deletes everything in a volume that is not in use, except for these files and the directories above them.
@@ -96,7 +116,7 @@ pub(super) fn keep_only(root: &Path, mut files: HashMap<PathBuf, Stamp>) -> Resu
                 let (path, found) = (relative.join(entry.file_name()), entry.metadata()?);
                 if found.is_dir() {
                     pending.push(path);
-                } else if found.is_file() && files.get(&path) == Some(&File::of(&found).stamp) {
+                } else if found.is_file() && files.get(&path) == Some(&Stamp::of(&found)) {
                     files.remove(&path);
                 } else {
                     fs::remove_file(entry.path())?;
@@ -121,14 +141,19 @@ impl File {
         // Some file systems round down to seconds.
         let seconds = found.ctime() + i64::from(found.ctime_nsec() == 0);
         let changed = i128::from(seconds) * 1_000_000_000 + i128::from(found.ctime_nsec());
-        let stamp = Stamp { size: found.len(), modified: found.mtime() };
-        Self { inode: found.ino(), links: found.nlink(), changed, stamp }
+        Self { inode: found.ino(), links: found.nlink(), changed, stamp: Stamp::of(found) }
+    }
+}
+
+impl Stamp {
+    pub(super) fn of(found: &Metadata) -> Self {
+        Self { size: found.len(), modified: found.mtime() }
     }
 }
 
 /// Removes the extended attributes of a directory, because tar only adds them.
 fn remove_attributes(directory: &Path) -> io::Result<()> {
-    let mut names = vec![0u8; XATTR_LIST_MAX];
+    let mut names = vec![0u8; XATTR_BYTES_MAX];
     let length = match rustix::fs::listxattr(directory, &mut names[..]) {
         Err(rustix::io::Errno::NOTSUP) => 0,
         length => length?,

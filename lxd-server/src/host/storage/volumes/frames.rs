@@ -1,0 +1,53 @@
+//! The frames of a stream of volumes: the length, then the data.
+//!
+//! An empty frame ends a section, such as a tarball. It is only sent if the section is complete.
+
+use futures::{SinkExt, StreamExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_util::bytes::{Bytes, BytesMut};
+use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
+
+use crate::host::storage::Error;
+
+pub(super) struct Writer<W>(FramedWrite<W, LengthDelimitedCodec>);
+
+impl<W: AsyncWrite + Unpin> Writer<W> {
+    pub(super) fn new(to: W) -> Self {
+        Self(FramedWrite::new(to, LengthDelimitedCodec::new()))
+    }
+
+    pub(super) async fn send(&mut self, frame: Bytes) -> Result<(), Error> {
+        self.0.send(frame).await.map_err(|_| Error::Interrupted)
+    }
+
+    pub(super) async fn send_value(&mut self, value: impl Serialize) -> Result<(), Error> {
+        let frame = serde_json::to_vec(&value).expect("paths and numbers can be written");
+        self.send(frame.into()).await
+    }
+
+    /// Ends a section.
+    pub(super) async fn end(&mut self) -> Result<(), Error> {
+        self.send(Bytes::new()).await
+    }
+}
+
+pub(super) struct Reader<R>(FramedRead<R, LengthDelimitedCodec>);
+
+impl<R: AsyncRead + Unpin> Reader<R> {
+    pub(super) fn new(from: R) -> Self {
+        Self(FramedRead::new(from, LengthDelimitedCodec::new()))
+    }
+
+    /// Returns the next frame, or `None` at the end of a section.
+    pub(super) async fn next(&mut self) -> Result<Option<BytesMut>, Error> {
+        let frame = self.0.next().await.and_then(Result::ok).ok_or(Error::Interrupted)?;
+        Ok((!frame.is_empty()).then_some(frame))
+    }
+
+    pub(super) async fn next_value<T: DeserializeOwned>(&mut self) -> Result<Option<T>, Error> {
+        let value = self.next().await?.map(|frame| serde_json::from_slice(&frame));
+        value.transpose().map_err(|_| Error::Interrupted)
+    }
+}
