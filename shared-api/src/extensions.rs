@@ -117,6 +117,7 @@ pub const ALL: &[&str] = &[
     "resources_cpu_core_die",
     "api_os",
     "container_nic_routed_limits",
+    "custom_block_volumes",
     "clustering_failure_domains",
     "network_type_macvlan",
     "network_type_physical",

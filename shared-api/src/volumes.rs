@@ -9,6 +9,8 @@ use crate::null;
 
 /// The type of volumes that users create.
 pub const CUSTOM: &str = "custom";
+/// The content type of volumes that are disks. Containers cannot use them.
+pub const BLOCK: &str = "block";
 /// The content type of volumes with files.
 pub const FILESYSTEM: &str = "filesystem";
 

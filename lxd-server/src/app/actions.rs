@@ -8,7 +8,7 @@ use crate::app::instances::{
     RestoreSnapshot, StartMoved, Unpause,
 };
 use crate::app::server_config::RestoreAddresses;
-use crate::app::volumes::{EndMove, RenameVolume, ResizeVolume, VolumeData};
+use crate::app::volumes::{EndMove, GrowVolume, RenameVolume, ResizeVolume, VolumeData};
 use crate::jobs::{Action, finish, undo};
 
 /// All undo actions, and all actions that complete jobs.
@@ -22,6 +22,7 @@ pub const ACTIONS: &[Action] = &[
     undo::<RemoveReplica>(),
     undo::<RemoveSnapshot>(),
     undo::<RenameNetwork>(),
+    undo::<GrowVolume>(),
     undo::<ResizeVolume>(),
     undo::<RestoreAddresses>(),
     undo::<RestoreNetwork>(),

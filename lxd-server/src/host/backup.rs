@@ -6,9 +6,12 @@ use std::{fs, io};
 
 use futures::Stream;
 use shared_api::backups::{Compression, Config, Index};
+use shared_api::volumes::BLOCK;
 use tokio_util::bytes::Bytes;
 
 use super::image::{self, Error};
+use super::programs::Program;
+use super::storage::volumes::block;
 use super::tar::{self, Archive};
 use crate::limits;
 
@@ -88,6 +91,12 @@ pub async fn extract_custom(file: &Path, snapshot: Option<&str>, into: &Path) ->
     Ok(())
 }
 
+/// Returns a program that writes the data of a block volume or of its snapshot to its standard output.
+pub(super) fn read_block(file: &Path, snapshot: Option<&str>) -> Program {
+    let tar = Program::new("tar").args(["--extract", "--to-stdout", "--force-local", "--file"]);
+    tar.arg(file).args(["--", &block_path(snapshot)])
+}
+
 /// Adds the contents to an archive, and writes their configuration to `directory`.
 fn fill(mut archive: Archive, contents: &Contents, directory: &Path) -> Result<Archive, Error> {
     let index = directory.join("index.yaml");
@@ -95,9 +104,15 @@ fn fill(mut archive: Archive, contents: &Contents, directory: &Path) -> Result<A
     archive = archive.add(&index, "backup/index.yaml");
     let snapshots = contents.index.snapshots.iter().map(Some).chain([None]);
     let is_custom = contents.index.kind == CUSTOM;
+    let described = contents.index.config.as_ref().and_then(|config| config.volume.as_ref());
+    let is_block = described.is_some_and(|volume| volume.content_type == BLOCK);
     for (number, (volume, snapshot)) in contents.volumes.iter().zip(snapshots).enumerate() {
         if is_custom {
-            archive = archive.add(volume, &custom_path(snapshot.map(String::as_str)));
+            let snapshot = snapshot.map(String::as_str);
+            archive = match is_block {
+                true => archive.add(&volume.join(block::FILE), &block_path(snapshot)),
+                false => archive.add(volume, &custom_path(snapshot)),
+            };
             continue;
         }
         let file = directory.join(format!("{number}.yaml"));
@@ -117,6 +132,11 @@ fn path(snapshot: Option<&str>) -> String {
 /// Returns the name of a directory in the archive of a custom volume.
 fn custom_path(snapshot: Option<&str>) -> String {
     snapshot.map_or("backup/volume".to_owned(), |name| format!("backup/volume-snapshots/{name}"))
+}
+
+/// Returns the name of a file in the archive of a block volume.
+fn block_path(snapshot: Option<&str>) -> String {
+    custom_path(snapshot) + ".img"
 }
 
 /// Returns the configuration of the instance, or without the snapshots for one of them.

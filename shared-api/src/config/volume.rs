@@ -19,7 +19,7 @@ pub const KEYS: &[Key] = &[
         "false",
         "Whether files keep the IDs of the host in instances",
     ),
-    key("size", Size, "", "Maximum size; not on dir pools"),
+    key("size", Size, "", "Maximum size; on dir pools only for block volumes"),
     key("snapshots.expiry", Text(expiry), "", "Time until new snapshots are deleted, such as 1d"),
     key("snapshots.pattern", Text(any), "snap%d", "Name of new snapshots"),
     key("snapshots.schedule", Text(schedule::check), "", "Cron expression for automatic snapshots"),
@@ -36,6 +36,14 @@ pub fn validate(name: &str, config: &Map) -> Result<(), Invalid> {
             "Invalid value for volume \"{name}\" option \"{key}\": {reason}"
         )),
     })
+}
+
+/// Checks the configuration of a block volume, which has no owners of files.
+pub fn validate_block(name: &str, config: &Map) -> Result<(), Invalid> {
+    let Some(key) = config.keys().find(|key| key.starts_with("security.")) else {
+        return validate(name, config);
+    };
+    Err(Invalid::new(format_args!("Invalid option for volume \"{name}\" option \"{key}\"")))
 }
 
 /// Adds the initial values that a pool sets.

@@ -50,6 +50,15 @@ for driver in lvm zfs; do
     lxc storage volume copy $driver/data/snap0 $driver/old
     lxc storage volume restore $driver data snap0
     [ "$(cat $files/default_{data,new,old}/file | xargs)" = "one two one" ]
+    # A block volume can be filled after it has grown, and a refresh patches its copy.
+    lxc storage volume create $driver disk --type block size=8MiB
+    lxc storage volume set $driver disk size=96MiB
+    yes | dd of=$files/default_disk/root.img bs=1M count=96 iflag=fullblock conv=notrunc,fsync
+    lxc storage volume copy $driver/disk default/$driver
+    original=/var/lib/lxd/storage-pools/default/custom/default_$driver/root.img
+    date | dd of=$original conv=notrunc
+    lxc storage volume copy default/$driver $driver/disk --refresh
+    cmp $original $files/default_disk/root.img
     fails dd if=/dev/urandom of=$files/default_data/large bs=1M count=80
     # Other users of the host cannot start programs that containers have stored.
     fails setpriv --reuid 65534 ls "$(readlink $files/default_data)"

@@ -52,6 +52,7 @@ lxc profile device add default eth0 nic network=lxdbr0
 
 const INSTANCES: &str = "
 lxc storage volume create outside data
+lxc storage volume create local disk --type block size=1MiB
 lxc init busybox db --project shop --storage fast -c limits.network.priority=1
 lxc snapshot db new --project shop
 lxc init busybox legacy
@@ -116,6 +117,7 @@ fn a_stopped_lxd_is_imported_despite_a_crash() -> Result<()> {
     ensure!(script(host, "losetup --associated old/disks/fast.img")?.is_empty());
 
     script(host, "test $(stat -c %u data/storage-pools/local/containers/legacy/rootfs) = 0")?;
+    script(host, "lxc storage volume show local disk | grep 'content_type: block'")?;
     script(host, "lxc start legacy; lxc start db --project shop")?;
     ensure!((script(host, SHOW)?, address(host)?) == before);
     ensure!(script(host, "lxc exec db --project shop cat /etc/hostname")?.trim() == "db");
@@ -168,7 +170,7 @@ lxc network load-balancer create lxdbr0 192.0.2.2
 lxc cluster group create gpu
 lxc cluster group assign node2 default,gpu
 lxc init --empty web --target node2 -c limits.cpu=1
-lxc storage volume create local data --target node2
+lxc storage volume create local data --target node2 --type block
 lxc cluster backup saved
 lxd cluster restore saved --diff
 ";

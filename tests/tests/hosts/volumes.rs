@@ -15,6 +15,9 @@ use tests::{
 use crate::backups::run;
 use crate::remotes::PASSWORD;
 
+/// The file of the block volume `local/disk`.
+const DISK: &str = "/run/lxd/storage-pools/local/custom/default_disk/root.img";
+
 /// Takes a command without `lxc storage volume`.
 fn volume(host: &Host, client: Flavour, line: &str) -> Result<String> {
     run(host, client, &format!("storage volume {line}"))
@@ -81,6 +84,7 @@ fn instances_share_volumes_of_their_member() -> Result<()> {
         manage(&rack, client)?;
         limit(near, client)?;
     }
+    manage_block(&rack)?;
     run(near, Flavour::Ours, "delete far")?;
     for host in &rack.hosts {
         let left = host.sh("cd /run/lxd/storage-pools && \
@@ -100,7 +104,39 @@ fn limit(near: &Host, client: Flavour) -> Result<()> {
     refused(volume("set fast one size=40MiB"), text)?;
     ensure!(volume("get fast one size")? == "20MiB\n");
     volume("delete fast one")?;
+    volume("create fast one --type block size=1MiB --target node1")?;
+    refused(volume("set fast one size=40MiB"), text)?;
+    ensure!(near.sh("stat -c %s /run/lxd/storage-pools/fast/custom/*/root.img")? == "1048576\n");
+    volume("delete fast one")?;
     run(near, client, "project delete small").map(drop)
+}
+
+/// A block volume keeps its data, size and holes in snapshots, on other members and in other pools.
+fn manage_block(rack: &Rack) -> Result<()> {
+    let [near, other] = &rack.hosts[..] else { anyhow::bail!("two hosts") };
+    let volume = |line: &str| volume(near, Flavour::Ours, line);
+    volume("create local disk --type block --target node1")?;
+    refused(volume("attach local disk far /data"), "block volumes cannot be used on containers")?;
+    refused(volume("set local disk size=1GiB"), "Block volumes cannot be shrunk")?;
+    near.sh(&format!("echo one | dd of={DISK} conv=notrunc"))?;
+    volume("snapshot local disk first")?;
+    volume("copy local/disk fast/copy --destination-target node2")?;
+    volume("set local disk size=11GiB")?;
+    near.sh(&format!("echo two | dd of={DISK} conv=notrunc"))?;
+    refused(volume("copy local/disk fast/copy --refresh"), "The copy is smaller")?;
+    volume("set fast copy size=11GiB")?;
+    volume("copy local/disk fast/copy --refresh")?;
+    volume("create local files")?;
+    refused(volume("copy local/disk local/files --refresh"), "different content types")?;
+    volume("delete local files")?;
+    volume("delete local disk")?;
+    volume("move fast/copy local/disk")?;
+    let read = format!("head -n 1 {DISK}; stat -c %s {DISK}");
+    ensure!(other.sh(&read)? == format!("two\n{}\n", 11u64 << 30));
+    volume("restore local disk first")?;
+    ensure!(other.sh(&read)? == format!("one\n{}\n", 10u64 << 30));
+    ensure!(volume("show local disk/first")?.contains("content_type: block"));
+    volume("delete local disk").map(drop)
 }
 
 /// Copies, moves and saves the volume `data`, which has a snapshot.
@@ -343,6 +379,15 @@ fn backups_of_volumes_are_exchanged_with_lxd() -> Result<()> {
         /run/lxd/storage-pools/local/custom-snapshots/default_back/*/backup | sort -u";
     ensure!(near.sh(owner)? == "0\n", "{}", near.sh(owner)?);
     refused(own(&format!("import local {file}-2 back")), "Volume by that name already exists")?;
+
+    own("create local disk --type block size=8MiB")?;
+    own("snapshot local disk empty")?;
+    let sum = near.sh(&format!("date | dd of={DISK} bs=1M seek=3 conv=notrunc; md5sum {DISK}"))?;
+    own("move local/disk lxd:local/disk")?;
+    own("move lxd:local/disk local:local/disk")?;
+    ensure!(near.sh(&format!("md5sum {DISK}"))? == sum);
+    ensure!(near.sh(&format!("du -m {DISK}"))?.starts_with("1\t"), "the holes were filled");
+    ensure!(snapshots(near, "local", "disk")? == ["empty"]);
     rack.finish()
 }
 

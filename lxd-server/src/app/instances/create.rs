@@ -196,7 +196,8 @@ impl Origin {
             }
             Self::Backup(backup) => {
                 let names = backup.snapshots.iter().map(|snapshot| Some(snapshot.name.clone()));
-                let parts = names.chain([None]).map(|snapshot| Part { snapshot, first_id: 0 });
+                let parts =
+                    names.chain([None]).map(|snapshot| Part { snapshot, ..Part::default() });
                 let (parts, file) = (Vec::from_iter(parts), backup.upload.path());
                 let restored = volumes::restore_backup(pool, volume, &file, &parts, id);
                 return restored.await.map_err(host);

@@ -1,6 +1,6 @@
 //! Backups of custom volumes, which are stored like those of instances, and volumes created from them.
 
-use super::create::{Draft, Origin, announce, build};
+use super::create::{Draft, Origin, announce, build, is_block};
 use super::list::located;
 use super::snapshots::show;
 use super::{Subject, lock, task};
@@ -150,14 +150,16 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, upload: Upload) -> Res
     let name = if subject.name.is_empty() { &index.name } else { subject.name };
     let config = index.config.unwrap_or_default();
     let (mut volume, described) = (config.volume.unwrap_or_default(), config.volume_snapshots);
-    let last = Part { snapshot: None, first_id: forget_owners(&mut volume.config) };
+    let is_block = is_block(&volume.content_type)?;
+    let last = Part { snapshot: None, first_id: forget_owners(&mut volume.config), is_block };
     let new = Subject { name, ..subject };
-    let draft = Draft::new(ctx, new, volume.config, volume.description).await?;
+    let draft =
+        Draft::new(ctx, new, volume.config, volume.description, &volume.content_type).await?;
     let (mut parts, mut snapshots) = (Vec::new(), Vec::new());
     for mut taken in described.into_iter().filter(|taken| index.snapshots.contains(&taken.name)) {
         check_name(&taken.name)?;
         let first_id = forget_owners(&mut taken.config);
-        parts.push(Part { snapshot: Some(taken.name.clone()), first_id });
+        parts.push(Part { snapshot: Some(taken.name.clone()), first_id, is_block });
         snapshots.push(Snapshot {
             id: new_id(),
             volume: draft.id,
@@ -191,7 +193,7 @@ fn index(volume: &Volume, taken: Vec<Snapshot<SavedVolume>>, driver: &str) -> In
     let snapshots = taken.iter().map(|taken| taken.name.clone()).collect();
     let config = Config {
         volume: Some(super::list::show(volume.clone(), Vec::new())),
-        volume_snapshots: taken.into_iter().map(show).collect(),
+        volume_snapshots: taken.into_iter().map(|taken| show(volume, taken)).collect(),
         ..Config::default()
     };
     Index {

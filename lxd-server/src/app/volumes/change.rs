@@ -1,7 +1,7 @@
 //! Changing, renaming and deleting volumes.
 
 use super::create::{check, check_size};
-use super::data::{RenameVolume, ResizeVolume, VolumeData, resize};
+use super::data::{RenameVolume, VolumeData, change_size};
 use super::list::{located, show};
 use super::users::require_unused;
 use super::{RENAMED, Subject, lock, reload, snapshots};
@@ -79,11 +79,10 @@ async fn change(
         unchanged(&show(present.clone(), Vec::new()))?;
         let (mut config, description) = change(&present);
         config.retain(|_, value| !value.is_empty());
-        check(&present.project, &present.name, &config)?;
         let new = Volume { config, description, ..present.clone() };
+        check(&new)?;
         if new.config.get("size") != present.config.get("size") {
-            job.undo(&ResizeVolume(id)).await?;
-            resize(ctx, &new).await?;
+            change_size(ctx, job, &new).await?;
         }
         reached("volume: resized");
         let store = ctx.db.finish_request(Ok(()), |tx| {

@@ -49,10 +49,13 @@ pub(super) struct Original {
 pub(super) async fn copy(
     ctx: &Context,
     subject: Subject<'_>,
-    draft: Draft,
+    mut draft: Draft,
     source: VolumeSource,
 ) -> Result<Operation> {
     let (found, snapshot) = find_source(ctx, subject, &source).await?;
+    // Clients may omit the content type.
+    draft.is_block = found.is_block;
+    draft.config.retain(|key, _| !(found.is_block && key.starts_with("security.")));
     let has_snapshots = snapshot.is_none() && !source.volume_only;
     let copy = VolumeCopy { draft, source: found.id, snapshot, has_snapshots, is_move: false };
     let (own, who) = (ctx.clone(), subject.who.clone());

@@ -1,7 +1,7 @@
 //! Creating volumes: empty, as copies, and from backups.
 
 use super::copy::{self, Original};
-use super::data::{VolumeData, resize, size};
+use super::data::{VolumeData, capacity, resize};
 use super::list::located;
 use super::{NO_MIGRATION, Subject, home, lock, pool, refresh};
 use crate::app::everywhere::host_error;
@@ -24,7 +24,7 @@ use shared_api::config::{Map, volume};
 use shared_api::name::VolumeName;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use shared_api::volumes::{CUSTOM, VolumesPost};
+use shared_api::volumes::{BLOCK, CUSTOM, FILESYSTEM, VolumesPost};
 
 /// A volume that is to be created on this member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,6 +35,8 @@ pub(super) struct Draft {
     pub(super) name: String,
     pub(super) description: String,
     pub(super) config: Map,
+    #[serde(default)]
+    pub(super) is_block: bool,
 }
 
 /// The initial contents of a volume.
@@ -60,17 +62,12 @@ pub async fn create(
         );
         return Err(Error::invalid(text));
     }
-    match request.content_type.as_str() {
-        "" | "filesystem" => {}
-        "block" => return Err(Error::invalid("Custom block volumes cannot be used on containers")),
-        _ => return Err(Error::invalid("Invalid volume content type name")),
-    }
     let subject = Subject { name: &request.name, ..subject };
     if let Some(copy) = refresh::find(ctx, subject, &request.source).await? {
         return refresh::refresh(ctx, subject, copy, request.source).await.map(Some);
     }
     let (config, description) = (request.config.clone(), request.description.clone());
-    let draft = Draft::new(ctx, subject, config, description).await?;
+    let draft = Draft::new(ctx, subject, config, description, &request.content_type).await?;
     match request.source.kind.as_str() {
         "" => {}
         "copy" => return copy::copy(ctx, subject, draft, request.source).await.map(Some),
@@ -89,14 +86,18 @@ impl Draft {
         subject: Subject<'_>,
         mut config: Map,
         description: String,
+        content_type: &str,
     ) -> Result<Self> {
+        let is_block = is_block(content_type)?;
         let (pool, node) = (pool(ctx, subject.pool).await?, ctx.node.id());
         let project = ctx.db.read(|tx| Self::place(tx, subject, node)).await?;
         config.retain(|_, value| !value.is_empty());
-        volume::add_defaults(&mut config, &pool.config);
-        check(&project, subject.name, &config)?;
+        let mut defaults = pool.config;
+        defaults.retain(|key, _| !(is_block && key.starts_with("volume.security.")));
+        volume::add_defaults(&mut config, &defaults);
         let [pool, name] = [subject.pool, subject.name].map(str::to_owned);
-        Ok(Self { id: new_id(), pool, project, name, description, config })
+        let draft = Self { id: new_id(), pool, project, name, description, config, is_block };
+        check(&draft.row(node)).map(|()| draft)
     }
 
     /// Checks that a member can have a volume of this name, and returns its project.
@@ -111,15 +112,25 @@ impl Draft {
     }
 
     fn row(&self, node: u64) -> Volume {
-        let Self { id, pool, project, name, description, config } = self.clone();
+        let Self { id, pool, project, name, description, config, is_block } = self.clone();
         let (kind, state, member) = (Kind::Custom, State::Creating, String::new());
-        Volume { id, kind, pool, project, name, node, member, description, state, config }
+        Volume { id, kind, pool, project, name, node, member, description, state, config, is_block }
     }
 }
 
 /// Checks the configuration of a volume.
-pub(super) fn check(project: &str, name: &str, config: &Map) -> Result<()> {
-    volume::validate(&format!("{project}_{name}"), config).map_err(Error::invalid)
+pub(super) fn check(row: &Volume) -> Result<()> {
+    let validate = if row.is_block { volume::validate_block } else { volume::validate };
+    validate(&format!("{}_{}", row.project, row.name), &row.config).map_err(Error::invalid)
+}
+
+/// Returns whether the content type of a request is that of block volumes.
+pub(super) fn is_block(content_type: &str) -> Result<bool> {
+    match content_type {
+        "" | FILESYSTEM => Ok(false),
+        BLOCK => Ok(true),
+        _ => Err(Error::invalid("Invalid volume content type name")),
+    }
 }
 
 /// Checks the sizes of the volumes in a project after one of them was stored.
@@ -131,7 +142,7 @@ pub(super) fn check_size(tx: &mut Tx<'_>, stored: &Volume) -> Result<()> {
 /// Creates the row and the files of a volume, or neither.
 pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Result<()> {
     let row = draft.row(ctx.node.id());
-    let pool = pool(ctx, &draft.pool).await?.with_volume_size(size(&row));
+    let pool = pool(ctx, &draft.pool).await?.with_volume_size(capacity(&row));
     let objects = [lock(draft.id), name_lock(&row.on_host())];
     let created = ctx.jobs.run(ctx, "Creating storage volume", objects, async |job| {
         job.undo(&VolumeData(draft.id)).await?;

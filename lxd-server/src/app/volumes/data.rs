@@ -6,11 +6,11 @@ use crate::app::instances::{backups, delete_volumes};
 use crate::context::Context;
 use crate::db::tables::instances::State;
 use crate::db::tables::volumes as table;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::failpoint::reached;
 use crate::host::storage;
-use crate::host::storage::volumes::{self, Volume};
-use crate::jobs::{Finish, Outcome, Undo};
+use crate::host::storage::volumes::{self, Volume, block};
+use crate::jobs::{Finish, Job, Outcome, Undo};
 use serde::{Deserialize, Serialize};
 use shared_api::config::device;
 use shared_api::size::Size;
@@ -65,7 +65,7 @@ pub async fn resume(ctx: &Context) {
 
 /// Limits the size of a volume to that in the database.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ResizeVolume(pub(super) i64);
+pub struct ResizeVolume(i64);
 
 impl Undo for ResizeVolume {
     const NAME: &'static str = "restore size of storage volume";
@@ -82,6 +82,38 @@ impl Undo for ResizeVolume {
     }
 }
 
+/// Restores the former size of a block volume, unless the new one is in the database.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GrowVolume {
+    id: i64,
+    former_bytes: u64,
+    new_bytes: Option<u64>,
+}
+
+impl Undo for GrowVolume {
+    const NAME: &'static str = "restore size of block volume";
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        let row = ctx.db.read(|tx| table::by_id(tx, self.id)).await?;
+        let Some(row) = row.filter(|row| size(row) != self.new_bytes) else { return Ok(()) };
+        let pool = pool(ctx, &row.pool).await?;
+        let restored = block::set_size(&pool, &row.on_host(), self.former_bytes).await;
+        restored.map_err(|error| host_error(&error))
+    }
+}
+
+/// Applies a size that is not in the database yet, as a step of a job.
+pub(super) async fn change_size(ctx: &Context, job: &mut Job, new: &table::Volume) -> Result<()> {
+    if new.is_block {
+        let former = block::size(&pool(ctx, &new.pool).await?, &new.on_host());
+        let former_bytes = former.context("find the file of the block volume")?;
+        job.undo(&GrowVolume { id: new.id, former_bytes, new_bytes: size(new) }).await?;
+    } else {
+        job.undo(&ResizeVolume(new.id)).await?;
+    }
+    resize(ctx, new).await
+}
+
 /// Limits the size of a volume to its key `size`.
 pub(super) async fn resize(ctx: &Context, volume: &table::Volume) -> Result<()> {
     limit(ctx, volume).await?.map_err(|error| host_error(&error))
@@ -89,11 +121,26 @@ pub(super) async fn resize(ctx: &Context, volume: &table::Volume) -> Result<()> 
 
 async fn limit(ctx: &Context, volume: &table::Volume) -> Result<Result<(), storage::Error>> {
     let pool = pool(ctx, &volume.pool).await?;
+    if volume.is_block {
+        return Ok(block::grow(&pool, &volume.on_host(), size(volume)).await);
+    }
     Ok(volumes::set_volume_size(&pool, &volume.on_host(), size(volume)).await)
 }
 
-/// Returns the size limit of a volume in bytes.
-pub(super) fn size(volume: &table::Volume) -> Option<u64> {
+/// Returns the limit for the files of a volume in bytes. The file of a block volume needs none.
+pub(super) fn quota(volume: &table::Volume) -> Option<u64> {
+    size(volume).filter(|_| !volume.is_block)
+}
+
+/// Returns the size of a new volume's file system in bytes, for drivers that need one.
+pub(super) fn capacity(volume: &table::Volume) -> Option<u64> {
+    match volume.is_block {
+        true => Some(block::capacity(size(volume).unwrap_or(block::DEFAULT_BYTES))),
+        false => size(volume),
+    }
+}
+
+fn size(volume: &table::Volume) -> Option<u64> {
     device::get(&volume.config, "size")?.parse().ok().map(Size::bytes)
 }
 

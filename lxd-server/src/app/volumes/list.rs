@@ -106,6 +106,7 @@ pub(super) fn show(volume: table::Volume, users: Vec<User>) -> Volume {
         }
     };
     Volume {
+        content_type: volume.content_type().to_owned(),
         config: volume.config,
         description: volume.description,
         name: volume.name,

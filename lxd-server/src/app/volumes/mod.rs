@@ -18,7 +18,7 @@ pub use backups::{create_backup, delete_backup, get_backup, list_backups, rename
 pub use change::{Patch, delete, patch, rename_volume, replace};
 pub use copy::{VolumeCopy, receive};
 pub use create::create;
-pub use data::{RenameVolume, ResizeVolume, VolumeData, resume};
+pub use data::{GrowVolume, RenameVolume, ResizeVolume, VolumeData, resume};
 pub use list::{get, list, located, state, url};
 pub use relocate::{EndMove, relocate};
 pub use snapshots::{

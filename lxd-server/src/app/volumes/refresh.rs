@@ -1,7 +1,7 @@
 //! Bringing a copy of a volume up to date: `lxc storage volume copy --refresh`.
 
 use super::copy::{Original, find_source};
-use super::data::size;
+use super::data::{capacity, quota};
 use super::snapshots::remove;
 use super::users::require_stopped_users;
 use super::{Subject, lock, pool, reload, task};
@@ -42,6 +42,12 @@ pub(super) async fn refresh(
     if found.id == copy.id {
         return Err(Error::invalid("The storage volume is its own copy"));
     }
+    if found.is_block != copy.is_block {
+        return Err(Error::invalid("The storage volume and its copy have different content types"));
+    }
+    if copy.is_block && capacity(&found) > capacity(&copy) {
+        return Err(Error::invalid("The copy is smaller than the block volume; increase its size"));
+    }
     let task = task("Copying storage volume", subject.project);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
     operations.spawn(task, move |progress| async move {
@@ -78,7 +84,7 @@ async fn replace(
         let (pool, volume) = (pool(ctx, &copy.pool).await?, copy.on_host());
         let new = Replacement::prepare(job, &pool, &volume, &original.snapshots).await?;
         original.fetch(ctx, &pool, (&volume, Some(new.name()))).await?;
-        new.activate(ctx, &pool, &original.snapshots, size(&copy)).await
+        new.activate(ctx, &pool, &original.snapshots, quota(&copy)).await
     });
     replaced.await
 }

@@ -44,8 +44,8 @@ pub async fn relocate(
     let node = member.as_ref().map_or(ctx.node.id(), |member| member.id);
     let project = ctx.db.read(|tx| Draft::place(tx, new, node)).await?;
     let is_renamed = member.is_none() && pool == row.pool && project == row.project;
-    let Volume { description, config, .. } = row.clone();
-    let draft = Draft { id: new_id(), pool, project, name, description, config };
+    let Volume { description, config, is_block, .. } = row.clone();
+    let draft = Draft { id: new_id(), pool, project, name, description, config, is_block };
     let task = task("Moving storage volume", subject.project);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
     operations.spawn(task, move |progress| async move {

@@ -1,7 +1,7 @@
 //! Snapshots of custom volumes, with the names, expiry dates, schedules and jobs of those of instances.
 
 use super::change::publish;
-use super::data::size;
+use super::data::quota;
 use super::list::located;
 use super::users::{require_stopped_users, users_of};
 use super::{Subject, lock, pool, reload, task};
@@ -24,7 +24,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use shared_api::volumes::{FILESYSTEM, VolumeSnapshot, VolumeSnapshotPut, VolumeSnapshotsPost};
+use shared_api::volumes::{VolumeSnapshot, VolumeSnapshotPut, VolumeSnapshotsPost};
 
 type Taken = Snapshot<SavedVolume>;
 
@@ -44,7 +44,8 @@ pub async fn list_snapshots(
 ) -> Result<Vec<(String, VolumeSnapshot)>> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
     let taken = ctx.db.read(|tx| table::of_volume(tx, volume.id)).await?;
-    let shown = taken.into_iter().map(|taken| (snapshot_url(&volume, &taken.name), show(taken)));
+    let shown =
+        taken.into_iter().map(|taken| (snapshot_url(&volume, &taken.name), show(&volume, taken)));
     Ok(shown.collect())
 }
 
@@ -54,7 +55,7 @@ pub async fn get_snapshot(
     subject: Subject<'_>,
     name: &str,
 ) -> Result<VolumeSnapshot> {
-    find(ctx, subject, name).await.map(|(_, taken)| show(taken))
+    find(ctx, subject, name).await.map(|(volume, taken)| show(&volume, taken))
 }
 
 /// Takes a snapshot of a volume of this member.
@@ -122,7 +123,7 @@ pub async fn set_snapshot(
         let present = table::of_volume(tx, volume.id)?;
         let present =
             present.into_iter().find(|present| present.id == taken.id).ok_or_else(missing)?;
-        let shown = show(present.clone());
+        let shown = show(&volume, present.clone());
         unchanged(&shown)?;
         let VolumeSnapshotPut { description, expires_at } = change(&shown);
         let expires = expires_at.map(stored).unwrap_or_default();
@@ -154,9 +155,9 @@ pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> 
         let taken = taken.ok_or_else(|| Error::not_found("Snapshot not found"))?;
         require_stopped_users(ctx, id, "restore").await?;
         let (pool, on_host) = (pool(ctx, &volume.pool).await?, volume.on_host());
-        let checked = host::check_snapshot_size(&pool, &on_host, &taken.name, size(&volume)).await;
+        let checked = host::check_snapshot_size(&pool, &on_host, &taken.name, quota(&volume)).await;
         checked.map_err(|error| host_error(&error))?;
-        let new = (size(&volume), new_id());
+        let new = (quota(&volume), new_id());
         let restored = host::restore_snapshot(&pool, &on_host, &taken.name, new).await;
         restored.map_err(|error| host_error(&error))?;
         reached("volume: restored");
@@ -290,13 +291,13 @@ fn check(name: &str) -> Result<()> {
     }
 }
 
-pub(super) fn show(taken: Taken) -> VolumeSnapshot {
+pub(super) fn show(volume: &Volume, taken: Taken) -> VolumeSnapshot {
     VolumeSnapshot {
         description: taken.saved.description,
         expires_at: Some(time(&taken.expires)),
         name: taken.name,
         config: taken.saved.config,
-        content_type: FILESYSTEM.to_owned(),
+        content_type: volume.content_type().to_owned(),
         created_at: time(&taken.created),
     }
 }

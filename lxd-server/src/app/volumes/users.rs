@@ -99,9 +99,8 @@ pub(super) async fn require_stopped_users(ctx: &Context, id: i64, action: &str) 
 /// Checks that the volumes of an instance or its copy exist on a member.
 pub fn check_attached(tx: &mut Tx<'_>, node: u64, project: &str, devices: &Devices) -> Result<()> {
     for (name, pool, source) in device::volumes(devices) {
-        if find(tx, node, project, pool, source)?.is_none() {
-            return Err(missing(&format!("Failed add validation for device \"{name}\"")));
-        }
+        let found = find(tx, node, project, pool, source)?;
+        usable(found, &format!("Failed add validation for device \"{name}\""))?;
     }
     Ok(())
 }
@@ -123,8 +122,7 @@ pub(in crate::app) async fn attach(
     });
     let mut locks = Vec::new();
     for (name, volume) in attached.await? {
-        let failed = || missing(&format!("Failed to start device \"{name}\""));
-        let volume = volume.ok_or_else(failed)?;
+        let volume = usable(volume, &format!("Failed to start device \"{name}\""))?;
         let is_unmapped =
             volume.config.get("security.unmapped").is_some_and(|value| is_true(value));
         let on_host = volumes::Volume::custom(&volume.project, &volume.name);
@@ -151,7 +149,12 @@ fn find(
     Ok(found.into_iter().find(|volume| volume.node == node))
 }
 
-fn missing(action: &str) -> Error {
-    let text = "Failed loading custom volume: Storage volume not found";
-    Error::invalid(text).prefix(action)
+/// Returns the volume of a disk if a container can use it. `action` is the start of the error.
+fn usable(found: Option<Volume>, action: &str) -> Result<Volume> {
+    let text = match found {
+        Some(volume) if !volume.is_block => return Ok(volume),
+        Some(_) => "Custom block volumes cannot be used on containers",
+        None => "Failed loading custom volume: Storage volume not found",
+    };
+    Err(Error::invalid(text).prefix(action))
 }

@@ -72,7 +72,6 @@ fn check_type(object: &Object) -> Result<()> {
         Kind::Instance if object.text("type") != "container" => {
             "Virtual machines are not supported"
         }
-        Kind::Volume if object.text("content_type") == "block" => "Block volumes are not supported",
         Kind::Network | Kind::Acl | Kind::Zone if !object.project.is_empty() => {
             "It is only supported in the project \"default\""
         }

@@ -4,6 +4,7 @@ use super::{Kind, Schema};
 use crate::db::tables::devices::TYPES;
 use crate::db::tables::members::WITNESS;
 use crate::db::tables::objects::NETWORKS;
+use crate::db::tables::volumes::CONTENT_TYPE;
 use serde_json::json;
 use shared_api::config::server::TRUST_PASSWORD;
 use shared_api::instances::NEVER;
@@ -142,7 +143,8 @@ fn volumes(schema: Schema) -> Query {
         }
     };
     let pool = "'parent', (SELECT name FROM storage_pools WHERE id = o.storage_pool_id)";
-    let keys = config(table, column);
+    let shown = format!("{column}_id = o.id AND key != '{CONTENT_TYPE}'");
+    let keys = format!("'config', {}", keys(table, &shown));
     Query::new(Kind::Volume, table, &[&fields, PROJECT, MEMBER, pool, &keys, &specific])
         .only("type = 2")
 }

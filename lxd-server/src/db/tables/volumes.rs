@@ -7,7 +7,12 @@ use crate::db::tables::{insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::Map;
+use shared_api::volumes::{BLOCK, FILESYSTEM};
 use sqlx::{AssertSqlSafe, Row};
+
+/// The key that marks block volumes in `storage_volumes_config`. Clients neither see nor set it. With a column instead, no
+/// volume could be read until all members have been upgraded.
+pub(in crate::db) const CONTENT_TYPE: &str = "volatile.content_type";
 
 /// The type of a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +40,15 @@ pub struct Volume {
     pub description: String,
     pub state: State,
     pub config: Map,
+    /// Whether it contains a disk instead of files.
+    pub is_block: bool,
+}
+
+impl Volume {
+    /// Returns the content type as clients see it.
+    pub fn content_type(&self) -> &'static str {
+        if self.is_block { BLOCK } else { FILESYSTEM }
+    }
 }
 
 /// Returns a query for volumes that meet a condition. Reserved places of moving instances are not volumes.
@@ -107,15 +121,18 @@ pub fn insert(tx: &mut Tx<'_>, new: &Volume) -> Result<()> {
     if tx.execute(insert).context("insert the volume")?.rows_affected() == 0 {
         return Err(exists());
     }
-    insert_config(tx, new.id, &new.config)
+    let mut config = new.config.clone();
+    config.extend(new.is_block.then(|| (CONTENT_TYPE.to_owned(), BLOCK.to_owned())));
+    insert_config(tx, new.id, &config)
 }
 
 /// Replaces the description and the keys of a custom volume.
 pub fn update(tx: &mut Tx<'_>, id: i64, description: &str, config: &Map) -> Result<()> {
     let update = sqlx::query("UPDATE storage_volumes SET description = ? WHERE id = ?");
     tx.execute(update.bind(description).bind(id)).context("update the volume")?;
-    let delete = sqlx::query("DELETE FROM storage_volumes_config WHERE storage_volume_id = ?");
-    tx.execute(delete.bind(id)).context("delete the old configuration")?;
+    let delete =
+        sqlx::query("DELETE FROM storage_volumes_config WHERE storage_volume_id = ? AND key != ?");
+    tx.execute(delete.bind(id).bind(CONTENT_TYPE)).context("delete the old configuration")?;
     insert_config(tx, id, config)
 }
 
@@ -159,6 +176,7 @@ fn all<'q>(tx: &mut Tx<'_>, query: impl Select<'q, Output = SqliteRow>) -> Resul
 }
 
 fn volume(row: &SqliteRow) -> Result<Volume> {
+    let mut config: Map = json(row, 9)?;
     Ok(Volume {
         id: row.get(0),
         kind: if row.get::<i64, _>(1) == 0 { Kind::Container } else { Kind::Custom },
@@ -169,7 +187,8 @@ fn volume(row: &SqliteRow) -> Result<Volume> {
         member: row.get(6),
         description: row.get(7),
         state: State::of(row.get(8)),
-        config: json(row, 9)?,
+        is_block: config.remove(CONTENT_TYPE).is_some(),
+        config,
     })
 }
 

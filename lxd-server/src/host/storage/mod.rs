@@ -139,6 +139,12 @@ pub enum Error {
     /// A logical volume cannot shrink while its file system is in use.
     #[error("The volume can only become smaller while nothing uses it")]
     OnlyGrows,
+    /// The new size of a block volume is smaller than the present one.
+    #[error("Block volumes cannot be shrunk: Cannot be shrunk")]
+    BlockShrinks,
+    /// The size of a block volume exceeds that of the largest possible file.
+    #[error("The file system of the storage pool does not support block volumes of this size")]
+    BlockTooLarge,
     /// The driver cannot limit the size of volumes.
     #[error("Storage pool \"{0}\" cannot limit the size of volumes; use a btrfs pool")]
     NoQuota(PoolName),

@@ -3,18 +3,20 @@
 use std::path::Path;
 
 use super::receive::place;
-use super::{Volume, close, flush, unfinished};
+use super::{Volume, block, close, flush, unfinished};
 use crate::host::storage::managed::contents;
 use crate::host::storage::{Error, Pool, blocking, driver};
 use crate::host::{backup, image, instance};
 
 /// A part of a backup to restore.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Part {
     /// The name of a snapshot, or `None` for the volume.
     pub snapshot: Option<String>,
     /// The host's id for root in the container that used a custom volume. Its files are stored with the ids of the container.
     pub first_id: u32,
+    /// Whether it belongs to a block volume.
+    pub is_block: bool,
 }
 
 /// Creates a volume and its snapshots from the file of a backup. After an error, the caller deletes the parts that are
@@ -28,7 +30,7 @@ pub async fn restore_backup(
 ) -> Result<(), Error> {
     let driver = driver::of(pool)?;
     let new = unfinished(pool, &id);
-    for Part { snapshot, first_id } in parts {
+    for Part { snapshot, first_id, is_block } in parts {
         let (snapshot, first_id) = (snapshot.as_deref(), *first_id);
         driver.delete_volume(&new).await?;
         driver.create_volume(&new).await?;
@@ -41,6 +43,8 @@ pub async fn restore_backup(
                 let shifted = blocking(move || Ok(instance::unshift(&files))).await?;
                 shifted.map_err(Error::host("change the owners of", &new))?;
                 blocking(move || close(&root)).await?;
+            } else if *is_block {
+                backup::read_block(file, snapshot).drain(|data| block::write(&new, data)).await?;
             } else {
                 backup::extract_custom(file, snapshot, &new).await?;
                 let shift = move || containers::shift(&contents(&root), first_id, 0);

@@ -3,6 +3,7 @@
 //! Everything outside of `POOL/.new` is complete, even after a crash. Callers run one action on a volume at a time.
 
 mod backup;
+pub mod block;
 pub(super) mod btrfs;
 mod checksums;
 pub(super) mod dir;
