@@ -1,5 +1,6 @@
 //! Connections between members: the replica of this host, and requests to other members.
 
+pub mod bandwidth;
 mod clients;
 mod connect_error;
 pub mod lookup;

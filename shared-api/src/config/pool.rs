@@ -4,6 +4,8 @@ use super::check::{Checked, any, boolean, ensure, expiry, is_true};
 use super::keys::Type::{Boolean, OneOf, Size, Text};
 use super::keys::{Key, Scope, check_options, key, unsupported};
 use super::{Invalid, Map, schedule};
+use crate::size;
+use std::num::NonZeroU64;
 
 /// The key with the `source` that the user gave, before the server replaced it.
 pub const INITIAL_SOURCE: &str = "volatile.initial_source";
@@ -40,10 +42,13 @@ pub const BTRFS: &[Key] = &[
 ];
 
 /// The additional keys of directory pools.
-pub const DIR: &[Key] = &[
-    key("rsync.bwlimit", Size, "0", "Maximum bytes per second when copying volumes"),
-    key("rsync.compression", Boolean, "true", "Whether to compress volumes while copying them"),
-];
+pub const DIR: &[Key] = &[BANDWIDTH, COMPRESSION];
+
+/// The keys for transfers, which LXD makes with rsync.
+const BANDWIDTH: Key =
+    key("rsync.bwlimit", Size, "0", "Bytes per second of each transfer to another pool or member");
+const COMPRESSION: Key =
+    key("rsync.compression", Boolean, "true", "Whether to compress transfers to other members");
 
 /// The additional keys of LVM pools.
 pub const LVM: &[Key] = &[
@@ -51,6 +56,8 @@ pub const LVM: &[Key] = &[
     key("lvm.use_thinpool", Text(only_true), "true", "Whether to use a thin pool; only `true`"),
     key("lvm.vg_name", Text(name), "", "Volume group, by default with the name of the pool")
         .local(),
+    BANDWIDTH,
+    COMPRESSION,
     key("size", Size, "", "Size of the loop file").local(),
     key(WIPE, Boolean, "false", "Whether to wipe the device in source before using it").local(),
     key("volume.block.filesystem", OneOf(&["ext4"]), "ext4", "File system of volumes"),
@@ -106,6 +113,17 @@ pub fn member_keys() -> impl Iterator<Item = &'static str> {
 /// Returns whether a key has its own value on each member.
 pub fn is_member_key(key: &str) -> bool {
     member_keys().any(|name| name == key)
+}
+
+/// Returns the limit for transfers from a pool, in bytes per second.
+pub fn bandwidth(config: &Map) -> Option<NonZeroU64> {
+    NonZeroU64::new(config.get(BANDWIDTH.name)?.parse::<size::Size>().ok()?.bytes())
+}
+
+/// Returns whether transfers from a pool to other members are compressed.
+pub fn is_compressed(driver: &str, config: &Map) -> bool {
+    specific(driver).iter().any(|key| key.name == COMPRESSION.name)
+        && config.get(COMPRESSION.name).is_none_or(|value| value.is_empty() || is_true(value))
 }
 
 /// Checks that a driver is supported.

@@ -1,5 +1,7 @@
 //! Custom storage volumes, with both clients.
 
+use std::time::Instant;
+
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 use tests::{
@@ -295,7 +297,23 @@ fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
         ensure!(source.sh(&format!("md5sum <{}", file.replace("_data", "_copy")))? == sum);
         ensure!(received(source)? - before < mebibytes << 20);
     }
+    check_bandwidth(target, source)?;
     rack.finish()
+}
+
+/// The keys `rsync.*` of a pool apply to copies from node3 to node1.
+fn check_bandwidth(sender: &Host, receiver: &Host) -> Result<()> {
+    let volume = |line: &str| volume(sender, Flavour::Ours, line);
+    volume("create local text --target node3")?;
+    sender.sh("yes | head -c 3M >/run/lxd/storage-pools/local/custom/default_text/file")?;
+    let before = received(receiver)?;
+    volume("copy local/text local/compressed --destination-target node1")?;
+    ensure!(received(receiver)? - before < 1 << 20);
+    sender.lxc(&["storage", "set", "local", "rsync.compression=false", "rsync.bwlimit=1MiB"])?;
+    let started = Instant::now();
+    volume("copy local/text local/slow --destination-target node1")?;
+    ensure!(received(receiver)? - before > 3 << 20 && started.elapsed().as_secs() >= 2);
+    Ok(())
 }
 
 /// Returns the bytes that a host has received from the network.

@@ -15,14 +15,16 @@ use crate::host::storage::volumes::{self, Checksums, Format, Incoming, Origin, V
 use crate::host::storage::{self, Pool};
 use crate::jobs::Locked;
 use crate::operations::{Metadata, Progress};
+use crate::peers::bandwidth::{self, Data};
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::streams;
 use serde::{Deserialize, Serialize};
+use shared_api::config::pool;
 use shared_api::paths;
 use shared_api::size::Size;
 use std::io::Cursor;
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, AsyncReadExt, DuplexStream};
+use tokio::io::{AsyncReadExt, DuplexStream};
 use tokio_util::io::InspectReader;
 
 /// Bytes between the program that reads the files and the connection.
@@ -41,6 +43,7 @@ pub struct DataRequest {
     pub(super) parts: Vec<Option<String>>,
     pub(super) format: Format,
     pub(super) purpose: Purpose,
+    is_compressed: bool,
 }
 
 /// The reason for which data is sent.
@@ -130,19 +133,31 @@ impl Fetch<'_> {
         id: i64,
         format: Format,
         base: Checksums,
-    ) -> Result<Box<dyn AsyncRead + Send + Unpin>> {
+    ) -> Result<Data> {
+        let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
+        let source = source.ok_or_else(no_pool)?;
+        let is_compressed =
+            self.owner.is_some() && pool::is_compressed(&source.kind, &source.config);
         let (receiver, parts, purpose) = (ctx.node.id(), self.parts.clone(), self.purpose);
-        let request = DataRequest { id, receiver, parts, format, purpose };
-        let report = reporter(self.progress.clone());
-        let Some(owner) = self.owner else {
-            let data = open(ctx, self.volume, request, base, None).await?;
-            return Ok(Box::new(InspectReader::new(data, report)));
+        let request = DataRequest { id, receiver, parts, format, purpose, is_compressed };
+        let mut data: Data = match self.owner {
+            None => open(ctx, self.volume, request, base, None).await?,
+            Some(owner) => {
+                if format == Format::Patches {
+                    streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode()));
+                }
+                owner.remote.work(&paths::internal_instance_data(self.volume), &request).await?;
+                Box::new(streams::receive(ctx, owner, id))
+            }
         };
-        if format == Format::Patches {
-            streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode()));
+        // An instance is down during the last round of its move.
+        if let Some(rate) = pool::bandwidth(&source.config)
+            && !matches!(purpose, Purpose::Precopy { is_last: true, .. })
+        {
+            data = bandwidth::limit(data, rate);
         }
-        owner.remote.work(&paths::internal_instance_data(self.volume), &request).await?;
-        Ok(Box::new(InspectReader::new(streams::receive(ctx, owner, id), report)))
+        let data = if is_compressed { bandwidth::decompress(data) } else { data };
+        Ok(Box::new(InspectReader::new(data, reporter(self.progress.clone()))))
     }
 }
 
@@ -264,8 +279,10 @@ async fn open(
     request: DataRequest,
     base: Checksums,
     locked: Option<Locked>,
-) -> Result<DuplexStream> {
+) -> Result<Data> {
     let (from, to) = tokio::io::duplex(BUFFER_BYTES);
+    let from: Data = Box::new(from);
+    let from = if request.is_compressed { bandwidth::compress(from) } else { from };
     if let Purpose::Precopy { id, .. } = request.purpose {
         return ctx.precopies.request(id, (request, to)).map(|()| from);
     }

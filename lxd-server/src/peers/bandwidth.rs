@@ -1,0 +1,64 @@
+//! Compression and rate limits for streams of data.
+
+use super::streams::CHUNK_BYTES;
+use futures::{StreamExt, TryStreamExt};
+use std::io;
+use std::num::NonZeroU64;
+use std::time::Duration;
+use tokio::io::AsyncRead;
+use tokio::time::{Instant, sleep_until};
+use tokio_util::bytes::{Bytes, BytesMut};
+use tokio_util::codec::{Encoder, FramedRead, LengthDelimitedCodec};
+use tokio_util::io::{ReaderStream, StreamReader};
+
+/// Time for which a limited stream can catch up after a delay. Timers are too coarse for single chunks.
+const BURST: Duration = Duration::from_millis(20);
+
+/// A stream of data.
+pub type Data = Box<dyn AsyncRead + Send + Unpin>;
+
+/// Compresses a stream with LZ4, which is faster than most networks.
+pub fn compress(data: Data) -> Data {
+    let frames = ReaderStream::with_capacity(data, CHUNK_BYTES).map(|chunk| {
+        let (block, mut frame) = (lz4_flex::compress_prepend_size(&chunk?), BytesMut::new());
+        LengthDelimitedCodec::new().encode(Bytes::from(block), &mut frame).map(|()| frame)
+    });
+    Box::new(StreamReader::new(frames))
+}
+
+/// Reverses [`compress`].
+pub fn decompress(data: Data) -> Data {
+    let chunks = FramedRead::new(data, LengthDelimitedCodec::new()).map(|frame| {
+        lz4_flex::decompress_size_prepended(&frame?).map(Bytes::from).map_err(io::Error::other)
+    });
+    Box::new(StreamReader::new(chunks))
+}
+
+/// Limits a stream to a number of bytes per second.
+pub fn limit(data: Data, rate: NonZeroU64) -> Data {
+    let mut due = Instant::now();
+    let chunks = ReaderStream::with_capacity(data, CHUNK_BYTES).and_then(move |chunk| {
+        let duration = Duration::from_nanos(chunk.len() as u64 * 1_000_000_000 / rate);
+        due = due.max(Instant::now() - BURST) + duration;
+        async move {
+            sleep_until(due).await;
+            Ok(chunk)
+        }
+    });
+    Box::new(StreamReader::new(chunks.boxed()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, copy, repeat, sink};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_limit_also_holds_after_a_pause() {
+        let mut data = limit(Box::new(repeat(1).take(10_500_000)), 1_000_000.try_into().unwrap());
+        tokio::time::advance(Duration::from_secs(5)).await;
+        let started = Instant::now();
+        assert_eq!(copy(&mut data, &mut sink()).await.unwrap(), 10_500_000);
+        assert_eq!(started.elapsed().as_secs(), 10);
+    }
+}
