@@ -65,6 +65,11 @@ impl Ui {
         Ok(self.ask_line(question).await?.trim().to_owned())
     }
 
+    /// Asks a question and returns whether the answer is yes.
+    pub(crate) async fn confirm(&self, question: &str) -> io::Result<bool> {
+        Ok(["y", "yes"].contains(&self.ask(question).await?.to_lowercase().as_str()))
+    }
+
     /// Asks for a secret. A terminal does not show the answer.
     pub(crate) async fn ask_secret(&self, question: &str) -> io::Result<String> {
         let hidden = TerminalMode::change(|mode| mode.local_modes.remove(LocalModes::ECHO));

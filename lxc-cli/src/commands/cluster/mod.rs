@@ -171,8 +171,7 @@ async fn set_state(
         let question = format!(
             "Are you sure you want to {action} cluster member \"{name}\"? (yes/no) [default=no]: "
         );
-        let answer = ctx.ui.ask(&question).await?;
-        if !["yes", "y"].contains(&answer.to_lowercase().as_str()) {
+        if !ctx.ui.confirm(&question).await? {
             return Ok(());
         }
     }

@@ -50,8 +50,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 pub(super) async fn confirm(ctx: &Context, name: &str) -> anyhow::Result<()> {
     let question =
         format!("{WARNING}\nAre you really sure you want to force removing {name}? (yes/no): ");
-    let answer = ctx.ui.ask(&question).await?;
-    if !["yes", "y"].contains(&answer.to_lowercase().as_str()) {
+    if !ctx.ui.confirm(&question).await? {
         bail!("User aborted delete operation");
     }
     Ok(())

@@ -42,8 +42,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     }
     for target in targets {
         if arguments.interactive {
-            let answer = ctx.ui.ask(&format!("Remove {} (yes/no): ", target.name)).await?;
-            if !["y", "yes"].contains(&answer.to_lowercase().as_str()) {
+            let question = format!("Remove {} (yes/no): ", target.name);
+            if !ctx.ui.confirm(&question).await? {
                 bail!("User aborted delete operation");
             }
         }

@@ -126,8 +126,7 @@ impl Replacement<'_> {
         let question = format!(
             "Restart the instances of {old} on {new}, and remove {old}? (yes/no) [default=no]: "
         );
-        let answer = ctx.ui.ask(&question).await?.to_lowercase();
-        ensure!(["yes", "y"].contains(&answer.as_str()), "The member was not replaced");
+        ensure!(ctx.ui.confirm(&question).await?, "The member was not replaced");
         Ok(())
     }
 
