@@ -7,6 +7,9 @@ use super::keys::Type::{Boolean, Integer, OneOf, Size, Text};
 use super::keys::{Key, Problem, key, validate as check_keys};
 use super::{Invalid, Map, idmap, schedule};
 
+/// The key of an evacuated instance with the member whose restoration starts it or moves it back.
+pub const EVACUATED_FROM: &str = "volatile.evacuate.origin";
+
 /// The keys that profiles may set.
 pub const KEYS: &[Key] = &[
     key("agent.nic_config", Boolean, "false", "Whether the agent names interfaces (VM)"),
@@ -111,12 +114,7 @@ const OWN_KEYS: &[Key] = &[
     key("volatile.*.name", Text(interface), "", "Name of a network interface in the instance"),
     key("volatile.base_image", Text(any), "", "Fingerprint of the image"),
     key("volatile.cloud-init.instance-id", Text(any), "", "Instance ID for cloud-init"),
-    key(
-        "volatile.evacuate.origin",
-        Text(any),
-        "",
-        "Evacuated member to which the instance returns",
-    ),
+    key(EVACUATED_FROM, Text(any), "", "Evacuated member to which the instance returns"),
     key("volatile.uuid", Text(any), "", "UUID of the instance"),
 ];
 

@@ -7,6 +7,7 @@ use reqwest::Method;
 use serde_json::json;
 use shared_api::cluster::{Member, MemberState};
 use shared_api::config::device;
+use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::instances::{Instance, InstancePost};
 use shared_api::paths;
 
@@ -38,9 +39,6 @@ pub(crate) struct Arguments {
     #[arg(long)]
     yes: bool,
 }
-
-/// The key of an evacuated instance with the member whose restoration starts it or moves it back.
-const ORIGIN: &str = "volatile.evacuate.origin";
 
 /// The replacement of the member `old` by the member `new`.
 struct Replacement<'a> {
@@ -157,9 +155,11 @@ impl Replacement<'_> {
     /// Restores the instances that were evacuated from the old member on the new one.
     async fn restore(&self) -> anyhow::Result<()> {
         for Instance { name, project, location, config, .. } in self.instances().await? {
-            if location != self.old && config.get(ORIGIN).is_some_and(|origin| origin == self.old) {
+            if location != self.old
+                && config.get(EVACUATED_FROM).is_some_and(|origin| origin == self.old)
+            {
                 let path = paths::with_query(&paths::instance(name), &[("project", &project)]);
-                self.client.patch(&path, &json!({"config": {ORIGIN: self.new}})).await?;
+                self.client.patch(&path, &json!({"config": {EVACUATED_FROM: self.new}})).await?;
             }
         }
         take_action(self.client, self.new, "restore").await

@@ -13,6 +13,7 @@ use crate::db::tables::snapshots::{Saved, Snapshot};
 use crate::error::{Error, Result};
 use crate::host::{backup, facts};
 use shared_api::backups::Index;
+use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances::{InstancePut, InstanceSnapshot, InstancesPost, NEVER};
 use shared_api::name::InstanceName;
@@ -126,7 +127,7 @@ async fn draft(
 fn forget_host(config: &mut Map) {
     let is_kept = |key: &str| {
         let is_host = key.ends_with(".host_name") || key.starts_with("volatile.last_state.");
-        !is_host && !key.starts_with("volatile.idmap.") && key != "volatile.evacuate.origin"
+        !is_host && !key.starts_with("volatile.idmap.") && key != EVACUATED_FROM
     };
     config.retain(|key, _| is_kept(key));
 }

@@ -1,7 +1,7 @@
 //! Moving the instances of this member to others.
 
 use super::plan::{self, Action, Step};
-use super::{Failures, MAINTENANCE, ORIGIN, report, require_state};
+use super::{Failures, MAINTENANCE, report, require_state};
 use crate::app::cluster;
 use crate::app::cluster::leader::upgrade;
 use crate::app::instances::lock;
@@ -15,6 +15,7 @@ use crate::db::tables::members::{self, State};
 use crate::error::{Error, Kind, Result};
 use crate::operations::{Progress, Task};
 use crate::peers::lookup;
+use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::operations::Operation;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -111,10 +112,12 @@ async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress
             let new = Move::to_member(ctx, row).await?;
             let who = Caller::Socket { uid: 0 };
             let moved = relocate::transfer(ctx, &who, *id, Some(&target), (new, progress)).await;
-            let is_own = row.config.get(ORIGIN).is_none_or(|origin| *origin == row.member);
+            let is_own = row.config.get(EVACUATED_FROM).is_none_or(|origin| *origin == row.member);
             if moved.is_err() && !is_active && is_own {
                 // The restoration starts instances that are still here with this key.
-                ctx.db.write_idempotent(|tx| instances::delete_key(tx, *id, ORIGIN)).await?;
+                ctx.db
+                    .write_idempotent(|tx| instances::delete_key(tx, *id, EVACUATED_FROM))
+                    .await?;
             }
             moved
         }
@@ -123,9 +126,9 @@ async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress
 
 /// Records the member to which an instance returns, unless it is already away from another one.
 async fn set_origin(ctx: &Context, row: &Instance) -> Result<()> {
-    if row.config.contains_key(ORIGIN) {
+    if row.config.contains_key(EVACUATED_FROM) {
         return Ok(());
     }
-    let origin = [(ORIGIN.to_owned(), row.member.clone())].into();
+    let origin = [(EVACUATED_FROM.to_owned(), row.member.clone())].into();
     ctx.db.write_idempotent(|tx| instances::add_keys(tx, row.id, &origin)).await
 }

@@ -23,8 +23,6 @@ use std::time::Duration;
 
 /// Locked while instances of this member are moved away or back.
 const MAINTENANCE: Object = Object::only("maintenance of this member");
-/// The key of an instance with the name of the member from which it was evacuated.
-const ORIGIN: &str = "volatile.evacuate.origin";
 /// Pause before the database is tried again while it has no quorum.
 const PAUSE: Duration = Duration::from_secs(1);
 

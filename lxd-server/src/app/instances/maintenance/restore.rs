@@ -1,6 +1,6 @@
 //! Moving the evacuated instances of this member back.
 
-use super::{Failures, MAINTENANCE, ORIGIN, report, require_state};
+use super::{Failures, MAINTENANCE, report, require_state};
 use crate::app::cluster;
 use crate::app::instances::{lock, state};
 use crate::context::Context;
@@ -11,6 +11,7 @@ use crate::host::instance;
 use crate::operations::{Progress, Task};
 use crate::peers::{Method, lookup};
 use serde_json::json;
+use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::operations::Operation;
 use shared_api::paths;
 
@@ -33,7 +34,7 @@ async fn bring_all_back(ctx: &Context, progress: &Progress) -> Result<()> {
     let name = cluster::own(ctx).await?.name;
     let mut failures = Failures::default();
     let all = ctx.db.read(|tx| instances::list(tx, None)).await?;
-    for row in all.iter().filter(|row| row.config.get(ORIGIN) == Some(&name)) {
+    for row in all.iter().filter(|row| row.config.get(EVACUATED_FROM) == Some(&name)) {
         require_state(ctx, State::Member).await?;
         report(progress, format!("Restoring \"{}\" in project \"{}\"", row.name, row.project));
         if let Err(error) = bring_back(ctx, row, &name).await {
@@ -41,8 +42,9 @@ async fn bring_all_back(ctx: &Context, progress: &Progress) -> Result<()> {
         }
     }
     // These could not be moved, and did not start with their host.
-    for row in
-        all.iter().filter(|row| row.node == ctx.node.id() && !row.config.contains_key(ORIGIN))
+    for row in all
+        .iter()
+        .filter(|row| row.node == ctx.node.id() && !row.config.contains_key(EVACUATED_FROM))
     {
         let _locked = ctx.jobs.lock([lock(row.id)]).await;
         let is_stopped = instance::container(&ctx.dir, row.id).running().is_none();
@@ -69,5 +71,5 @@ async fn bring_back(ctx: &Context, row: &Instance, own: &str) -> Result<()> {
         let path = paths::with_query(&paths::instance(&row.name), &query);
         owner.remote.perform(Method::POST, &path, json!({"migration": true})).await?;
     }
-    ctx.db.write_idempotent(|tx| instances::delete_key(tx, row.id, ORIGIN)).await
+    ctx.db.write_idempotent(|tx| instances::delete_key(tx, row.id, EVACUATED_FROM)).await
 }
