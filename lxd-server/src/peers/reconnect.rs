@@ -1,12 +1,13 @@
 //! Long work with another member that continues after an interruption of the network.
 
-use super::ConnectError;
 use super::lookup::OtherMember;
+use super::{ConnectError, Method};
 use crate::context::Context;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::limits;
 use crate::operations::Progress;
 use serde::Serialize;
+use serde_json::Value;
 use shared_api::operations::Operation;
 use shared_api::paths;
 use std::time::Duration;
@@ -22,16 +23,18 @@ pub async fn delegate(
     (path, body): (&str, &impl Serialize),
     progress: &Progress,
 ) -> Result<()> {
-    let mut operation: Operation = member.remote.post(path, body).await?;
-    let wait = paths::operation_wait(operation.id.to_string());
-    let wait = paths::with_query(&wait, &[("timeout", "1")]);
-    while !operation.status_code.is_final() {
-        if let Some(metadata) = operation.metadata {
-            progress.set_metadata(metadata);
-        }
-        operation = retry(ctx, member, || member.remote.get(&wait)).await?;
-    }
-    if operation.err.is_empty() { Ok(()) } else { Err(Error::invalid(operation.err)) }
+    follow(ctx, member, member.remote.post(path, body).await?, Some(progress)).await
+}
+
+/// Starts an operation of the public API on a member, and waits until it has succeeded.
+pub async fn perform(
+    ctx: &Context,
+    member: &OtherMember,
+    (method, path): (Method, &str),
+    body: Value,
+) -> Result<()> {
+    let started = member.remote.notify(method, path, Some(body)).await?;
+    follow(ctx, member, serde_json::from_value(started).context("read an operation")?, None).await
 }
 
 /// Repeats a short, idempotent request until the member answers it.
@@ -67,4 +70,22 @@ pub(super) async fn wait(ctx: &Context, member: &OtherMember) -> Result<()> {
             return Err(error.at(&member.remote.address));
         }
     }
+}
+
+/// Waits for the end of a member's operation.
+async fn follow(
+    ctx: &Context,
+    member: &OtherMember,
+    mut operation: Operation,
+    progress: Option<&Progress>,
+) -> Result<()> {
+    let wait = paths::operation_wait(operation.id.to_string());
+    let wait = paths::with_query(&wait, &[("timeout", "1")]);
+    while !operation.status_code.is_final() {
+        if let Some((progress, metadata)) = progress.zip(operation.metadata) {
+            progress.set_metadata(metadata);
+        }
+        operation = retry(ctx, member, || member.remote.get(&wait)).await?;
+    }
+    if operation.err.is_empty() { Ok(()) } else { Err(Error::invalid(operation.err)) }
 }

@@ -11,7 +11,6 @@ use reqwest::{Method, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use shared_api::operations::Operation;
 use shared_api::paths;
 use std::io;
 use std::sync::Arc;
@@ -118,22 +117,6 @@ impl Remote {
     /// Sends a request that only concerns the other member's part of an object.
     pub async fn notify(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value> {
         self.send(method, path, body, "lxd-cluster-notifier").await
-    }
-
-    /// Sends a request that starts an operation, and waits until it has succeeded.
-    pub async fn perform(&self, method: Method, path: &str, body: Value) -> Result<()> {
-        let started = self.notify(method, path, Some(body)).await?;
-        let id = started["id"].as_str().unwrap_or_default().to_owned();
-        // The operation can take longer than a request.
-        let limit = limits::PEER_TIMEOUT.as_secs().to_string();
-        let wait = paths::with_query(&paths::operation_wait(id), &[("timeout", &limit)]);
-        loop {
-            let current: Operation = self.get(&wait).await?;
-            if current.status_code.is_final() {
-                let is_successful = current.err.is_empty();
-                return if is_successful { Ok(()) } else { Err(Error::invalid(current.err)) };
-            }
-        }
     }
 
     /// Reserves one of the [`limits::FORWARDED_MAX`] slots for concurrent forwarded requests to this server.

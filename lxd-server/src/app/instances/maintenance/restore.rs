@@ -9,6 +9,7 @@ use crate::db::tables::members::{self, State};
 use crate::error::Result;
 use crate::host::instance;
 use crate::operations::{Progress, Task};
+use crate::peers::reconnect::perform;
 use crate::peers::{Method, lookup};
 use serde_json::json;
 use shared_api::config::instance::EVACUATED_FROM;
@@ -69,7 +70,7 @@ async fn bring_back(ctx: &Context, row: &Instance, own: &str) -> Result<()> {
         let owner = lookup::existing(ctx, row.node).await?;
         let query = [("project", row.project.as_str()), ("target", own)];
         let path = paths::with_query(&paths::instance(&row.name), &query);
-        owner.remote.perform(Method::POST, &path, json!({"migration": true})).await?;
+        perform(ctx, &owner, (Method::POST, &path), json!({"migration": true})).await?;
     }
     ctx.db.write_idempotent(|tx| instances::delete_key(tx, row.id, EVACUATED_FROM)).await
 }

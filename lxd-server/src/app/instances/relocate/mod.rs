@@ -30,7 +30,7 @@ use crate::limits;
 use crate::operations::Progress;
 use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
-use crate::peers::reconnect::delegate;
+use crate::peers::reconnect::{delegate, perform};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use shared_api::config::Devices;
@@ -189,7 +189,7 @@ async fn start_moved(ctx: &Context, id: i64) -> Result<()> {
         let owner = lookup::existing(ctx, row.node).await?;
         let query = [("project", row.project.as_str())];
         let path = paths::with_query(&paths::instance_state(&row.name), &query);
-        let start = owner.remote.perform(Method::PUT, &path, json!({"action": "start"}));
+        let start = perform(ctx, &owner, (Method::PUT, &path), json!({"action": "start"}));
         // The owner may be waiting for this job, to move the instance back.
         match timeout(limits::START_TIMEOUT, start).await.map_err(|_| owner.remote.lost())? {
             Err(error) if error.message == state::ALREADY_RUNNING => Ok(()),
