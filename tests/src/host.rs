@@ -189,6 +189,11 @@ impl Host {
         self.stdout(command.args(arguments), input)
     }
 
+    /// Returns the bytes that the host has received from the network.
+    pub fn received_bytes(&self) -> Result<u64> {
+        Ok(self.sh("cat /sys/class/net/eth0/statistics/rx_bytes")?.trim().parse()?)
+    }
+
     /// Returns the stdout of a shell command.
     pub fn sh(&self, line: &str) -> Result<String> {
         self.stdout(self.command("/bin/sh")?.args(["-c", line]), "")

@@ -229,3 +229,10 @@ pub(crate) fn fails(host: &Host, arguments: &[&str], input: &str) -> Result<Stri
     ensure!(output.status.code() == Some(1), "{arguments:?} ended with {}", output.status);
     String::from_utf8(output.stderr).context("read stderr")
 }
+
+/// Checks that a command fails with this text.
+pub(crate) fn refused<T>(result: Result<T>, text: &str) -> Result<()> {
+    let error = result.err().with_context(|| format!("no error: {text}"))?;
+    ensure!(format!("{error:#}").contains(text), "{error:#}");
+    Ok(())
+}

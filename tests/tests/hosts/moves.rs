@@ -116,11 +116,7 @@ fn a_running_instance_stops_only_for_its_last_changes() -> Result<()> {
     let sizes = ["--member", "node1:size=200MiB", "--member", "node2:size=200MiB"];
     near.lxc(&[&["storage", "create", "fast", "btrfs"][..], &sizes].concat())?;
     let exec = |line: &str| near.lxc(&["exec", "web", "--", "sh", "-c", line]);
-    let arrived = || {
-        Ok::<u64, anyhow::Error>(
-            far.sh("cat /sys/class/net/eth0/statistics/rx_bytes")?.trim().parse()?,
-        )
-    };
+    let arrived = || far.received_bytes();
     for pool in ["local", "fast"] {
         near.lxc(&["launch", "demo:busybox", "web", "--target", "node1", "--storage", pool])?;
         near.lxc(&["snapshot", "web", "first"])?;

@@ -3,6 +3,8 @@
 use anyhow::{Result, ensure};
 use tests::{cluster::Cluster, daemon::Daemon, flavour::Flavour, host::Host, rack::Rack};
 
+use crate::commands::refused;
+
 const SETUP: &str = "set -e
 lxc cluster group create gpu
 lxc cluster group assign node2 gpu
@@ -62,7 +64,5 @@ fn an_interrupted_replacement_continues_and_loses_nothing() -> Result<()> {
 }
 
 fn fails(host: &Host, members: &str, text: &str) -> Result<()> {
-    let result = host.sh(&format!("lxc cluster replace --yes {members}"));
-    ensure!(result.as_ref().is_err_and(|error| format!("{error:#}").contains(text)), "{result:?}");
-    Ok(())
+    refused(host.sh(&format!("lxc cluster replace --yes {members}")), text)
 }

@@ -15,6 +15,7 @@ use tests::{
 };
 
 use crate::backups::run;
+use crate::commands::refused;
 use crate::remotes::PASSWORD;
 
 /// The file of the block volume `local/disk`.
@@ -23,13 +24,6 @@ const DISK: &str = "/run/lxd/storage-pools/local/custom/default_disk/root.img";
 /// Takes a command without `lxc storage volume`.
 fn volume(host: &Host, client: Flavour, line: &str) -> Result<String> {
     run(host, client, &format!("storage volume {line}"))
-}
-
-/// Checks that a command fails with this text.
-fn refused(result: Result<String>, text: &str) -> Result<()> {
-    let error = result.err().with_context(|| format!("no error: {text}"))?;
-    ensure!(format!("{error:#}").contains(text), "{error:#}");
-    Ok(())
 }
 
 #[test]
@@ -267,7 +261,7 @@ fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
     volume("create local data --target node1")?;
     let file = "/run/lxd/storage-pools/local/custom/default_data/large";
     let sum = source.sh(&format!("head -c 100M /dev/urandom >{file} && md5sum {file}"))?;
-    let arrived = || received(target).ok();
+    let arrived = || target.received_bytes().ok();
     source.sh("tc qdisc add dev eth0 root tbf rate 80mbit burst 256kb latency 20ms")?;
     std::thread::scope(|scope| {
         let moved = scope.spawn(|| volume("move local/data local/data --destination-target node3"));
@@ -292,10 +286,10 @@ fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
     target.sh(&format!("truncate --size 20M {file}"))?;
     for mebibytes in [25, 3] {
         volume("snapshot local data")?;
-        let (sum, before) = (target.sh(&change)?, received(source)?);
+        let (sum, before) = (target.sh(&change)?, source.received_bytes()?);
         volume("copy local/data local/copy --refresh --destination-target node1")?;
         ensure!(source.sh(&format!("md5sum <{}", file.replace("_data", "_copy")))? == sum);
-        ensure!(received(source)? - before < mebibytes << 20);
+        ensure!(source.received_bytes()? - before < mebibytes << 20);
     }
     check_bandwidth(target, source)?;
     rack.finish()
@@ -306,19 +300,14 @@ fn check_bandwidth(sender: &Host, receiver: &Host) -> Result<()> {
     let volume = |line: &str| volume(sender, Flavour::Ours, line);
     volume("create local text --target node3")?;
     sender.sh("yes | head -c 3M >/run/lxd/storage-pools/local/custom/default_text/file")?;
-    let before = received(receiver)?;
+    let before = receiver.received_bytes()?;
     volume("copy local/text local/compressed --destination-target node1")?;
-    ensure!(received(receiver)? - before < 1 << 20);
+    ensure!(receiver.received_bytes()? - before < 1 << 20);
     sender.lxc(&["storage", "set", "local", "rsync.compression=false", "rsync.bwlimit=1MiB"])?;
     let started = Instant::now();
     volume("copy local/text local/slow --destination-target node1")?;
-    ensure!(received(receiver)? - before > 3 << 20 && started.elapsed().as_secs() >= 2);
+    ensure!(receiver.received_bytes()? - before > 3 << 20 && started.elapsed().as_secs() >= 2);
     Ok(())
-}
-
-/// Returns the bytes that a host has received from the network.
-fn received(host: &Host) -> Result<u64> {
-    Ok(host.sh("cat /sys/class/net/eth0/statistics/rx_bytes")?.trim().parse()?)
 }
 
 /// An interrupted refresh leaves the copy as it was.

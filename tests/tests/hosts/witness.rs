@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use tests::{
     cluster::{self, Cluster},
     daemon::{Daemon, LIMIT},
@@ -12,6 +12,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::refused;
+
 const FIRST_START: [&str; 3] = ["witness", "--token-file", "/run/token"];
 const HIDE: &str = "set -e; for file in $(which nft dnsmasq) /usr/lib/*/liblxc.so.1; do mount --bind /dev/null $file; done";
 
@@ -19,11 +21,8 @@ const HIDE: &str = "set -e; for file in $(which nft dnsmasq) /usr/lib/*/liblxc.s
 fn either_member_continues_with_the_witness() -> Result<()> {
     let (rack, mut daemons) = prepare("witness-votes")?;
     let [one, two, third] = &rack.hosts[..] else { anyhow::bail!("there are three") };
-    check_error(third.lxd(&["witness"], ""), "needs a valid token")?;
-    check_error(
-        third.lxd(&["witness"], &cluster::token(one, "other")?),
-        "A witness needs a token",
-    )?;
+    refused(third.lxd(&["witness"], ""), "needs a valid token")?;
+    refused(third.lxd(&["witness"], &cluster::token(one, "other")?), "A witness needs a token")?;
     // The next start rolls back the first join and completes the second one.
     for point in ["join: accepted", "join: activated"] {
         let end = Daemon::start_with(third, &FIRST_START, Some(point))?.wait_end()?;
@@ -36,7 +35,7 @@ fn either_member_continues_with_the_witness() -> Result<()> {
         let (host, survivor) = (&rack.hosts[lost], &rack.hosts[other]);
         survivor.lxc(&["profile", "create", &host.name])?;
         wait_for_leader(&rack, |leader| leader == other)?;
-        check_error(host.lxd(&["witness"], ""), "is not a witness")?;
+        refused(host.lxd(&["witness"], ""), "is not a witness")?;
         daemons.insert(lost, Daemon::start_ready(host)?);
         cluster::wait_write(host, &format!("returned-{lost}"))?;
     }
@@ -50,7 +49,7 @@ fn either_member_continues_with_the_witness() -> Result<()> {
     wait_for_leader(&rack, |leader| leader != 2)?;
 
     one.lxc(&["cluster", "remove", "node2"])?;
-    check_error(one.sh("lxc cluster remove node1"), "Only witnesses would remain")?;
+    refused(one.sh("lxc cluster remove node1"), "Only witnesses would remain")?;
     one.lxc(&["cluster", "remove", "node3"])?;
     cluster::wait_online(one, 1)?;
     rack.finish()
@@ -63,7 +62,7 @@ fn a_witness_hosts_nothing_even_after_it_has_lost_its_replica() -> Result<()> {
     rack.serve_images()?;
     let [one, two, third] = &rack.hosts[..] else { anyhow::bail!("there are three") };
     let ordinary = Daemon::start_ready(third)?;
-    check_error(cluster::join(third, third.sh("cat /run/token")?.trim()), "is for a witness")?;
+    refused(cluster::join(third, third.sh("cat /run/token")?.trim()), "is for a witness")?;
     ordinary.stop()?;
     let witness = Daemon::start_with(third, &FIRST_START, None)?;
     wait_for_vote(third)?;
@@ -84,10 +83,10 @@ fn a_witness_hosts_nothing_even_after_it_has_lost_its_replica() -> Result<()> {
         "storage volume move local/data local/data --destination-target node3",
         "network forward create blue 192.0.2.1 --target node3",
     ] {
-        check_error(one.sh(&format!("lxc {line}")), "is a witness")?;
+        refused(one.sh(&format!("lxc {line}")), "is a witness")?;
     }
-    check_error(third.sh("lxc network set blue ipv4.nat=false"), "is a witness")?;
-    check_error(one.sh("lxc cluster role remove node3 witness"), "when a member joins")?;
+    refused(third.sh("lxc network set blue ipv4.nat=false"), "is a witness")?;
+    refused(one.sh("lxc cluster role remove node3 witness"), "when a member joins")?;
 
     witness.kill()?;
     two.lxc(&["network", "delete", "blue"])?;
@@ -128,10 +127,4 @@ fn wait_for_leader(rack: &Rack, is_wanted: impl Fn(usize) -> bool) -> Result<()>
     wait_until("the expected member leads", LIMIT, || {
         is_wanted(cluster::leader(rack, &rack.hosts[2]).ok()?).then_some(())
     })
-}
-
-fn check_error<T>(result: Result<T>, text: &str) -> Result<()> {
-    let error = result.err().with_context(|| format!("no error with {text:?}"))?;
-    ensure!(format!("{error:#}").contains(text), "{error:#}");
-    Ok(())
 }
