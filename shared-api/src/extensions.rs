@@ -62,6 +62,7 @@ pub const ALL: &[&str] = &[
     "operation_description",
     "clustering",
     "event_lifecycle",
+    "storage_api_remote_volume_handling",
     "container_backup",
     "devlxd_images",
     "proxy_unix",

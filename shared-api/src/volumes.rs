@@ -95,7 +95,7 @@ pub struct VolumesPost {
 pub struct VolumeSource {
     /// `volume` or `volume/snapshot`.
     pub name: String,
-    /// `copy`, or empty for a new volume.
+    /// `copy`, `migration`, or empty for a new volume.
     #[serde(rename = "type")]
     pub kind: String,
     pub pool: String,
@@ -109,6 +109,9 @@ pub struct VolumeSource {
     /// The member of the source. It is only needed if several members have a volume of this name.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub location: String,
+    /// The URL of the operation that offers the source of a migration.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub operation: String,
 }
 
 /// A request to rename a volume, or to move it to another pool, project or member.
@@ -120,6 +123,9 @@ pub struct VolumePost {
     pub pool: String,
     /// Whether another server receives the volume.
     pub migration: bool,
+    /// The server to which a migration is pushed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<serde_json::Value>,
     pub volume_only: bool,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub project: String,

@@ -153,7 +153,9 @@ async fn rename(
     Body(request): Body<VolumePost>,
 ) -> Result<Response> {
     if request.migration {
-        return Err(Error::invalid(volumes::NO_MIGRATION));
+        return Ok(
+            Accepted(volumes::offer(&ctx, target.subject(), &request).await?).into_response()
+        );
     }
     // Without the present member in the request, the query names that.
     let member = query.target().filter(|_| !request.source.location.is_empty());

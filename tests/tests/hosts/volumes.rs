@@ -189,8 +189,13 @@ fn refresh(rack: &Rack, client: Flavour) -> Result<()> {
         owner.sh("echo four >/run/lxd/storage-pools/local/custom/default_files/phase")?;
         volume("copy local/files local/far --refresh")?;
         ensure!(phase(near, "local/custom/default_far")? == "four\n");
-        volume("delete local far")?;
+    } else {
+        volume("copy local/files local/far --target node2 --destination-target node1")?;
+        ensure!(phase(near, "local/custom-snapshots/default_far/new")? == "three\n");
+        volume("move local/far local/far --target node1 --destination-target node2")?;
+        ensure!(phase(owner, "local/custom/default_far")? == "three\n");
     }
+    volume("delete local far")?;
     volume("delete fast copy/new")?;
     volume("delete local files/new").map(drop)
 }
@@ -417,8 +422,15 @@ fn relay(near: &Host, lxd: &Host) -> Result<()> {
     );
     let phase = "cat /run/lxd/storage-pools/local/custom/default_returned/backup/phase";
     ensure!(near.sh(phase)? == "one\n");
-    let text = "missing the required \"storage_api_remote_volume_handling\" API extension";
-    refused(volume(near, Flavour::Debian, "copy local/data lxd:local/sent"), text)
+    // LXD's client needs the migration protocol for that, and keeps the original if it fails.
+    let debian = |line: &str| volume(near, Flavour::Debian, line);
+    refused(
+        debian("move lxd:local/data local:local/sent"),
+        "only migrates storage volumes within",
+    )?;
+    ensure!(debian("move local/data lxd:local/sent").is_err());
+    refused(debian("move local/data lxd:local/pushed --mode push"), "only migrates")?;
+    own("show local data").map(drop)
 }
 
 /// Creates the pool `fast` on all hosts.

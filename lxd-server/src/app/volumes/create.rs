@@ -3,7 +3,7 @@
 use super::copy::{self, Original};
 use super::data::{VolumeData, capacity, resize};
 use super::list::located;
-use super::{NO_MIGRATION, Subject, home, lock, pool, refresh};
+use super::{Subject, home, lock, migration, pool, refresh};
 use crate::app::everywhere::host_error;
 use crate::app::everywhere::pools::require_usable;
 use crate::app::instances::{self, Upload, name_lock};
@@ -50,7 +50,7 @@ pub(super) enum Origin {
 pub async fn create(
     ctx: &Context,
     subject: Subject<'_>,
-    request: VolumesPost,
+    mut request: VolumesPost,
 ) -> Result<Option<Operation>> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended.map(|()| None);
@@ -62,6 +62,9 @@ pub async fn create(
         );
         return Err(Error::invalid(text));
     }
+    if request.source.kind == "migration" {
+        request.source = migration::resolve(ctx, subject.who, request.source).await?;
+    }
     let subject = Subject { name: &request.name, ..subject };
     if let Some(copy) = refresh::find(ctx, subject, &request.source).await? {
         return refresh::refresh(ctx, subject, copy, request.source).await.map(Some);
@@ -71,7 +74,6 @@ pub async fn create(
     match request.source.kind.as_str() {
         "" => {}
         "copy" => return copy::copy(ctx, subject, draft, request.source).await.map(Some),
-        "migration" => return Err(Error::invalid(NO_MIGRATION)),
         other => return Err(Error::invalid(format_args!("Unknown source type \"{other}\""))),
     }
     build(ctx, &draft, &Origin::Empty).await?;

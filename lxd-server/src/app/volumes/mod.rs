@@ -9,6 +9,7 @@ mod copy;
 mod create;
 mod data;
 mod list;
+mod migration;
 mod refresh;
 mod relocate;
 mod snapshots;
@@ -20,6 +21,7 @@ pub use copy::{VolumeCopy, receive};
 pub use create::create;
 pub use data::{GrowVolume, RenameVolume, ResizeVolume, VolumeData, resume};
 pub use list::{get, list, located, state, url};
+pub use migration::offer;
 pub use relocate::{EndMove, relocate};
 pub use snapshots::{
     create_snapshot, delete_snapshot, follow_schedule, get_snapshot, list_snapshots,
@@ -41,9 +43,6 @@ use crate::operations::Task;
 use shared_api::config::project::VOLUMES;
 pub use shared_api::volumes::CUSTOM;
 
-/// The error for LXD's migration protocol, which its clients use for copies on other servers and members.
-pub const NO_MIGRATION: &str = "This server does not support the migration of storage volumes; \
-    use \"lxc storage volume export\" and \"lxc storage volume import\"";
 /// The error for renaming the volume of an instance.
 const RENAMED: &str = "Renaming storage volumes of type \"container\" is not allowed";
 

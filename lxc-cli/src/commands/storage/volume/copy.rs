@@ -71,6 +71,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         refresh: arguments.refresh,
         project: project.map_or("", |_| client.project()).to_owned(),
         location: found.location.clone(),
+        ..VolumeSource::default()
     };
     let kind = CUSTOM.to_owned();
     let content_type = found.content_type;
