@@ -124,6 +124,7 @@ fn a_running_instance_stops_only_for_its_last_changes() -> Result<()> {
         let stop = "touch /stopping; until [ -e /go ]; do sleep 0.05; done; echo last >/mnt/phase";
         exec(&format!("sed -i 's,exit 0,{stop}; exit 0,' /sbin/init"))?;
         let sum = exec("dd if=/dev/urandom of=/large bs=1M count=20 && md5sum /large")?;
+        near.sh("lxc snapshot web second && lxc snapshot web third")?;
         near.lxc(&["restart", "--force", "web"])?;
         let (words, before) = (["move", "web", "--stateless", "--target", "node2"], arrived()?);
         let mut moving = near.spawn(&mut near.client(Flavour::Ours, &words)?)?;
@@ -134,6 +135,8 @@ fn a_running_instance_stops_only_for_its_last_changes() -> Result<()> {
         ensure!(moving.wait()?.success());
         let stopped = arrived()? - before - running;
         ensure!(running > 20 << 20 && stopped < 2 << 20, "{pool}: {running}, then {stopped} bytes");
+        ensure!(running < 55 << 20, "{pool}: the snapshots were sent separately: {running} bytes");
+        near.lxc(&["delete", "web/second", "web/third"])?;
         ensure!(exec("md5sum /large")? == sum);
         check(&rack, "web", &format!("node2 {pool}"), "last")?;
 

@@ -100,7 +100,7 @@ impl Fetch<'_> {
             };
         }
         let host = |error: storage::Error| host_error(&error);
-        let (id, exists) = (new_id(), !self.names.contains(&None));
+        let (id, exists) = (new_id(), new.path(&pool.path()).exists());
         let format = match self.format(ctx, pool).await? {
             Format::Tar if self.parts.len() > 1 => Format::Patches,
             _ if exists => Format::Patches,

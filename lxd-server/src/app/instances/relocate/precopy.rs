@@ -123,6 +123,14 @@ pub(super) async fn fetch(
         Format::Changes => Format::Changes,
         Format::Subvolumes | Format::Tar | Format::Patches => Format::Tar,
     };
+    if let (Format::Tar, [snapshots @ .., _]) = (format, data.names)
+        && snapshots.len() > 1
+    {
+        // In a stream of their own, their common data is only sent once.
+        let (parts, purpose) = (snapshots.to_vec(), Purpose::Move(id));
+        Fetch { parts, names: snapshots, purpose, ..data }.into_volume(ctx, pool, volume).await?;
+        (data.parts, data.names) = (vec![None], &[None]);
+    }
     let mut incoming = Incoming::new(pool, volume, format).map_err(host)?;
     let received = async {
         let (mut previous, mut is_last) = (Duration::MAX, false);
