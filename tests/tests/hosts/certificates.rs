@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use tests::{
     api::Api,
     cluster::{self, Cluster},
-    daemon::{Daemon, LIMIT},
+    daemon::{self, Daemon, LIMIT},
     flavour::Flavour,
     host::Host,
     rack::Rack,
@@ -105,6 +105,26 @@ fn all_members_use_the_new_certificate_if_the_replacing_member_is_killed() -> Re
     })?;
     cluster::wait_online(third, 3)?;
     ensure!(third.lxc(&["query", "/1.0?target=node2"])?.contains("node2"));
+    rack.finish()
+}
+
+#[test]
+fn members_return_to_an_earlier_backup_when_the_certificate_is_replaced_again() -> Result<()> {
+    let mut rack = Rack::new("certificate-restored", Flavour::Ours, 2)?;
+    let rejected = "Could not rejoin the cluster";
+    rack.expect_error(rejected);
+    let mut daemons = Cluster::form(&rack)?.daemons;
+    let (first, second) = (&rack.hosts[0], &rack.hosts[1]);
+    first.lxc(&["cluster", "backup", "/run/cluster.db"])?;
+    let (certificate, key) = pair(first, "new")?;
+    let update = || first.lxc(&["cluster", "update-certificate", &certificate, &key]);
+    update()?;
+    daemons.drain(..).try_for_each(Daemon::kill)?;
+    first.lxd(&["cluster", "restore", "/run/cluster.db"], "yes\n")?;
+    let _daemons = [Daemon::start_ready(first)?, Daemon::start(second)?];
+    wait_until("node2 rejects the certificate", LIMIT, || daemon::log(second).find(rejected))?;
+    update()?;
+    cluster::wait_write(second, "restored")?;
     rack.finish()
 }
 
