@@ -43,6 +43,7 @@ pub struct DataRequest {
     pub(super) parts: Vec<Option<String>>,
     pub(super) format: Format,
     pub(super) purpose: Purpose,
+    #[serde(default)]
     is_compressed: bool,
 }
 
@@ -102,7 +103,7 @@ impl Fetch<'_> {
         let host = |error: storage::Error| host_error(&error);
         let (id, exists) = (new_id(), new.path(&pool.path()).exists());
         let format = match self.format(ctx, pool).await? {
-            Format::Tar if self.parts.len() > 1 => Format::Patches,
+            Format::Tar | Format::Subvolumes if self.parts.len() > 1 => Format::Patches,
             _ if exists => Format::Patches,
             format => format,
         };

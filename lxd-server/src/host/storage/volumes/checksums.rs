@@ -64,6 +64,11 @@ impl Checksums {
         Ok(changes)
     }
 
+    /// Makes [`Self::advance`] read all files again, even those with the same ctime.
+    pub(super) fn forget_versions(&mut self) {
+        self.0.values_mut().for_each(|file| file.version = None);
+    }
+
     /// Reads a volume, except for the files that it shares with an `earlier` snapshot.
     fn read(root: &Path, earlier: &Self, stop: &CancellationToken) -> Self {
         let mut buffer = vec![0; BLOCK_BYTES];

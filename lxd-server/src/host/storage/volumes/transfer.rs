@@ -156,6 +156,10 @@ impl Outgoing {
         let mut before = base.volume;
         for path in &self.paths {
             if format == Format::Patches {
+                // A snapshot of ZFS can have the ctime of a write to a mapped file without its data.
+                if !matches!(self.driver, Kind::Btrfs) {
+                    base.checksums.forget_versions();
+                }
                 base.send_patches(path, &mut frames).await?;
             }
             let program = match format {

@@ -43,7 +43,7 @@ pub(super) struct Stamp {
     pub(super) modified: i64,
 }
 
-/// The inode and the ctime of a file. If they are equal in two snapshots of a volume, so are the contents.
+/// The inode and the ctime of a file. If they are equal in two btrfs snapshots of a volume, so are the contents.
 pub(super) type Version = (u64, i128);
 
 impl Listing {
