@@ -130,7 +130,8 @@ fn manage_block(rack: &Rack) -> Result<()> {
     let read = format!("head -n 1 {DISK}; stat -c %s {DISK}");
     ensure!(other.sh(&read)? == format!("two\n{}\n", 11u64 << 30));
     volume("restore local disk first")?;
-    ensure!(other.sh(&read)? == format!("one\n{}\n", 10u64 << 30));
+    ensure!(other.sh(&read)? == format!("one\n{}\n", 11u64 << 30));
+    refused(volume("unset local disk size"), "Block volumes cannot be shrunk")?;
     ensure!(volume("show local disk/first")?.contains("content_type: block"));
     volume("delete local disk").map(drop)
 }
@@ -400,6 +401,13 @@ fn backups_of_volumes_are_exchanged_with_lxd() -> Result<()> {
     ensure!(near.sh(&format!("md5sum {DISK}"))? == sum);
     ensure!(near.sh(&format!("du -m {DISK}"))?.starts_with("1\t"), "the holes were filled");
     ensure!(snapshots(near, "local", "disk")? == ["empty"]);
+    own("export local disk /run/disk.tar --compression none")?;
+    for damage in ["truncate --size 1T volume-snapshots/empty.img", "ln -sf /dev/zero volume.img"] {
+        near.sh(&format!(
+            "cd /run && tar xf disk.tar && (cd backup && {damage}) && tar cSf bad.tar backup"
+        ))?;
+        refused(own("import local /run/bad.tar bad"), "is missing, or exceeds its key")?;
+    }
     rack.finish()
 }
 

@@ -1,6 +1,7 @@
 //! Backups of custom volumes, which are stored like those of instances, and volumes created from them.
 
-use super::create::{Draft, Origin, announce, build, is_block};
+use super::create::{Draft, Origin, announce, build};
+use super::data::block_size;
 use super::list::located;
 use super::snapshots::show;
 use super::{Subject, lock, task};
@@ -150,16 +151,16 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, upload: Upload) -> Res
     let name = if subject.name.is_empty() { &index.name } else { subject.name };
     let config = index.config.unwrap_or_default();
     let (mut volume, described) = (config.volume.unwrap_or_default(), config.volume_snapshots);
-    let is_block = is_block(&volume.content_type)?;
-    let last = Part { snapshot: None, first_id: forget_owners(&mut volume.config), is_block };
+    let first_id = forget_owners(&mut volume.config);
     let new = Subject { name, ..subject };
     let draft =
         Draft::new(ctx, new, volume.config, volume.description, &volume.content_type).await?;
+    let block_bytes = block_size(&draft.row(ctx.node.id()));
     let (mut parts, mut snapshots) = (Vec::new(), Vec::new());
     for mut taken in described.into_iter().filter(|taken| index.snapshots.contains(&taken.name)) {
         check_name(&taken.name)?;
         let first_id = forget_owners(&mut taken.config);
-        parts.push(Part { snapshot: Some(taken.name.clone()), first_id, is_block });
+        parts.push(Part { snapshot: Some(taken.name.clone()), first_id, block_bytes });
         snapshots.push(Snapshot {
             id: new_id(),
             volume: draft.id,
@@ -169,7 +170,7 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, upload: Upload) -> Res
             saved: SavedVolume { description: taken.description, config: taken.config },
         });
     }
-    parts.push(last);
+    parts.push(Part { snapshot: None, first_id, block_bytes });
     let origin = Origin::Backup { upload, parts, snapshots };
     let task = task("Restoring custom volume backup", subject.project);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());

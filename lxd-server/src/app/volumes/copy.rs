@@ -53,9 +53,14 @@ pub(super) async fn copy(
     source: VolumeSource,
 ) -> Result<Operation> {
     let (found, snapshot) = find_source(ctx, subject, &source).await?;
-    // Clients may omit the content type.
+    // Clients may omit the content type and the size.
     draft.is_block = found.is_block;
-    draft.config.retain(|key, _| !(found.is_block && key.starts_with("security.")));
+    if found.is_block {
+        draft.config.retain(|key, _| !key.starts_with("security."));
+        if let Some(size) = found.config.get("size") {
+            draft.config.entry("size".to_owned()).or_insert_with(|| size.clone());
+        }
+    }
     let has_snapshots = snapshot.is_none() && !source.volume_only;
     let copy = VolumeCopy { draft, source: found.id, snapshot, has_snapshots, is_move: false };
     let (own, who) = (ctx.clone(), subject.who.clone());

@@ -113,7 +113,7 @@ impl Draft {
         Ok(project)
     }
 
-    fn row(&self, node: u64) -> Volume {
+    pub(super) fn row(&self, node: u64) -> Volume {
         let Self { id, pool, project, name, description, config, is_block } = self.clone();
         let (kind, state, member) = (Kind::Custom, State::Creating, String::new());
         Volume { id, kind, pool, project, name, node, member, description, state, config, is_block }
@@ -127,7 +127,7 @@ pub(super) fn check(row: &Volume) -> Result<()> {
 }
 
 /// Returns whether the content type of a request is that of block volumes.
-pub(super) fn is_block(content_type: &str) -> Result<bool> {
+fn is_block(content_type: &str) -> Result<bool> {
     match content_type {
         "" | FILESYSTEM => Ok(false),
         BLOCK => Ok(true),

@@ -114,6 +114,11 @@ pub(super) async fn change_size(ctx: &Context, job: &mut Job, new: &table::Volum
     resize(ctx, new).await
 }
 
+/// Enlarges a block volume to its size after it has received the data of a smaller one.
+pub(super) async fn restore_size(ctx: &Context, volume: &table::Volume) -> Result<()> {
+    if volume.is_block { resize(ctx, volume).await } else { Ok(()) }
+}
+
 /// Limits the size of a volume to its key `size`.
 pub(super) async fn resize(ctx: &Context, volume: &table::Volume) -> Result<()> {
     limit(ctx, volume).await?.map_err(|error| host_error(&error))
@@ -121,8 +126,8 @@ pub(super) async fn resize(ctx: &Context, volume: &table::Volume) -> Result<()> 
 
 async fn limit(ctx: &Context, volume: &table::Volume) -> Result<Result<(), storage::Error>> {
     let pool = pool(ctx, &volume.pool).await?;
-    if volume.is_block {
-        return Ok(block::grow(&pool, &volume.on_host(), size(volume)).await);
+    if let Some(bytes) = block_size(volume) {
+        return Ok(block::grow(&pool, &volume.on_host(), bytes).await);
     }
     Ok(volumes::set_volume_size(&pool, &volume.on_host(), size(volume)).await)
 }
@@ -134,10 +139,12 @@ pub(super) fn quota(volume: &table::Volume) -> Option<u64> {
 
 /// Returns the size of a new volume's file system in bytes, for drivers that need one.
 pub(super) fn capacity(volume: &table::Volume) -> Option<u64> {
-    match volume.is_block {
-        true => Some(block::capacity(size(volume).unwrap_or(block::DEFAULT_BYTES))),
-        false => size(volume),
-    }
+    block_size(volume).map(block::capacity).or(size(volume))
+}
+
+/// Returns the size of a block volume in bytes, or `None` for other volumes.
+pub(super) fn block_size(volume: &table::Volume) -> Option<u64> {
+    volume.is_block.then(|| size(volume).unwrap_or(block::DEFAULT_BYTES))
 }
 
 fn size(volume: &table::Volume) -> Option<u64> {

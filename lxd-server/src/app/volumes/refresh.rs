@@ -1,7 +1,7 @@
 //! Bringing a copy of a volume up to date: `lxc storage volume copy --refresh`.
 
 use super::copy::{Original, find_source};
-use super::data::{capacity, quota};
+use super::data::{block_size, quota, restore_size};
 use super::snapshots::remove;
 use super::users::require_stopped_users;
 use super::{Subject, lock, pool, reload, task};
@@ -45,7 +45,7 @@ pub(super) async fn refresh(
     if found.is_block != copy.is_block {
         return Err(Error::invalid("The storage volume and its copy have different content types"));
     }
-    if copy.is_block && capacity(&found) > capacity(&copy) {
+    if block_size(&found) > block_size(&copy) {
         return Err(Error::invalid("The copy is smaller than the block volume; increase its size"));
     }
     let task = task("Copying storage volume", subject.project);
@@ -84,7 +84,8 @@ async fn replace(
         let (pool, volume) = (pool(ctx, &copy.pool).await?, copy.on_host());
         let new = Replacement::prepare(job, &pool, &volume, &original.snapshots).await?;
         original.fetch(ctx, &pool, (&volume, Some(new.name()))).await?;
-        new.activate(ctx, &pool, &original.snapshots, quota(&copy)).await
+        new.activate(ctx, &pool, &original.snapshots, quota(&copy)).await?;
+        restore_size(ctx, &copy).await
     });
     replaced.await
 }

@@ -1,7 +1,7 @@
 //! Snapshots of custom volumes, with the names, expiry dates, schedules and jobs of those of instances.
 
 use super::change::publish;
-use super::data::quota;
+use super::data::{quota, restore_size};
 use super::list::located;
 use super::users::{require_stopped_users, users_of};
 use super::{Subject, lock, pool, reload, task};
@@ -160,6 +160,7 @@ pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> 
         let new = (quota(&volume), new_id());
         let restored = host::restore_snapshot(&pool, &on_host, &taken.name, new).await;
         restored.map_err(|error| host_error(&error))?;
+        restore_size(ctx, &volume).await?;
         reached("volume: restored");
         Ok(())
     });

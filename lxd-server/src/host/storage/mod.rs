@@ -145,6 +145,9 @@ pub enum Error {
     /// The size of a block volume exceeds that of the largest possible file.
     #[error("The file system of the storage pool does not support block volumes of this size")]
     BlockTooLarge,
+    /// A backup does not match its description.
+    #[error("The data of the block volume in the backup is missing, or exceeds its key \"size\"")]
+    InvalidBlock,
     /// The driver cannot limit the size of volumes.
     #[error("Storage pool \"{0}\" cannot limit the size of volumes; use a btrfs pool")]
     NoQuota(PoolName),

@@ -15,8 +15,8 @@ pub struct Part {
     pub snapshot: Option<String>,
     /// The host's id for root in the container that used a custom volume. Its files are stored with the ids of the container.
     pub first_id: u32,
-    /// Whether it belongs to a block volume.
-    pub is_block: bool,
+    /// The size of its volume, if that is a block volume.
+    pub block_bytes: Option<u64>,
 }
 
 /// Creates a volume and its snapshots from the file of a backup. After an error, the caller deletes the parts that are
@@ -30,7 +30,7 @@ pub async fn restore_backup(
 ) -> Result<(), Error> {
     let driver = driver::of(pool)?;
     let new = unfinished(pool, &id);
-    for Part { snapshot, first_id, is_block } in parts {
+    for Part { snapshot, first_id, block_bytes } in parts {
         let (snapshot, first_id) = (snapshot.as_deref(), *first_id);
         driver.delete_volume(&new).await?;
         driver.create_volume(&new).await?;
@@ -43,8 +43,8 @@ pub async fn restore_backup(
                 let shifted = blocking(move || Ok(instance::unshift(&files))).await?;
                 shifted.map_err(Error::host("change the owners of", &new))?;
                 blocking(move || close(&root)).await?;
-            } else if *is_block {
-                backup::read_block(file, snapshot).drain(|data| block::write(&new, data)).await?;
+            } else if let Some(bytes) = *block_bytes {
+                block::extract(backup::read_block(file, snapshot), &new, bytes).await?;
             } else {
                 backup::extract_custom(file, snapshot, &new).await?;
                 let shift = move || containers::shift(&contents(&root), first_id, 0);

@@ -6,14 +6,17 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
+use tokio::time::timeout;
 
 use super::patch::{BLOCK_BYTES, is_zero};
 use super::{Volume, set_volume_size};
+use crate::host::programs::{Failed, Program, Status};
 use crate::host::storage::{Error, Pool, blocking};
+use crate::limits;
 
 /// The name of the file, as in LXD.
 pub const FILE: &str = "root.img";
-/// The size of a new volume without the key `size`, as in LXD.
+/// The size of a volume without the key `size`, as in LXD.
 pub const DEFAULT_BYTES: u64 = 10 << 30;
 /// The unit to which sizes are rounded up, as in LXD.
 const UNIT_BYTES: u64 = 8 << 10;
@@ -28,11 +31,10 @@ pub fn size(pool: &Pool, volume: &Volume) -> Option<u64> {
     fs::metadata(path(pool, volume)).ok().map(|found| found.len())
 }
 
-/// Creates or enlarges the file of a volume. Without a size, an existing file does not change.
-pub async fn grow(pool: &Pool, volume: &Volume, bytes: Option<u64>) -> Result<(), Error> {
-    let present = size(pool, volume);
-    let bytes = bytes.or(present).unwrap_or(DEFAULT_BYTES).next_multiple_of(UNIT_BYTES);
-    if present > Some(bytes) {
+/// Creates or enlarges the file of a volume.
+pub async fn grow(pool: &Pool, volume: &Volume, bytes: u64) -> Result<(), Error> {
+    let bytes = bytes.next_multiple_of(UNIT_BYTES);
+    if size(pool, volume) > Some(bytes) {
         return Err(Error::BlockShrinks);
     }
     set_volume_size(&pool.clone().with_volume_size(Some(capacity(bytes))), volume, None).await?;
@@ -51,11 +53,28 @@ pub async fn set_size(pool: &Pool, volume: &Volume, bytes: u64) -> Result<(), Er
     .await
 }
 
-/// Creates the file in the directory of a new volume, with holes instead of zeros.
-pub(super) async fn write(directory: &Path, mut data: impl AsyncRead + Unpin) -> io::Result<()> {
+/// Creates the file in the directory of a new volume of this size from the output of a program.
+pub(super) async fn extract(program: Program, directory: &Path, bytes: u64) -> Result<(), Error> {
+    let write = |data| async move {
+        timeout(limits::VOLUME_TIMEOUT, write(directory, data, bytes.next_multiple_of(UNIT_BYTES)))
+            .await?
+    };
+    match program.drain(write).await {
+        Err(Failed { status: Status::Io(error), .. })
+            if error.kind() == io::ErrorKind::InvalidData =>
+        {
+            Err(Error::InvalidBlock)
+        }
+        written => Ok(written?),
+    }
+}
+
+/// Writes between one and `limit` bytes, with holes instead of zeros.
+async fn write(directory: &Path, mut data: impl AsyncRead + Unpin, limit: u64) -> io::Result<()> {
     let mut file = tokio::fs::File::from_std(open(&directory.join(FILE))?);
     let (mut block, mut offset) = (Vec::new(), 0);
-    while (&mut data).take(BLOCK_BYTES as u64).read_to_end(&mut block).await? > 0 {
+    while offset <= limit && (&mut data).take(BLOCK_BYTES as u64).read_to_end(&mut block).await? > 0
+    {
         if !is_zero(&block) {
             file.seek(io::SeekFrom::Start(offset)).await?;
             file.write_all(&block).await?;
@@ -63,6 +82,9 @@ pub(super) async fn write(directory: &Path, mut data: impl AsyncRead + Unpin) ->
         }
         offset += block.len() as u64;
         block.clear();
+    }
+    if !(1..=limit).contains(&offset) {
+        return Err(io::ErrorKind::InvalidData.into());
     }
     file.set_len(offset).await
 }
