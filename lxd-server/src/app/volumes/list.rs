@@ -1,6 +1,6 @@
 //! Volumes as clients see them, including those of instances.
 
-use super::users::{User, users};
+use super::users::{User, users, users_of};
 use super::{Subject, home, kind, pool, reload};
 use crate::app::everywhere::host_error;
 use crate::app::projects;
@@ -39,15 +39,16 @@ pub async fn list(
                 && wanted.is_none_or(|wanted| wanted == Some(volume.kind))
                 && project.is_none_or(|project| project == volume.project)
         });
-        Ok((found, users(tx)?, snapshots::list_of_volumes(tx)?))
+        Ok((users(tx, &found)?, found, snapshots::list_of_volumes(tx)?))
     });
-    let (found, mut users, mut snapshots) = read.await?;
-    snapshots.sort_by(|a, b| a.name.cmp(&b.name));
+    let (mut users, found, mut snapshots) = read.await?;
+    snapshots.sort_by(|a, b| (a.volume, &a.name).cmp(&(b.volume, &b.name)));
     let mut all = Vec::new();
     for volume in found {
         let id = volume.id;
         let volume = show(volume, users.remove(&id).unwrap_or_default());
-        let taken = snapshots.iter().filter(|snapshot| snapshot.volume == id);
+        let first = snapshots.partition_point(|snapshot| snapshot.volume < id);
+        let taken = snapshots[first..].iter().take_while(|snapshot| snapshot.volume == id);
         let taken = Vec::from_iter(taken.map(|snapshot| show_snapshot(&volume, snapshot)));
         all.push(volume);
         all.extend(taken);
@@ -60,7 +61,7 @@ pub async fn get(ctx: &Context, subject: Subject<'_>) -> Result<Volume> {
     let node = ctx.node.id();
     let read = ctx.db.read(|tx| {
         let found = subject.find(tx, node)?;
-        let users = users(tx)?.remove(&found.id).unwrap_or_default();
+        let users = users_of(tx, found.id)?;
         Ok(show(found, users))
     });
     read.await

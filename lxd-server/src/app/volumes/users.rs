@@ -28,9 +28,8 @@ pub struct User {
     pub instance: Option<i64>,
 }
 
-/// Returns the users of custom volumes by the ids of the volumes.
-pub(super) fn users(tx: &mut Tx<'_>) -> Result<HashMap<i64, Vec<User>>> {
-    let volumes = table::list(tx)?;
+/// Returns the users of the custom volumes among these, by the ids of the volumes.
+pub(super) fn users(tx: &mut Tx<'_>, volumes: &[Volume]) -> Result<HashMap<i64, Vec<User>>> {
     let volumes = volumes.iter().filter(|volume| volume.kind == Kind::Custom);
     let mut by_name: HashMap<_, Vec<&Volume>> = HashMap::new();
     for volume in volumes {
@@ -69,7 +68,8 @@ pub(super) fn users(tx: &mut Tx<'_>) -> Result<HashMap<i64, Vec<User>>> {
 
 /// Returns the users of a custom volume.
 pub fn users_of(tx: &mut Tx<'_>, id: i64) -> Result<Vec<User>> {
-    Ok(users(tx)?.remove(&id).unwrap_or_default())
+    let volume = table::by_id(tx, id)?.filter(|volume| volume.state == State::Ready);
+    Ok(users(tx, volume.as_slice())?.remove(&id).unwrap_or_default())
 }
 
 /// Returns an error if a volume has users.
