@@ -105,8 +105,9 @@ impl<Name: AsRef<str>> Rows<Name> {
     /// Sorts the rows by their first cells, without remarks such as ` (snapshot)`, so that the
     /// snapshots of a volume follow it.
     fn sorted(mut self) -> Self {
-        let key = |cell: &String| natural(cell.split(" (").next().unwrap_or_default());
-        self.rows.sort_by_cached_key(|row| row.iter().map(key).collect::<Vec<_>>());
+        self.rows.sort_by_cached_key(|row| {
+            natural(row.iter().map(|cell| cell.split(" (").next().unwrap_or_default()))
+        });
         self
     }
 
@@ -154,19 +155,27 @@ fn csv_cell(cell: &str) -> String {
     format!("\"{}\"", cell.replace('"', "\"\""))
 }
 
-/// Returns a key that sorts `n2` before `n10`.
-fn natural(name: &str) -> Vec<(bool, u128, String)> {
-    let mut parts = Vec::new();
-    let mut rest = name;
-    while let Some(first) = rest.chars().next() {
-        let is_digit = first.is_ascii_digit();
-        let end = rest.find(|char: char| char.is_ascii_digit() != is_digit).unwrap_or(rest.len());
-        let (part, after) = rest.split_at(end);
-        let number = part.parse().unwrap_or(u128::MAX);
-        parts.push((!is_digit, if is_digit { number } else { 0 }, part.to_owned()));
-        rest = after;
+/// Returns a key that sorts `n2` before `n10`. It is flat, because separate parts need many allocations in long lists.
+fn natural<'a>(cells: impl IntoIterator<Item = &'a str>) -> Vec<u8> {
+    const END: u8 = 0;
+    const NUMBER: u8 = 1;
+    const TEXT: u8 = 2;
+    let mut key = Vec::new();
+    for cell in cells {
+        for part in cell.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()) {
+            if part[0].is_ascii_digit() {
+                let number = String::from_utf8_lossy(part).parse().unwrap_or(u128::MAX);
+                key.push(NUMBER);
+                key.extend_from_slice(&number.to_be_bytes());
+            } else {
+                key.push(TEXT);
+            }
+            key.extend_from_slice(part);
+            key.push(END);
+        }
+        key.push(END);
     }
-    parts
+    key
 }
 
 #[cfg(test)]
@@ -176,7 +185,7 @@ mod tests {
     #[test]
     fn names_sort_naturally() {
         let mut names = ["n10", "n2", "a", "10", "9", "n2b", "n", "é", "*"];
-        names.sort_by_cached_key(|name| natural(name));
+        names.sort_by_cached_key(|name| natural([*name, "next"]));
         assert_eq!(names, ["9", "10", "*", "a", "n", "n2", "n2b", "n10", "é"]);
     }
 
