@@ -29,8 +29,15 @@ pub async fn delete<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
     });
     let id = begin.await?.id;
     let path = paths::with_query(&(K::RULES.internal_url)(name), &[("id", &id.to_string())]);
-    notify::members(ctx, Task::Remove, &path).await?;
-    remove::<K>(ctx, name, Some(id)).await?;
+    let (others, own) =
+        (notify::members(ctx, Task::Remove, &path), remove::<K>(ctx, name, Some(id)));
+    if K::SHARES {
+        others.await?;
+        own.await?;
+    } else {
+        let (others, own) = tokio::join!(others, own);
+        others.and(own)?;
+    }
     ctx.db.finish_request(Ok(()), |tx| end::<K>(tx, id)).await
 }
 

@@ -22,6 +22,8 @@ pub trait ObjectKind: Send + Sync + 'static {
     const DELETE: &'static str;
     /// Whether hosts compare running objects with their keys again and again. Otherwise they only apply changes.
     const REPAIRS: bool;
+    /// Whether the parts of different members can share resources. One member then deletes its part after the others.
+    const SHARES: bool;
     /// A request to create an object.
     type Request;
     /// An object as clients see it.

@@ -48,6 +48,7 @@ impl ObjectKind for Networks {
     };
     const DELETE: &'static str = "delete network";
     const REPAIRS: bool = true;
+    const SHARES: bool = false;
     type Request = NetworksPost;
     type Shown = Network;
 

@@ -45,6 +45,7 @@ impl ObjectKind for Pools {
     };
     const DELETE: &'static str = "delete storage pool";
     const REPAIRS: bool = false;
+    const SHARES: bool = true;
     type Request = PoolsPost;
     type Shown = Pool;
 

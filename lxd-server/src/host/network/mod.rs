@@ -231,7 +231,7 @@ async fn record(running: &mut Running, check: &Check, has_passed: bool) -> Resul
     let offline = running.health.offline(&running.plan);
     if offline != running.plan.offline {
         let plan = Plan { offline, ..running.plan.clone() };
-        traffic::apply_rules(&plan).await?;
+        firewall::run(traffic::script(&plan)).await?;
         running.plan = plan;
     }
     Ok(())
@@ -297,9 +297,13 @@ async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
 }
 
 async fn apply_rules(plan: &Plan) -> Result<(), Error> {
-    firewall::apply(plan).await?;
-    tunnel::apply_rules(plan).await?;
-    traffic::apply_rules(plan).await
+    let (chains, tables) = tokio::join!(firewall::apply(plan), apply_tables(plan));
+    chains.and(tables)
+}
+
+/// Replaces the tables that only this network uses.
+async fn apply_tables(plan: &Plan) -> Result<(), Error> {
+    firewall::run(tunnel::script(plan) + &traffic::script(plan)).await
 }
 
 /// Starts dnsmasq if the network needs it. One of an earlier run is stopped.
@@ -328,12 +332,26 @@ async fn replace_plan(running: &mut Running, netlink: &Netlink, plan: Plan) -> R
 
 async fn take_down(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     orphan::stop(plan).await?;
-    firewall::remove(&plan.name).await?;
-    traffic::remove_rules(&plan.name).await?;
-    let without_tunnel = Plan { tunnel: None, external_tunnels: Vec::new(), ..plan.clone() };
-    external_tunnels::apply(netlink, &without_tunnel).await?;
-    tunnel::apply(netlink, &without_tunnel).await?;
-    tunnel::apply_rules(&without_tunnel).await?;
+    let plan = &Plan {
+        tunnel: None,
+        external_tunnels: Vec::new(),
+        traffic: Traffic::default(),
+        access: None,
+        ..plan.clone()
+    };
+    // Each removal waits until the kernel no longer uses the object, so they overlap well.
+    let (interfaces, chains, tables) = tokio::join!(
+        remove_interfaces(netlink, plan),
+        firewall::remove(&plan.name),
+        apply_tables(plan)
+    );
+    interfaces.and(chains).and(tables)
+}
+
+/// Removes the bridge with its tunnels. The plan must have no tunnels.
+async fn remove_interfaces(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    external_tunnels::apply(netlink, plan).await?;
+    tunnel::apply(netlink, plan).await?;
     match netlink.link(&plan.name).await? {
         Some(link) if link.is_bridge() => netlink.delete(&link).await,
         _ => Ok(()),

@@ -7,7 +7,7 @@ use shared_api::load_balancers::NetworkLoadBalancer;
 use shared_api::networks::{NetworkAcl, NetworkForward};
 
 use super::plan::Plan;
-use super::{Error, acls, forwards};
+use super::{acls, forwards};
 use crate::host::programs::Program;
 
 /// Forwards, load balancers and ACLs that administrators define for a network.
@@ -22,19 +22,16 @@ pub struct Traffic {
     pub acls: Vec<NetworkAcl>,
 }
 
-/// Replaces the rules of a network, or removes them if the plan has none.
-pub(super) async fn apply_rules(plan: &Plan) -> Result<(), Error> {
-    let mut script = clear(&plan.name);
+/// Returns commands that replace the rules of a network, or remove them if the plan has none.
+pub(super) fn script(plan: &Plan) -> String {
+    let table = table(&plan.name);
+    // Only existing tables can be deleted.
+    let mut script = format!("add table inet {table}\ndelete table inet {table}\n");
     if has_table(plan) {
         let chains = [forwards::chains(plan), acls::chains(plan)].concat();
-        script += &format!("table inet {} {{\n{chains}}}\n", table(&plan.name));
+        script += &format!("table inet {table} {{\n{chains}}}\n");
     }
-    run(script).await
-}
-
-/// Removes the rules of a network.
-pub(super) async fn remove_rules(network: &str) -> Result<(), Error> {
-    run(clear(network)).await
+    script
 }
 
 /// Returns whether the rules exist, or the plan has none.
@@ -50,15 +47,4 @@ fn has_table(plan: &Plan) -> bool {
 
 fn table(network: &str) -> String {
     format!("lxd_traffic_{network}")
-}
-
-/// Returns commands that delete the table. Only existing tables can be deleted.
-fn clear(network: &str) -> String {
-    let table = table(network);
-    format!("add table inet {table}\ndelete table inet {table}\n")
-}
-
-async fn run(script: String) -> Result<(), Error> {
-    Program::new("nft").args(["-f", "-"]).stdin(script).run().await?;
-    Ok(())
 }

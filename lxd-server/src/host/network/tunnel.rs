@@ -78,12 +78,6 @@ pub async fn forget_location(hwaddr: [u8; 6]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Replaces the firewall rules of the tunnel, or removes them if the plan has none.
-pub(super) async fn apply_rules(plan: &Plan) -> Result<(), Error> {
-    Program::new("nft").args(["-f", "-"]).stdin(script(plan)).run().await?;
-    Ok(())
-}
-
 /// Returns whether the rules of the tunnel exist, or the plan has no tunnel.
 pub(super) async fn has_rules(plan: &Plan) -> bool {
     let list = ["list", "table", "bridge", &table(plan)];
@@ -94,8 +88,8 @@ fn table(plan: &Plan) -> String {
     format!("lxd_tunnel_{}", plan.name)
 }
 
-/// Returns a transaction that replaces all rules.
-fn script(plan: &Plan) -> String {
+/// Returns a transaction that replaces the rules of the tunnel, or removes them if the plan has none.
+pub(super) fn script(plan: &Plan) -> String {
     let table = table(plan);
     // Only existing tables can be deleted.
     let mut script: String = ["inet", "bridge"]
