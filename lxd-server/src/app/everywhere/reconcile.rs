@@ -167,8 +167,8 @@ pub(super) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> {
 async fn start<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
     let _locked = ctx.jobs.lock([K::RULES.lock(&object.name)]).await;
     // It may have been deleted in the meantime.
-    let current = stored::<K>(ctx).await.into_iter().find(|current| current.id == object.id);
-    match current.filter(|current| exists_on(current, ctx.node.id())) {
+    let current = ctx.db.read_local(|tx| K::RULES.tables.by_name(tx, &object.name)).await?;
+    match current.filter(|current| current.id == object.id && exists_on(current, ctx.node.id())) {
         Some(current) => K::start(ctx, &HostObject::of(&current, ctx.node.id())).await,
         None => Ok(()),
     }

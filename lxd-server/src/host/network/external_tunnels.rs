@@ -76,9 +76,9 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     let wanted = plan.external_tunnels.iter().filter(|tunnel| tunnel.is_here(plan, &own));
     let mut missing: Vec<_> = wanted.collect();
     let prefix = format!("{}-", plan.name);
-    for link in netlink.links().await? {
+    for link in netlink.ports(&bridge).await? {
         let is_tunnel = matches!(link.kind, Some(InfoKind::Vxlan | InfoKind::GreTap));
-        if !is_tunnel || link.controller != Some(bridge.index) || !link.name.starts_with(&prefix) {
+        if !is_tunnel || !link.name.starts_with(&prefix) {
             continue;
         }
         let is_present = |tunnel: &&ExternalTunnel| {

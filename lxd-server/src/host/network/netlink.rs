@@ -21,6 +21,7 @@ use rtnetlink::packet_route::route::{
     RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteScope,
 };
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
+use rtnetlink::sys::AsyncSocket;
 use rtnetlink::{
     Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVxlan, RouteMessageBuilder,
 };
@@ -86,8 +87,11 @@ impl Link {
 impl Netlink {
     /// Opens a socket in the network namespace of the calling thread.
     pub(super) fn open() -> Result<Self, Error> {
-        let (connection, handle, _) =
+        let (mut connection, handle, _) =
             rtnetlink::new_connection().map_err(failed("open a netlink socket"))?;
+        // Otherwise, the kernel ignores the interface in requests for forwarding entries.
+        let strict = connection.socket_mut().socket_mut().set_netlink_get_strict_chk(true);
+        strict.map_err(failed("configure a netlink socket"))?;
         let connection = AbortOnDropHandle::new(tokio::spawn(connection));
         Ok(Self { handle, _connection: connection })
     }
@@ -106,6 +110,13 @@ impl Netlink {
     pub(super) async fn links(&self) -> Result<Vec<Link>, Error> {
         let messages = all(self.handle.link().get().execute(), "list interfaces").await?;
         Ok(messages.into_iter().map(Link::from).collect())
+    }
+
+    /// Returns the ports of a bridge.
+    pub(super) async fn ports(&self, bridge: &Link) -> Result<Vec<Link>, Error> {
+        let mut request = self.handle.link().get();
+        request.message_mut().attributes.push(LinkAttribute::Controller(bridge.index));
+        Ok(all(request.execute(), "list ports").await?.into_iter().map(Link::from).collect())
     }
 
     /// Returns the addresses of all interfaces.
@@ -198,10 +209,10 @@ impl Netlink {
 
     /// Returns the addresses to which a VXLAN interface sends packets for unknown and for all destinations.
     pub(super) async fn flood_entries(&self, link: &Link) -> Result<BTreeSet<IpAddr>, Error> {
-        let request = self.handle.neighbours().get().set_address_family(AddressFamily::Bridge);
+        let mut request = self.handle.neighbours().get().set_address_family(AddressFamily::Bridge);
+        request.message_mut().header.ifindex = link.index;
         let entries = all(request.execute(), "list forwarding entries").await?;
-        let entries = entries.iter().filter(|entry| entry.header.ifindex == link.index);
-        Ok(entries.filter_map(flood_address).collect())
+        Ok(entries.iter().filter_map(flood_address).collect())
     }
 
     pub(super) async fn add_flood_entry(&self, link: &Link, to: IpAddr) -> Result<(), Error> {

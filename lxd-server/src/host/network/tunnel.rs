@@ -43,9 +43,7 @@ impl Tunnel {
 pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     let Some(bridge) = netlink.link(&plan.name).await? else { return Ok(()) };
     let name = plan.tunnel.as_ref().map(|tunnel| interface(&plan.name, tunnel.local));
-    let links = netlink.links().await?;
-    let is_own = |link: &&Link| link.controller == Some(bridge.index) && is_port(link);
-    for port in links.iter().filter(is_own) {
+    for port in netlink.ports(&bridge).await?.iter().filter(|link| is_port(link)) {
         if Some(&port.name) != name.as_ref() {
             netlink.delete(port).await?;
         }
