@@ -174,7 +174,7 @@ const LINES: &[(Compare, &str)] = &[
     (Lines, "lxc network show lxdbr0"),
     (Lines, "lxc network show lxdbr0 --target node1"),
     (Exact, "lxc network show nope"),
-    (Exact, "lxc network create br1"),
+    (Exact, "lxc network create br1 --type macvlan"),
     (Exact, "lxc network create br1 --target node1"),
     (Exact, "lxc network create br1 --target node2"),
     (Exact, "lxc network create br1 --target node3"),

@@ -87,14 +87,8 @@ fn a_network_connects_24_instances_on_4_members() -> Result<()> {
     }
     // Another network is a separate segment, even for an address of the first.
     let address = instances::address(near, "c0")?;
-    near.lxc(&[
-        "network",
-        "create",
-        "blue",
-        "ipv4.address=10.159.0.1/24",
-        "ipv6.address=none",
-        "--all-members",
-    ])?;
+    near.lxc(&["network", "create", "blue", "ipv4.address=10.159.0.1/24", "ipv6.address=none"])?;
+    rack.hosts[1].sh("ip link show master blue | grep lxdvx")?;
     let arping = |bridge| {
         rack.hosts[1]
             .sh(&format!("busybox arping -D -f -w 1 -I {bridge} {address} | grep 'reply from'"))

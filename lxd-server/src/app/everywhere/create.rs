@@ -1,6 +1,7 @@
 //! Creation of objects. In a cluster, an object is first defined for each member and then created on all of them.
+//! Bridges need no member-specific keys, so their definition is optional.
 
-use super::kind::{ObjectKind, Rules};
+use super::kind::{ObjectKind, Rules, is_bridge};
 use super::reconcile::apply_to_host;
 use crate::context::Context;
 use crate::db::tables::members::{self, Member};
@@ -129,16 +130,21 @@ fn begin(
     let mut members = members::without_witnesses(tx)?;
     members.retain(|member| member.state != members::State::Joining);
     let Some(object) = rules.tables.by_name(tx, &requested.name)? else {
-        if members.len() > 1 {
+        if members.len() > 1 && !is_bridge(&requested.kind) {
             return Err(Error::invalid(format_args!(
                 "{} not pending on any node (use --target <node> first)",
                 rules.short
             )));
         }
+        if members.len() > 1 {
+            rules.only_shared(config)?;
+        }
         let (own, shared) = rules.split(config);
         rules.tables.insert(tx, &new(id, requested))?;
         rules.tables.set_config(tx, id, 0, &shared)?;
-        rules.tables.set_part(tx, id, node, State::Pending)?;
+        for member in &members {
+            rules.tables.set_part(tx, id, member.id, State::Pending)?;
+        }
         rules.tables.set_config(tx, id, node, &own)?;
         return Ok((id, Before::Nothing));
     };

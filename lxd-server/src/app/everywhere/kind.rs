@@ -125,7 +125,7 @@ impl HostObject {
     }
 }
 
-fn is_bridge(kind: &str) -> bool {
+pub(super) fn is_bridge(kind: &str) -> bool {
     kind == "bridge"
 }
 
