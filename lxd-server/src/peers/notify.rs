@@ -18,7 +18,8 @@ pub enum Task {
     Remove,
 }
 
-/// Notifies all other online members except witnesses, and waits until they have made the change. Returns the first error.
+/// Notifies all other online members except witnesses, and waits until they have made the change. The error has the
+/// reasons of all members that failed.
 ///
 /// `path` is the internal URL of the object. An unreachable member is only an error for [`Task::Remove`]. Changes that
 /// it missed are made when it is online again. Members that are already known to be disconnected are skipped, because
@@ -35,7 +36,11 @@ pub async fn members(ctx: &Context, task: Task, path: &str) -> Result<()> {
 pub async fn each(ctx: &Context, members: &[OtherMember], task: Task, path: &str) -> Result<()> {
     let result =
         join_all(members.iter().map(|member| notify_member(ctx, member, task, path))).await;
-    result.into_iter().collect()
+    let failure = result.into_iter().filter_map(Result::err).reduce(|mut all, next| {
+        all.message += &format!("; {}", next.message);
+        all
+    });
+    failure.map_or(Ok(()), Err)
 }
 
 /// Returns an error if a member that counts as online is not connected. Witnesses are not required.
