@@ -40,7 +40,13 @@ fn instances_reach_each_other_on_all_members() -> Result<()> {
         }
     }
     moved_instances_keep_their_address(&rack, &addresses[0])?;
+    hosts[2].sh("nft delete table inet lxd && ip address delete 10.158.0.1/24 dev lxdbr0")?;
     damage_is_repaired(&hosts[1])?;
+    wait_until("NAT and the gateway are restored", LIMIT, || {
+        hosts[2]
+            .sh("nft list table inet lxd | grep masquerade && ip address | grep 10.158.0.1/")
+            .ok()
+    })?;
     // The network does not depend on daemons.
     for daemon in cluster.daemons.drain(..) {
         daemon.kill()?;

@@ -24,9 +24,7 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
         None => sysctl::disable_ipv6(&plan.name)?,
         Some(_) => sysctl::enable_ipv6(&plan.name)?,
     }
-    netlink.configure(&link, plan.mtu, &plan.hwaddr).await?;
-    set_addresses(netlink, &link, plan).await?;
-    set_routes(netlink, &link, &plan.routes).await?;
+    configure(netlink, plan).await?;
     if plan.ipv4.as_ref().is_some_and(|v4| v4.routing) {
         sysctl::forward_ipv4()?;
     }
@@ -37,6 +35,14 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     // Adding a port may have lowered the MTU to that of the port.
     let link = find(netlink, &plan.name).await?;
     netlink.configure(&link, plan.mtu, &plan.hwaddr).await
+}
+
+/// Corrects the MTU, the addresses and the routes of the bridge, and brings it up.
+pub(super) async fn configure(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    let link = find(netlink, &plan.name).await?;
+    netlink.configure(&link, plan.mtu, &plan.hwaddr).await?;
+    set_addresses(netlink, &link, plan).await?;
+    set_routes(netlink, &link, &plan.routes).await
 }
 
 /// Removes ports from their bridge. Interfaces that no longer exist are skipped.

@@ -55,8 +55,15 @@ type Rules = Vec<Vec<Statement<'static>>>;
 
 /// Replaces the network's chains with those of the plan.
 pub(super) async fn apply(plan: &Plan) -> Result<(), Error> {
-    let rules = [nat(plan), forward(plan), input(plan), output(plan)];
-    commit(batch(&plan.name, CHAINS.into_iter().zip(rules).collect())).await
+    commit(batch(&plan.name, chains(plan))).await
+}
+
+/// Returns whether the first chain of the network exists, or the plan has none.
+pub(super) async fn has_rules(plan: &Plan) -> bool {
+    let first = chains(plan).into_iter().find(|(_, rules)| !rules.is_empty());
+    let Some((spec, _)) = first else { return true };
+    let list = ["list", "chain", "inet", TABLE, &chain(spec, &plan.name).name];
+    Program::new("nft").args(list).run().await.is_ok()
 }
 
 /// Removes the network's chains, and the table if no other network uses it.
@@ -111,6 +118,11 @@ fn batch(name: &str, chains: Vec<(Spec, Rules)>) -> Batch<'static> {
         }
     }
     batch
+}
+
+fn chains(plan: &Plan) -> Vec<(Spec, Rules)> {
+    let rules = [nat(plan), forward(plan), input(plan), output(plan)];
+    CHAINS.into_iter().zip(rules).collect()
 }
 
 fn chain((prefix, kind, hook, priority): Spec, name: &str) -> Chain<'static> {

@@ -71,13 +71,13 @@ pub struct Network {
 pub struct Running {
     plan: Plan,
     dnsmasq: Option<dnsmasq::Service>,
-    /// Time of the last check of the firewall rules.
+    /// Time of the last check of the bridge and the firewall rules.
     checked: Instant,
     /// The health of the backends of load balancers.
     health: Health,
 }
 
-/// Interval between checks of the firewall rules, which other programs may have flushed.
+/// Interval between checks of the bridge and the firewall rules, which other programs may have changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
 impl Running {
@@ -199,13 +199,8 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
     let netlink = Netlink::open()?;
     if plan == running.plan && running.is_served(&plan) {
         if running.checked.elapsed() > CHECK_INTERVAL {
+            repair(&netlink, &plan).await?;
             running.checked = Instant::now();
-            if !tunnel::has_rules(&plan).await || !traffic::has_rules(&plan).await {
-                apply_rules(&plan).await?;
-            }
-            if !plan.external_tunnels.is_empty() {
-                external_tunnels::apply(&netlink, &plan).await?;
-            }
         }
         return tunnel::apply(&netlink, &plan).await.map(|()| false);
     }
@@ -294,6 +289,18 @@ async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     apply_rules(plan).await?;
     external_tunnels::apply(netlink, plan).await?;
     tunnel::apply(netlink, plan).await
+}
+
+/// Restores the settings and the firewall rules that other programs have removed.
+async fn repair(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    let has_rules = firewall::has_rules(plan).await
+        && tunnel::has_rules(plan).await
+        && traffic::has_rules(plan).await;
+    if !has_rules {
+        apply_rules(plan).await?;
+    }
+    bridge::configure(netlink, plan).await?;
+    external_tunnels::apply(netlink, plan).await
 }
 
 async fn apply_rules(plan: &Plan) -> Result<(), Error> {
