@@ -13,7 +13,7 @@ use nftables::stmt::{Match, NAT, NATFamily, Operator, Reject, RejectType, Statem
 use nftables::types::{NfChainPolicy, NfChainType, NfFamily, NfHook, RejectCode};
 
 use super::Error;
-use super::plan::{Dhcp6, Nat, Plan};
+use super::plan::{Dhcp6, Order, Plan};
 use crate::host::programs::Program;
 
 const TABLE: &str = "lxd";
@@ -22,10 +22,12 @@ const TABLE: &str = "lxd";
 type Spec = (&'static str, NfChainType, NfHook, i32);
 
 const POSTROUTING: Spec = ("pstrt", NfChainType::NAT, NfHook::Postrouting, 100);
+/// The chain for `nat.order=after`, which LXD does not have.
+const LATE_POSTROUTING: Spec = ("pstrtlate", NfChainType::NAT, NfHook::Postrouting, 110);
 const FORWARD: Spec = ("fwd", NfChainType::Filter, NfHook::Forward, 0);
 const INPUT: Spec = ("in", NfChainType::Filter, NfHook::Input, 0);
 const OUTPUT: Spec = ("out", NfChainType::Filter, NfHook::Output, 0);
-const CHAINS: [Spec; 4] = [POSTROUTING, FORWARD, INPUT, OUTPUT];
+const CHAINS: [Spec; 5] = [POSTROUTING, LATE_POSTROUTING, FORWARD, INPUT, OUTPUT];
 
 pub(super) const ICMP_TYPES: [&str; 3] =
     ["destination-unreachable", "time-exceeded", "parameter-problem"];
@@ -121,7 +123,13 @@ fn batch(name: &str, chains: Vec<(Spec, Rules)>) -> Batch<'static> {
 }
 
 fn chains(plan: &Plan) -> Vec<(Spec, Rules)> {
-    let rules = [nat(plan), forward(plan), input(plan), output(plan)];
+    let rules = [
+        nat(plan, Order::Before),
+        nat(plan, Order::After),
+        forward(plan),
+        input(plan),
+        output(plan),
+    ];
     CHAINS.into_iter().zip(rules).collect()
 }
 
@@ -138,18 +146,18 @@ fn chain((prefix, kind, hook, priority): Spec, name: &str) -> Chain<'static> {
     }
 }
 
-fn nat(plan: &Plan) -> Rules {
+fn nat(plan: &Plan, order: Order) -> Rules {
     let v4 = plan.ipv4.as_ref().and_then(|v4| {
-        let action = match v4.nat.as_ref()? {
-            Nat::Host => Statement::Masquerade(None),
-            Nat::Address(address) => source_nat(NATFamily::IP, address.to_string()),
+        let action = match v4.nat.as_ref().filter(|nat| nat.order == order)?.address {
+            None => Statement::Masquerade(None),
+            Some(address) => source_nat(NATFamily::IP, address.to_string()),
         };
         Some(translate_outgoing("ip", v4.address.trunc().into(), action))
     });
     let v6 = plan.ipv6.as_ref().and_then(|v6| {
-        let action = match v6.nat.as_ref()? {
-            Nat::Host => Statement::Masquerade(None),
-            Nat::Address(address) => source_nat(NATFamily::IP6, address.to_string()),
+        let action = match v6.nat.as_ref().filter(|nat| nat.order == order)?.address {
+            None => Statement::Masquerade(None),
+            Some(address) => source_nat(NATFamily::IP6, address.to_string()),
         };
         Some(translate_outgoing("ip6", v6.address.trunc().into(), action))
     });

@@ -63,11 +63,19 @@ pub(super) struct V6 {
     pub(super) firewall: bool,
 }
 
-/// The source address of packets that leave the network: that of the host, or a given one.
+/// The translation of the source address of packets that leave the network.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Nat<A> {
-    Host,
-    Address(A),
+pub(super) struct Nat<A> {
+    /// `None` for the address of the host.
+    pub(super) address: Option<A>,
+    pub(super) order: Order,
+}
+
+/// The position of NAT rules, relative to those that the host already has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Order {
+    Before,
+    After,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -294,7 +302,11 @@ impl<'a> Config<'a> {
         if !self.get(key).is_some_and(is_true) {
             return Ok(None);
         }
-        Ok(Some(self.parsed(address)?.map_or(Nat::Host, Nat::Address)))
+        let order = match self.get(&format!("{key}.order")) {
+            Some("after") => Order::After,
+            _ => Order::Before,
+        };
+        Ok(Some(Nat { address: self.parsed(address)?, order }))
     }
 
     fn ranges<A: FromStr>(&self, key: &'static str) -> Result<Vec<(A, A)>, Error> {
@@ -373,7 +385,7 @@ mod tests {
         assert_eq!(default.nat, None);
         let changed = v4("ipv4.dhcp=false ipv4.routing=no ipv4.firewall=0 ipv4.nat=on");
         assert!(changed.dhcp.is_none() && !changed.routing && !changed.firewall);
-        assert_eq!(changed.nat, Some(Nat::Host));
+        assert_eq!(changed.nat, Some(Nat { address: None, order: Order::Before }));
     }
 
     #[test]
