@@ -11,6 +11,7 @@ use crate::caller::Caller;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance};
+use crate::db::tables::objects::NETWORKS;
 use crate::db::tables::references;
 use crate::error::{Error, Result};
 use crate::host::network::InstanceRules;
@@ -52,7 +53,13 @@ pub(super) async fn prepare_networks(
     ctx: &Context,
     instance: &host::instance::Instance,
 ) -> Result<()> {
-    let leases = instance.leases().map_err(|error| host_error(&error))?;
+    let mut leases = instance.leases().map_err(|error| host_error(&error))?;
+    for lease in &mut leases {
+        let found = ctx.db.read_local(|tx| NETWORKS.by_name(tx, &lease.network)).await?;
+        if found.is_some_and(|found| network::has_dynamic_names(&found.config)) {
+            lease.name = None;
+        }
+    }
     network::set_leases(&ctx.dir, instance.id, &leases).map_err(|error| host_error(&error))?;
     let rules = instance.rules().map_err(|error| host_error(&error))?;
     let set = network::set_rules(&ctx.dir, instance.id, &rules).await;

@@ -55,7 +55,7 @@ pub(super) fn leases(instance: &Instance) -> Result<Vec<Lease>, Error> {
                 instance: instance.id,
                 device: name.clone(),
                 hwaddr,
-                name: instance.name.clone(),
+                name: Some(instance.name.clone()),
                 addresses: address("ipv4.address")
                     .map(str::to_owned)
                     .into_iter()

@@ -23,8 +23,8 @@ pub struct Lease {
     /// The name of the device.
     pub device: String,
     pub hwaddr: String,
-    /// The name of the instance, which resolves to its address.
-    pub name: String,
+    /// The name of the instance, which resolves to its address. With `None`, the DHCP client chooses a name.
+    pub name: Option<String>,
     /// The fixed addresses. IPv6 addresses are in brackets.
     pub addresses: Vec<String>,
 }
@@ -36,9 +36,10 @@ pub fn set_leases(root: &Path, instance: i64, leases: &[Lease]) -> Result<(), Er
     for Lease { network, device, hwaddr, name, addresses, .. } in leases {
         let directory = networks.join(network).join(DIRECTORY);
         if directory.is_dir() {
-            let addresses: String = addresses.iter().map(|address| format!(",{address}")).collect();
+            let fields: String =
+                addresses.iter().chain(name).map(|field| format!(",{field}")).collect();
             let path = directory.join(format!("{instance}.{}", device.replace('/', "-")));
-            wanted.push((path, format!("{hwaddr}{addresses},{name}\n")));
+            wanted.push((path, format!("{hwaddr}{fields}\n")));
         }
     }
     let prefix = format!("{instance}.");

@@ -99,10 +99,12 @@ pub(super) enum Dhcp6 {
     },
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Dns {
     /// Whether the DNS server resolves names of this network.
     pub(super) names: bool,
+    /// Whether instances can register names by DHCP. A change affects their leases.
+    pub(super) is_dynamic: bool,
     pub(super) domain: String,
     /// The search domains that DHCP announces; empty for `domain`.
     pub(super) search: String,
@@ -130,6 +132,7 @@ impl Plan {
             ports: config.list("bridge.external_interfaces").map(str::to_owned).collect(),
             dns: Dns {
                 names: config.get("dns.mode") != Some("none"),
+                is_dynamic: has_dynamic_names(&network.config),
                 domain: config.get("dns.domain").unwrap_or("lxd").to_owned(),
                 search: config.get("dns.search").unwrap_or_default().to_owned(),
             },
@@ -153,7 +156,7 @@ impl Plan {
             ipv4: None,
             ipv6: None,
             ports: Vec::new(),
-            dns: Dns { names: false, domain: String::new(), search: String::new() },
+            dns: Dns::default(),
             tunnel: None,
             external_tunnels: Vec::new(),
             routes: Vec::new(),
@@ -202,6 +205,11 @@ impl Plan {
 pub fn ipv4_ranges(config: &Map) -> Vec<(Ipv4Addr, Ipv4Addr)> {
     let Ok(Some(v4)) = v4(&Config(config)) else { return Vec::new() };
     v4.dhcp.map_or_else(|| default_range_v4(v4.address), |dhcp| dhcp.ranges)
+}
+
+/// Returns whether instances can register names by DHCP.
+pub fn has_dynamic_names(config: &Map) -> bool {
+    Config(config).get("dns.mode") == Some("dynamic")
 }
 
 fn v4(config: &Config) -> Result<Option<V4>, Error> {
