@@ -1,7 +1,8 @@
 //! The keys of instances, as far as profiles may set them.
 
 use super::check::{
-    any, ensure, expiry, hwaddr, interface, ipv4, is_true, number, priority, reject, size, uint32,
+    any, ensure, expiry, hwaddr, interface, ipv4, ipv6, is_true, number, priority, reject, size,
+    uint32,
 };
 use super::keys::Type::{Boolean, Integer, OneOf, Size, Text};
 use super::keys::{Key, Problem, key, validate as check_keys};
@@ -111,6 +112,7 @@ const OWN_KEYS: &[Key] = &[
     key("volatile.*.host_name", Text(interface), "", "Name of a network interface on the host"),
     key("volatile.*.hwaddr", Text(hwaddr), "", "MAC address of a network interface"),
     key("volatile.*.ipv4.address", Text(ipv4), "", "IPv4 address of a network interface"),
+    key("volatile.*.ipv6.address", Text(ipv6), "", "Address from stateful DHCPv6"),
     key("volatile.*.name", Text(interface), "", "Name of a network interface in the instance"),
     key("volatile.base_image", Text(any), "", "Fingerprint of the image"),
     key("volatile.cloud-init.instance-id", Text(any), "", "Instance ID for cloud-init"),

@@ -81,7 +81,10 @@ fn own_choice(
     network: &str,
     present: Option<&str>,
 ) -> Result<Option<Ipv4Addr>> {
-    let used = addresses::used(tx, Owner::Member(node))?;
+    let used = addresses::used(tx, "ipv4", Owner::Member(node))?;
     let config = NETWORKS.by_name(tx, network)?.map(|found| found.config).unwrap_or_default();
-    Ok(choose(&config, &used, &format!("member {node} {network}"), present))
+    match choose(&config, "ipv4", &used, &format!("member {node} {network}"), present) {
+        Some(IpAddr::V4(address)) => Ok(Some(address)),
+        _ => Ok(None),
+    }
 }

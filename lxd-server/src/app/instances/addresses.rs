@@ -8,35 +8,52 @@ use crate::db::tables::addresses::{self, Owner};
 use crate::db::tables::objects::NETWORKS;
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
-use crate::host::network::ipv4_ranges;
+use crate::host::network::address_ranges;
 use sha2::{Digest, Sha256};
 use shared_api::config::nic::bridge;
 use shared_api::config::{Devices, Map, device, is_true};
 use std::collections::HashSet;
 
-/// Chooses the MAC and IPv4 addresses of network interfaces that have none. They stay the same until the interface is
+/// The families of addresses, as keys and messages name them.
+const FAMILIES: [(&str, &str); 2] = [("ipv4", "IPv4"), ("ipv6", "IPv6")];
+
+/// Chooses the MAC and IP addresses of network interfaces that have none. They stay the same until the interface is
 /// removed, or the subnet of its network changes.
 pub(super) fn add(tx: &mut Tx<'_>, id: i64, config: &mut Map, devices: &Devices) -> Result<()> {
     config.retain(|key, _| {
         let key = key.strip_prefix("volatile.").unwrap_or_default();
-        let name = key.strip_suffix(".hwaddr").or(key.strip_suffix(".ipv4.address"));
+        let name = [".hwaddr", ".ipv4.address", ".ipv6.address"]
+            .iter()
+            .find_map(|end| key.strip_suffix(end));
         name.is_none_or(|name| devices.contains_key(name))
     });
-    let mut used: Option<HashSet<_>> = None;
-    for (name, nic) in devices.iter().filter(|(_, nic)| device::get(nic, "type") == Some("nic")) {
-        let owner = format!("{id} {name}");
+    for (name, nic) in nics(devices) {
         let key = format!("volatile.{name}.hwaddr");
         if device::get(nic, "hwaddr").is_none() && !config.contains_key(&key) {
-            config.insert(key, choose_hwaddr(tx, id, &owner)?);
+            config.insert(key, choose_hwaddr(tx, id, &format!("{id} {name}"))?);
         }
-        let key = format!("volatile.{name}.ipv4.address");
+    }
+    FAMILIES.iter().try_for_each(|(family, _)| add_family(tx, id, family, config, devices))
+}
+
+fn add_family(
+    tx: &mut Tx<'_>,
+    id: i64,
+    family: &'static str,
+    config: &mut Map,
+    devices: &Devices,
+) -> Result<()> {
+    let mut used: Option<HashSet<_>> = None;
+    for (name, nic) in nics(devices) {
+        let owner = format!("{id} {name}");
+        let key = format!("volatile.{name}.{family}.address");
         let former = config.remove(&key);
-        let Some(network) = network(tx, nic)? else { continue };
+        let Some(network) = network(tx, family, nic)? else { continue };
         let used = match &mut used {
             Some(used) => used,
-            none => none.insert(addresses::used(tx, Owner::Instance(id))?),
+            none => none.insert(addresses::used(tx, family, Owner::Instance(id))?),
         };
-        if let Some(address) = choose(&network, used, &owner, former.as_deref()) {
+        if let Some(address) = choose(&network, family, used, &owner, former.as_deref()) {
             used.insert(address);
             config.insert(key, address.to_string());
         }
@@ -46,7 +63,7 @@ pub(super) fn add(tx: &mut Tx<'_>, id: i64, config: &mut Map, devices: &Devices)
 
 /// Returns whether all network interfaces have a MAC and an IPv4 address.
 pub(super) fn are_complete(config: &Map, devices: &Devices) -> bool {
-    devices.iter().filter(|(_, nic)| device::get(nic, "type") == Some("nic")).all(|(name, nic)| {
+    nics(devices).all(|(name, nic)| {
         ["hwaddr", "ipv4.address"].iter().all(|key| {
             device::get(nic, key).is_some()
                 || config.contains_key(&format!("volatile.{name}.{key}"))
@@ -56,16 +73,22 @@ pub(super) fn are_complete(config: &Map, devices: &Devices) -> bool {
 
 /// Returns an error if a network has no address left for an interface.
 pub(super) fn require(tx: &mut Tx<'_>, config: &Map, devices: &Devices) -> Result<()> {
-    for (name, nic) in devices.iter().filter(|(_, nic)| device::get(nic, "type") == Some("nic")) {
-        let assigns = network(tx, nic)?.is_some_and(|network| !ipv4_ranges(&network).is_empty());
-        if assigns && !config.contains_key(&format!("volatile.{name}.ipv4.address")) {
-            return Err(Error::invalid(format_args!(
-                "The network of device \"{name}\" has no free IPv4 address. Enlarge its subnet \
-                 (ipv4.address) or ipv4.dhcp.ranges"
-            )));
+    for (name, nic) in nics(devices) {
+        for (family, word) in FAMILIES {
+            let key = format!("volatile.{name}.{family}.address");
+            if !config.contains_key(&key) && network(tx, family, nic)?.is_some() {
+                return Err(Error::invalid(format_args!(
+                    "The network of device \"{name}\" has no free {word} address. Enlarge its subnet \
+                     ({family}.address) or {family}.dhcp.ranges"
+                )));
+            }
         }
     }
     Ok(())
+}
+
+fn nics(devices: &Devices) -> impl Iterator<Item = (&String, &Map)> {
+    devices.iter().filter(|(_, nic)| device::get(nic, "type") == Some("nic"))
 }
 
 /// Returns a MAC address that no other instance has.
@@ -81,12 +104,17 @@ fn choose_hwaddr(tx: &mut Tx<'_>, id: i64, owner: &str) -> Result<String> {
 }
 
 /// Returns the configuration of the network that assigns an address to an interface, if any does.
-fn network(tx: &mut Tx<'_>, nic: &Map) -> Result<Option<Map>> {
-    let Some(name) = bridge(nic).filter(|_| device::get(nic, "ipv4.address").is_none()) else {
+fn network(tx: &mut Tx<'_>, family: &str, nic: &Map) -> Result<Option<Map>> {
+    let Some(name) =
+        bridge(nic).filter(|_| device::get(nic, &format!("{family}.address")).is_none())
+    else {
         return Ok(None);
     };
     let found = NETWORKS.by_name(tx, name)?.map(|network| network.config);
-    Ok(found.filter(|config| device::get(config, "ipv4.dhcp").is_none_or(is_true)))
+    Ok(found.filter(|config| {
+        device::get(config, &format!("{family}.dhcp")).is_none_or(is_true)
+            && !address_ranges(config, family).is_empty()
+    }))
 }
 
 /// Returns an instance whose interfaces have valid addresses. Without a majority, it keeps those that it has.

@@ -26,8 +26,7 @@ pub fn addresses_on(tx: &mut Tx<'_>, node: u64, network: &Object) -> Result<Hash
     Ok(found)
 }
 
-/// Returns the addresses that a project's instances have on a network. Those from stateful DHCPv6 are only known if they
-/// are fixed.
+/// Returns the addresses that a project's instances have on a network.
 pub fn leases(tx: &mut Tx<'_>, project: &str, network: &Object) -> Result<Vec<NetworkLease>> {
     let mut leases = Vec::new();
     let rows = instances::list(tx, Some(project))?;

@@ -1,10 +1,10 @@
-//! IPv4 addresses of network interfaces and members, which are stored as configuration keys.
+//! IP addresses of network interfaces and members, which are stored as configuration keys.
 
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
-use sqlx::Row;
+use sqlx::{AssertSqlSafe, Row};
 use std::collections::HashSet;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 /// The key with the address of a member in a network.
 pub const MEMBER_KEY: &str = "volatile.network.ipv4.address";
@@ -16,21 +16,22 @@ pub enum Owner {
     Member(u64),
 }
 
-/// Returns all addresses that are assigned automatically or fixed, except those of `owner`.
-pub fn used(tx: &mut Tx<'_>, owner: Owner) -> Result<HashSet<Ipv4Addr>> {
+/// Returns all addresses of a family (`ipv4` or `ipv6`) that are assigned automatically or fixed, except those of `owner`.
+pub fn used(tx: &mut Tx<'_>, family: &'static str, owner: Owner) -> Result<HashSet<IpAddr>> {
     let (instance, member) = match owner {
         Owner::Instance(id) => (id, 0),
         Owner::Member(id) => (0, id.cast_signed()),
     };
-    let select = sqlx::query(
+    // SQLite only uses the index of the addresses if the pattern is a literal.
+    let select = sqlx::query(AssertSqlSafe(format!(
         "SELECT value FROM instances_config
-            WHERE key GLOB 'volatile.*.ipv4.address' AND instance_id <> ?1
+            WHERE key GLOB 'volatile.*.{family}.address' AND instance_id <> ?1
         UNION ALL SELECT value FROM instances_devices_config
             JOIN instances_devices ON id = instance_device_id
-            WHERE key = 'ipv4.address' AND instance_id <> ?1
-        UNION ALL SELECT value FROM profiles_devices_config WHERE key = 'ipv4.address'
+            WHERE key = '{family}.address' AND instance_id <> ?1
+        UNION ALL SELECT value FROM profiles_devices_config WHERE key = '{family}.address'
         UNION ALL SELECT value FROM networks_config WHERE key = ?3 AND node_id <> ?2",
-    );
+    )));
     let rows = tx.fetch_all(select.bind(instance).bind(member).bind(MEMBER_KEY));
     let rows = rows.context("read the addresses")?;
     Ok(rows.iter().filter_map(|row| row.get::<&str, _>(0).parse().ok()).collect())

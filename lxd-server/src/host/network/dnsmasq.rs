@@ -270,6 +270,10 @@ fn v6_args(args: &mut Vec<String>, plan: &Plan, v6: &V6) {
     match &v6.dhcp {
         Dhcp6::Off => range(format!("::,constructor:{},ra-only", plan.name)),
         Dhcp6::Stateless => range(format!("::,constructor:{},ra-stateless,ra-names", plan.name)),
+        // As with IPv4, the addresses are in the database.
+        Dhcp6::Stateful { expiry, .. } if plan.tunnel.is_some() => {
+            range(format!("{},static,{},{expiry}", v6.address.network(), v6.address.prefix_len()));
+        }
         Dhcp6::Stateful { ranges, expiry } => {
             let length = v6.address.prefix_len();
             ranges.iter().for_each(|(from, to)| range(format!("{from},{to},{length},{expiry}")));

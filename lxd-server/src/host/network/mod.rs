@@ -33,7 +33,7 @@ pub use interfaces::{Address, Bridge, Counters, Interface, State, addresses, int
 pub use leases::{Lease, remove_leases, set_leases};
 pub use load_balancers::{CheckedPort, all_backends, checked_ports};
 pub use names::set_names;
-pub use plan::{has_dynamic_names, ipv4_ranges, parse_hwaddr};
+pub use plan::{address_ranges, has_dynamic_names, parse_hwaddr};
 pub use supervisor::Networks;
 pub use traffic::Traffic;
 pub use tunnel::{Tunnel, forget_location};

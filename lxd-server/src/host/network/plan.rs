@@ -1,7 +1,7 @@
 //! The desired state of a network on this host, parsed from its configuration.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -201,10 +201,18 @@ impl Plan {
     }
 }
 
-/// Returns the ranges from which members and instances of a network receive their IPv4 addresses.
-pub fn ipv4_ranges(config: &Map) -> Vec<(Ipv4Addr, Ipv4Addr)> {
-    let Ok(Some(v4)) = v4(&Config(config)) else { return Vec::new() };
-    v4.dhcp.map_or_else(|| default_range_v4(v4.address), |dhcp| dhcp.ranges)
+/// Returns the ranges from which the database assigns the addresses of a family, `ipv4` or `ipv6`.
+pub fn address_ranges(config: &Map, family: &str) -> Vec<(IpAddr, IpAddr)> {
+    match (family, v4(&Config(config)), v6(&Config(config))) {
+        ("ipv4", Ok(Some(v4)), _) => {
+            let ranges = v4.dhcp.map_or_else(|| default_range_v4(v4.address), |dhcp| dhcp.ranges);
+            ranges.into_iter().map(|(from, to)| (from.into(), to.into())).collect()
+        }
+        ("ipv6", _, Ok(Some(V6 { dhcp: Dhcp6::Stateful { ranges, .. }, .. }))) => {
+            ranges.into_iter().map(|(from, to)| (from.into(), to.into())).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// Returns whether instances can register names by DHCP.

@@ -163,7 +163,7 @@ async fn index(
     // LXD rejects keys that it does not know. The restored instance receives new addresses.
     let configs = snapshots.iter_mut().map(|snapshot| &mut snapshot.config);
     for config in configs.chain([&mut container.config]) {
-        config.retain(|key, _| !key.ends_with(".ipv4.address"));
+        config.retain(|key, _| !key.ends_with(".ipv4.address") && !key.ends_with(".ipv6.address"));
     }
     let pending = instance::pending_templates(&on_host.volume).context("read the templates")?;
     container.config.extend(pending.map(|event| ("volatile.apply_template".to_owned(), event)));
