@@ -2,7 +2,7 @@
 
 use super::acl::ACTIONS;
 use super::check::{
-    self, Cidr, any, ensure, hwaddr, interface, ip, ipv4, ipv6, list, mtu, one_of, reject,
+    self, Cidr, any, ensure, hwaddr, interface, ip, ipv4, ipv6, list, mtu, one_of, reject, vlan,
 };
 use super::keys::Type::{Boolean, OneOf, Text};
 use super::keys::{Key, Problem, Scope, key, unsupported, validate as check_keys};
@@ -83,25 +83,28 @@ const UNSUPPORTED: &[Key] = &[
     unsupported("maas.subnet.ipv6"),
 ];
 
+const GVRP: Key = key("gvrp", Boolean, "false", "Whether to register the VLAN with GVRP");
+const VLAN: Key = key("vlan", Text(vlan), "", "VLAN on the parent to connect the instances to");
+
 /// The keys of networks of type `macvlan`.
 pub const MACVLAN: &[Key] = &[
+    GVRP,
     key("mtu", Text(mtu), "", "MTU of the instances' interfaces, instead of the parent's"),
     key("parent", Text(interface), "", "Interface on the host").local(),
     key("user.*", Text(any), "", "Free text"),
+    VLAN,
 ];
 
-const MACVLAN_UNSUPPORTED: &[Key] = &[
-    unsupported("gvrp"),
-    unsupported("maas.subnet.ipv4"),
-    unsupported("maas.subnet.ipv6"),
-    unsupported("vlan"),
-];
+const MACVLAN_UNSUPPORTED: &[Key] =
+    &[unsupported("maas.subnet.ipv4"), unsupported("maas.subnet.ipv6")];
 
 /// The keys of networks of type `physical`.
 pub const PHYSICAL: &[Key] = &[
+    GVRP,
     key("mtu", Text(mtu), "", "MTU of the interface while an instance uses it"),
     key("parent", Text(interface), "", "Interface on the host").local(),
     key("user.*", Text(any), "", "Free text"),
+    VLAN,
 ];
 
 /// Only networks of type `ovn` use most of these.
@@ -110,7 +113,6 @@ const PHYSICAL_UNSUPPORTED: &[Key] = &[
     unsupported("bgp.peers.*.asn"),
     unsupported("bgp.peers.*.password"),
     unsupported("dns.nameservers"),
-    unsupported("gvrp"),
     unsupported("ipv4.gateway"),
     unsupported("ipv4.ovn.ranges"),
     unsupported("ipv4.routes"),
@@ -122,7 +124,6 @@ const PHYSICAL_UNSUPPORTED: &[Key] = &[
     unsupported("maas.subnet.ipv4"),
     unsupported("maas.subnet.ipv6"),
     unsupported("ovn.ingress_mode"),
-    unsupported("vlan"),
 ];
 
 /// Returns whether a member connects its bridge to those of the other members. External interfaces may already do that,

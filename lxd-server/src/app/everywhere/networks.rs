@@ -1,7 +1,7 @@
 //! The specific rules and functions for networks.
 
 use super::create::Requested;
-use super::kind::{HostObject, ObjectKind, Rules, host_error};
+use super::kind::{HostObject, ObjectKind, Rules, exists_on, host_error};
 use super::traffic::traffic;
 use super::tunnel::tunnel;
 use super::update::Update;
@@ -13,7 +13,7 @@ use crate::db::Tx;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::references;
 use crate::error::{Error, Kind, Result};
-use crate::host::network::{self, Interface, Traffic};
+use crate::host::network::{self, Interface, Traffic, Vlan};
 use crate::jobs::{Job, Undo};
 use serde::{Deserialize, Serialize};
 use shared_api::config::{self, Map, device};
@@ -116,6 +116,17 @@ impl ObjectKind for Networks {
         Ok(update)
     }
 
+    /// Rejects changes of the VLAN, because running instances would lose their interfaces with the former one.
+    fn check_update(before: &Object, after: &Object) -> Result<()> {
+        let vlan = |network: &Object, node| Vlan::of(&network.name, &network.config_on(node));
+        let changes = |node| exists_on(before, node) && vlan(before, node) != vlan(after, node);
+        if before.parts.iter().any(|part| changes(part.node)) {
+            let text = "The VLAN of a network (\"vlan\", \"gvrp\" and \"parent\") cannot change; create another network";
+            return Err(Error::invalid(text));
+        }
+        Ok(())
+    }
+
     /// Checks that the ACLs and DNS zones exist, that parents are free, and that the targets of forwards and load balancers are
     /// in the subnets of the network.
     fn check_references(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
@@ -139,6 +150,10 @@ impl ObjectKind for Networks {
     }
 
     async fn create(ctx: &Context, network: &HostObject) -> Result<()> {
+        if let Some(vlan) = Vlan::of(&network.name, &network.config) {
+            vlan.create().await.map_err(|error| host_error(&error))?;
+            return Self::start(ctx, network).await;
+        }
         if !has_bridge(network) {
             return check_parent(network).await;
         }
@@ -146,6 +161,9 @@ impl ObjectKind for Networks {
     }
 
     async fn start(ctx: &Context, network: &HostObject) -> Result<()> {
+        if let Some(vlan) = Vlan::of(&network.name, &network.config) {
+            return start_vlan(&vlan, &network.kind).await.map_err(|error| host_error(&error));
+        }
         match network.kind.as_str() {
             // While an instance uses the interface, the host does not have it.
             "physical" => return Ok(()),
@@ -162,6 +180,9 @@ impl ObjectKind for Networks {
     }
 
     async fn delete(ctx: &Context, network: &HostObject) -> Result<()> {
+        if let Some(vlan) = Vlan::of(&network.name, &network.config) {
+            return vlan.delete().await.map_err(|error| host_error(&error));
+        }
         ctx.networks.delete(&separate(ctx, network)?).await.map_err(|error| host_error(&error))
     }
 
@@ -194,7 +215,7 @@ fn has_bridge(network: &HostObject) -> bool {
     ["", "bridge"].contains(&network.kind.as_str())
 }
 
-/// Checks that no other network uses the interface of one of type `physical` on any member.
+/// Checks that no other network uses the interface of one of type `physical` on any member, except with another VLAN.
 fn check_exclusive_parent(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     if network.kind != "physical" {
         return Ok(());
@@ -204,7 +225,10 @@ fn check_exclusive_parent(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
         let Some(parent) = device::get(&part.config, "parent") else { continue };
         let uses_it = |other: &Object| {
             let config = other.config_on(part.node);
-            other.id != network.id && device::get(&config, "parent") == Some(parent)
+            let vlans = network.config.get("vlan").zip(config.get("vlan"));
+            other.id != network.id
+                && vlans.is_none_or(|(own, other)| own == other)
+                && device::get(&config, "parent") == Some(parent)
         };
         if others.iter().any(uses_it) {
             return Err(Error::invalid(format_args!(
@@ -213,6 +237,15 @@ fn check_exclusive_parent(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
         }
     }
     Ok(())
+}
+
+async fn start_vlan(vlan: &Vlan, kind: &str) -> Result<(), network::Error> {
+    match vlan.create().await {
+        // An instance may have the interface, and brings it up.
+        Ok(()) | Err(network::Error::VlanInUse(..)) if kind == "physical" => Ok(()),
+        Ok(()) => vlan.activate().await,
+        failed => failed,
+    }
 }
 
 async fn check_parent(network: &HostObject) -> Result<()> {

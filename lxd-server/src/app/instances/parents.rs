@@ -4,6 +4,7 @@ use super::expand::Expanded;
 use crate::context::Context;
 use crate::db::tables::objects::NETWORKS;
 use crate::error::Result;
+use crate::host::network::Vlan;
 use shared_api::config::device::get;
 use shared_api::config::{Map, device};
 
@@ -18,7 +19,11 @@ pub(super) async fn resolve(ctx: &Context, found: Expanded) -> Result<Expanded> 
         for nic in found.devices.values_mut() {
             let Some(name) = get(nic, "network") else { continue };
             if let Some(network) = NETWORKS.by_name(tx, name)?.filter(|one| one.kind != "bridge") {
-                on_parent(nic, &network.kind, &network.config_on(node));
+                let config = network.config_on(node);
+                on_parent(nic, &network.kind, &config);
+                if let Some(vlan) = Vlan::of(&network.name, &config) {
+                    nic.insert("parent".to_owned(), vlan.name);
+                }
             }
         }
         Ok(found)

@@ -24,6 +24,7 @@ mod supervisor;
 mod sysctl;
 mod traffic;
 mod tunnel;
+mod vlan;
 
 pub use address::{autoconfigured, choose, fill};
 pub use conflicts::{check, check_parent, check_subnets};
@@ -37,6 +38,7 @@ pub use plan::{address_ranges, has_dynamic_names, parse_hwaddr};
 pub use supervisor::Networks;
 pub use traffic::Traffic;
 pub use tunnel::{Tunnel, forget_location};
+pub use vlan::Vlan;
 
 use std::io;
 use std::net::IpAddr;
@@ -112,6 +114,9 @@ pub enum Error {
     /// The parent of a network does not exist.
     #[error("Parent interface {0:?} not found")]
     NoParent(String),
+    /// The parent already has an interface for this VLAN.
+    #[error("VLAN {0} of {1:?} already has an interface; use that as the parent, without \"vlan\"")]
+    VlanInUse(u16, String),
     /// An external interface has addresses or belongs to another bridge.
     #[error("Only unconfigured network interfaces can be bridged")]
     PortInUse(String),

@@ -246,6 +246,12 @@ impl Netlink {
         request.execute().await.map_err(failed(format_args!("update {:?}", link.name)))
     }
 
+    /// Brings an interface up.
+    pub(super) async fn set_up(&self, name: &str) -> Result<(), Error> {
+        let request = self.handle.link().set(LinkUnspec::new_with_name(name).up().build());
+        request.execute().await.map_err(failed(format_args!("bring up {name:?}")))
+    }
+
     /// Sets MTU and hardware address if they differ, and brings the interface up.
     pub(super) async fn configure(
         &self,
