@@ -24,6 +24,8 @@ use crate::routes;
 /// The first byte of MAC addresses on the host. Bridges without a fixed address use the lowest one of their ports, which
 /// must not be that of a container.
 const HOST_PREFIX: u8 = 0xfe;
+/// The MTU of a new pair of interfaces.
+const DEFAULT_MTU: u32 = 1500;
 
 /// Creates an interface in a container.
 pub(crate) fn add(directory: &Path, running: &Running, nic: &Nic) -> Result<()> {
@@ -66,7 +68,7 @@ pub(crate) fn add(directory: &Path, running: &Running, nic: &Nic) -> Result<()> 
     configured
 }
 
-/// Returns the MTU of the bridge that an interface is on. The host's end keeps the default: if the container sends larger
+/// Returns the MTU of the bridge that an interface is on. The host's end has at least the default: if the container sends larger
 /// packets, the kernel then tells it the limit instead of dropping them.
 fn bridge_mtu(nic: &Nic) -> Option<u32> {
     let Link::Bridge { name, .. } = &nic.link else { return None };
@@ -168,7 +170,8 @@ fn delete(name: &str) -> Result<Option<()>> {
 fn host_end(nic: &Nic, hwaddr: Option<Vec<u8>>) -> LinkMessage {
     let mut link = up();
     link.attributes.push(LinkAttribute::IfName(nic.host_name.clone()));
-    link.attributes.extend(nic.mtu.map(LinkAttribute::Mtu));
+    let larger = || bridge_mtu(nic).filter(|mtu| *mtu > DEFAULT_MTU);
+    link.attributes.extend(nic.mtu.or_else(larger).map(LinkAttribute::Mtu));
     let hwaddr = hwaddr.map(|mut bytes| {
         bytes[0] = HOST_PREFIX;
         LinkAttribute::Address(bytes)

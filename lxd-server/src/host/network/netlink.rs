@@ -257,7 +257,7 @@ impl Netlink {
         &self,
         link: &Link,
         mtu: u32,
-        hwaddr: &[u8; 6],
+        hwaddr: &[u8],
     ) -> Result<(), Error> {
         let mut change = LinkUnspec::new_with_index(link.index).up();
         if link.mtu != mtu {

@@ -53,6 +53,10 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
         netlink.add_vxlan(&name, id(&plan.name), tunnel.local, PORT).await?;
     }
     let port = netlink.link(&name).await?.ok_or(Error::NotFound(name))?;
+    // With at least the default, the kernel reports packets that are too large instead of dropping them.
+    if port.mtu != plan.mtu.max(MTU) {
+        netlink.configure(&port, plan.mtu.max(MTU), &port.hwaddr).await?;
+    }
     let present = netlink.flood_entries(&port).await?;
     for peer in present.difference(&tunnel.peers) {
         netlink.remove_flood_entry(&port, *peer).await?;
