@@ -6,7 +6,7 @@ use super::check::{
 };
 use super::keys::Type::{Boolean, OneOf, Text};
 use super::keys::{Key, Problem, Scope, key, unsupported, validate as check_keys};
-use super::{Invalid, Map, tunnel};
+use super::{Invalid, Map, device, tunnel};
 
 /// The keys of bridges.
 pub const BRIDGE: &[Key] = &[
@@ -165,7 +165,7 @@ pub fn validate(name: &str, kind: &str, config: &Map) -> Result<(), Invalid> {
     if kind != "bridge" {
         return Ok(());
     }
-    if config.contains_key("bridge.hwaddr") && has_tunnel(config) {
+    if device::get(config, "bridge.hwaddr").is_some() && has_tunnel(config) {
         let reason = "Members that are connected need different MAC addresses";
         return Err(invalid(name, "bridge.hwaddr", reason));
     }

@@ -49,7 +49,9 @@ fn number(value: &str, end: u32) -> Result<(), String> {
 }
 
 pub(super) fn port(value: &str) -> Result<(), String> {
-    ensure(value.parse::<u16>().is_ok(), || format!("Invalid port number: {value}"))
+    ensure(value.parse::<u16>().is_ok_and(|port| port > 0), || {
+        format!("Invalid port number: {value}")
+    })
 }
 
 #[cfg(test)]
@@ -72,6 +74,7 @@ mod tests {
                 "256",
                 "Invalid value for an integer \"256\". Must be between 0 and 255",
             ),
+            ("tunnel.x.port", "0", "Invalid port number: 0"),
             ("tunnel.x.port", "99999", "Invalid port number: 99999"),
         ] {
             let text = format!("Invalid value for network \"br0\" option \"{key}\": {reason}");

@@ -2,7 +2,7 @@
 
 use super::check::{any, expiry};
 use super::keys::Type::{Boolean, Size, Text};
-use super::keys::{Key, Problem, key, validate as check_keys};
+use super::keys::{Key, Problem, key, unsupported, validate as check_keys};
 use super::{Invalid, Map, schedule};
 
 /// The keys of custom volumes. A pool has each of them except for `user.*` with the prefix `volume.`, as the initial value.
@@ -26,9 +26,21 @@ pub const KEYS: &[Key] = &[
     key("user.*", Text(any), "", "Free text"),
 ];
 
+/// The additional keys that volumes of LVM and ZFS have in LXD.
+const UNSUPPORTED: &[Key] = &[
+    unsupported("block.filesystem"),
+    unsupported("block.mount_options"),
+    unsupported("lvm.stripes"),
+    unsupported("lvm.stripes.size"),
+    unsupported("zfs.blocksize"),
+    unsupported("zfs.remove_snapshots"),
+    unsupported("zfs.reserve_space"),
+    unsupported("zfs.use_refquota"),
+];
+
 /// Checks the configuration of a volume. `name` is the one in LXD's errors, `PROJECT_VOLUME`.
 pub fn validate(name: &str, config: &Map) -> Result<(), Invalid> {
-    check_keys(&[KEYS], config).map_err(|problem| match problem {
+    check_keys(&[KEYS, UNSUPPORTED], config).map_err(|problem| match problem {
         Problem::Unknown(key, suggestion) => Invalid::new(format_args!(
             "Invalid option for volume \"{name}\" option \"{key}\"{suggestion}"
         )),
