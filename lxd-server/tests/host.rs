@@ -13,6 +13,8 @@ mod lease;
 mod network;
 #[path = "host/restart.rs"]
 mod restart;
+#[path = "host/routing.rs"]
+mod routing;
 #[path = "host/sandbox.rs"]
 mod sandbox;
 #[path = "host/storage.rs"]

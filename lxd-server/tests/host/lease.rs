@@ -61,7 +61,8 @@ ip route add default via "$router"
 fn machine_gets_an_address_and_reaches_other_networks() {
     inside("lease::machine_gets_an_address_and_reaches_other_networks", |sandbox| async move {
         let config = "ipv4.address=10.96.1.1/24 ipv4.nat=true ipv6.address=none \
-                      ipv4.dhcp.ranges=10.96.1.50-10.96.1.50 ipv4.dhcp.expiry=10m dns.domain=test";
+                      ipv4.dhcp.ranges=10.96.1.50-10.96.1.50 ipv4.dhcp.expiry=10m dns.domain=test \
+                      raw.dnsmasq=host-record=raw.test,192.0.2.99";
         let mut bridge = network(&sandbox, "hostbr6", config);
         let mut running = network::create(&bridge).await.unwrap();
         let machine = Machine::new(&sandbox, "hostm0", "hostbr6");
@@ -73,6 +74,7 @@ fn machine_gets_an_address_and_reaches_other_networks() {
         assert!(leases.unwrap().contains("10.96.1.50"));
         let answer = machine.sh("busybox nslookup _gateway.test 10.96.1.1");
         assert!(answer.contains("10.96.1.1"), "{answer}");
+        assert!(machine.sh("busybox nslookup raw.test 10.96.1.1").contains("192.0.2.99"));
 
         // An outside host without a route to the bridge's subnet is only reachable through NAT.
         sh("ip netns add hostout");

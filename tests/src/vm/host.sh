@@ -59,6 +59,7 @@ dpkg --install /srv/lxd.deb
 lxd waitready
 [ "$(pid web)" = "$before" ]
 
+. /srv/network.sh
 . /srv/storage.sh
 
 lxc --quiet launch debian debian

@@ -3,6 +3,25 @@
 # Prints the contents of a file that an instance has written.
 content() { lxc exec "$1" cat /file; }
 
+# Pools follow their keys.
+lxc storage create keys lvm size=1GiB lvm.vg_name=group lvm.use_thinpool=true lvm.thinpool_name=thin \
+    volume.size=32MiB volume.block.filesystem=ext4 volume.block.mount_options=noatime
+lxc storage volume create keys data
+lvs --noheadings --options pool_lv,lv_size group | grep 'thin *32.00m'
+findmnt "$(readlink /var/lib/lxd/storage-pools/keys/custom/default_data)" | grep 'ext4 .*noatime'
+lxc storage volume delete keys data
+lxc storage delete keys
+lxc storage create kept zfs size=256MiB zfs.pool_name=tank zfs.export=false
+lxc storage create exported zfs size=256MiB zfs.clone_copy=true
+lxc storage volume create exported data
+lxc storage volume copy exported/data exported/copy
+zfs list -H -o origin -r exported | grep @
+for name in data copy; do lxc storage volume delete exported $name; done
+lxd shutdown
+[ "$(zpool list -H -o name)" = tank ]
+lxd waitready
+for name in kept exported; do lxc storage delete $name; done
+
 for driver in lvm zfs; do
     # Pools in files can grow.
     lxc storage create $driver $driver size=2GiB

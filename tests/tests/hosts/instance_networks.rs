@@ -7,6 +7,18 @@ use tests::{
 
 use crate::instances;
 
+/// Prints the address that DHCPv6 offers and its lifetime. Debian's busybox has no client for it.
+const SOLICIT: &str = r#"
+from socket import *
+client = socket(AF_INET6, SOCK_DGRAM)
+client.settimeout(1)
+client.bind(("::", 546))
+solicit, identifier, association = "01000001", "0001000a00030001020000000001", "0003000c" + "00" * 12
+client.sendto(bytes.fromhex(solicit + identifier + association), ("ff02::1:2", 547, 0, if_nametoindex("eth0")))
+offer = client.recv(1500).split(bytes.fromhex("00050018"))[1]
+print(inet_ntop(AF_INET6, offer[:16]), int.from_bytes(offer[20:24], "big"))
+"#;
+
 #[test]
 fn instances_reach_each_other_on_all_members() -> Result<()> {
     let rack = Rack::new("instance-networks", Flavour::Ours, 3)?;
@@ -114,6 +126,43 @@ fn a_network_connects_24_instances_on_4_members() -> Result<()> {
     rack.restore_links()?;
     wait_until("the host is connected", LIMIT, || ping(lost, "10.0.0.1").ok())?;
     ensure!(ping(lost, &address).is_err());
+    rack.finish()
+}
+
+#[test]
+fn dhcp_and_dns_follow_the_keys_of_the_network() -> Result<()> {
+    let rack = Rack::new("instance-dhcp", Flavour::Ours, 2)?;
+    let _cluster = Cluster::form(&rack)?;
+    rack.serve_images()?;
+    let near = &rack.hosts[0];
+    near.sh(
+        "lxc network set lxdbr0 bridge.mtu=4000 ipv6.address=fd42::1/64 ipv6.dhcp.stateful=true \
+        ipv6.dhcp.ranges=fd42::5-fd42::6 ipv6.dhcp.expiry=7m",
+    )?;
+    let lookup = |name: &str| instances::in_web(near, &format!("nslookup {name}.lxd."));
+    for ((host, name), address) in rack.hosts.iter().zip(["web", "db"]).zip(["fd42::6", "fd42::5"])
+    {
+        host.lxc(&["launch", "demo:busybox", name, "--target", &host.name])?;
+        instances::address(host, name)?;
+        let pid = &instances::state(host, name)?["pid"];
+        let solicit = format!("nsenter --net --target {pid} python3 -c '{SOLICIT}'");
+        let offer = wait_until("DHCPv6 offers an address", LIMIT, || host.sh(&solicit).ok())?;
+        ensure!(offer == format!("{address} 420\n"), "{offer}");
+        wait_until("the name has this address", LIMIT, || lookup(name).ok()?.find(address))?;
+    }
+    near.sh("lxc init demo:busybox third 2>&1 | grep 'no free IPv6 address'")?;
+    instances::in_web(near, "ping -c 1 -W 5 -s 3900 10.158.0.1")?;
+    near.sh("ip link show type vxlan | grep 'mtu 4000'")?;
+
+    let register =
+        || instances::in_web(near, "udhcpc -n -q -i eth0 -x hostname:chosen -s /etc/lease");
+    register()?;
+    ensure!(lookup("chosen").is_err());
+    near.lxc(&["network", "set", "lxdbr0", "dns.mode=dynamic"])?;
+    wait_until("the chosen name resolves", LIMIT, || {
+        register().and_then(|_| lookup("chosen")).ok()
+    })?;
+    lookup("db")?;
     rack.finish()
 }
 

@@ -20,14 +20,18 @@ fn instances_use_macvlan_networks_and_routed_subnets() -> Result<()> {
     let missing = host.lxc(&["network", "create", "lan", "--type", "macvlan", "parent=nope"]);
     let missing = missing.err().map_or(String::new(), |error| format!("{error:#}"));
     ensure!(missing.contains("Parent interface \"nope\" not found"), "{missing}");
-    host.lxc(&["network", "create", "lan", "--type", "macvlan", "parent=eth0"])?;
+    host.lxc(&["network", "create", "lan", "--type", "macvlan", "parent=eth0", "mtu=1300"])?;
     host.lxc(&["launch", "demo:busybox", "web"])?;
     address(host, "web")?;
-    host.lxc(&["config", "device", "add", "web", "eth1", "nic", "network=lan"])?;
+    host.lxc(&["network", "attach", "lan", "web", "eth1"])?;
+    ensure!(in_web(host, "cat /sys/class/net/eth1/mtu")? == "1300\n");
     // Packets of such an interface reach other hosts, but not this one.
     in_web(host, "ip address add 10.0.0.77/24 dev eth1; ip link set eth1 up")?;
     in_web(host, &format!("ping -c 1 -W 5 {SWITCH_ADDRESS}"))?;
     ensure!(host.lxc(&["network", "delete", "lan"]).is_err());
+    host.sh("lxc network set lan vlan=5 2>&1 | grep 'cannot change'")?;
+    host.lxc(&["network", "detach", "lan", "web"])?;
+    ensure!(in_web(host, "ip link show eth1").is_err());
 
     let reaches = |address: &str| host.sh(&format!("busybox ping -c 1 -W 2 {address}"));
     in_web(host, "ip address add 10.77.0.5/32 dev lo; ip address add 10.78.0.5/32 dev lo")?;

@@ -81,13 +81,36 @@ fn instances_share_volumes_of_their_member() -> Result<()> {
         limit(near, client)?;
     }
     manage_block(&rack)?;
-    run(near, Flavour::Ours, "delete far")?;
+    inherit(near)?;
+    run(near, Flavour::Ours, "delete --force far")?;
     for host in &rack.hosts {
         let left = host.sh("cd /run/lxd/storage-pools && \
             find */.new */custom */custom-snapshots -mindepth 1");
         ensure!(left.as_ref().is_ok_and(String::is_empty), "{}: {left:?}", host.name);
     }
     rack.finish()
+}
+
+/// New volumes have the keys `volume.*` of their pool. Uses the stopped instance `far`.
+fn inherit(near: &Host) -> Result<()> {
+    let lxc = |line: &str| run(near, Flavour::Ours, line);
+    let volume = |line: &str| volume(near, Flavour::Ours, line);
+    lxc("storage set local volume.snapshots.pattern=day%d volume.snapshots.schedule=@yearly")?;
+    lxc("start far")?;
+    for (key, owner) in [("shifted", "0\n"), ("unmapped", "65534\n")] {
+        lxc(&format!("storage set local volume.security.{key}=true"))?;
+        volume("create local data --target node1")?;
+        ensure!(volume(&format!("get local data security.{key}"))? == "true\n");
+        ensure!(volume("get local data snapshots.schedule")? == "@yearly\n");
+        volume("attach local data far /data")?;
+        ensure!(lxc("exec far -- stat -c %u /data")? == owner, "{key}");
+        volume("snapshot local data")?;
+        let list = volume("list local data --format csv --columns nu")?;
+        ensure!(list == "data,1\ndata/day0,0\n", "{list}");
+        volume("detach local data far")?;
+        volume("delete local data")?;
+    }
+    Ok(())
 }
 
 /// The sizes of volumes count towards the limit of their project.

@@ -49,9 +49,26 @@ fn zones_contain_the_instances_of_all_members() -> Result<()> {
     let zone = transfer(outside, first, &reverse)?;
     ensure!(zone.iter().any(|found| found.ends_with("IN PTR web.lxd.example.net.")), "{zone:?}");
     ensure!(transfer(first, first, "lxd.example.net")?.is_empty(), "only peers may copy zones");
+    check_keys(outside, first)?;
     let used = first.lxc(&["network", "zone", "delete", &reverse]);
     ensure!(used.is_err_and(|error| format!("{error:#}").contains("in use")));
     rack.finish()
+}
+
+/// Checks the reverse zone for IPv6, the name servers, and that subnets with NAT can be left out.
+fn check_keys(outside: &Host, member: &Host) -> Result<()> {
+    let (reverse, peer) = ("2.4.d.f.ip6.arpa", outside.address);
+    member.sh(&format!(
+        "set -e; lxc network zone create {reverse} peers.ns.address={peer}
+        lxc network set {BRIDGE} ipv6.address=fd42::1/64 dns.zone.reverse.ipv6={reverse}
+        lxc network zone set lxd.example.net network.nat=false dns.nameservers=ns1.example.org"
+    ))?;
+    let zone = transfer(outside, member, reverse)?.join("\n");
+    ensure!(zone.contains("IN PTR web.lxd.example.net."), "{zone}");
+    let zone = transfer(outside, member, "lxd.example.net")?.join("\n");
+    ensure!(zone.contains("IN NS ns1.example.org."), "{zone}");
+    ensure!(zone.contains("IN AAAA fd42:") && !zone.contains("IN A "), "{zone}");
+    Ok(())
 }
 
 /// Returns the records that a DNS server on the host `client` receives for a zone.
