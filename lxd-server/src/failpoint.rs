@@ -4,10 +4,11 @@
 use crate::error::Result;
 
 /// Names of all failpoints, in the order in which each use case passes them: bootstrap, disabling clustering, a join
-/// (at the joiner, then at the member that handles it), removal, certificate replacement, key rotation, leaving, pool creation, creating,
+/// (at the joiner, then at the member that handles it), removal, certificate replacement, key rotation, leaving, creating and
+/// deleting a pool or network, creating,
 /// changing and deleting an instance, moving an instance, refreshing a copy, creating, restoring and deleting a snapshot,
 /// changing a network forward, and creating, changing, renaming, restoring, moving and deleting a custom volume.
-pub const NAMES: [&str; 57] = [
+pub const NAMES: [&str; 59] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -41,6 +42,8 @@ pub const NAMES: [&str; 57] = [
     "pool: planned",
     "pool: formatted",
     "pool: created",
+    "network: created",
+    "object: removed",
     "instance: inserted",
     "instance: volume created",
     "instance: changed",

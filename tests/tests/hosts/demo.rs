@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use tests::{keep, program};
+use tests::{daemon::LIMIT, keep, program, wait::wait_until};
 
 #[test]
 fn the_demo_starts_and_stops() -> Result<()> {
@@ -19,6 +19,12 @@ fn the_demo_starts_and_stops() -> Result<()> {
     ensure!(list.matches("ONLINE").count() == 3, "{list}");
     let image = demo(folder, &["exec", "node2", "/usr/bin/lxc", "image", "info", "demo:busybox"])?;
     ensure!(image.contains("description: Busybox 1 "), "{image}");
+    for (name, member) in [("web", "node1"), ("db", "node2")] {
+        demo(folder, &["exec", member, "lxc", "launch", "demo:busybox", name, "--target", member])?;
+    }
+    wait_until("an instance reaches the other by name", LIMIT, || {
+        demo(folder, &["exec", "node3", "sh", "-c", "lxc exec web -- ping -c 1 -W 1 db"]).ok()
+    })?;
     demo(folder, &["down"])?;
     ensure!(!folder.exists());
     ensure!(demo(folder, &["exec", "node1", "true"]).is_err(), "the demo is stopped");

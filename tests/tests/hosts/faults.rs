@@ -85,9 +85,13 @@ fn a_killed_member_becomes_offline_and_online_again() -> Result<()> {
     rack.hosts[1].lxc(&["network", "delete", "br1"])?;
     create_everywhere(&rack)?;
     rack.hosts[1].lxc(&["network", "delete", "br1"])?;
+    rack.hosts[1].lxc(&["network", "set", "lxdbr0", "bridge.mtu=1300"])?;
     let _daemon = Daemon::start_ready(&rack.hosts[2])?;
     cluster::wait_online(&rack.hosts[1], 3)?;
     wait_logged(&rack.hosts[1], "node3 is online again")?;
+    wait_until("node3 has the changed network", LIMIT, || {
+        rack.hosts[2].sh("ip link show lxdbr0 | grep 'mtu 1300'").ok()
+    })?;
     wait_until("node3 has the new pool and no bridge", LIMIT, || {
         let pool = old.parent().is_some_and(Path::exists) && !old.exists();
         (pool && rack.hosts[2].sh("ip link show br1").is_err()).then_some(())

@@ -1,4 +1,5 @@
-//! Joins that are cancelled, and joins during which the joiner or a member is killed at each step.
+//! Joins that are cancelled, and joins during which the joiner or a member is killed at each step. Also kills while
+//! pools and networks are created and deleted.
 
 use anyhow::{Context, Result, ensure};
 use reqwest::Method;
@@ -161,6 +162,33 @@ fn a_join_cancelled_by_its_client_changes_nothing() -> Result<()> {
     ensure!(after == before, "{after:#?} and not {before:#?}");
     cluster::join(joiner, &token)?;
     cluster::wait_online(first, 2)?;
+    rack.finish()
+}
+
+#[test]
+fn killed_changes_of_networks_and_pools_can_be_repeated() -> Result<()> {
+    let rack = Rack::new("killed-objects", Flavour::Ours, 1)?;
+    let host = &rack.hosts[0];
+    let present = || {
+        host.sh("(ip link; nft list ruleset; ls $LXD_DIR/networks $LXD_DIR/storage-pools) \
+        | grep -o 'blue\\|green\\|fast' | sort -u")
+    };
+    for (point, command, restarted, repeated) in [
+        ("network: created", "lxc network create blue", "", "blue"),
+        ("network: created", "lxc network rename blue green", "blue", "green"),
+        ("object: removed", "lxc network delete green", "green", ""),
+        ("pool: created", "lxc storage create fast dir", "", "fast"),
+        ("object: removed", "lxc storage delete fast", "fast", ""),
+    ] {
+        let mut failing = Daemon::start_failing(host, point)?;
+        ensure!(host.sh(command).is_err(), "{command} did not reach the failpoint");
+        failing.wait_end()?;
+        let daemon = Daemon::start_ready(host)?;
+        wait_until(command, LIMIT, || (present().ok()?.trim() == restarted).then_some(()))?;
+        host.sh(command)?;
+        ensure!(present()?.trim() == repeated, "{command}: {}", present()?);
+        daemon.stop()?;
+    }
     rack.finish()
 }
 

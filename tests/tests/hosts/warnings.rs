@@ -11,19 +11,30 @@ fn a_full_storage_pool_is_reported_until_it_has_space_again() -> Result<()> {
     let _cluster = Cluster::form(&rack)?;
     let host = &rack.hosts[0];
     host.lxc(&["storage", "create", "small", "btrfs", "size=300MiB"])?;
+    for (name, files) in [("inodes80", 850), ("inodes95", 960)] {
+        host.sh(&format!(
+            "set -e; mkdir /run/{name}; mount -t tmpfs -o nr_inodes=1000 tmpfs /run/{name}
+            lxc storage create {name} dir source=/run/{name}; cd /run/{name}; touch $(seq {files})"
+        ))?;
+    }
     let file = "$LXD_DIR/storage-pools/small/file";
-    let status = |expected: &str| {
+    let status = |name: &str, expected: &str| {
         wait_until(expected, LIMIT, || {
             let all = Api::of(host).get("/1.0/warnings?recursion=1").ok()?;
-            let pool = |one: &&serde_json::Value| one["type"] == "Storage pool almost full";
+            let pool = |one: &&serde_json::Value| {
+                one["entity_url"] == format!("/1.0/storage-pools/{name}")
+            };
             let found = all.as_array()?.iter().find(pool)?.clone();
             (found["status"] == expected).then_some(found)
         })
     };
     // Until there is no space left.
     host.sh(&format!("head -c 300M /dev/urandom >{file} || sync"))?;
-    let warning = status("new")?;
-    ensure!(warning["entity_url"] == "/1.0/storage-pools/small", "{warning}");
+    let warning = status("small", "new")?;
+    for limit in [80, 95] {
+        let message = &status(&format!("inodes{limit}"), "new")?["last_message"];
+        ensure!(*message == format!("More than {limit} % of its inodes is used"), "{message}");
+    }
     ensure!(warning["location"] == "node1", "{warning}");
     let uuid = warning["uuid"].as_str().unwrap_or_default();
     for client in [Flavour::Ours, Flavour::Debian] {
@@ -37,7 +48,7 @@ fn a_full_storage_pool_is_reported_until_it_has_space_again() -> Result<()> {
         lxc(&["query", "--request", "PUT", "--data", r#"{"status":"new"}"#, &url])?;
     }
     host.sh(&format!("rm {file}; sync"))?;
-    status("resolved")?;
+    status("small", "resolved")?;
     host.lxc(&["warning", "delete", uuid])?;
     rack.finish()
 }

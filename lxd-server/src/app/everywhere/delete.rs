@@ -7,6 +7,7 @@ use crate::db::Tx;
 use crate::db::tables::deletions;
 use crate::db::tables::objects::{Object, State};
 use crate::error::{ErrorContext, Result};
+use crate::failpoint::reached;
 use crate::jobs::{StoredAction, Undo};
 use crate::peers::notify::{self, Task};
 use serde::{Deserialize, Serialize};
@@ -52,6 +53,7 @@ pub async fn remove<K: ObjectKind>(ctx: &Context, name: &str, id: Option<i64>) -
         };
         if exists_on(&object, node) {
             K::delete(ctx, &HostObject::of(&object, node)).await?;
+            reached("object: removed");
         }
         ctx.db.write_idempotent(|tx| rules.tables.remove_part(tx, object.id, node)).await
     });

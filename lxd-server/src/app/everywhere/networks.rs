@@ -13,6 +13,7 @@ use crate::db::Tx;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::references;
 use crate::error::{Error, Kind, Result};
+use crate::failpoint::reached;
 use crate::host::network::{self, Interface, Traffic, Vlan};
 use crate::jobs::{Job, Undo};
 use serde::{Deserialize, Serialize};
@@ -157,7 +158,9 @@ impl ObjectKind for Networks {
         if !has_bridge(network) {
             return check_parent(network).await;
         }
-        ctx.networks.create(&on_host(ctx, network).await?).await.map_err(|error| host_error(&error))
+        let created = ctx.networks.create(&on_host(ctx, network).await?).await;
+        reached("network: created");
+        created.map_err(|error| host_error(&error))
     }
 
     async fn start(ctx: &Context, network: &HostObject) -> Result<()> {
