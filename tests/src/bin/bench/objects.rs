@@ -58,7 +58,20 @@ pub(crate) fn lists(flavour: Flavour, report: &mut Report) -> Result<()> {
     rack.expect_error("");
     let _cluster = Cluster::form(&rack)?;
     let host = &rack.hosts[0];
+    if flavour == Flavour::Ours && report.includes(&[Row::VolumesList]) {
+        // Creating so many with LXD would take an hour.
+        host.lxd(&["sql", "global", "-"], &volumes())?;
+        for _ in 0..TIMES {
+            let list = &mut host.client(flavour, &["storage", "volume", "list", POOL])?;
+            let took = time_command(host, list, "")?;
+            report.add_at(flavour, Row::VolumesList, VOLUMES, Some(took));
+        }
+        host.lxd(&["sql", "global", "DELETE FROM storage_volumes"], "")?;
+    }
     let mut list = |row, create: &str, words: &[&str]| {
+        if !report.includes(&[row]) {
+            return Ok(());
+        }
         fill(host, create)?;
         for _ in 0..TIMES {
             let took = time_command(host, &mut host.client(flavour, words)?, "")?;
@@ -69,15 +82,6 @@ pub(crate) fn lists(flavour: Flavour, report: &mut Report) -> Result<()> {
     list(Row::PoolsList, "storage create p$i dir", &["storage", "list"])?;
     let network = "network create n$i ipv4.address=none ipv6.address=none";
     list(Row::NetworksList, network, &["network", "list"])?;
-    if flavour == Flavour::Ours {
-        // Creating so many with LXD would take an hour.
-        host.lxd(&["sql", "global", "-"], &volumes())?;
-        for _ in 0..TIMES {
-            let list = &mut host.client(flavour, &["storage", "volume", "list", POOL])?;
-            let took = time_command(host, list, "")?;
-            report.add_at(flavour, Row::VolumesList, VOLUMES, Some(took));
-        }
-    }
     rack.finish()
 }
 
