@@ -47,7 +47,7 @@ async fn publish(ctx: &Context, owners: &mut HashMap<i64, u64>) -> Result<()> {
     });
     let (instances, networks) = read.await?;
     for network in &networks {
-        let names = names(network, &instances);
+        let names = names(network, &instances, ctx.node.id());
         network::set_names(&ctx.dir, &network.name, &names)
             .context(format_args!("write the names of network {}", network.name))?;
     }
@@ -67,8 +67,11 @@ async fn publish(ctx: &Context, owners: &mut HashMap<i64, u64>) -> Result<()> {
     Ok(())
 }
 
-/// Returns lines as in hosts(5).
-fn names(network: &Object, instances: &[Expanded]) -> String {
+/// Returns lines as in hosts(5) for the member `node`.
+fn names(network: &Object, instances: &[Expanded], node: u64) -> String {
+    // dnsmasq ignores the name that a client sends if its address already has one.
+    let is_dynamic = network::has_dynamic_names(&network.config);
+    let instances = instances.iter().filter(|one| !is_dynamic || one.row.node != node);
     let domain = device::get(&network.config, "dns.domain").unwrap_or("lxd");
     let mut lines = String::new();
     for (host, address) in hosts_of(network, instances) {
@@ -85,7 +88,10 @@ pub fn hosts(tx: &mut Tx<'_>, network: &Object) -> Result<Vec<(String, String)>>
     Ok(hosts_of(network, &expand::expand_all(tx, all)?))
 }
 
-fn hosts_of(network: &Object, instances: &[Expanded]) -> Vec<(String, String)> {
+fn hosts_of<'a>(
+    network: &Object,
+    instances: impl IntoIterator<Item = &'a Expanded>,
+) -> Vec<(String, String)> {
     let mut hosts = Vec::new();
     for instance in instances {
         let (name, project) = (&instance.row.name, &instance.row.project);
