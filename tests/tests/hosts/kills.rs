@@ -166,7 +166,7 @@ fn a_join_cancelled_by_its_client_changes_nothing() -> Result<()> {
 }
 
 #[test]
-fn killed_changes_of_networks_and_pools_can_be_repeated() -> Result<()> {
+fn killed_changes_of_networks_and_pools_are_completed_or_undone() -> Result<()> {
     let rack = Rack::new("killed-objects", Flavour::Ours, 1)?;
     let host = &rack.hosts[0];
     let present = || {
@@ -174,19 +174,24 @@ fn killed_changes_of_networks_and_pools_can_be_repeated() -> Result<()> {
         | grep -o 'blue\\|green\\|fast' | sort -u")
     };
     for (point, command, restarted, repeated) in [
-        ("network: created", "lxc network create blue", "", "blue"),
-        ("network: created", "lxc network rename blue green", "blue", "green"),
-        ("object: removed", "lxc network delete green", "green", ""),
-        ("pool: created", "lxc storage create fast dir", "", "fast"),
-        ("object: removed", "lxc storage delete fast", "fast", ""),
+        ("network: created", "lxc network create blue", "", Some("blue")),
+        ("network: created", "lxc network rename blue green", "blue", Some("green")),
+        ("object: removed", "lxc network delete green", "", None),
+        ("pool: created", "lxc storage create fast dir", "", Some("fast")),
+        ("object: removed", "lxc storage delete fast", "", None),
     ] {
         let mut failing = Daemon::start_failing(host, point)?;
         ensure!(host.sh(command).is_err(), "{command} did not reach the failpoint");
         failing.wait_end()?;
         let daemon = Daemon::start_ready(host)?;
         wait_until(command, LIMIT, || (present().ok()?.trim() == restarted).then_some(()))?;
-        host.sh(command)?;
-        ensure!(present()?.trim() == repeated, "{command}: {}", present()?);
+        if let Some(name) = repeated {
+            host.sh(command)?;
+            ensure!(present()?.trim() == name, "{command}: {}", present()?);
+        } else {
+            let show = command.replace("delete", "show") + " 2>&1 | grep 'not found'";
+            wait_until("the deletion is complete", LIMIT, || host.sh(&show).ok())?;
+        }
         daemon.stop()?;
     }
     rack.finish()

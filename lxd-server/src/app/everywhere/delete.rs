@@ -17,18 +17,32 @@ use std::marker::PhantomData;
 /// Deletes an object on all members. Offline members delete their part when they return. A member that counts as online
 /// must respond.
 ///
-/// After a crash or an error on a member, the object is in state "errored" on the members that still have it, and can
-/// be deleted again.
+/// After an error on a member, the object is in state "errored" on the members that still have it, and can be deleted
+/// again. A restarted daemon does that automatically.
 pub async fn delete<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
     notify::require_connected_members(ctx).await?;
-    let begin = ctx.db.write_idempotent(|tx| {
+    let begin = ctx.db.write("delete", |tx| {
         let users = K::RULES.users(tx)?;
-        begin(tx, K::RULES, name, &users)
+        Ok(begin(tx, K::RULES, name, &users)?.id)
     });
-    let id = begin.await?.id;
+    complete::<K>(ctx, name, begin.await?).await
+}
+
+/// Completes a deletion that a restart has interrupted. `object` may be outdated.
+pub(super) async fn resume<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
+    match ctx.db.read(|tx| K::RULES.tables.by_name(tx, &object.name)).await? {
+        Some(now) if now.id == object.id && now.state == State::Deleting => {
+            complete::<K>(ctx, &now.name, now.id).await
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Deletes all parts of an object, and then its row.
+async fn complete<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<()> {
     let path = paths::with_query(&(K::RULES.internal_url)(name), &[("id", &id.to_string())]);
     let (others, own) =
         (notify::members(ctx, Task::Remove, &path), remove::<K>(ctx, name, Some(id)));

@@ -1,6 +1,6 @@
 //! Applies the cluster's objects to this host.
 
-use super::delete::{Delete, delete_missed, missed};
+use super::delete::{Delete, delete_missed, missed, resume};
 use super::kind::{HostObject, ObjectKind, exists_on};
 use crate::context::Context;
 use crate::db::tables::members;
@@ -69,19 +69,25 @@ pub async fn apply_everywhere<K: ObjectKind>(ctx: &Context, name: &str) -> Resul
 pub async fn start_all<K: ObjectKind>(ctx: &Context) {
     let node = ctx.node.id();
     for object in stored::<K>(ctx).await.iter().filter(|object| exists_on(object, node)) {
-        if let Err(error) = start::<K>(ctx, object).await {
-            let (name, noun) = (&object.name, K::RULES.noun);
-            tracing::error!(name, "Could not start {noun}: {}", error.chain());
-        } else {
-            K::clean(ctx, &HostObject::of(object, node)).await;
+        match start::<K>(ctx, object).await {
+            Ok(()) => K::clean(ctx, &HostObject::of(object, node)).await,
+            // It is started because its deletion may need its devices, but it can be incomplete.
+            Err(_) if object.state == State::Deleting => {}
+            Err(error) => {
+                let (name, noun) = (&object.name, K::RULES.noun);
+                tracing::error!(name, "Could not start {noun}: {}", error.chain());
+            }
         }
     }
 }
 
 /// Deletes and creates the objects that were deleted and created while this member was unreachable, and repeats creations and
-/// starts that failed, until the daemon stops. Changed keys are also applied.
+/// starts that failed, until the daemon stops. Changed keys are also applied, and deletions that began before the start of the
+/// daemon are completed.
 pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
     let mut outcomes = BTreeMap::new();
+    let mut interrupted = stored::<K>(&ctx).await;
+    interrupted.retain(|object| object.state == State::Deleting);
     loop {
         let replica = ctx.db.replica();
         let (known, mut status) = (replica.status().addresses, replica.watch());
@@ -93,7 +99,10 @@ pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
             complete_recovered::<K>(&ctx, &object).await;
             let config = object.config_on(ctx.node.id());
             let former = outcomes.get(&object.id);
+            let is_interrupted = object.state == State::Deleting
+                && interrupted.iter().any(|one| one.id == object.id);
             let applied = match exists_on(&object, ctx.node.id()) {
+                _ if is_interrupted => resume::<K>(&ctx, &object).await,
                 true if !K::REPAIRS && former == Some(&(config.clone(), Ok(()))) => continue,
                 true => start::<K>(&ctx, &object).await,
                 false if matches!(object.state, State::Pending | State::Deleting) => continue,
