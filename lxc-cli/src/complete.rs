@@ -168,8 +168,8 @@ fn keys(noun: &str) -> impl Iterator<Item = &'static Key> {
         "profile" => vec![config::instance::KEYS],
         "project" => vec![config::project::KEYS],
         "storage" => {
-            use config::pool::{BTRFS, COMMON, DIR, LVM, ZFS};
-            vec![COMMON, BTRFS, DIR, LVM, ZFS]
+            use config::pool::{BTRFS, CEPH, CEPHFS, COMMON, DIR, LVM, ZFS};
+            vec![COMMON, BTRFS, CEPH, CEPHFS, DIR, LVM, ZFS]
         }
         "volume" => vec![config::volume::KEYS],
         "zone" => vec![config::zone::KEYS],

@@ -83,6 +83,16 @@ pub const JOIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for unpacking an image, and for copying or deleting the files of an instance.
 pub const VOLUME_TIMEOUT: Duration = Duration::from_secs(3600);
+/// Timeout for connecting to a Ceph cluster.
+pub const CEPH_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout for commands of Ceph that move no data, and for starting or measuring a pool in a Ceph cluster.
+pub const CEPH_COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval at which members check whether a pool in Ceph is almost full. `ceph df` is expensive.
+pub const CEPH_USAGE_INTERVAL: Duration = Duration::from_secs(300);
+/// Time to wait for an RBD image that is in use. Ceph notices after 30 seconds that a host has crashed.
+pub const RBD_BUSY_TIMEOUT: Duration = Duration::from_secs(40);
+/// Number of images that an RBD clone may depend on. The kernel cannot map it with more than 16.
+pub const RBD_ANCESTORS_MAX: usize = 12;
 /// Longest interruption of the network after which a transfer resumes. Its volume stays locked in the meantime.
 pub const TRANSFER_INTERRUPTION_MAX: Duration = Duration::from_secs(120);
 /// Time that a member has to resume a transfer once it responds again.

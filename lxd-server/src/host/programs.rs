@@ -220,6 +220,13 @@ pub enum Status {
     Io(io::Error),
 }
 
+impl Failed {
+    /// Returns the exit status, if the program has returned one.
+    pub fn code(&self) -> Option<i32> {
+        if let Status::Ended(status) = self.status { status.code() } else { None }
+    }
+}
+
 impl fmt::Display for Failed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Failed to run: {}: {}", self.program, self.status)?;

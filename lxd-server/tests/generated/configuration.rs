@@ -76,6 +76,8 @@ fn storage_and_networks() -> Vec<Section> {
             pool::COMMON,
         ),
         Section::new("Storage pools of type btrfs", "", pool::BTRFS),
+        Section::new("Storage pools of type ceph", "", pool::CEPH),
+        Section::new("Storage pools of type cephfs", "", pool::CEPHFS),
         Section::new("Storage pools of type dir", "", pool::DIR),
         Section::new("Storage pools of type lvm", "", pool::LVM),
         Section::new("Storage pools of type zfs", "", pool::ZFS),

@@ -38,5 +38,8 @@ fn is_listed(kind: &str, key: &str) -> bool {
         DIFFERENCES.split("\n## ").find(|section| section.starts_with("Unsupported storage"));
     let mut rows =
         section.expect("the section exists").lines().filter_map(|row| row.split_once(" | "));
-    rows.any(|(kinds, keys)| kinds.contains(kind) && keys.contains(&format!("`{key}`")))
+    let names = [format!("`{kind}`"), format!(" {kind}s")];
+    rows.any(|(kinds, keys)| {
+        names.iter().any(|name| kinds.contains(name)) && keys.contains(&format!("`{key}`"))
+    })
 }

@@ -171,6 +171,8 @@ mod tests {
             network::PHYSICAL,
             pool::COMMON,
             pool::BTRFS,
+            pool::CEPH,
+            pool::CEPHFS,
             pool::DIR,
             pool::LVM,
             pool::ZFS,

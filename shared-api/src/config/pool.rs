@@ -1,6 +1,6 @@
 //! The keys of storage pools.
 
-use super::check::{Checked, any, boolean, ensure, expiry, is_true};
+use super::check::{Checked, any, boolean, ensure, expiry, is_true, list, one_of, uint32};
 use super::keys::Type::{Boolean, OneOf, Size, Text};
 use super::keys::{Key, Scope, check_options, key, unsupported};
 use super::{Invalid, Map, schedule};
@@ -13,8 +13,17 @@ pub const INITIAL_SOURCE: &str = "volatile.initial_source";
 /// The key that allows the server to wipe the device of a new pool.
 pub const WIPE: &str = "source.wipe";
 
+/// The key with the random id that marks the data of a member in Ceph.
+pub const MEMBER_ID: &str = "volatile.member_id";
+
+/// The key that records whether an OSD pool was created for its storage pool.
+pub const PRISTINE: &str = "volatile.pool.pristine";
+
+/// The driver that only has custom volumes, which the instances of all members can use.
+pub const CEPHFS_DRIVER: &str = "cephfs";
+
 /// The supported drivers. Dialogs offer the first one that the host supports as the default.
-pub const DRIVERS: [&str; 4] = ["btrfs", "zfs", "lvm", "dir"];
+pub const DRIVERS: [&str; 6] = ["btrfs", "zfs", "lvm", "dir", "ceph", CEPHFS_DRIVER];
 
 /// The keys of pools of any driver.
 pub const COMMON: &[Key] = &[
@@ -39,6 +48,33 @@ pub const BTRFS: &[Key] = &[
     key("btrfs.mount_options", Text(any), "user_subvol_rm_allowed", "Mount options"),
     key("size", Size, "", "Size of the loop file").local(),
     key(WIPE, Boolean, "false", "Whether to wipe the device in source before using it").local(),
+];
+
+/// The additional keys of pools of RBD images.
+pub const CEPH: &[Key] = &[
+    key("ceph.cluster_name", Text(word), "ceph", "Name of the Ceph cluster"),
+    key("ceph.osd.data_pool_name", Text(word), "", "Existing OSD pool for the data of images"),
+    key("ceph.osd.pg_num", Text(uint32), "32", "Placement groups of a new OSD pool"),
+    key("ceph.osd.pool_name", Text(word), "", "OSD pool, by default with the name of the pool"),
+    key("ceph.rbd.clone_copy", Text(only_true), "true", "Whether copies share data; only `true`"),
+    key("ceph.rbd.features", Text(features), "layering", "Features of new images, with commas"),
+    key("ceph.user.name", Text(word), "admin", "Name of the Ceph user"),
+    key(MEMBER_ID, Text(word), "", "Part of the names of this member's images").local(),
+    key(PRISTINE, Boolean, "", "Whether the OSD pool was created for this pool"),
+    key("volume.block.filesystem", OneOf(&["ext4"]), "ext4", "File system of volumes"),
+    key("volume.block.mount_options", Text(any), "discard", "Mount options of volumes"),
+    unsupported("ceph.osd.force_reuse"),
+    unsupported("ceph.rbd.du"),
+];
+
+/// The additional keys of pools in a Ceph file system.
+pub const CEPHFS: &[Key] = &[
+    key("cephfs.cluster_name", Text(word), "ceph", "Name of the Ceph cluster"),
+    key("cephfs.fscache", Boolean, "false", "Whether to cache files on the host with cachefilesd"),
+    key("cephfs.path", Text(path), "", "File system and directory, by default the source"),
+    key("cephfs.user.name", Text(word), "admin", "Name of the Ceph user"),
+    key(MEMBER_ID, Text(word), "", "Directory with this member's unfinished volumes").local(),
+    unsupported(PRISTINE),
 ];
 
 /// The additional keys of directory pools.
@@ -85,6 +121,8 @@ pub const ZFS: &[Key] = &[
 fn specific(driver: &str) -> &'static [Key] {
     match driver {
         "btrfs" => BTRFS,
+        "ceph" => CEPH,
+        CEPHFS_DRIVER => CEPHFS,
         "lvm" => LVM,
         "zfs" => ZFS,
         _ => DIR,
@@ -99,6 +137,25 @@ fn name(value: &str) -> Checked {
     })
 }
 
+/// Checks a name that is passed to the tools of Ceph.
+fn word(value: &str) -> Checked {
+    name(value)?;
+    ensure(!value.contains('/'), || format!("Invalid name \"{value}\""))
+}
+
+/// Checks the name of a Ceph file system, which a directory may follow.
+fn path(value: &str) -> Checked {
+    name(value)?;
+    ensure(value.split('/').all(|part| part != ".."), || format!("Invalid path \"{value}\""))
+}
+
+/// Checks that the kernel supports these features of RBD images.
+fn features(value: &str) -> Checked {
+    let supported =
+        ["layering", "striping", "exclusive-lock", "object-map", "fast-diff", "deep-flatten"];
+    list(value, |feature| one_of(feature, &supported))
+}
+
 fn only_true(value: &str) -> Checked {
     boolean(value)?;
     ensure(is_true(value), || "Only \"true\" is supported by this server".to_owned())
@@ -106,7 +163,7 @@ fn only_true(value: &str) -> Checked {
 
 /// Returns the keys that have their own value on each member.
 pub fn member_keys() -> impl Iterator<Item = &'static str> {
-    let keys = [COMMON, BTRFS, DIR, LVM, ZFS].into_iter().flatten();
+    let keys = [COMMON, BTRFS, CEPH, CEPHFS, DIR, LVM, ZFS].into_iter().flatten();
     keys.filter(|key| key.scope == Scope::Local).map(|key| key.name)
 }
 
@@ -124,6 +181,11 @@ pub fn bandwidth(config: &Map) -> Option<NonZeroU64> {
 pub fn is_compressed(driver: &str, config: &Map) -> bool {
     specific(driver).iter().any(|key| key.name == COMPRESSION.name)
         && config.get(COMPRESSION.name).is_none_or(|value| value.is_empty() || is_true(value))
+}
+
+/// Returns whether all members use the same storage for a pool with this driver.
+pub fn is_remote(driver: &str) -> bool {
+    matches!(driver, "ceph" | CEPHFS_DRIVER)
 }
 
 /// Checks that a driver is supported.
@@ -208,7 +270,7 @@ mod tests {
         let unknown = validate("nosuch", &Map::new()).unwrap_err();
         assert_eq!(
             unknown.to_string(),
-            "Unknown driver \"nosuch\" (supported: btrfs, zfs, lvm, dir)"
+            "Unknown driver \"nosuch\" (supported: btrfs, zfs, lvm, dir, ceph, cephfs)"
         );
     }
 

@@ -77,7 +77,7 @@ const INVALID: &[(&str, u16, &str)] = &[
     (
         r#"POST /1.0/storage-pools {"name":"a","driver":"foo"}"#,
         400,
-        "Unknown driver \"foo\" (supported: btrfs, zfs, lvm, dir)",
+        "Unknown driver \"foo\" (supported: btrfs, zfs, lvm, dir, ceph, cephfs)",
     ),
     (
         r#"POST /1.0/storage-pools {"name":"a/b","driver":"dir"}"#,

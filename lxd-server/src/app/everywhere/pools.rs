@@ -13,15 +13,33 @@ use crate::error::{Error, Kind, Result};
 use crate::failpoint::reached;
 use crate::host::storage::{self, volumes};
 use shared_api::config::Map;
-use shared_api::config::pool::{self, INITIAL_SOURCE, WIPE};
+use shared_api::config::pool::{self, CEPHFS_DRIVER, INITIAL_SOURCE, MEMBER_ID, WIPE};
 use shared_api::name::PoolName;
 use shared_api::paths;
 use shared_api::size::Size;
 use shared_api::storage::{Pool, PoolResources, PoolsPost, Usage};
 
 /// Keys that only apply when a pool is created, except that the size of a pool in a file can grow.
-const FIXED: [&str; 6] =
-    ["btrfs.mount_options", "lvm.thinpool_name", "lvm.vg_name", "size", WIPE, "zfs.pool_name"];
+const FIXED: [&str; 9] = [
+    "btrfs.mount_options",
+    "ceph.osd.pg_num",
+    "cephfs.fscache",
+    MEMBER_ID,
+    "lvm.thinpool_name",
+    "lvm.vg_name",
+    "size",
+    WIPE,
+    "zfs.pool_name",
+];
+
+/// The shared keys with the location of a pool in Ceph, which cannot change either.
+const LOCATION: [&str; 5] = [
+    "ceph.cluster_name",
+    "ceph.osd.data_pool_name",
+    "ceph.osd.pool_name",
+    "cephfs.cluster_name",
+    "cephfs.path",
+];
 
 /// The kind "storage pool".
 pub struct Pools;
@@ -137,7 +155,7 @@ impl ObjectKind for Pools {
             let grows = size(before).is_some() && size(before) <= size(after);
             let is_rejected =
                 |key: &&str| before.get(*key) != after.get(*key) && !(*key == "size" && grows);
-            if let Some(key) = FIXED.into_iter().find(is_rejected) {
+            if let Some(key) = FIXED.into_iter().chain(LOCATION).find(is_rejected) {
                 let can = if size(before).is_some() && key == "size" {
                     "can only grow"
                 } else {
@@ -161,7 +179,9 @@ impl ObjectKind for Pools {
                 new.kind
             )));
         }
-        for (key, value) in own {
+        let location =
+            LOCATION.map(|key| (key.to_owned(), new.config.get(key).cloned().unwrap_or_default()));
+        for (key, value) in own.into_iter().chain(location) {
             // The source may have been given as a device, which is now found by its UUID.
             let given = config.get(INITIAL_SOURCE);
             let given = given.filter(|given| key == "source" && **given == value);
@@ -187,6 +207,16 @@ pub fn require_usable(tx: &mut Tx<'_>, name: &str) -> Result<()> {
     found.map(drop).ok_or_else(|| Error::not_found(Pools::RULES.missing))
 }
 
+/// Returns an error if a pool only supports custom volumes.
+pub fn require_instance_support(tx: &mut Tx<'_>, name: &str) -> Result<()> {
+    match POOLS.by_name(tx, name)? {
+        Some(pool) if pool.kind == CEPHFS_DRIVER => {
+            Err(Error::invalid("Storage pool does not support instance type"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Returns all pools of this host.
 pub async fn all_on_host(ctx: &Context) -> Result<Vec<storage::Pool>> {
     let (all, node) = (stored::<Pools>(ctx).await, ctx.node.id());
@@ -203,7 +233,7 @@ pub async fn find_on_host(ctx: &Context, name: &str) -> Result<Option<storage::P
 
 /// Returns the percentages of the space and of the inodes of a pool that are in use, as df(1) shows them.
 pub async fn fullness(pool: &storage::Pool) -> Result<[u64; 2]> {
-    let found = storage::resources(pool).await.map_err(|error| host_error(&error))?;
+    let found = storage::recent_resources(pool).await.map_err(|error| host_error(&error))?;
     let percent = |used: u64, total: u64| used.saturating_mul(100) / total.max(1);
     // A part of the free space may be reserved.
     let space = percent(found.space_used, found.space_used + found.space_available);

@@ -37,16 +37,24 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
         }
         // The plan fails if there is a conflict, so the undo action only deletes what this job creates.
         let planned = K::plan(ctx, &here).await?;
-        let chosen = &(planned != here.config).then(|| rules.split(&planned).0);
+        let chosen = &(planned != here.config).then(|| rules.split(&planned));
         here.config = planned;
         job.undo(&Delete::<K>::new(here.clone(), Some(object.id))).await?;
         K::create(ctx, &here).await?;
         let written = ctx.db.write_idempotent(|tx| {
             // It may have been deleted in the meantime.
-            if rules.find(tx, name)?.id != object.id {
+            let current = rules.find(tx, name)?;
+            if current.id != object.id {
                 return Err(Error::not_found(rules.missing));
             }
-            if let Some(own) = chosen {
+            if let Some((own, shared)) = chosen {
+                // The first member chooses missing shared keys for all.
+                let mut added = shared.clone();
+                added.retain(|key, _| !object.config.contains_key(key));
+                if !added.is_empty() {
+                    added.extend(current.config);
+                    rules.tables.set_config(tx, object.id, 0, &added)?;
+                }
                 rules.tables.set_config(tx, object.id, node, own)?;
             }
             rules.tables.set_part(tx, object.id, node, State::Created)

@@ -399,6 +399,7 @@ fn check_expanded(
     let (_, root) = device::root(devices)
         .map_err(|error| initialising(Error::invalid(error).prefix("Failed getting root disk")))?;
     let pool = device::get(root, "pool").unwrap_or_default();
+    pools::require_instance_support(tx, pool).map_err(initialising)?;
     pools::require_usable(tx, pool)
         .map_err(|error| initialising(error.prefix("Failed loading storage pool")))?;
     effect::check(config, devices).map_err(Error::invalid)?;

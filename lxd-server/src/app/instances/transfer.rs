@@ -103,13 +103,14 @@ impl Fetch<'_> {
         let host = |error: storage::Error| host_error(&error);
         let (id, exists) = (new_id(), new.path(&pool.path()).exists());
         let format = match self.format(ctx, pool).await? {
+            Format::Clones => Format::Clones,
             Format::Tar | Format::Subvolumes if self.parts.len() > 1 => Format::Patches,
             _ if exists => Format::Patches,
             format => format,
         };
         let mut incoming = Incoming::new(pool, new, format).map_err(host)?;
         let received = async {
-            let base = match exists {
+            let base = match exists && format == Format::Patches {
                 true => incoming.reuse(id).await.map_err(host)?,
                 false => Checksums::default(),
             };
@@ -122,6 +123,9 @@ impl Fetch<'_> {
 
     /// Returns the best format for a new volume in this pool.
     pub(super) async fn format(&self, ctx: &Context, pool: &Pool) -> Result<Format> {
+        if pool.driver == "ceph" && self.pool == pool.name.as_str() {
+            return Ok(Format::Clones);
+        }
         let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
         let driver = source.map_or(String::new(), |source| source.kind);
         Ok(Format::between(&driver, pool))
@@ -305,15 +309,23 @@ async fn send(
     source: &Source,
     pool: &Pool,
     (request, base): (&DataRequest, Checksums),
-    to: DuplexStream,
+    mut to: DuplexStream,
 ) -> Result<()> {
     let sent = read_volumes(ctx, source, pool, (&request.parts, request.id), async |volumes| {
         // Paused instances cannot wait until the network is repaired.
         let is_urgent = request.receiver != ctx.node.id()
             && !volumes.is_copy()
             && source.may_change(ctx, &request.parts);
+        let send = async move {
+            volumes.send(request.format, base, &mut to).await?;
+            if request.format == Format::Clones {
+                // This returns when the receiver has closed the stream.
+                let _ = to.read_u8().await;
+            }
+            Ok::<_, storage::Error>(())
+        };
         tokio::select! {
-            sent = volumes.send(request.format, base, to) => sent.map_err(|error| host_error(&error)),
+            sent = send => sent.map_err(|error| host_error(&error)),
             () = lookup::gone(ctx, request.receiver), if is_urgent => {
                 Err(Error::unavailable("The receiving member does not answer"))
             }

@@ -20,6 +20,7 @@ use crate::host::storage::volumes::{self, Origin as HostOrigin, Part};
 use crate::host::storage::{self, Pool};
 use crate::operations::Metadata;
 use serde::{Deserialize, Serialize};
+use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::config::{Map, volume};
 use shared_api::name::VolumeName;
 use shared_api::operations::Operation;
@@ -107,7 +108,7 @@ impl Draft {
         let _: VolumeName = new.name.parse().map_err(Error::invalid)?;
         let project = home(tx, new.who, new.project)?;
         let taken = new.find_all(tx)?;
-        if taken.iter().any(|volume| volume.node == node) {
+        if taken.iter().any(|volume| volume.is_available_on(node)) {
             return Err(Error::conflict("Volume by that name already exists"));
         }
         Ok(project)
@@ -116,7 +117,20 @@ impl Draft {
     pub(super) fn row(&self, node: u64) -> Volume {
         let Self { id, pool, project, name, description, config, is_block } = self.clone();
         let (kind, state, member) = (Kind::Custom, State::Creating, String::new());
-        Volume { id, kind, pool, project, name, node, member, description, state, config, is_block }
+        Volume {
+            id,
+            kind,
+            pool,
+            project,
+            name,
+            node,
+            member,
+            description,
+            state,
+            config,
+            is_block,
+            is_shared: false,
+        }
     }
 }
 
@@ -143,8 +157,12 @@ pub(super) fn check_size(tx: &mut Tx<'_>, stored: &Volume) -> Result<()> {
 
 /// Creates the row and the files of a volume, or neither.
 pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Result<()> {
-    let row = draft.row(ctx.node.id());
-    let pool = pool(ctx, &draft.pool).await?.with_volume_size(capacity(&row));
+    let pool = pool(ctx, &draft.pool).await?;
+    let row = Volume { is_shared: pool.driver == CEPHFS_DRIVER, ..draft.row(ctx.node.id()) };
+    if row.is_block && row.is_shared {
+        return Err(Error::invalid("Storage pools of type cephfs do not support block volumes"));
+    }
+    let pool = pool.with_volume_size(capacity(&row));
     let objects = [lock(draft.id), name_lock(&row.on_host())];
     let created = ctx.jobs.run(ctx, "Creating storage volume", objects, async |job| {
         job.undo(&VolumeData(draft.id)).await?;

@@ -174,8 +174,9 @@ impl Finish for RenameVolume {
             Ok(Some(row))
         });
         let row = match renamed.await {
-            Ok(Some(row)) => row,
-            Ok(None) => return Ok(Outcome::Complete),
+            Ok(Some(row)) if !row.is_shared => row,
+            // The directory of a shared volume is named after its id.
+            Ok(_) => return Ok(Outcome::Complete),
             Err(error) if matches!(error.kind, Kind::Conflict | Kind::Invalid) => {
                 return Ok(Outcome::Impossible(error));
             }

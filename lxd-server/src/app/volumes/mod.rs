@@ -106,6 +106,10 @@ impl Volume {
     pub(in crate::app) fn on_host(&self) -> volumes::Volume {
         match self.kind {
             Kind::Container => instances::volume(&self.project, &self.name),
+            // With its name, it could collide with a volume that another member has not finished renaming.
+            Kind::Custom if self.is_shared => {
+                volumes::Volume::custom(&self.project, &self.id.to_string())
+            }
             Kind::Custom => volumes::Volume::custom(&self.project, &self.name),
         }
     }

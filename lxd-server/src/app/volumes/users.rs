@@ -10,7 +10,6 @@ use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::db::tables::{profiles, projects as project_table};
 use crate::error::{Error, Result};
 use crate::host::instance;
-use crate::host::storage::volumes;
 use crate::jobs::Locked;
 use shared_api::config::project::{VOLUMES, has};
 use shared_api::config::{Devices, device, is_true};
@@ -43,7 +42,9 @@ pub(super) fn users(tx: &mut Tx<'_>, volumes: &[Volume]) -> Result<HashMap<i64, 
     let mut add = |home: &str, devices: &Devices, node: Option<u64>, user: User| {
         for (_, pool, source) in device::volumes(devices) {
             let named = by_name.get(&(home, pool, source)).into_iter().flatten();
-            for volume in named.filter(|volume| node.is_none_or(|node| node == volume.node)) {
+            for volume in
+                named.filter(|volume| node.is_none_or(|node| volume.is_available_on(node)))
+            {
                 users.entry(volume.id).or_default().push(user.clone());
             }
         }
@@ -87,6 +88,17 @@ pub(super) fn require_unused(tx: &mut Tx<'_>, id: i64) -> Result<()> {
 /// Returns an error if running instances use a volume. They would keep the files that `action` replaces.
 pub(super) async fn require_stopped_users(ctx: &Context, id: i64, action: &str) -> Result<()> {
     let users = ctx.db.read(|tx| users_of(tx, id)).await?;
+    for user in &users {
+        let Some(instance) = user.instance else { continue };
+        // This member neither knows whether it runs nor can prevent its start.
+        let root = ctx.db.read_local(|tx| table::by_id(tx, instance)).await?;
+        if root.is_some_and(|root| root.node != ctx.node.id()) {
+            return Err(Error::invalid(format_args!(
+                "Cannot {action} custom volume used on other cluster members; detach it from {} first",
+                user.url
+            )));
+        }
+    }
     let is_running = |id| instance::container(&ctx.dir, id).running().is_some();
     if users.iter().filter_map(|user| user.instance).any(is_running) {
         return Err(Error::invalid(format_args!(
@@ -125,8 +137,7 @@ pub(in crate::app) async fn attach(
         let volume = usable(volume, &format!("Failed to start device \"{name}\""))?;
         let is_unmapped =
             volume.config.get("security.unmapped").is_some_and(|value| is_true(value));
-        let on_host = volumes::Volume::custom(&volume.project, &volume.name);
-        let path = instances::volume_path(ctx, &volume.pool, &on_host);
+        let path = instances::volume_path(ctx, &volume.pool, &volume.on_host());
         let disk = found.devices.entry(name).or_default();
         disk.remove("pool");
         disk.insert("source".to_owned(), path.to_string_lossy().into_owned());
@@ -146,7 +157,7 @@ fn find(
 ) -> Result<Option<Volume>> {
     let home = projects::owner(tx, project, VOLUMES)?;
     let found = table::by_name(tx, Kind::Custom, pool, &home.name, source)?;
-    Ok(found.into_iter().find(|volume| volume.node == node))
+    Ok(found.into_iter().find(|volume| volume.is_available_on(node)))
 }
 
 /// Returns the volume of a disk if a container can use it. `action` is the start of the error.

@@ -4,7 +4,7 @@ use crate::commands::Client;
 use crate::error::Result;
 use serde::Serialize;
 use shared_api::config::Values;
-use shared_api::config::pool::WIPE;
+use shared_api::config::pool::{MEMBER_ID, WIPE};
 use shared_api::server::Server;
 use shared_api::{init, networks, paths, profiles, projects, storage, yaml};
 
@@ -46,6 +46,8 @@ fn pool(pool: storage::Pool) -> init::Pool {
     let storage::Pool { mut config, description, name, driver, .. } = pool;
     // A server that is set up again with this file must not lose the data of its pools.
     config.remove(WIPE);
+    // Each server chooses a new one.
+    config.remove(MEMBER_ID);
     init::Pool { config, description, name, driver }
 }
 

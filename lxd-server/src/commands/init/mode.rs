@@ -4,7 +4,7 @@ use crate::args;
 use crate::error::{Error, Result};
 
 use shared_api::address::{Address, PORT};
-use shared_api::config::pool::DRIVERS;
+use shared_api::config::pool::{DRIVERS, is_remote};
 use shared_api::init;
 
 /// The source of the preseed, or the request to print one.
@@ -81,7 +81,7 @@ fn has_pool_flags(arguments: &args::Init) -> bool {
 
 fn choices(arguments: &args::Init) -> Result<Choices> {
     let driver = arguments.storage_backend.as_deref().unwrap_or("dir");
-    let supported = DRIVERS.contains(&driver);
+    let supported = DRIVERS.contains(&driver) && !is_remote(driver);
     let network = arguments.network_address.is_some();
     for (wrong, text) in [
         (!supported, format!("The requested backend '{driver}' isn't supported by lxd init")),

@@ -1,5 +1,5 @@
 //! Storage volumes (`storage_volumes`): those of instances, which have the ids of the instances, and custom volumes. Each
-//! is on one member, and other members may have volumes with the same name.
+//! is on one member, and other members may have volumes with the same name, unless the volume is shared.
 
 use crate::db::Tx;
 use crate::db::tables::instances::State;
@@ -7,6 +7,7 @@ use crate::db::tables::{insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::Map;
+use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::volumes::{BLOCK, FILESYSTEM};
 use sqlx::{AssertSqlSafe, Row};
 
@@ -42,9 +43,16 @@ pub struct Volume {
     pub config: Map,
     /// Whether it contains a disk instead of files.
     pub is_block: bool,
+    /// Whether the instances of all members can use it. Its member only manages it, and its name is unique in the cluster.
+    pub is_shared: bool,
 }
 
 impl Volume {
+    /// Returns whether the instances of a member can use the volume.
+    pub fn is_available_on(&self, node: u64) -> bool {
+        self.is_shared || self.node == node
+    }
+
     /// Returns the content type as clients see it.
     pub fn content_type(&self) -> &'static str {
         if self.is_block { BLOCK } else { FILESYSTEM }
@@ -57,7 +65,8 @@ fn select(condition: &str) -> String {
         "SELECT storage_volumes.id, type, storage_pools.name, projects.name, storage_volumes.name, node_id,
             nodes.name, storage_volumes.description, storage_volumes.state,
             (SELECT json_group_object(key, value) FROM storage_volumes_config
-            WHERE storage_volume_id = storage_volumes.id)
+            WHERE storage_volume_id = storage_volumes.id),
+            driver = '{CEPHFS_DRIVER}'
         FROM storage_volumes
             JOIN storage_pools ON storage_pools.id = storage_pool_id
             JOIN projects ON projects.id = project_id
@@ -121,6 +130,7 @@ pub fn insert(tx: &mut Tx<'_>, new: &Volume) -> Result<()> {
     if tx.execute(insert).context("insert the volume")?.rows_affected() == 0 {
         return Err(exists());
     }
+    require_unique(tx, new.id)?;
     let mut config = new.config.clone();
     config.extend(new.is_block.then(|| (CONTENT_TYPE.to_owned(), BLOCK.to_owned())));
     insert_config(tx, new.id, &config)
@@ -144,7 +154,7 @@ pub fn rename(tx: &mut Tx<'_>, id: i64, new: &str) -> Result<()> {
     let update = sqlx::query("UPDATE OR IGNORE storage_volumes SET name = ? WHERE id = ?");
     match tx.execute(update.bind(new).bind(id)).context("rename the volume")?.rows_affected() {
         0 => Err(exists()),
-        _ => Ok(()),
+        _ => require_unique(tx, id),
     }
 }
 
@@ -159,6 +169,24 @@ pub fn set_state(tx: &mut Tx<'_>, id: i64, state: State) -> Result<()> {
 pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
     let delete = sqlx::query("DELETE FROM storage_volumes WHERE id = ?").bind(id);
     tx.execute(delete).context("delete the volume").map(drop)
+}
+
+/// Makes another member the manager of a member's shared volumes.
+pub fn hand_over_shared(tx: &mut Tx<'_>, from: u64, to: u64) -> Result<()> {
+    let update = "UPDATE storage_volumes SET node_id = ?
+        WHERE node_id = ? AND storage_pool_id IN (SELECT id FROM storage_pools WHERE driver = ?)";
+    let update = sqlx::query(update).bind(signed(to)?).bind(signed(from)?).bind(CEPHFS_DRIVER);
+    tx.execute(update).context("hand over the shared volumes").map(drop)
+}
+
+/// Returns an error if a shared volume has the name of one that another member manages.
+fn require_unique(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+    let others = "SELECT 1 FROM storage_volumes AS own
+            JOIN storage_volumes AS other USING (storage_pool_id, project_id, type, name)
+            JOIN storage_pools ON storage_pools.id = own.storage_pool_id
+        WHERE own.id = ? AND other.id != own.id AND driver = ?";
+    let others = tx.fetch_all(sqlx::query(others).bind(id).bind(CEPHFS_DRIVER));
+    if others.context("check the name of the volume")?.is_empty() { Ok(()) } else { Err(exists()) }
 }
 
 fn exists() -> Error {
@@ -188,6 +216,7 @@ fn volume(row: &SqliteRow) -> Result<Volume> {
         description: row.get(7),
         state: State::of(row.get(8)),
         is_block: config.remove(CONTENT_TYPE).is_some(),
+        is_shared: row.get(10),
         config,
     })
 }

@@ -5,11 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use shared_api::config::Map;
+use shared_api::config::pool::is_remote;
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 
-use super::managed::Managed;
-use super::{Error, Pool, Resources, blocking, btrfs, dir, mount, volumes};
+use super::managed::{self, Managed};
+use super::state::Start;
+use super::{Error, Pool, Resources, blocking, btrfs, ceph, dir, mount, volumes};
 use crate::host::programs::Program;
 
 /// A driver that works on this host, as `GET /1.0` lists it.
@@ -27,10 +29,18 @@ pub struct Driver {
 pub async fn supported() -> &'static [Driver] {
     static SUPPORTED: OnceCell<Vec<Driver>> = OnceCell::const_new();
     let found = SUPPORTED.get_or_init(|| async {
-        let driver = |name, version| Driver { name, version, remote: false };
+        let driver = |name, version| Driver { name, version, remote: is_remote(name) };
         let dir = driver("dir", "1".to_owned());
-        let (btrfs, lvm, zfs) = tokio::join!(btrfs_version(), lvm_version(), zfs_version());
-        let others = [("btrfs", btrfs), ("lvm", lvm), ("zfs", zfs)].into_iter();
+        let (btrfs, rbd, cephfs, lvm, zfs) = tokio::join!(
+            btrfs_version(),
+            ceph::version("rbd"),
+            ceph::version("ceph"),
+            lvm_version(),
+            zfs_version()
+        );
+        let others =
+            [("btrfs", btrfs), ("ceph", rbd), ("cephfs", cephfs), ("lvm", lvm), ("zfs", zfs)]
+                .into_iter();
         let others = others.filter_map(|(name, version)| Some(driver(name, version?)));
         std::iter::once(dir).chain(others).collect()
     });
@@ -38,15 +48,16 @@ pub async fn supported() -> &'static [Driver] {
 }
 
 /// Returns an error if a driver does not work on this host. Blocks, so it must run in a blocking task.
-pub(super) fn require(name: &'static str) -> Result<(), Error> {
+pub(super) fn require(name: &str) -> Result<(), Error> {
     let supported = Handle::current().block_on(supported());
     let is_supported = supported.iter().any(|driver| driver.name == name);
-    if is_supported { Ok(()) } else { Err(Error::NotOnHost(name)) }
+    if is_supported { Ok(()) } else { Err(Error::NotOnHost(name.to_owned())) }
 }
 
 /// The supported drivers.
 pub(super) enum Kind {
     Btrfs,
+    CephFs,
     Dir,
     /// A volume manager.
     Managed(Arc<Managed>),
@@ -57,7 +68,8 @@ pub(super) fn of(pool: &Pool) -> Result<Kind, Error> {
     match pool.driver.as_str() {
         "btrfs" => Ok(Kind::Btrfs),
         "dir" => Ok(Kind::Dir),
-        "lvm" | "zfs" => Ok(Kind::Managed(Arc::new(Managed::of(pool)))),
+        "cephfs" => Ok(Kind::CephFs),
+        "ceph" | "lvm" | "zfs" => Ok(Kind::Managed(Arc::new(Managed::of(pool)))),
         _ => Err(Error::UnknownDriver),
     }
 }
@@ -66,6 +78,7 @@ impl Kind {
     pub(super) fn plan(&self, pool: &Pool) -> Result<Map, Error> {
         match self {
             Self::Btrfs => btrfs::plan(pool),
+            Self::CephFs => ceph::fs::plan(pool),
             Self::Dir => dir::plan(pool),
             Self::Managed(managed) => managed.plan(),
         }
@@ -74,22 +87,25 @@ impl Kind {
     pub(super) fn create(&self, pool: &Pool) -> Result<(), Error> {
         match self {
             Self::Btrfs => btrfs::create(pool),
+            Self::CephFs => ceph::fs::create(pool),
             Self::Dir => dir::create(pool),
             Self::Managed(managed) => managed.create(),
         }
     }
 
-    pub(super) fn start(&self, pool: &Pool) -> Result<(), Error> {
+    pub(super) fn start(&self, pool: &Pool, start: Start) -> Result<(), Error> {
         match self {
             Self::Btrfs => btrfs::start(pool),
+            Self::CephFs => ceph::fs::start(pool, start),
             Self::Dir => dir::start(pool),
-            Self::Managed(managed) => managed.start(),
+            Self::Managed(managed) => managed.start(start),
         }
     }
 
     pub(super) fn stop(&self, pool: &Pool) -> Result<(), Error> {
         match self {
             Self::Btrfs => btrfs::stop(pool),
+            Self::CephFs => mount::unmount(&pool.path()),
             Self::Dir => dir::stop(pool),
             Self::Managed(managed) => managed.stop(),
         }
@@ -98,6 +114,7 @@ impl Kind {
     pub(super) fn delete(&self, pool: &Pool) -> Result<(), Error> {
         match self {
             Self::Btrfs => btrfs::delete(pool),
+            Self::CephFs => ceph::fs::delete(pool),
             Self::Dir => dir::delete(pool),
             Self::Managed(managed) => managed.delete(),
         }
@@ -105,7 +122,7 @@ impl Kind {
 
     pub(super) fn resources(&self, pool: &Pool) -> Result<Resources, Error> {
         match self {
-            Self::Btrfs | Self::Dir => mount::resources(&pool.path()),
+            Self::Btrfs | Self::CephFs | Self::Dir => mount::resources(&pool.path()),
             Self::Managed(managed) => managed.resources(),
         }
     }
@@ -113,7 +130,7 @@ impl Kind {
     /// Writes the files of all volumes to disk.
     pub(super) fn flush(&self, pool: &Pool) -> Result<(), Error> {
         match self {
-            Self::Btrfs | Self::Dir => volumes::sync(&pool.path()),
+            Self::Btrfs | Self::CephFs | Self::Dir => volumes::sync(&pool.path()),
             Self::Managed(_) => {
                 rustix::fs::sync();
                 Ok(())
@@ -125,7 +142,7 @@ impl Kind {
     pub(super) async fn create_volume(&self, path: &Path) -> Result<(), Error> {
         match self {
             Self::Btrfs => volumes::btrfs::create(path).await,
-            Self::Dir => volumes::dir::create(path),
+            Self::CephFs | Self::Dir => volumes::dir::create(path),
             Self::Managed(managed) => {
                 run(managed, path, |managed, path| managed.create_volume(path, None)).await
             }
@@ -137,8 +154,8 @@ impl Kind {
         matches!(self, Self::Btrfs)
     }
 
-    /// Returns whether copies share their data with the original, which may be in use.
-    pub(super) fn shares_data(&self) -> bool {
+    /// Returns whether a copy has the files of one moment, even if the original is in use.
+    pub(super) fn copies_consistently(&self) -> bool {
         !matches!(self, Self::Dir)
     }
 
@@ -146,12 +163,16 @@ impl Kind {
     pub(super) async fn copy_volume(&self, from: &Path, to: &Path) -> Result<(), Error> {
         match self {
             Self::Btrfs => volumes::btrfs::copy(from, to).await,
+            Self::CephFs => ceph::fs::copy_volume(from, to).await,
             Self::Dir => volumes::dir::copy(from, to).await,
-            Self::Managed(managed) => {
-                let from = from.to_owned();
-                run(managed, to, move |managed, to| managed.create_volume(to, Some(&from))).await
-            }
+            Self::Managed(_) => self.clone_volume(managed::volume(from)?.0, to).await,
         }
+    }
+
+    /// Copies the volume with this id in a volume manager to a new volume.
+    pub(super) async fn clone_volume(&self, id: String, to: &Path) -> Result<(), Error> {
+        let Self::Managed(managed) = self else { return Err(Error::UnknownDriver) };
+        run(managed, to, move |managed, to| managed.create_volume(to, Some(&id))).await
     }
 
     /// Makes a snapshot or an image read-only, or writable before it is deleted, if the driver requires that.
@@ -161,7 +182,7 @@ impl Kind {
             Self::Managed(managed) if read_only => {
                 run(managed, path, Managed::unmount_volume).await
             }
-            Self::Dir | Self::Managed(_) => Ok(()),
+            Self::CephFs | Self::Dir | Self::Managed(_) => Ok(()),
         }
     }
 
@@ -169,6 +190,7 @@ impl Kind {
     pub(super) async fn delete_volume(&self, path: &Path) -> Result<(), Error> {
         match self {
             Self::Btrfs => volumes::btrfs::delete(path).await,
+            Self::CephFs => at(path, ceph::fs::delete_volume).await,
             Self::Dir => volumes::dir::delete(path).await,
             Self::Managed(managed) => run(managed, path, Managed::delete_volume).await,
         }
@@ -182,6 +204,7 @@ impl Kind {
     ) -> Result<(), Error> {
         match self {
             Self::Btrfs => volumes::btrfs::limit(pool, path, bytes).await,
+            Self::CephFs => at(path, move |path| ceph::fs::limit_volume(path, bytes)).await,
             Self::Dir => volumes::dir::limit(pool, bytes),
             Self::Managed(managed) => {
                 run(managed, path, move |managed, path| managed.limit_volume(path, bytes)).await
@@ -192,6 +215,7 @@ impl Kind {
     pub(super) async fn volume_usage(&self, path: &Path) -> Result<Option<u64>, Error> {
         match self {
             Self::Btrfs => volumes::btrfs::usage(path).await,
+            Self::CephFs => at(path, ceph::fs::volume_usage).await.map(Some),
             Self::Dir => Ok(None),
             Self::Managed(managed) => run(managed, path, Managed::volume_usage).await.map(Some),
         }
@@ -204,8 +228,17 @@ async fn run<T: Send + 'static>(
     path: &Path,
     work: impl FnOnce(&Managed, &Path) -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
-    let (managed, path) = (Arc::clone(managed), path.to_owned());
-    blocking(move || work(&managed, &path)).await
+    let managed = Arc::clone(managed);
+    at(path, move |path| work(&managed, path)).await
+}
+
+/// Runs a function of a volume in a blocking task.
+async fn at<T: Send + 'static>(
+    path: &Path,
+    work: impl FnOnce(&Path) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let path = path.to_owned();
+    blocking(move || work(&path)).await
 }
 
 /// Returns the version of LVM, if it is installed and the kernel supports thin pools.

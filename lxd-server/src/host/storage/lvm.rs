@@ -5,21 +5,17 @@
 
 use std::path::Path;
 
-use shared_api::size::Size;
+use shared_api::config::Map;
 
-use super::managed::{Manager, POOL, Source};
-use super::{Error, Pool, Resources, device, file, mount};
+use super::ext4::{self, Ext4};
+use super::managed::{Manager, Source};
+use super::{Error, Pool, Resources, device, file};
 use crate::failpoint::reached;
-use crate::host::programs::{Failed, Program, Status};
+use crate::host::programs::{Failed, Program};
 use crate::limits;
 
-pub(super) const DRIVER: &str = "lvm";
 /// The default of `lvm.thinpool_name`, as in LXD.
 const THIN_POOL: &str = "LXDThinPool";
-/// The default of `volume.block.mount_options`, as in LXD.
-const MOUNT_OPTIONS: &str = "discard";
-/// The default of `volume.size`, as in LXD.
-const VOLUME_BYTES: u64 = 10 << 30;
 
 /// The thin pool of a storage pool.
 pub(super) struct ThinPool(pub(super) Pool);
@@ -71,40 +67,14 @@ impl ThinPool {
         is_alone.then_some(()).ok_or_else(|| Error::HasOthers(format!("Volume group \"{group}\"")))
     }
 
-    /// Returns the size of new volumes in bytes.
-    fn volume_bytes(&self) -> u64 {
-        let size = self.0.get("volume.size").and_then(|size| size.parse::<Size>().ok());
-        size.map_or(VOLUME_BYTES, Size::bytes)
-    }
-
     fn device(&self, id: &str) -> String {
         format!("/dev/{}", self.volume(id))
-    }
-
-    fn grow(&self, id: &str, bytes: u64) -> Result<(), Error> {
-        run("lvextend", &["--size", &format!("{bytes}b"), &self.volume(id)])?;
-        run("resize2fs", &[&self.device(id)])?;
-        Ok(())
-    }
-
-    /// Reduces a volume that is not mounted, if its files and its journal fit into the new size.
-    fn shrink(&self, id: &str, bytes: u64) -> Result<(), Error> {
-        let device = self.device(id);
-        match run("e2fsck", &["-f", "-y", &device]) {
-            // The file system was repaired.
-            Err(Failed { status: Status::Ended(status), .. }) if status.code() == Some(1) => {}
-            checked => drop(checked?),
-        }
-        run("resize2fs", &[&device, &format!("{}K", bytes >> 10)])?;
-        let size = format!("{bytes}b");
-        run("lvreduce", &["--force", "--yes", "--size", &size, &self.volume(id)])?;
-        Ok(())
     }
 }
 
 impl Manager for ThinPool {
-    fn names(&self) -> (&'static str, &'static str) {
-        (DRIVER, "lvm.vg_name")
+    fn plan(&self) -> Result<Map, Error> {
+        Source::plan(&self.0, "lvm.vg_name")
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -203,17 +173,11 @@ impl Manager for ThinPool {
             reason = "sizes are positive"
         )]
         let (total, used) = (size as u64, (size * percent / 100.0) as u64);
-        Ok(Resources {
-            space_used: used,
-            space_total: total,
-            space_available: total - used,
-            ..Resources::default()
-        })
+        Ok(Resources::of_space(used, total - used))
     }
 
     fn create_volume(&self, id: &str) -> Result<(), Error> {
-        let bytes = if id == POOL { VOLUME_BYTES } else { self.volume_bytes() };
-        let size = format!("{bytes}b");
+        let size = format!("{}b", ext4::initial_bytes(&self.0, id));
         let create =
             ["--yes", "--type", "thin", "--virtualsize", &size, "--name", id, "--thinpool"];
         run("lvcreate", &[&create[..], &[&self.volume(self.thin_pool())]].concat())?;
@@ -227,11 +191,7 @@ impl Manager for ThinPool {
     }
 
     fn mount_volume(&self, id: &str, at: &Path) -> Result<(), Error> {
-        let options = self.0.get("volume.block.mount_options").unwrap_or(MOUNT_OPTIONS);
-        let options = format!("{options},noinit_itable");
-        let program = Program::new("mount").args(["--types", "ext4", "--options", &options]);
-        device::run(program.arg(self.device(id)).arg(at))?;
-        Ok(())
+        Ext4 { pool: &self.0, device: self.device(id) }.mount(at)
     }
 
     fn delete_volume(&self, id: &str) -> Result<(), Error> {
@@ -245,19 +205,15 @@ impl Manager for ThinPool {
         let sizes = self.volume_field(id, "lv_size,vg_extent_size")?;
         let mut sizes = sizes.split_whitespace().filter_map(|size| size.parse::<u64>().ok());
         let (current, extent) = (sizes.next().unwrap_or(0), sizes.next().unwrap_or(1));
-        match bytes.unwrap_or(self.volume_bytes().max(current)).next_multiple_of(extent.max(1)) {
-            wanted if wanted > current => self.grow(id, wanted),
-            wanted if wanted < current => {
-                mount::unmount(at).map_err(|_| Error::OnlyGrows)?;
-                // Running containers have mounts of their own.
-                let shrunk = match device::check_unused(Path::new(&self.device(id))) {
-                    Ok(()) => self.shrink(id, wanted),
-                    Err(_) => Err(Error::OnlyGrows),
-                };
-                self.mount_volume(id, at).and(shrunk)
+        let resize = |bytes| {
+            let size = format!("{bytes}b");
+            match bytes > current {
+                true => run("lvextend", &["--size", &size, &self.volume(id)]),
+                false => run("lvreduce", &["--force", "--yes", "--size", &size, &self.volume(id)]),
             }
-            _ => Ok(()),
-        }
+        };
+        let files = Ext4 { pool: &self.0, device: self.device(id) };
+        files.limit(at, bytes, (current, extent.max(1)), resize)
     }
 }
 

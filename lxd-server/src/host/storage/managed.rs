@@ -1,21 +1,20 @@
-//! Pools of volume managers, which are LVM and ZFS. Each volume is a separate file system.
+//! Pools of volume managers, which are LVM, ZFS and Ceph. Each volume is a separate file system.
 //!
 //! The pool's directory is also one. It contains a link to the mount point of each volume, so that volumes are renamed and
 //! exchanged in one step, like directories. A link is created before its volume and deleted after it, so that every
 //! volume can be found after a crash.
 
-use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use shared_api::config::Map;
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
 use uuid::Uuid;
 
-use super::{Error, Pool, Resources, device, dir, driver, file, lvm, mount, zfs};
+use super::state::Start;
+use super::{Error, Pool, Resources, ceph, device, dir, driver, file, lvm, mount, zfs};
 
 /// The directory of a pool with a closed directory for each volume, in which it is mounted.
 const MOUNTS: &str = ".mounts";
@@ -44,6 +43,33 @@ impl Source {
         }
     }
 
+    /// Returns the configuration of a new pool. `key` has the name of its volume group or zpool.
+    pub(super) fn plan(pool: &Pool, key: &str) -> Result<Map, Error> {
+        let name = pool.get(key).unwrap_or(pool.name.as_str()).to_owned();
+        let mut config = pool.config.clone();
+        let (given, name) = match Self::of(pool) {
+            Self::File => (None, name),
+            Self::Device(path) => {
+                device::check_source(pool, &path)?;
+                (Some(path.display().to_string()), name)
+            }
+            Self::Existing(source) => {
+                config.remove(WIPE);
+                (Some(source.clone()), source)
+            }
+        };
+        match given {
+            None => config = file::plan(pool)?,
+            Some(given) => {
+                config.remove("size");
+                config.insert(INITIAL_SOURCE.to_owned(), given);
+                config.insert("source".to_owned(), name.clone());
+            }
+        }
+        config.insert(key.to_owned(), name);
+        Ok(config)
+    }
+
     /// Returns the empty file or device of a new pool, or `None` if its volume group or zpool exists.
     pub(super) fn create(pool: &Pool) -> Result<Option<PathBuf>, Error> {
         match Self::of(pool) {
@@ -59,12 +85,17 @@ impl Source {
 
 /// A volume manager with the volumes of one pool. Its functions block.
 pub(super) trait Manager: Send + Sync {
-    /// Returns the name of the driver, and the key with the name of the volume group or zpool.
-    fn names(&self) -> (&'static str, &'static str);
+    /// Returns the configuration of a new pool with the values that are chosen now.
+    fn plan(&self) -> Result<Map, Error>;
 
     /// Returns an error if a new volume group or zpool has the name of another, or an existing one is missing or has
     /// data of another pool.
     fn check(&self) -> Result<(), Error>;
+
+    /// Returns the prefix of the ids of this member's volumes.
+    fn prefix(&self) -> String {
+        String::new()
+    }
 
     /// Creates the pool without volumes.
     fn create(&self) -> Result<(), Error>;
@@ -73,7 +104,9 @@ pub(super) trait Manager: Send + Sync {
     fn start(&self) -> Result<(), Error>;
 
     /// Uses the whole file of the pool after it was enlarged.
-    fn expand(&self) -> Result<(), Error>;
+    fn expand(&self) -> Result<(), Error> {
+        Ok(())
+    }
 
     /// Releases the devices of the pool. No volume is mounted.
     fn stop(&self) -> Result<(), Error>;
@@ -93,6 +126,11 @@ pub(super) trait Manager: Send + Sync {
     /// Mounts a volume at an empty directory.
     fn mount_volume(&self, id: &str, at: &Path) -> Result<(), Error>;
 
+    /// Releases the device of a volume that was unmounted.
+    fn release_volume(&self, _id: &str) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Deletes a volume that is not mounted, if it exists.
     fn delete_volume(&self, id: &str) -> Result<(), Error>;
 
@@ -107,10 +145,11 @@ pub(super) struct Managed {
 }
 
 impl Managed {
-    /// Returns a pool of type `lvm` or `zfs`.
+    /// Returns a pool of type `ceph`, `lvm` or `zfs`.
     pub(super) fn of(pool: &Pool) -> Self {
         let manager: Box<dyn Manager> = match pool.driver.as_str() {
-            lvm::DRIVER => Box::new(lvm::ThinPool(pool.clone())),
+            "ceph" => Box::new(ceph::rbd::Images(pool.clone())),
+            "lvm" => Box::new(lvm::ThinPool(pool.clone())),
             _ => Box::new(zfs::Dataset(pool.clone())),
         };
         Self { pool: pool.clone(), manager }
@@ -118,31 +157,9 @@ impl Managed {
 
     pub(super) fn plan(&self) -> Result<Map, Error> {
         let Self { pool, manager } = self;
-        let (driver, key) = manager.names();
-        driver::require(driver)?;
+        driver::require(&pool.driver)?;
         dir::check_free(pool)?;
-        let name = pool.get(key).unwrap_or(pool.name.as_str()).to_owned();
-        let mut config = pool.config.clone();
-        let (given, name) = match Source::of(pool) {
-            Source::File => (None, name),
-            Source::Device(path) => {
-                device::check_source(pool, &path)?;
-                (Some(path.display().to_string()), name)
-            }
-            Source::Existing(source) => {
-                config.remove(WIPE);
-                (Some(source.clone()), source)
-            }
-        };
-        match given {
-            None => config = file::plan(pool)?,
-            Some(given) => {
-                config.remove("size");
-                config.insert(INITIAL_SOURCE.to_owned(), given);
-                config.insert("source".to_owned(), name.clone());
-            }
-        }
-        config.insert(key.to_owned(), name);
+        let config = manager.plan()?;
         Self::of(&Pool { config: config.clone(), ..pool.clone() }).manager.check()?;
         Ok(config)
     }
@@ -158,15 +175,12 @@ impl Managed {
     }
 
     /// Mounts the pool and its volumes, unless that was already done.
-    pub(super) fn start(&self) -> Result<(), Error> {
-        /// The pools that this process has started. An earlier process may have mounted only some of the volumes.
-        static STARTED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+    pub(super) fn start(&self, start: Start) -> Result<(), Error> {
         let path = self.pool.path();
-        let mut started = STARTED.lock().unwrap_or_else(PoisonError::into_inner);
         let is_mounted = mount::is_mount_point(&path);
         let has_grown =
             matches!(Source::of(&self.pool), Source::File) && file::enlarge(&self.pool)?;
-        if is_mounted && started.contains(&path) {
+        if is_mounted && start == Start::Repeated {
             return if has_grown { self.manager.expand() } else { Ok(()) };
         }
         self.manager.start()?;
@@ -178,7 +192,6 @@ impl Managed {
         for directory in ["containers", "custom"] {
             self.mount_all(&path.join(directory))?;
         }
-        started.insert(path);
         Ok(())
     }
 
@@ -201,17 +214,16 @@ impl Managed {
         self.manager.resources()
     }
 
-    /// Creates an empty volume, or a copy of another.
-    pub(super) fn create_volume(&self, path: &Path, from: Option<&Path>) -> Result<(), Error> {
-        let id = Uuid::new_v4().simple().to_string();
-        let closed = self.pool.path().join(MOUNTS).join(&id);
-        let at = closed.join(MOUNT);
+    /// Creates an empty volume, or a copy of the one with the id `from`.
+    pub(super) fn create_volume(&self, path: &Path, from: Option<&str>) -> Result<(), Error> {
+        let id = format!("{}{}", self.manager.prefix(), Uuid::new_v4().simple());
+        let at = mount_point(&self.pool, &id);
         symlink(&at, path).map_err(Error::host("create", path))?;
         match from {
-            Some(from) => self.manager.copy_volume(&volume(from)?.0, &id)?,
+            Some(from) => self.manager.copy_volume(from, &id)?,
             None => self.manager.create_volume(&id)?,
         }
-        dir::make(&closed, 0o700)?;
+        dir::make(at.parent().unwrap_or(&at), 0o700)?;
         dir::make(&at, 0o700)?;
         self.manager.mount_volume(&id, &at)?;
         remove_lost_and_found(&at);
@@ -220,7 +232,9 @@ impl Managed {
 
     /// Unmounts a snapshot or an image, because nothing reads its files.
     pub(super) fn unmount_volume(&self, path: &Path) -> Result<(), Error> {
-        mount::unmount(&volume(path)?.1)
+        let (id, at) = volume(path)?;
+        mount::unmount(&at)?;
+        self.manager.release_volume(&id)
     }
 
     /// Deletes a volume, if it exists.
@@ -247,17 +261,14 @@ impl Managed {
         }
         self.manager.mount_volume(&id, &at)?;
         let found = mount::resources(&at);
-        mount::unmount(&at)?;
+        self.unmount_volume(path)?;
         Ok(found?.space_used)
     }
 
     /// Limits the size of a volume, or removes the limit.
     pub(super) fn limit_volume(&self, path: &Path, bytes: Option<u64>) -> Result<(), Error> {
         let (id, at) = volume(path)?;
-        let used = mount::resources(&at)?.space_used;
-        if let Some(wanted) = bytes.filter(|wanted| used > *wanted) {
-            return Err(Error::TooLarge { used, wanted });
-        }
+        Error::check_size(mount::resources(&at)?.space_used, bytes)?;
         self.manager.limit_volume(&id, &at, bytes)?;
         remove_lost_and_found(&at);
         Ok(())
@@ -296,8 +307,13 @@ pub(super) fn contents(path: &Path) -> PathBuf {
     fs::read_link(path).unwrap_or_else(|_| path.to_owned())
 }
 
+/// Returns the directory where the volume with this id is mounted.
+pub(super) fn mount_point(pool: &Pool, id: &str) -> PathBuf {
+    pool.path().join(MOUNTS).join(id).join(MOUNT)
+}
+
 /// Returns the id of a volume and the directory where it is mounted.
-fn volume(path: &Path) -> Result<(String, PathBuf), Error> {
+pub(super) fn volume(path: &Path) -> Result<(String, PathBuf), Error> {
     let at = fs::read_link(path).map_err(Error::host("find", path))?;
     let id = at.parent().and_then(Path::file_name).unwrap_or_default();
     Ok((id.to_string_lossy().into_owned(), at))

@@ -1,13 +1,16 @@
 //! The host side of storage pools: creating, mounting, unmounting and deleting them. Does not depend on the cluster.
 
 mod btrfs;
+mod ceph;
 mod device;
 mod dir;
 mod driver;
+mod ext4;
 mod file;
 mod lvm;
 mod managed;
 mod mount;
+mod state;
 pub mod volumes;
 mod zfs;
 
@@ -19,12 +22,15 @@ pub use managed::open_to_instance;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use shared_api::config::Map;
+use shared_api::config::pool::is_remote;
+use shared_api::config::{Invalid, Map};
 use shared_api::name::PoolName;
 
 use crate::host::image;
 use crate::host::programs::Failed;
+use crate::limits;
 
 /// A pool on this host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +81,14 @@ pub struct Resources {
     pub inodes_total: u64,
 }
 
+impl Resources {
+    /// Returns the size of a pool that does not count inodes.
+    fn of_space(space_used: u64, space_available: u64) -> Self {
+        let space_total = space_used + space_available;
+        Self { space_used, space_total, space_available, ..Self::default() }
+    }
+}
+
 /// An error while creating, mounting, removing or measuring a pool.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -85,7 +99,7 @@ pub enum Error {
     #[error(
         "The storage driver {0} doesn't work on this host: its tools or its kernel module are missing"
     )]
-    NotOnHost(&'static str),
+    NotOnHost(String),
     /// The directory of the pool already exists.
     #[error("Storage pool directory {0:?} already exists")]
     Exists(PathBuf),
@@ -127,6 +141,24 @@ pub enum Error {
     /// A volume group or zpool cannot be deleted with its pool.
     #[error("{0} contains data that does not belong to the storage pool; delete it first")]
     HasOthers(String),
+    /// The key `source` is missing.
+    #[error("Missing required source name/path")]
+    NoSource,
+    /// The `source` of a member is not the one in this shared key.
+    #[error("The \"source\" and \"{0}\" property must not differ")]
+    SourceDiffers(&'static str),
+    /// A key that was derived from the source or the name of the pool is invalid.
+    #[error(transparent)]
+    Config(#[from] Invalid),
+    /// Another host uses the images of this member.
+    #[error("The RBD image \"{0}\" is in use on another host")]
+    MappedElsewhere(String),
+    /// The storage of a remote pool did not respond in time.
+    #[error("The Ceph cluster does not respond")]
+    NoResponse(#[source] tokio::time::error::Elapsed),
+    /// Ceph has returned unexpected data.
+    #[error("Failed to parse the response of Ceph")]
+    Output(#[source] serde_json::Error),
     /// The key `size` is missing.
     #[error("The size of the pool is missing")]
     NoSize,
@@ -177,6 +209,13 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns an error if a volume uses more bytes than its new limit.
+    fn check_size(used: u64, limit: Option<u64>) -> Result<(), Self> {
+        limit
+            .filter(|wanted| used > *wanted)
+            .map_or(Ok(()), |wanted| Err(Self::TooLarge { used, wanted }))
+    }
+
     fn host(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Host { action, path, source }
@@ -203,8 +242,12 @@ pub async fn create(pool: &Pool) -> Result<(), Error> {
 
 /// Mounts an existing pool when the daemon starts, unless it is mounted.
 pub async fn start(pool: &Pool) -> Result<(), Error> {
-    let pool = pool.clone();
-    blocking(move || driver::of(&pool)?.start(&pool)).await
+    let started = state::STARTS.with(pool, |pool, start| {
+        driver::of(pool)?.start(pool, *start)?;
+        *start = state::Start::Repeated;
+        Ok(())
+    });
+    started.await
 }
 
 /// Unmounts a pool when the host shuts down, if it is mounted.
@@ -217,6 +260,7 @@ pub async fn stop(pool: &Pool) -> Result<(), Error> {
 
 /// Deletes a pool and its data, even if it was only partly created. Missing parts are ignored.
 pub async fn delete(pool: &Pool) -> Result<(), Error> {
+    state::forget(pool).await;
     let pool = pool.clone();
     blocking(move || driver::of(&pool)?.delete(&pool)).await
 }
@@ -229,8 +273,21 @@ pub async fn check_device(path: &Path) -> Result<(), Error> {
 
 /// Returns the disk usage of a mounted pool.
 pub async fn resources(pool: &Pool) -> Result<Resources, Error> {
-    let pool = pool.clone();
-    blocking(move || driver::of(&pool)?.resources(&pool)).await
+    measure(pool, Duration::ZERO).await
+}
+
+/// Returns the disk usage of a mounted pool for periodic checks. That of a remote pool may be some minutes old.
+pub async fn recent_resources(pool: &Pool) -> Result<Resources, Error> {
+    let age = if is_remote(&pool.driver) { limits::CEPH_USAGE_INTERVAL } else { Duration::ZERO };
+    measure(pool, age).await
+}
+
+async fn measure(pool: &Pool, age_max: Duration) -> Result<Resources, Error> {
+    let measured = state::USAGES.with(pool, move |pool, latest| match *latest {
+        Some((time, found)) if time.elapsed() < age_max => Ok(found),
+        _ => Ok(latest.insert((Instant::now(), driver::of(pool)?.resources(pool)?)).1),
+    });
+    measured.await
 }
 
 /// Runs work in a blocking task, because disks may be slow.

@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use shared_api::config::is_true;
+use shared_api::config::{Map, is_true};
 
 use super::managed::{Manager, POOL, Source};
 use super::{Error, Pool, Resources, device, file};
@@ -51,8 +51,8 @@ impl Dataset {
 }
 
 impl Manager for Dataset {
-    fn names(&self) -> (&'static str, &'static str) {
-        ("zfs", "zfs.pool_name")
+    fn plan(&self) -> Result<Map, Error> {
+        Source::plan(&self.0, "zfs.pool_name")
     }
 
     fn check(&self) -> Result<(), Error> {
@@ -146,13 +146,7 @@ impl Manager for Dataset {
     fn resources(&self) -> Result<Resources, Error> {
         let number =
             |name| Ok::<u64, Failed>(property(&self.dataset(), name)?.parse().unwrap_or(0));
-        let (used, available) = (number("used")?, number("available")?);
-        Ok(Resources {
-            space_used: used,
-            space_total: used + available,
-            space_available: available,
-            ..Resources::default()
-        })
+        Ok(Resources::of_space(number("used")?, number("available")?))
     }
 
     fn create_volume(&self, id: &str) -> Result<(), Error> {

@@ -7,6 +7,7 @@ use anyhow::ensure;
 use reqwest::Method;
 use serde_json::json;
 use shared_api::cluster::Member;
+use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::paths;
 use shared_api::storage::Pool;
 use shared_api::volumes::{CUSTOM, Volume, VolumePost, VolumeSource, VolumesPost};
@@ -111,6 +112,10 @@ impl Replacement<'_> {
         let path = paths::with_query(paths::STORAGE_POOLS, &[("recursion", "1")]);
         let mut found = Vec::new();
         for pool in self.client.get::<Vec<Pool>>(&path).await? {
+            // All members can use its volumes, and they remain when a member is removed.
+            if pool.driver == CEPHFS_DRIVER {
+                continue;
+            }
             let path = in_all_projects(&paths::storage_volumes(&pool.name));
             let mut all: Vec<Volume> = self.client.get_tagged(&path).await?.value;
             all.retain(|volume| volume.kind == CUSTOM && !volume.name.contains('/'));

@@ -54,15 +54,18 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
             ));
         }
         let remains = |other: &members::Member| is_member(other) && other.id != member.id;
-        if !members::without_witnesses(tx)?.iter().any(remains) {
+        let others = members::without_witnesses(tx)?.into_iter().filter(remains);
+        // This member is preferred, because it is online.
+        let Some(successor) = others.max_by_key(|other| other.id == own) else {
             return Err(Error::invalid("Only witnesses would remain; remove them or add another member first"));
-        }
+        };
         if member.id == own {
             // Requests to remove this member are forwarded to another one, if one is reachable.
             return Err(Error::unavailable(
                 "Cannot remove this member: no other member is reachable",
             ));
         }
+        volumes::hand_over_shared(tx, member.id, successor.id)?;
         if !force {
             require_empty(tx, member.id)?;
         }

@@ -9,10 +9,12 @@ use crate::app::owned::{Candidate, Candidates};
 use crate::app::volumes::check_attached;
 use crate::context::Context;
 use crate::db::tables::instances::{self, State};
+use crate::db::tables::objects::{Object, POOLS};
 use crate::error::{Error, Result};
 use crate::host::storage::volumes;
 use futures::{StreamExt, stream};
 use shared_api::cluster::EvacuationStep;
+use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::config::{Map, device};
 
 /// Instances whose data is measured at the same time.
@@ -70,6 +72,8 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
         let mut rows = instances::on_member(tx, own.id)?;
         rows.retain(|row| row.state == State::Ready);
         let (mut candidates, mut steps) = (candidates.clone(), Vec::new());
+        let mut shared = POOLS.list(tx)?;
+        shared.retain(|pool| pool.kind == CEPHFS_DRIVER);
         for instance in expand::expand_all(tx, rows)? {
             let suits = |member: &Candidate| {
                 let project = &instance.row.project;
@@ -77,7 +81,7 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
                     && member.architecture == own.architecture
                     && check_attached(tx, member.id, project, &instance.devices).is_ok()
             };
-            let action = match obstacle(&instance, mode) {
+            let action = match obstacle(&instance, mode, &shared) {
                 Some(reason) => Action::Stop(reason),
                 None => match candidates.choose(suits) {
                     Ok(target) => Action::Migrate(target),
@@ -92,22 +96,23 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
 }
 
 /// Returns the reason why an instance must stay on its member.
-fn obstacle(instance: &Expanded, mode: &str) -> Option<String> {
+fn obstacle(instance: &Expanded, mode: &str, shared: &[Object]) -> Option<String> {
     let key = device::get(&instance.config, "cluster.evacuate").unwrap_or("auto");
     match if mode.is_empty() { key } else { mode } {
         "stop" => Some("The evacuation mode is \"stop\"".to_owned()),
         "auto" => {
-            let (name, _) = instance.devices.iter().find(|(_, device)| is_local(device))?;
+            let (name, _) = instance.devices.iter().find(|(_, device)| is_local(device, shared))?;
             Some(format!("Uses the device \"{name}\" of this member"))
         }
         _ => None,
     }
 }
 
-/// Returns whether a device may be missing or different on other members.
-fn is_local(device: &Map) -> bool {
+/// Returns whether a device may be missing or different on other members. All have the volumes of the `shared` pools.
+fn is_local(device: &Map, shared: &[Object]) -> bool {
+    let is_shared = shared.iter().any(|pool| device.get("pool") == Some(&pool.name));
     match device::get(device, "type") {
-        Some("disk") => device::get(device, "source").is_some(),
+        Some("disk") => device::get(device, "source").is_some() && !is_shared,
         kind => matches!(kind, Some("unix-char" | "unix-block")),
     }
 }

@@ -14,6 +14,7 @@ use super::expand::{self, Expanded};
 use super::state;
 use super::transfer::no_live_migration;
 use super::{create, data_lock, lock, require_here, task, url, volume};
+use crate::app::everywhere::pools;
 use crate::app::owned;
 use crate::app::profiles::Place as Client;
 use crate::app::volumes::check_attached;
@@ -95,6 +96,7 @@ pub async fn relocate(
         None => None,
     };
     let pool = if request.pool.is_empty() { row.pool.clone() } else { request.pool.clone() };
+    ctx.db.read_local(|tx| pools::require_instance_support(tx, &pool)).await?;
     let is_there = member.is_none() && pool == row.pool;
     if is_there && new != name {
         return super::rename(ctx, who, name, new).await;

@@ -120,7 +120,7 @@ pub(super) async fn fetch(
     (pool, volume): (&Pool, &Volume),
 ) -> Result<()> {
     let format = match data.format(ctx, pool).await? {
-        Format::Changes => Format::Changes,
+        format @ (Format::Changes | Format::Clones) => format,
         Format::Subvolumes | Format::Tar | Format::Patches => Format::Tar,
     };
     if let (Format::Tar, [snapshots @ .., _]) = (format, data.names)
@@ -147,7 +147,10 @@ pub(super) async fn fetch(
                 break;
             }
             let took = started.elapsed();
-            is_last = took < limits::PRECOPY_ROUND_GOAL || took > previous / 4 * 3;
+            // Clones take the same time in every round.
+            is_last = format == Format::Clones
+                || took < limits::PRECOPY_ROUND_GOAL
+                || took > previous / 4 * 3;
             (previous, data.parts) = (took, vec![None]);
         }
         Ok(())

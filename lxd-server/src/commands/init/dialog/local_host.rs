@@ -36,7 +36,8 @@ impl<'a> LocalHost<'a> {
     pub(in crate::commands::init) async fn facts(&self) -> Result<Facts> {
         let addresses = network::addresses().await.context("list the host's addresses")?;
         let drivers = &self.server.environment.storage_supported_drivers;
-        let is_supported = |name: &&str| drivers.iter().any(|driver| driver.name == **name);
+        let is_supported =
+            |name: &&str| drivers.iter().any(|driver| driver.name == **name && !driver.remote);
         let directory = args::directory();
         let action = "inspect the file system of the server's directory";
         let on_btrfs = storage::is_btrfs(&directory).context(action)?;

@@ -125,9 +125,9 @@ fn invalid_configuration_is_rejected_before_any_change() {
         )
     );
     let preseed = bootstrap();
-    let bad = init::Pool { driver: "ceph".into(), ..preseed.storage_pools[0].clone() };
+    let bad = init::Pool { driver: "cephobject".into(), ..preseed.storage_pools[0].clone() };
     let error = pool(&bad, None, &Map::new()).unwrap_err().message;
-    let text = "Unknown driver \"ceph\" (supported: btrfs, zfs, lvm, dir)";
+    let text = "Unknown driver \"cephobject\" (supported: btrfs, zfs, lvm, dir, ceph, cephfs)";
     assert_eq!(error, format!("Failed to create storage pool \"default\": {text}"));
     let mut bad = preseed.networks[0].clone();
     bad.config.insert("fan.type".into(), "ipip".into());

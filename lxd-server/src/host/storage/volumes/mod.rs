@@ -25,10 +25,12 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
+use shared_api::config::pool::CEPHFS_DRIVER;
 
 use super::driver;
-use super::{Error, Pool, blocking};
+use super::{Error, Pool, blocking, ceph};
 use crate::host::image;
 
 /// The directory of unfinished and deleted volumes in a pool.
@@ -298,7 +300,7 @@ pub async fn count_bytes(pool: &Pool, volume: &Volume) -> Result<u64, Error> {
 
 /// Deletes unfinished volumes that a crash has left. Called once when the pool is started.
 pub async fn clean(pool: &Pool) -> Result<(), Error> {
-    let folder = pool.path().join(NEW);
+    let folder = unfinished_folder(pool);
     let driver = driver::of(pool)?;
     for entry in fs::read_dir(&folder).map_err(Error::host("read", &folder))? {
         let entry = entry.map_err(Error::host("read", &folder))?;
@@ -365,8 +367,11 @@ async fn rename(from: &Path, to: &Path) -> Result<(), Error> {
 async fn move_with(from: &Path, to: &Path, flags: RenameFlags) -> Result<(), Error> {
     let (from, to) = (from.to_owned(), to.to_owned());
     blocking(move || {
-        let moved = renameat_with(CWD, &from, CWD, &to, flags);
-        moved.map_err(|errno| Error::host("move", &from)(errno.into()))?;
+        let moved = match renameat_with(CWD, &from, CWD, &to, flags) {
+            Err(Errno::INVAL) if ceph::fs::contains(&from) => ceph::fs::rename(&from, &to, flags),
+            moved => moved.map_err(Into::into),
+        };
+        moved.map_err(Error::host("move", &from))?;
         let folder = to.parent().unwrap_or(&to);
         let synced = fs::File::open(folder).and_then(|folder| folder.sync_all());
         synced.map_err(Error::host("write", folder))
@@ -402,5 +407,9 @@ fn snapshot_path(pool: &Pool, volume: &Volume, snapshot: &str) -> PathBuf {
 }
 
 fn unfinished(pool: &Pool, name: &impl Display) -> PathBuf {
-    pool.path().join(NEW).join(name.to_string())
+    unfinished_folder(pool).join(name.to_string())
+}
+
+fn unfinished_folder(pool: &Pool) -> PathBuf {
+    if pool.driver == CEPHFS_DRIVER { ceph::fs::unfinished(pool) } else { pool.path().join(NEW) }
 }

@@ -64,10 +64,14 @@ impl<'a> Incoming<'a> {
             if !is_reused {
                 self.copies.push(path.clone());
             }
-            let program = match self.format {
+            match self.format {
+                Format::Clones => {
+                    let image = frames.next_value().await?.ok_or(Error::Interrupted)?;
+                    self.driver.clone_volume(image, &path).await?;
+                }
                 Format::Tar => {
                     self.driver.create_volume(&path).await?;
-                    tar::extract(&path).arg("--file=-")
+                    feed(tar::extract(&path).arg("--file=-"), &mut frames).await?;
                 }
                 Format::Patches => {
                     match &before {
@@ -77,15 +81,14 @@ impl<'a> Incoming<'a> {
                     }
                     keep_listed(&path, &mut frames).await?;
                     patch::receive(&path, &mut frames).await?;
-                    tar::extract(&path).arg("--file=-")
+                    feed(tar::extract(&path).arg("--file=-"), &mut frames).await?;
                 }
                 // The name is that of the sender's copy.
                 Format::Subvolumes | Format::Changes => {
                     let receive = Program::new("btrfs").args(["receive", "--quiet"]);
-                    receive.arg(pool.path().join(NEW))
+                    feed(receive.arg(pool.path().join(NEW)), &mut frames).await?;
                 }
-            };
-            feed(program, &mut frames).await?;
+            }
             before = Some(place(pool, &self.driver, (self.volume, part.as_deref()), &path).await?);
             if self.copies.len() > 1 {
                 self.driver.delete_volume(&self.copies.remove(0)).await?;

@@ -18,7 +18,7 @@ use super::{Checksums, Volume, btrfs, flush, patch, snapshot_path, unfinished};
 use crate::clock;
 use crate::host::programs::{Failed, Program, Status};
 use crate::host::storage::driver::{self, Kind};
-use crate::host::storage::managed::contents;
+use crate::host::storage::managed::{self, contents};
 use crate::host::storage::{self, Error, Pool, blocking};
 use crate::host::tar;
 
@@ -39,6 +39,9 @@ pub enum Format {
     Subvolumes,
     /// Btrfs subvolumes, of which all but the first contain only the changes since the one before.
     Changes,
+    /// The names of images in the same Ceph pool, which the receiver clones. The sender keeps them until the receiver has
+    /// closed the stream.
+    Clones,
 }
 
 /// Volumes that are ready to be sent.
@@ -99,7 +102,7 @@ pub async fn prepare(
     id: i64,
 ) -> Result<Outgoing, Error> {
     let driver = driver::of(pool)?;
-    let is_copy = driver.shares_data();
+    let is_copy = driver.copies_consistently();
     let mut outgoing = Outgoing { driver, paths: Vec::new(), is_copy };
     for (number, part) in parts.iter().enumerate() {
         let path = match part {
@@ -163,6 +166,10 @@ impl Outgoing {
                 base.send_patches(path, &mut frames).await?;
             }
             let program = match format {
+                Format::Clones => {
+                    frames.send_value(managed::volume(path)?.0).await?;
+                    continue;
+                }
                 Format::Tar | Format::Patches => {
                     tar::send(path, base.files.iter().map(|file| file.0.as_str()))
                 }
