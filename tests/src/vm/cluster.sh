@@ -2,12 +2,8 @@
 # Forms a cluster with a new emulated host, and reboots that host with "lxc cluster maintain". Started by tests/vm, in
 # separate namespaces.
 set -eux
-mount -t tmpfs tmpfs /run
+connect
 export PATH=$target/debug:$PATH LXD_DIR=/run/lxd LXD_CONF=/run/client
-ip link set lo up
-ip tuntap add wire mode tap
-ip address add 10.0.0.1/24 dev wire
-ip link set wire up
 lxd &
 lxd waitready --timeout 60
 lxc config set core.https_address 10.0.0.1:8443
@@ -18,9 +14,7 @@ lxc cluster add host | tail -n 1 >"$work/srv/token"
 
 cp --sparse=always "$root/disk" "$work/disk"
 cp "$here/src/vm/member.sh" "$work/srv/host.sh"
-for _ in first second; do
-    boot -netdev tap,id=wire,ifname=wire,script=no,downscript=no -device virtio-net-pci,netdev=wire,romfile=
-done &
+for _ in first second; do boot_connected; done &
 timeout 600 sh -c 'until [ -e "$work/srv/joined" ]; do sleep 1; done'
 
 lxc --quiet launch busybox web --storage default --target host </dev/null
