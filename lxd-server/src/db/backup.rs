@@ -112,6 +112,8 @@ pub fn keep_data(tx: &mut Tx<'_>) -> Result<()> {
     for change in [
         "UPDATE instances SET state = 1",
         "UPDATE storage_volumes SET state = 1",
+        "UPDATE storage_pools SET state = 2 WHERE state = 3",
+        "UPDATE networks SET state = 2 WHERE state = 3",
         "DELETE FROM deletions",
     ] {
         tx.execute(change).context("forget unfinished work")?;

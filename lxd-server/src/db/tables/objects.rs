@@ -324,6 +324,20 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
+    #[tokio::test]
+    async fn a_restored_backup_does_not_continue_deletions() {
+        let db = testing::database().await;
+        for (tables, kind) in [(&POOLS, "dir"), (&NETWORKS, "bridge")] {
+            let restored = db.write_idempotent(|tx| {
+                tables.insert(tx, &New { id: 7, name: "one", description: "", kind })?;
+                tables.set_state(tx, 7, State::Deleting)?;
+                crate::db::backup::keep_data(tx)?;
+                tables.by_name(tx, "one")
+            });
+            assert_eq!(restored.await.unwrap().unwrap().state, State::Errored);
+        }
+    }
+
     async fn check_lifecycle(tables: &'static Tables, kind: &'static str) {
         let db = testing::database().await;
         let new = &New { id: 7, name: "one", description: "text", kind };
