@@ -194,10 +194,13 @@ fn a_failed_part_is_created_later(first: &Host, second: &Host) -> Result<()> {
         };
         all.as_array()?.iter().any(is_shown).then_some(())
     })?;
+    let messages = || first.lxc(&["cluster", "list", "-c", "m", "-f", "csv"]);
+    ensure!(messages()?.matches("Applying changes of storage pools").count() == 1);
     second.sh("mkdir /run/late")?;
     wait_until("the pool is complete", LIMIT, || {
         (status("/1.0/storage-pools/late")? == "Created").then_some(())
     })?;
+    ensure!(!messages()?.contains("Applying"));
     first.lxc(&["storage", "delete", "late"]).map(drop)
 }
 

@@ -4,7 +4,9 @@ use crate::app::everywhere::{Networks, ObjectKind, Pools};
 use crate::clock;
 use crate::context::Context;
 use crate::db::sql::RaftNode;
+use crate::db::tables::deletions;
 use crate::db::tables::members::{self, State};
+use crate::db::tables::objects::{NETWORKS, POOLS};
 use crate::error::{Error, Result};
 use crate::host::facts;
 use jiff::tz::TimeZone;
@@ -16,6 +18,8 @@ use std::collections::BTreeSet;
 /// A role that users can give to members. LXD sends events through these members. This server does not need it, because
 /// members exchange events directly.
 pub(super) const EVENT_HUB: &str = "event-hub";
+/// The message of a member without problems.
+const OPERATIONAL: &str = "Fully operational";
 
 /// Returns this member's view of the cluster. On a standalone server, `enabled` is false.
 pub async fn overview(ctx: &Context) -> Result<Cluster> {
@@ -34,10 +38,23 @@ pub async fn overview(ctx: &Context) -> Result<Cluster> {
 /// Returns all members, sorted by name.
 pub async fn members(ctx: &Context) -> Result<Vec<Member>> {
     super::require_clustered(ctx)?;
-    let rows = ctx.db.read(members::list).await?;
+    let read = ctx.db.read(|tx| {
+        let missed =
+            [deletions::members(tx)?, POOLS.missing_parts(tx)?, NETWORKS.missing_parts(tx)?];
+        Ok((members::list(tx)?, missed.concat()))
+    });
+    let (rows, missed) = read.await?;
     let (status, now) = (ctx.db.replica().status(), clock::now());
     let members = rows.into_iter().filter(|member| member.state != State::Joining);
-    Ok(members.map(|member| show(member, &status, now)).collect())
+    let shown = members.map(|member| {
+        let is_behind = !member.witness && missed.contains(&member.id.cast_signed());
+        let mut shown = show(member, &status, now);
+        if is_behind && shown.message == OPERATIONAL {
+            "Applying changes of storage pools and networks".clone_into(&mut shown.message);
+        }
+        shown
+    });
+    Ok(shown.collect())
 }
 
 /// Returns the member with this name.
@@ -135,7 +152,7 @@ fn state(member: &members::Member, status: &Status, now: Timestamp) -> (&'static
     }
     match member.heartbeat.filter(|_| !member.online) {
         Some(last) => ("Offline", no_heartbeat_since(last, now)),
-        None => ("Online", "Fully operational".to_owned()),
+        None => ("Online", OPERATIONAL.to_owned()),
     }
 }
 

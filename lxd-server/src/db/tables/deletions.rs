@@ -17,6 +17,11 @@ pub fn of_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<(i64, String)>> {
     Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
 }
 
+/// Returns the node id of the member for each action.
+pub fn members(tx: &mut Tx<'_>) -> Result<Vec<i64>> {
+    tx.fetch_all(sqlx::query_scalar("SELECT node_id FROM deletions")).context("read the deletions")
+}
+
 /// Removes an action that was performed.
 pub fn remove(tx: &mut Tx<'_>, id: i64) -> Result<()> {
     let delete = sqlx::query("DELETE FROM deletions WHERE id = ?");

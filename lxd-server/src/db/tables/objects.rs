@@ -122,6 +122,16 @@ impl Object {
 }
 
 impl Tables {
+    /// Returns the node id of a member for each part that it has yet to create, except those of pending objects.
+    pub fn missing_parts(&self, tx: &mut Tx<'_>) -> Result<Vec<i64>> {
+        let Self { name, key, .. } = self;
+        let select = format!(
+            "SELECT nodes.id FROM {name} AS object, nodes WHERE object.state IN (1, 2) AND NOT EXISTS
+                (SELECT 1 FROM {name}_nodes WHERE {key} = object.id AND node_id = nodes.id AND state = 1)"
+        );
+        tx.fetch_all(sqlx::query_scalar(AssertSqlSafe(select))).context("read the missing parts")
+    }
+
     /// Returns all objects, sorted by name.
     pub fn list(&self, tx: &mut Tx<'_>) -> Result<Vec<Object>> {
         let query = sqlx::query(AssertSqlSafe(format!("{} ORDER BY name", self.select())));
