@@ -110,9 +110,7 @@ fn all_members_use_the_new_certificate_if_the_replacing_member_is_killed() -> Re
 
 #[test]
 fn members_return_to_an_earlier_backup_when_the_certificate_is_replaced_again() -> Result<()> {
-    let mut rack = Rack::new("certificate-restored", Flavour::Ours, 2)?;
-    let rejected = "Could not rejoin the cluster";
-    rack.expect_error(rejected);
+    let rack = Rack::new("certificate-restored", Flavour::Ours, 2)?;
     let mut daemons = Cluster::form(&rack)?.daemons;
     let (first, second) = (&rack.hosts[0], &rack.hosts[1]);
     first.lxc(&["cluster", "backup", "/run/cluster.db"])?;
@@ -122,6 +120,8 @@ fn members_return_to_an_earlier_backup_when_the_certificate_is_replaced_again() 
     daemons.drain(..).try_for_each(Daemon::kill)?;
     first.lxd(&["cluster", "restore", "/run/cluster.db"], "yes\n")?;
     let _daemons = [Daemon::start_ready(first)?, Daemon::start(second)?];
+    // node2 only asks its own address after the request to node1 has failed.
+    let rejected = "/internal/cluster/rejoin";
     wait_until("node2 rejects the certificate", LIMIT, || daemon::log(second).find(rejected))?;
     update()?;
     cluster::wait_write(second, "restored")?;
