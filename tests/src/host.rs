@@ -135,7 +135,7 @@ impl Host {
     /// Hides all storage drivers except `dir` from daemons that are started later, because `lxd init` asks additional
     /// questions if others are installed.
     pub fn hide_drivers(&self) -> Result<()> {
-        let hide = "for tool in btrfs lvm zpool ceph; do path=$(command -v $tool) && mount --bind /dev/null $path; done; :";
+        let hide = "for tool in btrfs lvm zpool ceph radosgw-admin; do path=$(command -v $tool) && mount --bind /dev/null $path; done; :";
         self.sh(hide).map(drop)
     }
 
