@@ -63,7 +63,7 @@ lxd waitready
 . /srv/storage.sh
 
 lxc --quiet launch debian debian
-until lxc exec debian true; do sleep 1; done
+until lxc exec debian -- test -S /run/systemd/private; do sleep 1; done
 [ "$(lxc exec debian -- systemctl is-system-running --wait)" = running ]
 
 lxc list web --format csv --columns 4 >/srv/restarted
