@@ -3,7 +3,7 @@
 use super::check::{Checked, any, boolean, ensure, expiry, is_true, list, one_of, uint32};
 use super::keys::Type::{Boolean, OneOf, Size, Text};
 use super::keys::{Key, Scope, check_options, key, unsupported};
-use super::{Invalid, Map, schedule};
+use super::{Invalid, Map, device, schedule};
 use crate::size;
 use std::num::NonZeroU64;
 
@@ -61,8 +61,8 @@ pub const CEPH: &[Key] = &[
     key("ceph.user.name", Text(word), "admin", "Name of the Ceph user"),
     key(MEMBER_ID, Text(word), "", "Part of the names of this member's images").local(),
     key(PRISTINE, Boolean, "", "Whether the OSD pool was created for this pool"),
-    key("volume.block.filesystem", OneOf(&["ext4"]), "ext4", "File system of volumes"),
-    key("volume.block.mount_options", Text(any), "discard", "Mount options of volumes"),
+    FILESYSTEM,
+    MOUNT_OPTIONS,
     unsupported("ceph.osd.force_reuse"),
     unsupported("ceph.rbd.du"),
 ];
@@ -86,6 +86,12 @@ const BANDWIDTH: Key =
 const COMPRESSION: Key =
     key("rsync.compression", Boolean, "true", "Whether to compress transfers to other members");
 
+/// The keys for volumes that are file systems on block devices.
+const FILESYSTEM: Key =
+    key("volume.block.filesystem", OneOf(&["ext4"]), "ext4", "File system of volumes");
+const MOUNT_OPTIONS: Key =
+    key("volume.block.mount_options", Text(any), "discard", "Mount options of volumes");
+
 /// The additional keys of LVM pools.
 pub const LVM: &[Key] = &[
     key("lvm.thinpool_name", Text(name), "LXDThinPool", "Thin pool in the volume group").local(),
@@ -96,8 +102,8 @@ pub const LVM: &[Key] = &[
     COMPRESSION,
     key("size", Size, "", "Size of the loop file").local(),
     key(WIPE, Boolean, "false", "Whether to wipe the device in source before using it").local(),
-    key("volume.block.filesystem", OneOf(&["ext4"]), "ext4", "File system of volumes"),
-    key("volume.block.mount_options", Text(any), "discard", "Mount options of volumes"),
+    FILESYSTEM,
+    MOUNT_OPTIONS,
     unsupported("lvm.thinpool_metadata_size"),
     unsupported("lvm.vg.force_reuse"),
     unsupported("volume.lvm.stripes"),
@@ -180,7 +186,7 @@ pub fn bandwidth(config: &Map) -> Option<NonZeroU64> {
 /// Returns whether transfers from a pool to other members are compressed.
 pub fn is_compressed(driver: &str, config: &Map) -> bool {
     specific(driver).iter().any(|key| key.name == COMPRESSION.name)
-        && config.get(COMPRESSION.name).is_none_or(|value| value.is_empty() || is_true(value))
+        && device::get(config, COMPRESSION.name).is_none_or(is_true)
 }
 
 /// Returns whether all members use the same storage for a pool with this driver.

@@ -5,8 +5,7 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 
-use super::Error;
-use crate::host::programs::Program;
+use super::{Error, firewall};
 
 /// The file that says that an instance has rules, next to its records.
 const MARK: &str = "firewall";
@@ -60,7 +59,7 @@ pub async fn set_rules(root: &Path, instance: i64, rules: &InstanceRules) -> Res
         fs::create_dir_all(&directory).map_err(Error::host("create", &directory))?;
         fs::write(&mark, "").map_err(Error::host("write", &mark))?;
     }
-    Program::new("nft").args(["-f", "-"]).stdin(rules.script(instance)).run().await?;
+    firewall::run(rules.script(instance)).await?;
     if !has_rules {
         fs::remove_file(&mark).map_err(Error::host("delete", &mark))?;
     }

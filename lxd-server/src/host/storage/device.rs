@@ -13,7 +13,7 @@ use shared_api::config::pool::WIPE;
 use tokio::runtime::Handle;
 
 use super::{Error, Pool};
-use crate::host::programs::{Failed, Program, Status};
+use crate::host::programs::{Failed, Program};
 
 /// Exit status of blkid(8) if it finds nothing.
 const NOT_FOUND: i32 = 2;
@@ -83,9 +83,7 @@ pub(super) fn find(uuid: &str) -> Result<Option<PathBuf>, Error> {
     // exist.
     match run(Program::new("blkid").args(["--cache-file", "/dev/null", "--uuid", uuid])) {
         Ok(printed) => Ok(Some(PathBuf::from(printed.trim()))),
-        Err(Failed { status: Status::Ended(status), .. }) if status.code() == Some(NOT_FOUND) => {
-            Ok(None)
-        }
+        Err(failed) if failed.code() == Some(NOT_FOUND) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }

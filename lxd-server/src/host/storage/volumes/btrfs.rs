@@ -71,10 +71,10 @@ pub(in crate::host::storage) async fn limit(
     let limit = match (bytes, usage(path).await?) {
         (None, None) => return Ok(()),
         (None, Some(_)) => "none".to_owned(),
-        (Some(wanted), Some(used)) if used > wanted => {
-            return Err(Error::TooLarge { used, wanted });
+        (Some(wanted), used) => {
+            Error::check_size(used.unwrap_or(0), bytes)?;
+            wanted.to_string()
         }
-        (Some(bytes), _) => bytes.to_string(),
     };
     // Does nothing if quotas are enabled.
     btrfs(&["quota", "enable"], &pool.path()).await?;

@@ -74,7 +74,8 @@ impl Checksums {
         let mut buffer = vec![0; BLOCK_BYTES];
         let mut read = |(names, version): (Vec<String>, Option<Version>)| {
             let file = patch::open(root, &names[0], OFlags::RDONLY)?;
-            let (found, key) = (file.metadata()?, identify(&file, &names, &mut buffer)?);
+            let found = file.metadata()?;
+            let key = identify(&file, &found, &names, &mut buffer)?;
             let blocks = match earlier.0.get(&key) {
                 Some(same) if version.is_some() && same.version == version => same.blocks.clone(),
                 _ => hash_blocks(&file, found.len(), &mut buffer, stop)?,
@@ -119,7 +120,12 @@ impl File {
 }
 
 /// Returns the hash of the properties that a patch does not change.
-fn identify(file: &fs::File, names: &[String], buffer: &mut [u8]) -> io::Result<Hash> {
+fn identify(
+    file: &fs::File,
+    found: &fs::Metadata,
+    names: &[String],
+    buffer: &mut [u8],
+) -> io::Result<Hash> {
     let (list, value) = buffer[..2 * XATTR_BYTES_MAX].split_at_mut(XATTR_BYTES_MAX);
     let length = match rustix::fs::flistxattr(file, &mut *list) {
         Err(rustix::io::Errno::NOTSUP) => 0,
@@ -134,7 +140,6 @@ fn identify(file: &fs::File, names: &[String], buffer: &mut [u8]) -> io::Result<
         attributes.push((name, value[..length].to_vec()));
     }
     attributes.sort();
-    let found = file.metadata()?;
     let properties = (names, found.uid(), found.gid(), found.mode(), attributes);
     Ok(blake3::hash(&postcard::to_stdvec(&properties).map_err(io::Error::other)?).into())
 }

@@ -271,8 +271,8 @@ pub async fn check_snapshot_size(
 ) -> Result<(), Error> {
     let Some(wanted) = limit else { return Ok(()) };
     match driver::of(pool)?.volume_usage(&snapshot_path(pool, volume, snapshot)).await? {
-        Some(used) if used > wanted => Err(Error::TooLarge { used, wanted }),
-        _ => Ok(()),
+        Some(used) => Error::check_size(used, Some(wanted)),
+        None => Ok(()),
     }
 }
 

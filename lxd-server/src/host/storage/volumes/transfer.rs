@@ -181,8 +181,7 @@ impl Outgoing {
                 }
             };
             match program.drain(|output| send_data(output, &mut frames)).await {
-                Err(Failed { status: Status::Ended(status), .. })
-                    if may_change && status.code() == Some(tar::FILES_CHANGED) => {}
+                Err(failed) if may_change && failed.code() == Some(tar::FILES_CHANGED) => {}
                 Err(Failed { status: Status::Io(_), .. }) => return Err(Error::Interrupted),
                 sent => sent?,
             }
