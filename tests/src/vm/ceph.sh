@@ -104,8 +104,9 @@ volume set fs data security.unmapped=true size=4MiB
 volume attach fs data root /srv
 rejects 'still in use' volume delete fs data
 volume attach fs data web /srv
-lxc exec root -- sh -c 'echo shared >/srv/other'
-[ "$(lxc exec web cat /srv/file /srv/other | xargs)" = 'new shared' ]
+lxc exec root -- sh -c 'echo shared >>/srv/file'
+# With this kernel, the cat of BusyBox would print the appended line twice.
+[ "$(lxc exec web dd if=/srv/file | xargs)" = 'new shared' ]
 rejects 'quota exceeded' lxc exec root -- dd if=/dev/zero of=/srv/large bs=1M seek=8 count=1
 # A snapshot includes the data in the cache of another client.
 shared=$(echo /mnt/lxd/shared/custom/*)

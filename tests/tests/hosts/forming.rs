@@ -126,6 +126,7 @@ fn pools_and_networks_are_created_on_every_host() -> Result<()> {
     ensure!(error.contains("10.0.0.3:8443") && error.contains("isn't a directory"), "{error}");
     ensure!(!host.data().join("storage-pools/second").exists());
     ensure!(host.lxc(&["storage", "show", "second"]).is_err());
+    ensure!(create("/nosuch").is_err());
     let both =
         "lxc storage create second dir --member node2:source=/two --member node3:source=/three";
     let error = host.sh(&format!("! {both} 2>&1"))?;

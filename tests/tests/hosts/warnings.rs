@@ -22,7 +22,8 @@ fn a_full_storage_pool_is_reported_until_it_has_space_again() -> Result<()> {
         wait_until(expected, LIMIT, || {
             let all = Api::of(host).get("/1.0/warnings?recursion=1").ok()?;
             let pool = |one: &&serde_json::Value| {
-                one["entity_url"] == format!("/1.0/storage-pools/{name}")
+                one["type"] == "Storage pool almost full"
+                    && one["entity_url"] == format!("/1.0/storage-pools/{name}")
             };
             let found = all.as_array()?.iter().find(pool)?.clone();
             (found["status"] == expected).then_some(found)
