@@ -13,7 +13,7 @@ pub(crate) struct Arguments {
     /// Name of the new storage pool
     #[arg(value_name = "[remote:]name")]
     pool: String,
-    /// Storage driver: `btrfs`, `dir`, `lvm` or `zfs`
+    /// Storage driver: `btrfs`, `ceph`, `cephfs`, `dir`, `lvm` or `zfs`
     #[arg(value_name = "driver")]
     driver: String,
     /// Configuration of the new storage pool
