@@ -4,11 +4,11 @@
 use crate::error::Result;
 
 /// Names of all failpoints, in the order in which each use case passes them: bootstrap, disabling clustering, a join
-/// (at the joiner, then at the member that handles it), removal, certificate replacement, key rotation, leaving, creating and
-/// deleting a pool or network, creating,
+/// (at the joiner, then at the member that handles it), removal, certificate replacement, key rotation, leaving, creating,
+/// changing and deleting a pool or network, creating,
 /// changing and deleting an instance, moving an instance, refreshing a copy, creating, restoring and deleting a snapshot,
 /// changing a network forward, and creating, changing, renaming, restoring, moving and deleting a custom volume.
-pub const NAMES: [&str; 59] = [
+pub const NAMES: [&str; 61] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -39,10 +39,12 @@ pub const NAMES: [&str; 59] = [
     "address: verified",
     "leave: pools deleted",
     "leave: replica replaced",
+    "object: stored",
     "pool: planned",
     "pool: formatted",
     "pool: created",
     "network: created",
+    "object: applied",
     "object: removed",
     "instance: inserted",
     "instance: volume created",

@@ -222,32 +222,27 @@ fn pools_in_files_grow(first: &Host, second: &Host) -> Result<()> {
 }
 
 #[test]
-fn a_pool_can_be_created_or_deleted_after_a_crash_during_its_creation() -> Result<()> {
+fn the_creation_of_a_pool_is_completed_after_a_crash() -> Result<()> {
     let rack = Rack::new("killed-pool", Flavour::under_test(), 1)?;
     let disk = Disk::create(&rack.folder, "disk")?;
     let host = &rack.hosts[0];
     let device = format!("source={}", disk.path);
     for point in ["pool: planned", "pool: formatted", "pool: created"] {
         for key in [device.as_str(), "size=200MiB"] {
-            for repeat in [true, false] {
-                let mut failing = Daemon::start_failing(host, point)?;
-                ensure!(host.lxc(&["storage", "create", "p", "btrfs", key]).is_err(), "{point}");
-                failing.wait_end()?;
-                let daemon = Daemon::start_ready(host)?;
-                ensure!(disk.signatures()?.is_empty(), "{point}: {}", disk.signatures()?);
-                if repeat {
-                    let created = host.lxc(&["storage", "create", "p", "btrfs"]);
-                    created.with_context(|| format!("{key} after {point}"))?;
-                    ensure!(host.data().join("storage-pools/p").is_dir());
-                    host.sh("grep storage-pools/p /proc/mounts")?;
-                }
-                host.lxc(&["storage", "delete", "p"])?;
-                ensure!(disk.signatures()?.is_empty(), "{point}: {}", disk.signatures()?);
-                let remaining =
-                    host.sh("ls -A /run/lxd/storage-pools; ls -A /run/lxd/disks || :")?;
-                ensure!(remaining.is_empty(), "{point} {key}: {remaining}");
-                daemon.stop()?;
-            }
+            let mut failing = Daemon::start_failing(host, point)?;
+            ensure!(host.lxc(&["storage", "create", "p", "btrfs", key]).is_err(), "{point}");
+            failing.wait_end()?;
+            let daemon = Daemon::start_ready(host)?;
+            // The device is only accepted if the first attempt was rolled back.
+            wait_until(&format!("{key} is created after {point}"), LIMIT, || {
+                host.sh("lxc storage show p | grep 'status: Created'").ok()
+            })?;
+            host.sh("grep storage-pools/p /proc/mounts")?;
+            host.lxc(&["storage", "delete", "p"])?;
+            ensure!(disk.signatures()?.is_empty(), "{point}: {}", disk.signatures()?);
+            let remaining = host.sh("ls -A /run/lxd/storage-pools; ls -A /run/lxd/disks || :")?;
+            ensure!(remaining.is_empty(), "{point} {key}: {remaining}");
+            daemon.stop()?;
         }
     }
     rack.finish()

@@ -173,24 +173,28 @@ fn killed_changes_of_networks_and_pools_are_completed_or_undone() -> Result<()> 
         host.sh("(ip link; nft list ruleset; ls $LXD_DIR/networks $LXD_DIR/storage-pools) \
         | grep -o 'blue\\|green\\|fast' | sort -u")
     };
-    for (point, command, restarted, repeated) in [
-        ("network: created", "lxc network create blue", "", Some("blue")),
-        ("network: created", "lxc network rename blue green", "blue", Some("green")),
-        ("object: removed", "lxc network delete green", "", None),
-        ("pool: created", "lxc storage create fast dir", "", Some("fast")),
-        ("object: removed", "lxc storage delete fast", "", None),
+    for (point, command, restarted) in [
+        ("network: created", "lxc network create blue", "blue"),
+        ("network: created", "lxc network rename blue green", "blue"),
+        ("object: removed", "lxc network delete green", ""),
+        ("pool: created", "lxc storage create fast dir", "fast"),
+        ("object: removed", "lxc storage delete fast", ""),
     ] {
         let mut failing = Daemon::start_failing(host, point)?;
         ensure!(host.sh(command).is_err(), "{command} did not reach the failpoint");
         failing.wait_end()?;
         let daemon = Daemon::start_ready(host)?;
         wait_until(command, LIMIT, || (present().ok()?.trim() == restarted).then_some(()))?;
-        if let Some(name) = repeated {
+        wait_until("the database agrees with the host", LIMIT, || {
+            let all = host.sh("lxc network list -f csv && lxc storage list -f csv").ok()?;
+            let is_incomplete = all.contains("PENDING") || all.contains("ERRORED");
+            let created = all.lines().filter(|line| line.ends_with("CREATED"));
+            let names = String::from_iter(created.filter_map(|line| line.split(',').next()));
+            (!is_incomplete && names == restarted).then_some(())
+        })?;
+        if command.contains("rename") {
             host.sh(command)?;
-            ensure!(present()?.trim() == name, "{command}: {}", present()?);
-        } else {
-            let show = command.replace("delete", "show") + " 2>&1 | grep 'not found'";
-            wait_until("the deletion is complete", LIMIT, || host.sh(&show).ok())?;
+            ensure!(present()?.trim() == "green", "{}", present()?);
         }
         daemon.stop()?;
     }

@@ -1,6 +1,7 @@
 //! Creation of objects. In a cluster, an object is first defined for each member and then created on all of them.
 //! Bridges need no member-specific keys, so their definition is optional.
 
+use super::delete;
 use super::kind::{ObjectKind, Rules, is_bridge};
 use super::reconcile::apply_to_host;
 use crate::context::Context;
@@ -8,6 +9,7 @@ use crate::db::tables::members::{self, Member};
 use crate::db::tables::objects::{New, Object, State};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
+use crate::failpoint::reached;
 use crate::peers::lookup;
 use crate::peers::notify::{self, Task};
 use serde::{Deserialize, Serialize};
@@ -45,7 +47,7 @@ pub async fn define<K: ObjectKind>(ctx: &Context, target: &str, request: K::Requ
 ///
 /// Offline members create their part when they are online again. If an online member fails, the object is in state
 /// "errored", and the member repeats its part until it succeeds or the object is deleted. The object can also be created
-/// again without keys. After a crash it is pending and can be created again.
+/// again without keys. The same applies after a crash.
 pub async fn create<K: ObjectKind>(ctx: &Context, request: K::Request) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
@@ -60,8 +62,10 @@ pub async fn create<K: ObjectKind>(ctx: &Context, request: K::Request) -> Result
         Ok(begun)
     });
     let (id, before) = begin.await?;
+    reached("object: stored");
     let (created, is_new) = match apply_to_host::<K>(ctx, &requested.name).await {
         Ok(()) => {
+            reached("object: applied");
             (notify::members(ctx, Task::Apply, &(rules.internal_url)(&requested.name)).await, false)
         }
         Err(error) => (Err(error), before == Before::Nothing),
@@ -69,11 +73,24 @@ pub async fn create<K: ObjectKind>(ctx: &Context, request: K::Request) -> Result
     let state = if created.is_ok() { State::Created } else { State::Errored };
     let end = ctx.db.finish_request(created, |tx| {
         if is_new {
-            return rules.tables.delete(tx, id);
+            return delete::end::<K>(tx, id);
         }
         rules.tables.set_state(tx, id, state)
     });
     end.await
+}
+
+/// Marks a creation that a restart has interrupted as failed, so that all members create their missing parts.
+pub(super) async fn resume<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
+    let tables = K::RULES.tables;
+    let marked = ctx.db.write_idempotent(|tx| match tables.by_name(tx, &object.name)? {
+        Some(now) if now.id == object.id && now.state == State::Creating => {
+            tables.set_state(tx, now.id, State::Errored)
+        }
+        _ => Ok(()),
+    });
+    marked.await?;
+    apply_to_host::<K>(ctx, &object.name).await
 }
 
 /// Rejects a request that is invalid regardless of the host.
@@ -146,17 +163,18 @@ fn begin(
             rules.tables.set_part(tx, id, member.id, State::Pending)?;
         }
         rules.tables.set_config(tx, id, node, &own)?;
+        rules.tables.set_state(tx, id, State::Creating)?;
         return Ok((id, Before::Nothing));
     };
     check_announced(rules, &object, &members, requested)?;
     // A member that has its part already uses the present keys.
     let is_repeated =
         requested.config.is_empty() && object.parts.iter().any(|part| part.state == State::Created);
-    if object.state == State::Pending && !is_repeated {
+    if object.state.is_pending() && !is_repeated {
         rules.tables.set_config(tx, object.id, 0, config)?;
         rules.tables.set_description(tx, object.id, &requested.description)?;
     }
-    rules.tables.set_state(tx, object.id, State::Pending)?;
+    rules.tables.set_state(tx, object.id, State::Creating)?;
     Ok((object.id, Before::Announced))
 }
 
@@ -185,7 +203,7 @@ fn check_announced(
         return Err(Error::invalid(format_args!("{short} not defined on nodes: {missing}")));
     }
     rules.only_shared(&requested.config)?;
-    if object.state != State::Pending && !requested.config.is_empty() {
+    if !object.state.is_pending() && !requested.config.is_empty() {
         return Err(Error::invalid(format_args!(
             "{} already partially created. Please do not specify any global config when re-running create",
             rules.capital_noun()
@@ -230,7 +248,7 @@ mod tests {
             db.write_idempotent(|tx| begin(tx, &RULES, 7, 1, requested, &requested.config)).await;
         assert_eq!(begin_result.unwrap(), (7, Before::Nothing));
         let object = db.read(|tx| RULES.find(tx, "one")).await.unwrap();
-        assert_eq!((object.state, &object.config), (State::Pending, &map(&[("user.a", "1")])));
+        assert_eq!((object.state, &object.config), (State::Creating, &map(&[("user.a", "1")])));
         assert_eq!(object.parts[0].config, map(&[("source", "/x")]));
 
         db.write_idempotent(|tx| RULES.tables.set_state(tx, 7, State::Created)).await.unwrap();

@@ -164,7 +164,7 @@ fn begin(tx: &mut Tx<'_>, rules: &Rules, name: &str, users: &Users) -> Result<Ob
 }
 
 /// Deletes the row of an object. Members that still have their part delete it when they return.
-fn end<K: ObjectKind>(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+pub(super) fn end<K: ObjectKind>(tx: &mut Tx<'_>, id: i64) -> Result<()> {
     let object = K::RULES.tables.list(tx)?.into_iter().find(|object| object.id == id);
     if let Some(object) = &object {
         for part in object.parts.iter().filter(|part| exists_on(object, part.node)) {

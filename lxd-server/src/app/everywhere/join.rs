@@ -170,7 +170,7 @@ impl Rules {
             if let Some(config) = own.get(&object.name) {
                 self.tables.set_part(tx, object.id, node, State::Created)?;
                 self.tables.set_config(tx, object.id, node, config)?;
-            } else if object.state != State::Pending {
+            } else if !object.state.is_pending() {
                 self.tables.set_part(tx, object.id, node, State::Pending)?;
             }
         }
@@ -181,7 +181,7 @@ impl Rules {
     pub fn member_config(&self, tx: &mut Tx<'_>) -> Result<Vec<MemberConfigKey>> {
         let mut keys = Vec::new();
         for object in self.tables.list(tx)? {
-            if object.state == State::Pending {
+            if object.state.is_pending() {
                 continue;
             }
             let chosen = object.parts.iter().flat_map(|part| part.config.keys());

@@ -1,7 +1,7 @@
 //! Objects that every member has, with a part on each host: storage pools and networks.
 //!
-//! The database is changed before the hosts. After a crash or failure, the object is pending or errored, and can be
-//! created again or deleted.
+//! The database is changed before the hosts. After a crash, the members therefore complete a change. After a failed
+//! creation or deletion, the object is errored, and can be created again or deleted.
 
 mod create;
 mod delete;

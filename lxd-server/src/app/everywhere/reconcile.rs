@@ -1,6 +1,7 @@
 //! Applies the cluster's objects to this host.
 
-use super::delete::{Delete, delete_missed, missed, resume};
+use super::create;
+use super::delete::{self, Delete, delete_missed, missed};
 use super::kind::{HostObject, ObjectKind, exists_on};
 use crate::context::Context;
 use crate::db::tables::members;
@@ -32,7 +33,7 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
             return Err(Error::conflict(format_args!("The {} is being deleted", rules.noun)));
         }
         // Only the request that creates a pool may wipe devices. Later, they can have other contents.
-        if object.state != State::Pending {
+        if object.state != State::Creating {
             here.config.remove(WIPE);
         }
         // The plan fails if there is a conflict, so the undo action only deletes what this job creates.
@@ -90,12 +91,12 @@ pub async fn start_all<K: ObjectKind>(ctx: &Context) {
 }
 
 /// Deletes and creates the objects that were deleted and created while this member was unreachable, and repeats creations and
-/// starts that failed, until the daemon stops. Changed keys are also applied, and deletions that began before the start of the
-/// daemon are completed.
+/// starts that failed, until the daemon stops. Changed keys are also applied, and creations and deletions that began before
+/// the start of the daemon are completed.
 pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
     let mut outcomes = BTreeMap::new();
     let mut interrupted = stored::<K>(&ctx).await;
-    interrupted.retain(|object| object.state == State::Deleting);
+    interrupted.retain(|object| matches!(object.state, State::Creating | State::Deleting));
     loop {
         let replica = ctx.db.replica();
         let (known, mut status) = (replica.status().addresses, replica.watch());
@@ -107,13 +108,13 @@ pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
             complete_recovered::<K>(&ctx, &object).await;
             let config = object.config_on(ctx.node.id());
             let former = outcomes.get(&object.id);
-            let is_interrupted = object.state == State::Deleting
-                && interrupted.iter().any(|one| one.id == object.id);
+            let is_interrupted =
+                interrupted.iter().any(|one| (one.id, one.state) == (object.id, object.state));
             let applied = match exists_on(&object, ctx.node.id()) {
                 _ if is_interrupted => resume::<K>(&ctx, &object).await,
                 true if !K::REPAIRS && former == Some(&(config.clone(), Ok(()))) => continue,
                 true => start::<K>(&ctx, &object).await,
-                false if matches!(object.state, State::Pending | State::Deleting) => continue,
+                false if object.state.is_pending() || object.state == State::Deleting => continue,
                 false => apply_to_host::<K>(&ctx, &object.name).await,
             };
             let outcome = applied.map_err(|error| error.chain());
@@ -135,6 +136,14 @@ pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
             // Networks connect the members.
             Ok(_) = status.wait_for(|now| now.addresses != known) => {}
         }
+    }
+}
+
+/// Continues an interrupted creation or deletion.
+async fn resume<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
+    match object.state {
+        State::Creating => create::resume::<K>(ctx, object).await,
+        _ => delete::resume::<K>(ctx, object).await,
     }
 }
 

@@ -72,8 +72,7 @@ pub async fn update<K: ObjectKind>(
         K::check_update(&previous, &current)?;
         K::check_references(tx, &current)?;
         // Hosts do not have the object before its creation.
-        let concerns_hosts =
-            previous.state != State::Pending && K::concerns_hosts(&previous, &current);
+        let concerns_hosts = !previous.state.is_pending() && K::concerns_hosts(&previous, &current);
         Ok(concerns_hosts.then_some(previous))
     });
     let Some(previous) = write.await? else { return Ok(()) };

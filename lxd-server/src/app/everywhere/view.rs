@@ -74,7 +74,7 @@ impl View {
             }
         };
         let status = match state {
-            Some(State::Pending) => "Pending",
+            Some(State::Pending | State::Creating) => "Pending",
             Some(State::Created) => "Created",
             Some(State::Errored | State::Deleting) => "Errored",
             None => "Unknown",

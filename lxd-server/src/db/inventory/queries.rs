@@ -204,7 +204,7 @@ fn with_devices(table: &str, column: &str) -> String {
 fn everywhere(table: &str, column: &str) -> String {
     let of = |node| keys(table, &format!("{column}_id = o.id AND coalesce(node_id, 0) = {node}"));
     format!(
-        "'state', CASE state WHEN 0 THEN 'Pending' WHEN 1 THEN 'Ready' ELSE 'Unfinished' END,
+        "'state', CASE WHEN state IN (0, 4) THEN 'Pending' WHEN state = 1 THEN 'Ready' ELSE 'Unfinished' END,
         'config', {}, 'parts', json((SELECT json_group_object(n.name, {}) FROM {table}_nodes
             JOIN nodes n ON n.id = node_id WHERE {column}_id = o.id))",
         of("0"),

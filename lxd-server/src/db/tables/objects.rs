@@ -17,10 +17,19 @@ pub enum State {
     Pending = 0,
     /// Created.
     Created = 1,
-    /// The creation failed on a member, which repeats it.
+    /// The creation has failed or was interrupted. Members that do not have their part repeat it.
     Errored = 2,
     /// The deletion has begun. Clients see it as errored.
     Deleting = 3,
+    /// The creation has begun. Clients see it as pending.
+    Creating = 4,
+}
+
+impl State {
+    /// Returns whether the creation has not ended yet.
+    pub const fn is_pending(self) -> bool {
+        matches!(self, Self::Pending | Self::Creating)
+    }
 }
 
 /// A storage pool or a network.
@@ -306,6 +315,7 @@ fn state(number: i64) -> State {
         0 => State::Pending,
         1 => State::Created,
         3 => State::Deleting,
+        4 => State::Creating,
         _ => State::Errored,
     }
 }
