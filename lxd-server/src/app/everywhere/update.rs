@@ -5,10 +5,13 @@ use super::reconcile::apply_to_host;
 use super::view::View;
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::tables::members::without_witnesses;
 use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
+use crate::failpoint::reached;
+use crate::peers::lookup;
 use crate::peers::notify::{self, Task};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use shared_api::config::{self, Map};
 
 /// A partial change of an object. Omitted fields are kept, and an empty value removes a key.
@@ -31,6 +34,15 @@ pub enum Update {
     Patch(Patch),
 }
 
+/// A stored update that hosts have to apply.
+#[derive(Serialize, Deserialize)]
+struct Change {
+    previous: Object,
+    current: Object,
+    /// The node ids of these hosts.
+    members: Vec<u64>,
+}
+
 impl Update {
     fn apply(&self, object: &Object, mut current: Map) -> (Map, String) {
         let (mut config, description) = match self {
@@ -49,8 +61,8 @@ impl Update {
 /// Updates an object, or with `target` the keys of that member. `unchanged` returns an error if the object differs from
 /// the client's version.
 ///
-/// If this host fails to apply the new keys, the previous ones are restored. After a crash the new ones are kept, and
-/// hosts apply them when they start.
+/// If an online member fails to apply the new keys, the previous ones are restored on all. After a crash the new ones are
+/// kept, and the members apply them when they reconcile their hosts.
 pub async fn update<K: ObjectKind>(
     ctx: &Context,
     name: &str,
@@ -73,15 +85,36 @@ pub async fn update<K: ObjectKind>(
         K::check_references(tx, &current)?;
         // Hosts do not have the object before its creation.
         let concerns_hosts = !previous.state.is_pending() && K::concerns_hosts(&previous, &current);
-        Ok(concerns_hosts.then_some(previous))
+        Ok(concerns_hosts.then(|| Change {
+            members: concerned(&previous, view),
+            previous,
+            current,
+        }))
     });
-    let Some(previous) = write.await? else { return Ok(()) };
-    if exists_on(&previous, ctx.node.id())
-        && let Err(error) = apply_to_host::<K>(ctx, name).await
-    {
-        return ctx.db.finish_request(Err(error), |tx| restore(tx, rules, &previous)).await;
+    let Some(change) = &write.await? else { return Ok(()) };
+    reached("object: stored");
+    let Err(error) = apply::<K>(ctx, name, &change.members).await else { return Ok(()) };
+    let restored = ctx.db.finish_request(Err(error), |tx| restore(tx, rules, change)).await;
+    // A member that fails again reports a warning, and repeats it.
+    let _ = apply::<K>(ctx, name, &change.members).await;
+    restored
+}
+
+/// Returns the node ids of the members that have to apply an update of the keys in `view`.
+fn concerned(object: &Object, view: View) -> Vec<u64> {
+    let nodes = object.parts.iter().map(|part| part.node).filter(|node| exists_on(object, *node));
+    nodes.filter(|node| [View::Cluster, View::Member(*node)].contains(&view)).collect()
+}
+
+/// Applies the keys in the database on those of these members that are online.
+async fn apply<K: ObjectKind>(ctx: &Context, name: &str, members: &[u64]) -> Result<()> {
+    if members.contains(&ctx.node.id()) {
+        apply_to_host::<K>(ctx, name).await?;
+        reached("object: applied");
     }
-    notify::members(ctx, Task::Apply, &(rules.internal_url)(name)).await
+    let mut others = lookup::online(ctx, without_witnesses).await?.answering;
+    others.retain(|other| members.contains(&other.id));
+    notify::each(ctx, &others, Task::Apply, &(K::RULES.internal_url)(name)).await
 }
 
 /// Stores an update of the keys in `view`. A standalone server shows all keys together.
@@ -113,12 +146,31 @@ fn store(
     rules.tables.set_description(tx, object.id, &description)
 }
 
-fn restore(tx: &mut Tx<'_>, rules: &Rules, previous: &Object) -> Result<()> {
-    rules.tables.set_config(tx, previous.id, 0, &previous.config)?;
-    for part in &previous.parts {
-        rules.tables.set_config(tx, previous.id, part.node, &part.config)?;
+/// Rolls back an update, except for the values that other requests have changed since.
+fn restore(tx: &mut Tx<'_>, rules: &Rules, change: &Change) -> Result<()> {
+    let Change { previous, current, .. } = change;
+    let now = rules.tables.by_name(tx, &previous.name)?.filter(|now| now.id == previous.id);
+    let Some(now) = now else { return Ok(()) };
+    let shared = restored(&previous.config, &current.config, &now.config);
+    rules.tables.set_config(tx, now.id, 0, &shared)?;
+    for (before, after) in previous.parts.iter().zip(&current.parts) {
+        let Some(part) = now.part(before.node) else { continue };
+        let own = restored(&before.config, &after.config, &part.config);
+        rules.tables.set_config(tx, now.id, part.node, &own)?;
     }
-    rules.tables.set_description(tx, previous.id, &previous.description)
+    if now.description != current.description {
+        return Ok(());
+    }
+    rules.tables.set_description(tx, now.id, &previous.description)
+}
+
+/// Returns the keys in `now` without the change from `before` to `after`.
+fn restored(before: &Map, after: &Map, now: &Map) -> Map {
+    let pair = |key: &String| {
+        let source = if now.get(key) == after.get(key) { before } else { now };
+        Some((key.clone(), source.get(key)?.clone()))
+    };
+    before.keys().chain(now.keys()).filter_map(pair).collect()
 }
 
 /// Checks an update of the shared keys. The object must exist, and the update may not contain member-specific keys.
@@ -172,6 +224,15 @@ mod tests {
 
     fn patch(config: &[(&str, &str)]) -> Update {
         Update::Patch(Patch { config: map(config), description: None })
+    }
+
+    #[test]
+    fn a_rollback_keeps_later_changes() {
+        let before = map(&[("changed", "1"), ("removed", "1"), ("twice", "1"), ("gone", "1")]);
+        let after = map(&[("changed", "2"), ("added", "2"), ("twice", "2"), ("gone", "1")]);
+        let now = map(&[("changed", "2"), ("added", "2"), ("twice", "3"), ("new", "3")]);
+        let expected = map(&[("changed", "1"), ("removed", "1"), ("twice", "3"), ("new", "3")]);
+        assert_eq!(restored(&before, &after, &now), expected);
     }
 
     #[tokio::test(flavor = "multi_thread")]
