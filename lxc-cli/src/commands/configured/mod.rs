@@ -5,6 +5,7 @@
 pub(crate) mod create;
 mod edit;
 mod get;
+pub(crate) mod incomplete;
 mod set;
 pub(crate) mod show;
 mod unset;

@@ -16,12 +16,14 @@ mod zone;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use serde::Serialize;
 use shared_api::config::Map;
 use shared_api::instances::Instance;
-use shared_api::networks::{Network, NetworkPut};
+use shared_api::networks::{Network, NetworkPut, NetworksPost};
 use shared_api::paths;
 use shared_api::profiles::Profile;
 
+use super::configured::incomplete::{self, Distributed};
 use super::configured::{self, Configured, Target};
 use crate::context::Context;
 use crate::table::ListArguments;
@@ -45,6 +47,8 @@ enum Verb {
     Detach(detach::Arguments<Instance>),
     DetachProfile(detach::Arguments<Profile>),
     Forward(forward::Group),
+    #[command(flatten)]
+    Incomplete(incomplete::Verb<Network>),
     Info(info::Arguments),
     /// List available networks
     #[command(visible_alias = "ls")]
@@ -67,6 +71,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Detach(arguments) => detach::run(ctx, arguments).await,
         Verb::DetachProfile(arguments) => detach::run(ctx, arguments).await,
         Verb::Forward(group) => forward::run(ctx, group).await,
+        Verb::Incomplete(verb) => incomplete::run(ctx, verb).await,
         Verb::Info(arguments) => info::run(ctx, arguments).await,
         Verb::List(arguments) => list::run(ctx, arguments).await,
         Verb::ListLeases(arguments) => list_leases::run(ctx, arguments).await,
@@ -112,5 +117,17 @@ impl Configured for Network {
     fn check_changeable(&self) -> anyhow::Result<()> {
         ensure!(self.managed, "Only managed networks can be modified");
         Ok(())
+    }
+}
+
+impl Distributed for Network {
+    const COLLECTION: &'static str = paths::NETWORKS;
+
+    fn status(&self) -> &str {
+        &self.status
+    }
+
+    fn repetition(self) -> impl Serialize {
+        NetworksPost { name: self.name, kind: self.kind, ..NetworksPost::default() }
     }
 }

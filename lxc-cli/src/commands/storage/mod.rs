@@ -8,10 +8,12 @@ mod show;
 mod volume;
 
 use clap::{Args, Subcommand};
+use serde::Serialize;
 use shared_api::config::Map;
 use shared_api::paths;
-use shared_api::storage::{Pool, PoolPut, PoolResources};
+use shared_api::storage::{Pool, PoolPut, PoolResources, PoolsPost};
 
+use super::configured::incomplete::{self, Distributed};
 use super::configured::{self, Configured, Target};
 use crate::client::Client;
 use crate::context::{self, Context};
@@ -30,6 +32,8 @@ enum Verb {
     Configuration(configured::Verb<Pool>),
     Create(create::Arguments),
     Delete(delete::Arguments),
+    #[command(flatten)]
+    Incomplete(incomplete::Verb<Pool>),
     Info(info::Arguments),
     /// List available storage pools
     #[command(visible_alias = "ls")]
@@ -43,6 +47,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Configuration(verb) => configured::run(ctx, verb).await,
         Verb::Create(arguments) => create::run(ctx, arguments).await,
         Verb::Delete(arguments) => delete::run(ctx, arguments).await,
+        Verb::Incomplete(verb) => incomplete::run(ctx, verb).await,
         Verb::Info(arguments) => info::run(ctx, arguments).await,
         Verb::List(arguments) => list::run(ctx, arguments).await,
         Verb::Show(arguments) => show::run(ctx, arguments).await,
@@ -87,5 +92,17 @@ impl Configured for Pool {
 
     fn config(&mut self) -> &mut Map {
         &mut self.config
+    }
+}
+
+impl Distributed for Pool {
+    const COLLECTION: &'static str = paths::STORAGE_POOLS;
+
+    fn status(&self) -> &str {
+        &self.status
+    }
+
+    fn repetition(self) -> impl Serialize {
+        PoolsPost { name: self.name, driver: self.driver, ..PoolsPost::default() }
     }
 }
