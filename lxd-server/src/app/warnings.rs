@@ -158,6 +158,14 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
     all
 }
 
+/// Returns the type of the warnings about objects of a collection that could not be started.
+pub fn unavailable(collection: &str) -> &'static str {
+    match collection {
+        paths::NETWORKS => "Network unavailable",
+        _ => "Storage pool unavailable",
+    }
+}
+
 /// Returns the storage pools and networks that could not be started.
 fn objects(ctx: &Context) -> Vec<Condition> {
     let found = ctx.problems.found();
@@ -166,10 +174,7 @@ fn objects(ctx: &Context) -> Vec<Condition> {
         .iter()
         .flat_map(|(collection, all)| all.iter().map(move |one| (collection, one)));
     let condition = |(collection, (url, message)): (&&str, &(String, String))| Condition {
-        kind: match *collection {
-            paths::NETWORKS => "Network unavailable",
-            _ => "Storage pool unavailable",
-        },
+        kind: unavailable(collection),
         severity: Severity::High,
         url: url.clone(),
         message: message.clone(),

@@ -169,6 +169,11 @@ impl Rules {
         Ok(profiles::users((self.references)(tx)?))
     }
 
+    /// Returns the URL by which warnings refer to an object.
+    pub fn url_of(&self, name: &str) -> String {
+        format!("{}/{name}", self.url)
+    }
+
     /// Returns the lock for jobs that change this host's part of an object.
     pub fn lock(&self, name: &str) -> jobs::Object {
         jobs::Object::named(self.noun, name)

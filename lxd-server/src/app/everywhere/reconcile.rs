@@ -125,7 +125,7 @@ pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
                 tracing::warn!(name, "{noun} not yet up to date on this member: {reason}");
             }
             if let Err(reason) = &outcome {
-                problems.push((format!("{}/{}", K::RULES.url, object.name), reason.clone()));
+                problems.push((K::RULES.url_of(&object.name), reason.clone()));
             }
             outcomes.insert(object.id, (config, outcome));
         }

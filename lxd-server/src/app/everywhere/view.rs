@@ -1,10 +1,12 @@
 //! Objects as clients see them.
 
-use super::kind::ObjectKind;
+use super::kind::{ObjectKind, Rules};
 use crate::app::cluster;
+use crate::app::warnings::unavailable;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::{Object, State};
+use crate::db::tables::warnings;
 use crate::error::{Error, Result};
 use crate::peers::lookup;
 use shared_api::config::Map;
@@ -12,7 +14,11 @@ use shared_api::config::Map;
 /// Returns all objects sorted by name, followed by the unmanaged objects of this host.
 pub async fn list<K: ObjectKind>(ctx: &Context) -> Result<Vec<K::Shown>> {
     let view = View::of(ctx);
-    let read = ctx.db.read(|tx| Ok((K::RULES.tables.list(tx)?, K::RULES.users(tx)?)));
+    let read = ctx.db.read(|tx| {
+        let mut objects = K::RULES.tables.list(tx)?;
+        mark_unavailable(tx, K::RULES, view, &mut objects)?;
+        Ok((objects, K::RULES.users(tx)?))
+    });
     let (objects, users) = read.await?;
     let is_unmanaged = |name: &str| objects.iter().all(|object| object.name != name);
     let unmanaged = K::unmanaged(&users, is_unmanaged).await?;
@@ -30,7 +36,8 @@ pub async fn get<K: ObjectKind>(
     let read = ctx.db.read(|tx| {
         let view = view.or_target(tx, target)?;
         let users = K::RULES.users(tx)?;
-        let object = K::RULES.tables.by_name(tx, name)?;
+        let mut object = K::RULES.tables.by_name(tx, name)?;
+        mark_unavailable(tx, K::RULES, view, object.as_mut_slice())?;
         Ok((object.map(|object| K::show(object, &users, view)), users))
     });
     let (managed, users) = read.await?;
@@ -40,6 +47,26 @@ pub async fn get<K: ObjectKind>(
     let unmanaged = K::unmanaged(&users, |other| other == name).await?.pop();
     let noun = K::RULES.capital_noun();
     unmanaged.ok_or_else(|| Error::not_found(format_args!("{noun} not found")))
+}
+
+/// Marks the parts that the member of `view` cannot start.
+fn mark_unavailable(
+    tx: &mut Tx<'_>,
+    rules: &Rules,
+    view: View,
+    objects: &mut [Object],
+) -> Result<()> {
+    let View::Member(node) = view else { return Ok(()) };
+    let urls = warnings::unresolved(tx, node, unavailable(rules.url))?;
+    let reported = objects.iter_mut().filter(|object| {
+        object.state == State::Created && urls.contains(&rules.url_of(&object.name))
+    });
+    for part in reported.flat_map(|object| &mut object.parts) {
+        if part.node == node && part.state == State::Created {
+            part.state = State::Unavailable;
+        }
+    }
+    Ok(())
 }
 
 /// The part of an object that is shown or changed.
@@ -77,6 +104,7 @@ impl View {
             Some(State::Pending | State::Creating) => "Pending",
             Some(State::Created) => "Created",
             Some(State::Errored | State::Deleting) => "Errored",
+            Some(State::Unavailable) => "Unavailable",
             None => "Unknown",
         };
         (config, status.to_owned())

@@ -23,6 +23,8 @@ pub enum State {
     Deleting = 3,
     /// The creation has begun. Clients see it as pending.
     Creating = 4,
+    /// The part was created, but cannot be started. This state is derived from warnings, and never stored.
+    Unavailable = 5,
 }
 
 impl State {

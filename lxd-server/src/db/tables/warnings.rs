@@ -28,6 +28,13 @@ pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Warning>> {
     rows.iter().map(warning).collect()
 }
 
+/// Returns the URLs of the objects for which a member has an unresolved warning of a type.
+pub fn unresolved(tx: &mut Tx<'_>, node: u64, kind: &str) -> Result<Vec<String>> {
+    let query = "SELECT url FROM warnings WHERE node_id = ? AND type = ? AND status != 3";
+    tx.fetch_all(sqlx::query_scalar(query).bind(node.cast_signed()).bind(kind))
+        .context("read the warnings")
+}
+
 /// Replaces the conditions of a member. Each has a UUID, which is used if it is new. `now` is RFC 3339. Does nothing if
 /// the member was removed, because it may not know that yet.
 pub fn replace(
