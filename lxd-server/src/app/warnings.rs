@@ -48,6 +48,13 @@ impl Problems {
         self.found().objects.insert(collection, problems);
     }
 
+    /// Returns the reason why the pool or network with this URL could not be started.
+    pub fn of_object(&self, url: &str) -> Option<String> {
+        let found = self.found();
+        let problem = found.objects.values().flatten().find(|(other, _)| other == url);
+        problem.map(|(_, reason)| reason.clone())
+    }
+
     /// Records that an instance did not start with the host.
     pub fn add_start(&self, instance: i64, reason: String) {
         self.found().starts.insert(instance, reason);
@@ -224,7 +231,7 @@ async fn wrong_clocks(ctx: &Context) -> Vec<Condition> {
 async fn full_pools(ctx: &Context) -> Vec<Condition> {
     let mut full = Vec::new();
     for pool in pools::all_on_host(ctx).await.unwrap_or_default() {
-        let Ok([space, inodes]) = pools::fullness(&pool).await else { continue };
+        let Ok([space, inodes]) = pools::fullness(ctx, &pool).await else { continue };
         let (used, noun) = if inodes > space { (inodes, "inodes") } else { (space, "space") };
         // The message only changes with the severity, so that each change is recorded once.
         let (severity, limit) = match used {

@@ -15,6 +15,12 @@ volume() { lxc --quiet storage volume "$@"; }
 device() { readlink -f "/sys/dev/block/$(stat --format %Hd:%Ld "$1")/device"; }
 # Unmounts the pools of the first member, and starts it again.
 restart() { lxd shutdown && systemctl stop lxd && "$@" && lxd waitready; }
+# Waits until both pools have a status on the first member.
+wait_for() {
+    for pool in rbd fs; do
+        timeout 300 sh -c "until lxc storage show $pool --target one | grep 'status: $1'; do sleep 2; done"
+    done
+}
 login='ceph.cluster_name=lab ceph.user.name=lxd'
 fs_login=${login//ceph/cephfs}
 
@@ -61,6 +67,13 @@ LXD_DIR=/var/lib/two lxd init --preseed <<PRESEED
 cluster: {enabled: true, server_address: "10.0.0.2:8444", cluster_token: "$(lxc cluster add two | tail -n 1)"}
 PRESEED
 [ "$(lab ceph osd pool get images pg_num)" = 'pg_num: 2' ]
+
+# Two members create and delete pools together.
+lxc storage create both ceph --all-members $login ceph.osd.pool_name=both ceph.osd.pg_num=1
+lxc storage create files cephfs --all-members $fs_login cephfs.path=files/both
+[ "$(lab rbd ls both | wc -l) $(ls /mnt/both/.new | wc -l)" = '2 2' ]
+for pool in both files; do lxc storage delete $pool; done
+[ -z "$(lab ceph osd pool ls | grep both)$(ls -A /mnt/both)" ]
 
 # Images change their size, and repeated restores do not reach the kernel's limit for clones of clones.
 data=$pools/rbd/custom/default_data
@@ -119,6 +132,19 @@ rejects 'already exists' volume rename fs copy data
 volume rename fs copy renamed
 [ "$(cat /mnt/lxd/shared/custom/*/file | xargs)" = 'two two' ]
 volume delete fs renamed
+
+# A daemon that starts while Ceph does not respond serves its other pools, and recovers afterwards.
+lxc storage create local lvm --member one:size=256MiB --member two:size=256MiB --member two:lvm.vg_name=two
+nft 'table ip outage { chain in { type filter hook input priority 0; ip saddr 10.0.0.1 drop; }; }'
+systemctl restart lxd
+lxd waitready --timeout 150
+rejects 'unavailable on this server' volume create rbd late --target one
+volume create local data size=32MiB --target one
+wait_for Unavailable
+nft delete table ip outage
+wait_for Created
+volume delete local data
+lxc storage delete local
 lxc delete --force root
 
 # A member only cleans up after itself, and only uses its images if no other client does.
@@ -134,8 +160,9 @@ watch() {
 }
 restart watch
 journalctl --unit lxd | grep 'is in use on another host'
+until lxc storage show rbd --target one | grep Unavailable; do sleep 1; done
 kill %%
-until mountpoint $pools/rbd; do sleep 1; done
+wait_for Created
 [ "$(basename --multiple /mnt/lxd/shared/.new/*/*) $(cat "$shared/file")" = '2 two' ]
 
 # A running instance moves with its snapshot and its shared volume, and all of them survive their former member.

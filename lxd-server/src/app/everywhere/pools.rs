@@ -231,8 +231,27 @@ pub async fn find_on_host(ctx: &Context, name: &str) -> Result<Option<storage::P
     here.map(|object| on_host(ctx, &HostObject::of(&object, ctx.node.id()))).transpose()
 }
 
+/// Mounts a pool, unless it is mounted.
+pub async fn mount(ctx: &Context, pool: &storage::Pool) -> Result<()> {
+    require_reachable(ctx, pool)?;
+    storage::start(pool).await.map_err(|error| host_error(&error))
+}
+
+/// Returns an error if a remote pool could not be started. Only the reconciliation tries again, because each attempt can
+/// take a minute.
+fn require_reachable(ctx: &Context, pool: &storage::Pool) -> Result<()> {
+    match ctx.problems.of_object(&Pools::RULES.url_of(pool.name.as_str())) {
+        Some(reason) if pool::is_remote(&pool.driver) => Err(Error::invalid(format_args!(
+            "Storage pool \"{}\" unavailable on this server: {reason}",
+            pool.name
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Returns the percentages of the space and of the inodes of a pool that are in use, as df(1) shows them.
-pub async fn fullness(pool: &storage::Pool) -> Result<[u64; 2]> {
+pub async fn fullness(ctx: &Context, pool: &storage::Pool) -> Result<[u64; 2]> {
+    require_reachable(ctx, pool)?;
     let found = storage::recent_resources(pool).await.map_err(|error| host_error(&error))?;
     let percent = |used: u64, total: u64| used.saturating_mul(100) / total.max(1);
     // A part of the free space may be reserved.

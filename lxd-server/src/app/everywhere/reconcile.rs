@@ -8,12 +8,15 @@ use crate::db::tables::members;
 use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
 use crate::peers::notify::{self, Task};
+use futures::{StreamExt, stream};
 use shared_api::config::pool::WIPE;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Interval at which members check for changes that they were not notified about.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// Number of objects that a starting daemon starts concurrently.
+const STARTS_AT_ONCE: usize = 16;
 
 /// Creates an object on this host, or starts it with its current keys if it already exists here.
 ///
@@ -74,20 +77,28 @@ pub async fn apply_everywhere<K: ObjectKind>(ctx: &Context, name: &str) -> Resul
     notify::members(ctx, Task::Apply, &(K::RULES.internal_url)(name)).await
 }
 
-/// Starts all objects of this host. Failures are logged.
+/// Starts all objects of this host, concurrently because each may wait for a timeout. Failures are reported as warnings.
 pub async fn start_all<K: ObjectKind>(ctx: &Context) {
-    let node = ctx.node.id();
-    for object in stored::<K>(ctx).await.iter().filter(|object| exists_on(object, node)) {
-        match start::<K>(ctx, object).await {
-            Ok(()) => K::clean(ctx, &HostObject::of(object, node)).await,
-            // It is started because its deletion may need its devices, but it can be incomplete.
-            Err(_) if object.state == State::Deleting => {}
-            Err(error) => {
-                let (name, noun) = (&object.name, K::RULES.noun);
-                tracing::error!(name, "Could not start {noun}: {}", error.chain());
-            }
+    let mut objects = stored::<K>(ctx).await;
+    objects.retain(|object| exists_on(object, ctx.node.id()));
+    let starts = stream::iter(objects).map(|object| start_first::<K>(ctx, object));
+    let problems: Vec<_> = starts.buffer_unordered(STARTS_AT_ONCE).collect().await;
+    ctx.problems.set_objects(K::RULES.url, problems.into_iter().flatten().collect());
+}
+
+/// Starts an object and removes its incomplete data. Returns its URL and the reason if the start fails.
+async fn start_first<K: ObjectKind>(ctx: &Context, object: Object) -> Option<(String, String)> {
+    match start::<K>(ctx, &object).await {
+        Ok(()) => K::clean(ctx, &HostObject::of(&object, ctx.node.id())).await,
+        // It is started because its deletion may need its devices, but it can be incomplete.
+        Err(_) if object.state == State::Deleting => {}
+        Err(error) => {
+            let (name, noun) = (&object.name, K::RULES.noun);
+            tracing::error!(name, "Could not start {noun}: {}", error.chain());
+            return Some((K::RULES.url_of(name), error.chain()));
         }
     }
+    None
 }
 
 /// Deletes and creates the objects that were deleted and created while this member was unreachable, and repeats creations and
@@ -108,8 +119,8 @@ pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
             complete_recovered::<K>(&ctx, &object).await;
             let config = object.config_on(ctx.node.id());
             let former = outcomes.get(&object.id);
-            let is_interrupted =
-                interrupted.iter().any(|one| (one.id, one.state) == (object.id, object.state));
+            interrupted.retain(|one| one.id != object.id || one.state == object.state);
+            let is_interrupted = interrupted.iter().any(|one| one.id == object.id);
             let applied = match exists_on(&object, ctx.node.id()) {
                 _ if is_interrupted => resume::<K>(&ctx, &object).await,
                 true if !K::REPAIRS && former == Some(&(config.clone(), Ok(()))) => continue,

@@ -75,7 +75,7 @@ pub(super) use expand::{Expanded, expand_all};
 pub(super) use refresh::{Replacement, compare};
 pub(super) use transfer::{Fetch, Purpose, Source, read_volumes};
 
-use crate::app::everywhere::{host_error, pools};
+use crate::app::everywhere::pools;
 use crate::app::projects;
 use crate::context::Context;
 use crate::db::tables::instances::Instance;
@@ -147,7 +147,7 @@ pub(in crate::app) async fn mounted_pool(
 ) -> Result<Option<storage::Pool>> {
     let pool = pools::find_on_host(ctx, name).await?;
     if let Some(pool) = &pool {
-        storage::start(pool).await.map_err(|error| host_error(&error))?;
+        pools::mount(ctx, pool).await?;
     }
     Ok(pool)
 }

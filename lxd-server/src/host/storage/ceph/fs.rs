@@ -64,6 +64,8 @@ pub(in crate::host::storage) fn start(pool: &Pool, start: Start) -> Result<(), E
     if start == Start::Repeated {
         return Ok(());
     }
+    // The start must not succeed with cached files while the cluster does not respond.
+    mount::resources(&pool.path())?;
     for (name, replaced) in entries(&unfinished(pool), REPLACED)? {
         let volume = pool.path().join("custom").join(name);
         if !volume.exists() {

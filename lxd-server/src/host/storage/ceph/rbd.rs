@@ -67,6 +67,8 @@ impl Manager for Images {
     /// Checks that no other host has the images, as one that was restored from a backup of this member would.
     fn start(&self) -> Result<(), Error> {
         if Mapped::find(&self.name(POOL)).is_some() {
+            // If the cluster does not respond, this fails, whereas an access to the files would wait forever.
+            self.list(self.osd_pool())?;
             return Ok(());
         }
         let is_watched = || {
