@@ -408,6 +408,11 @@ fn backups_of_volumes_are_exchanged_with_lxd() -> Result<()> {
     ensure!(run(lxd, Flavour::Debian, "exec web cat /data/backup/phase")? == "one\n");
     other("snapshot local data second")?;
     other(&format!("export local data {file}-2"))?;
+    // LXD adds this key to all volumes of LVM and Ceph.
+    near.sh(&format!(
+        "cd $(mktemp -dp /run) && tar xf {file}-2 && sed -i '/user.a:/{{p;s/user.*/block.filesystem: xfs/}}' backup/index.yaml \
+        && grep xfs backup/index.yaml && tar cf {file}-2 backup/index.yaml backup/volume*"
+    ))?;
     own(&format!("import local {file}-2 back"))?;
     let restored = snapshots(near, "local", "back")?;
     ensure!(restored == ["first", "second"], "{restored:?}");

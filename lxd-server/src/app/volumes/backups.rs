@@ -151,7 +151,7 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, upload: Upload) -> Res
     let name = if subject.name.is_empty() { &index.name } else { subject.name };
     let config = index.config.unwrap_or_default();
     let (mut volume, described) = (config.volume.unwrap_or_default(), config.volume_snapshots);
-    let first_id = forget_owners(&mut volume.config);
+    let first_id = forget_storage(&mut volume.config);
     let new = Subject { name, ..subject };
     let draft =
         Draft::new(ctx, new, volume.config, volume.description, &volume.content_type).await?;
@@ -159,7 +159,7 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, upload: Upload) -> Res
     let (mut parts, mut snapshots) = (Vec::new(), Vec::new());
     for mut taken in described.into_iter().filter(|taken| index.snapshots.contains(&taken.name)) {
         check_name(&taken.name)?;
-        let first_id = forget_owners(&mut taken.config);
+        let first_id = forget_storage(&mut taken.config);
         parts.push(Part { snapshot: Some(taken.name.clone()), first_id, block_bytes });
         snapshots.push(Snapshot {
             id: new_id(),
@@ -181,11 +181,11 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, upload: Upload) -> Res
     })
 }
 
-/// Removes the description of the owners of a volume's files, and returns the first of their ids.
-fn forget_owners(config: &mut Map) -> u32 {
+/// Removes the keys that describe how the original volume was stored, and returns the first id of the owners of its files.
+fn forget_storage(config: &mut Map) -> u32 {
     let owners = config.get(OWNERS).and_then(|text| serde_json::from_str::<Value>(text).ok());
     let first = owners.as_ref().and_then(|owners| owners.get(0)?.get("Hostid")?.as_u64());
-    config.retain(|key, _| !key.starts_with("volatile."));
+    config.retain(|key, _| !key.starts_with("volatile.") && !key.starts_with("block."));
     first.and_then(|first| first.try_into().ok()).unwrap_or_default()
 }
 
