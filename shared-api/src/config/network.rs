@@ -49,6 +49,10 @@ pub const BRIDGE: &[Key] = &[
     key("security.acls.default.egress.logged", Boolean, "false", "Whether to log it"),
     key("security.acls.default.ingress.action", OneOf(ACTIONS), "reject", "Without a match"),
     key("security.acls.default.ingress.logged", Boolean, "false", "Whether to log it"),
+    key("tunnel.cluster.id", Text(tunnel::id), "", "VXLAN ID; by default derived from the name"),
+    key("tunnel.cluster.local", Text(ip), "", "Address to use instead of the cluster address")
+        .local(),
+    key("tunnel.cluster.port", Text(tunnel::port), "4789", "UDP port between the members"),
     key(
         "tunnel.cluster.protocol",
         OneOf(&["vxlan", "none"]),

@@ -3,7 +3,7 @@
 use super::create::Requested;
 use super::kind::{HostObject, ObjectKind, Rules, exists_on, host_error};
 use super::traffic::traffic;
-use super::tunnel::tunnel;
+use super::tunnel::{check_segment, tunnel};
 use super::update::Update;
 use super::view::View;
 use crate::app::profiles::Users;
@@ -128,12 +128,13 @@ impl ObjectKind for Networks {
         Ok(())
     }
 
-    /// Checks that the ACLs and DNS zones exist, that parents are free, and that the targets of forwards and load balancers are
-    /// in the subnets of the network.
+    /// Checks that the ACLs and DNS zones exist, that parents and the VXLAN ID are free, and that the targets of forwards and
+    /// load balancers are in the subnets of the network.
     fn check_references(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
         network_acls::check_names(tx, &network.config)?;
         zones::check_names(tx, network)?;
         check_exclusive_parent(tx, network)?;
+        check_segment(tx, network)?;
         load_balancers::check_all(tx, network)?;
         network_forwards::check_all(tx, network)
     }

@@ -1,15 +1,15 @@
 //! The connection of a network to the same network on the other members.
 
-use super::kind::HostObject;
+use super::kind::{HostObject, is_bridge};
 use crate::app::addresses::choose;
 use crate::app::cluster;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::addresses::{self, MEMBER_KEY, Owner};
-use crate::db::tables::members;
-use crate::db::tables::objects::NETWORKS;
-use crate::error::Result;
-use crate::host::network::Tunnel;
+use crate::db::tables::members::{self, Member};
+use crate::db::tables::objects::{NETWORKS, Object};
+use crate::error::{Error, Result};
+use crate::host::network::{Segment, Tunnel};
 use shared_api::address::Address;
 use shared_api::config::network::has_tunnel;
 use std::collections::BTreeMap;
@@ -21,16 +21,49 @@ pub(super) async fn tunnel(ctx: &Context, network: &HostObject) -> Result<Option
     if !cluster::is_clustered(ctx) || !has_tunnel(&network.config) {
         return Ok(None);
     }
-    let members = ctx.db.read_local(members::without_witnesses).await?;
+    let read = ctx.db.read_local(|tx| {
+        Ok((members::without_witnesses(tx)?, NETWORKS.by_name(tx, &network.name)?))
+    });
+    let (members, stored) = read.await?;
+    let stored = stored.as_ref();
     let (own, others): (Vec<_>, Vec<_>) =
         members.iter().partition(|member| member.id == ctx.node.id());
     let Some(own) = own.first() else { return Ok(None) };
-    let Some(local) = resolve(&own.address).await else { return Ok(None) };
-    let peers = futures::future::join_all(others.iter().map(|member| resolve(&member.address)));
+    let Some(local) = endpoint(stored, own).await else { return Ok(None) };
+    let peers = futures::future::join_all(others.iter().map(|member| endpoint(stored, member)));
     // A tunnel uses one version of IP.
     let peers = peers.await.into_iter().flatten().filter(|peer| peer.is_ipv4() == local.is_ipv4());
     let address = own_address(ctx, network).await;
-    Ok(Some(Tunnel { local, peers: peers.collect(), address }))
+    let segment = Segment::of(&network.name, &network.config);
+    Ok(Some(Tunnel { segment, local, peers: peers.collect(), address }))
+}
+
+/// Checks that the packets of a network differ from those of all others.
+pub(super) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
+    let segment = |one: &Object| {
+        (is_bridge(&one.kind) && has_tunnel(&one.config))
+            .then(|| Segment::of(&one.name, &one.config))
+    };
+    let Some(own) = segment(network) else { return Ok(()) };
+    match NETWORKS
+        .list(tx)?
+        .iter()
+        .find(|other| other.id != network.id && segment(other) == Some(own))
+    {
+        Some(Object { name, .. }) => Err(Error::conflict(format_args!(
+            "Network \"{name}\" already uses the VXLAN ID {}; set another \"tunnel.cluster.id\"",
+            own.id
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns the address at which a member receives the packets of a network.
+async fn endpoint(network: Option<&Object>, member: &Member) -> Option<IpAddr> {
+    match network.and_then(|network| Tunnel::chosen_address(&network.part(member.id)?.config)) {
+        None => resolve(&member.address).await,
+        chosen => chosen,
+    }
 }
 
 /// The last known IP addresses of members with host names.

@@ -24,7 +24,7 @@ pub async fn check(network: &Network) -> Result<(), Error> {
     if plan.has_service() && !plan.raw_dnsmasq.contains("port=") && is_bound_everywhere(DNS_PORT) {
         return Err(Error::DnsPortInUse);
     }
-    Ok(())
+    super::tunnel::check_address(&network.config).await
 }
 
 /// Checks that no other interface of this host has an address in the network's subnets, because its neighbours would

@@ -37,7 +37,7 @@ pub use names::set_names;
 pub use plan::{address_ranges, has_dynamic_names, parse_hwaddr};
 pub use supervisor::Networks;
 pub use traffic::Traffic;
-pub use tunnel::{Tunnel, forget_location};
+pub use tunnel::{Segment, Tunnel, forget_location};
 pub use vlan::Vlan;
 
 use std::io;
@@ -114,6 +114,9 @@ pub enum Error {
     /// The parent of a network does not exist.
     #[error("Parent interface {0:?} not found")]
     NoParent(String),
+    /// The address in `tunnel.cluster.local` belongs to another host.
+    #[error("No interface of this host has the address {0}")]
+    NoAddress(IpAddr),
     /// The parent already has an interface for this VLAN.
     #[error("VLAN {0} of {1:?} already has an interface; use that as the parent, without \"vlan\"")]
     VlanInUse(u16, String),
@@ -179,7 +182,7 @@ impl Error {
 /// Callers must not call two functions for the same network concurrently.
 pub async fn create(network: &Network) -> Result<Running, Error> {
     check(network).await?;
-    let plan = Plan::of(network)?;
+    let plan = measured_plan(network).await?;
     let existed = plan.dir.exists();
     let dir = plan.dir.clone();
     let running = bring_up(plan).await;
@@ -193,13 +196,20 @@ pub async fn create(network: &Network) -> Result<Running, Error> {
 ///
 /// Missing or different settings are corrected. If that fails, the bridge is removed only if this call created it.
 pub async fn start(network: &Network) -> Result<Running, Error> {
-    bring_up(Plan::of(network)?).await
+    bring_up(measured_plan(network).await?).await
 }
 
 /// Changes a running network, and returns whether this may affect the settings of instances. If it fails, the previous
 /// state is restored.
 pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Error> {
-    let mut plan = Plan::of(network)?;
+    let mut plan = Plan::on_link(network, running.plan.link_mtu)?;
+    if plan.tunnel_address() != running.plan.tunnel_address() {
+        tunnel::check_address(&network.config).await?;
+        plan = measured_plan(network).await?;
+    } else if plan.link_mtu.is_none() {
+        // A VPN may have started after the daemon.
+        plan = measured_plan(network).await?;
+    }
     plan.offline = running.health.offline(&plan);
     let netlink = Netlink::open()?;
     if plan == running.plan && running.is_served(&plan) {
@@ -259,6 +269,12 @@ pub async fn delete(network: &Network, running: Option<Running>) -> Result<(), E
     let plan = Plan::bare(network);
     take_down(&Netlink::open()?, &plan).await?;
     remove_dir(&plan.dir).await
+}
+
+/// Returns the plan of a network for the present MTU of the interface that carries its tunnel.
+async fn measured_plan(network: &Network) -> Result<Plan, Error> {
+    let Some(Tunnel { local, .. }) = network.tunnel else { return Plan::of(network) };
+    Plan::on_link(network, tunnel::link_mtu(&Netlink::open()?, local).await?)
 }
 
 async fn bring_up(plan: Plan) -> Result<Running, Error> {

@@ -27,6 +27,8 @@ pub(super) struct Plan {
     /// `networks/NAME` in the daemon's directory.
     pub(super) dir: PathBuf,
     pub(super) mtu: u32,
+    /// The MTU of the interface that carries the tunnel, if it is known.
+    pub(super) link_mtu: Option<u32>,
     pub(super) hwaddr: [u8; 6],
     pub(super) ipv4: Option<V4>,
     pub(super) ipv6: Option<V6>,
@@ -113,6 +115,12 @@ pub(super) struct Dns {
 impl Plan {
     /// Parses a network's configuration.
     pub(super) fn of(network: &Network) -> Result<Self, Error> {
+        Self::on_link(network, None)
+    }
+
+    /// Parses the configuration of a network whose tunnel uses an interface with this MTU.
+    pub(super) fn on_link(network: &Network, link_mtu: Option<u32>) -> Result<Self, Error> {
+        let default_mtu = network.tunnel.as_ref().map_or(MTU, |tunnel| tunnel.mtu(link_mtu));
         let config = Config(&network.config);
         let (ipv4, ipv6) = (v4(&config)?, v6(&config)?);
         let has_family = [ipv4.is_some(), ipv6.is_some()];
@@ -120,9 +128,10 @@ impl Plan {
         Ok(Self {
             mtu: match config.parsed("bridge.mtu")? {
                 Some(mtu) => mtu,
-                None if !external_tunnels.is_empty() => external_tunnels::MTU,
-                None => network.tunnel.as_ref().map_or(MTU, Tunnel::mtu),
+                None if !external_tunnels.is_empty() => external_tunnels::MTU.min(default_mtu),
+                None => default_mtu,
             },
+            link_mtu,
             hwaddr: match config.get("bridge.hwaddr") {
                 None => stable_hwaddr(network),
                 Some(text) => parse_hwaddr(text).ok_or_else(|| invalid("bridge.hwaddr", text))?,
@@ -152,6 +161,7 @@ impl Plan {
             name: network.name.to_string(),
             dir: network.root.join("networks").join(network.name.as_str()),
             mtu: MTU,
+            link_mtu: None,
             hwaddr: [0; 6],
             ipv4: None,
             ipv6: None,
@@ -188,6 +198,11 @@ impl Plan {
     pub(super) fn differs_only_in_traffic(&self, other: &Self) -> bool {
         let (traffic, access) = (other.traffic.clone(), other.access.clone());
         Self { traffic, access, ..self.clone() } == *other
+    }
+
+    /// Returns the address of this host that the tunnel uses.
+    pub(super) fn tunnel_address(&self) -> Option<IpAddr> {
+        self.tunnel.as_ref().map(|tunnel| tunnel.local)
     }
 
     /// Returns whether the network needs dnsmasq.

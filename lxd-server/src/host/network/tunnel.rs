@@ -8,6 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use rtnetlink::packet_route::link::InfoKind;
 use sha2::{Digest, Sha256};
+use shared_api::config::{Map, device};
 
 use super::Error;
 use super::netlink::{Link, Netlink};
@@ -17,13 +18,16 @@ use crate::host::programs::Program;
 /// The first letters of the names of all ports.
 const PREFIX: &str = "lxdvx";
 /// The standard port of VXLAN.
-pub(super) const PORT: u16 = 4789;
+const PORT: u16 = 4789;
 /// Bytes that VXLAN adds to each packet, by the version of IP between the members.
 const OVERHEAD: (u32, u32) = (50, 70);
+/// The smallest MTU with which an interface supports IPv6.
+const MTU_MIN: u32 = 1280;
 
 /// The connection of a network to the same network on the other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tunnel {
+    pub segment: Segment,
     /// The address of this member.
     pub local: IpAddr,
     /// The addresses of the other members.
@@ -32,17 +36,56 @@ pub struct Tunnel {
     pub address: Option<Ipv4Addr>,
 }
 
-impl Tunnel {
-    /// Returns the MTU of the network.
-    pub(super) fn mtu(&self) -> u32 {
-        MTU - if self.local.is_ipv4() { OVERHEAD.0 } else { OVERHEAD.1 }
+/// The numbers that distinguish the packets of a network from those of other networks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Segment {
+    /// The VXLAN ID.
+    pub id: u32,
+    /// The UDP port.
+    pub port: u16,
+}
+
+impl Segment {
+    /// Returns the numbers of the network with this name and configuration.
+    pub fn of(name: &str, config: &Map) -> Self {
+        let chosen = device::get(config, "tunnel.cluster.id").and_then(|id| id.parse().ok());
+        let port = device::get(config, "tunnel.cluster.port").and_then(|port| port.parse().ok());
+        Self { id: chosen.unwrap_or_else(|| id(name)), port: port.unwrap_or(PORT) }
     }
+}
+
+impl Tunnel {
+    /// Returns the address that a member's configuration of a network selects for the tunnel.
+    pub fn chosen_address(config: &Map) -> Option<IpAddr> {
+        device::get(config, "tunnel.cluster.local")?.parse().ok()
+    }
+
+    /// Returns the default MTU of the network. Jumbo frames are not used, because other members may not support them.
+    pub(super) fn mtu(&self, link_mtu: Option<u32>) -> u32 {
+        let overhead = if self.local.is_ipv4() { OVERHEAD.0 } else { OVERHEAD.1 };
+        link_mtu.unwrap_or(MTU).clamp(MTU_MIN + overhead, MTU) - overhead
+    }
+}
+
+/// Returns the MTU of the interface with an address, or `None` if the host does not have the address.
+pub(super) async fn link_mtu(netlink: &Netlink, address: IpAddr) -> Result<Option<u32>, Error> {
+    let addresses = netlink.addresses().await?;
+    let Some(entry) = addresses.iter().find(|entry| entry.net.addr() == address) else {
+        return Ok(None);
+    };
+    Ok(netlink.links().await?.iter().find(|link| link.index == entry.index).map(|link| link.mtu))
+}
+
+/// Checks that the host has the address that a configuration selects for the tunnel.
+pub(super) async fn check_address(config: &Map) -> Result<(), Error> {
+    let Some(address) = Tunnel::chosen_address(config) else { return Ok(()) };
+    link_mtu(&Netlink::open()?, address).await?.map(drop).ok_or(Error::NoAddress(address))
 }
 
 /// Creates or changes the tunnel of a bridge, or removes it. Corrects missing and outdated entries.
 pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     let Some(bridge) = netlink.link(&plan.name).await? else { return Ok(()) };
-    let name = plan.tunnel.as_ref().map(|tunnel| interface(&plan.name, tunnel.local));
+    let name = plan.tunnel.as_ref().map(|tunnel| interface(&plan.name, tunnel));
     for port in netlink.ports(&bridge).await?.iter().filter(|link| is_port(link)) {
         if Some(&port.name) != name.as_ref() {
             netlink.delete(port).await?;
@@ -50,7 +93,7 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     }
     let (Some(tunnel), Some(name)) = (&plan.tunnel, name) else { return Ok(()) };
     if netlink.link(&name).await?.is_none() {
-        netlink.add_vxlan(&name, id(&plan.name), tunnel.local, PORT).await?;
+        netlink.add_vxlan(&name, tunnel.segment.id, tunnel.local, tunnel.segment.port).await?;
     }
     let port = netlink.link(&name).await?.ok_or(Error::NotFound(name))?;
     // With at least the default, the kernel reports packets that are too large instead of dropping them.
@@ -98,7 +141,7 @@ pub(super) fn script(plan: &Plan) -> String {
         .map(|family| format!("add table {family} {table}\ndelete table {family} {table}\n"))
         .concat();
     let Some(tunnel) = &plan.tunnel else { return script };
-    let interface = interface(&plan.name, tunnel.local);
+    let interface = interface(&plan.name, tunnel);
     let rules = local_traffic(plan).join("\n");
     script += &format!(
         "table bridge {table} {{
@@ -109,6 +152,7 @@ pub(super) fn script(plan: &Plan) -> String {
     );
     // Without this, every host that reaches the port could send packets into the network.
     let family = if tunnel.local.is_ipv4() { "ip" } else { "ip6" };
+    let Segment { id, port } = tunnel.segment;
     let peers: Vec<_> = tunnel.peers.iter().map(ToString::to_string).collect();
     let others = match peers.is_empty() {
         true => String::new(),
@@ -117,10 +161,9 @@ pub(super) fn script(plan: &Plan) -> String {
     script += &format!(
         "table inet {table} {{
             chain in {{ type filter hook input priority -10;
-                udp dport {PORT} @th,96,24 {} {others}drop
+                udp dport {port} @th,96,24 {id} {others}drop
             }}
-        }}\n",
-        id(&plan.name)
+        }}\n"
     );
     script
 }
@@ -148,7 +191,7 @@ fn local_traffic(plan: &Plan) -> Vec<String> {
     rules
 }
 
-/// Returns the network's number in packets. It is the same on all members.
+/// Returns the default number of a network in packets. It is the same on all members.
 fn id(network: &str) -> u32 {
     let hash = Sha256::digest(network);
     u32::from_be_bytes([0, hash[0], hash[1], hash[2]])
@@ -159,8 +202,9 @@ pub(super) fn is_port(link: &Link) -> bool {
     link.kind == Some(InfoKind::Vxlan) && link.name.starts_with(PREFIX)
 }
 
-/// Returns the name of the interface, which changes with the address because the kernel cannot change that.
-fn interface(network: &str, local: IpAddr) -> String {
-    let hash = Sha256::digest(local.to_string());
+/// Returns the name of the interface, which changes with the settings that the kernel cannot change.
+fn interface(network: &str, tunnel: &Tunnel) -> String {
+    let Tunnel { segment: Segment { id: number, port }, local, .. } = tunnel;
+    let hash = Sha256::digest(format!("{local} {port} {number}"));
     format!("{PREFIX}{:06x}{:02x}{:02x}", id(network), hash[0], hash[1])
 }
