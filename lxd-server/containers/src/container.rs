@@ -13,7 +13,7 @@ use crate::process::{self, Signal, wait_until};
 use crate::records::{self, Ended, Running};
 use crate::spec::{IdKind, Limits, Spec};
 use crate::statistics::Statistics;
-use crate::{helper, seccomp};
+use crate::{helper, nics, seccomp};
 
 /// The signal at which systemd halts. It ignores SIGPWR in containers.
 const HALT_OF_SYSTEMD: i32 = 37;
@@ -86,6 +86,14 @@ impl Container {
     /// Returns the devices that the container got at its start or later.
     pub fn devices(&self) -> Devices {
         records::read(&self.directory, records::DEVICES).unwrap_or_default()
+    }
+
+    /// Connects the interfaces of the running container to bridges that were deleted and created again.
+    pub fn reconnect(&self) -> Result<()> {
+        self.devices().values().try_for_each(|device| match device {
+            Device::Nic(nic) => nics::reconnect(nic),
+            _ => Ok(()),
+        })
     }
 
     /// Returns the arguments of the helper that replaces the devices of the running container. It reads the new ones as

@@ -68,6 +68,24 @@ pub(crate) fn add(directory: &Path, running: &Running, nic: &Nic) -> Result<()> 
     configured
 }
 
+/// Adds an interface to its bridge again if it has none, because the bridge was deleted and created again.
+pub(crate) fn reconnect(nic: &Nic) -> Result<()> {
+    let Link::Bridge { name, isolated, .. } = &nic.link else { return Ok(()) };
+    if Path::new("/sys/class/net").join(&nic.host_name).join("master").exists() {
+        return Ok(());
+    }
+    let netlink = Netlink::open()?;
+    let (Ok(port), Ok(bridge)) = (index(&netlink, &nic.host_name), index(&netlink, name)) else {
+        return Ok(());
+    };
+    let mut link = LinkMessage::default();
+    link.header.index = port;
+    link.attributes.push(LinkAttribute::Controller(bridge));
+    netlink.change(RouteNetlinkMessage::SetLink(link))?;
+    set_options(&netlink, &nic.host_name, *isolated)?;
+    routes::add_subnets(nic)
+}
+
 /// Returns the MTU of the bridge that an interface is on. The host's end has at least the default: if the container sends larger
 /// packets, the kernel then tells it the limit instead of dropping them.
 fn bridge_mtu(nic: &Nic) -> Option<u32> {
@@ -85,11 +103,7 @@ fn configure(running: &Running, nic: &Nic, netlink: &Netlink) -> Result<()> {
         netlink.change(RouteNetlinkMessage::SetLink(link))
     })?;
     match &nic.link {
-        Link::Bridge { isolated, .. } => {
-            let isolated = isolated.then_some(InfoBridgePort::Isolated(true));
-            let options = isolated.into_iter().chain(hairpin()).collect();
-            set_options(netlink, &nic.host_name, options)?;
-        }
+        Link::Bridge { isolated, .. } => set_options(netlink, &nic.host_name, *isolated)?,
         Link::Routed { parent, families } => {
             routes::add(running, nic, parent.as_deref(), families)?;
         }
@@ -106,7 +120,9 @@ fn hairpin() -> Option<InfoBridgePort> {
 }
 
 /// Sets options of a port of a bridge.
-fn set_options(netlink: &Netlink, port: &str, options: Vec<InfoBridgePort>) -> Result<()> {
+fn set_options(netlink: &Netlink, port: &str, isolated: bool) -> Result<()> {
+    let isolated = isolated.then_some(InfoBridgePort::Isolated(true));
+    let options: Vec<_> = isolated.into_iter().chain(hairpin()).collect();
     if options.is_empty() {
         return Ok(());
     }

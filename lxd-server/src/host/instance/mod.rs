@@ -189,6 +189,7 @@ pub async fn change(root: &Path, instance: &Instance) -> Result<(), Error> {
     let container = container(root, instance.id);
     let limits = limits::all(instance)?;
     container.set_limits(&limits).map_err(Error::host("change the limits"))?;
+    container.reconnect().map_err(Error::host("connect the network interfaces"))?;
     let devices = devices::all(instance)?;
     if devices == container.devices() {
         return Ok(());

@@ -120,7 +120,11 @@ impl ExternalTunnel {
     }
 
     async fn create(&self, netlink: &Netlink, plan: &Plan, bridge: &Link) -> Result<(), Error> {
-        netlink.add(&self.name, self.message(netlink, plan.mtu).await?).await?;
+        // The interface remains if its bridge is deleted.
+        let former = netlink.link(&self.name).await?.and_then(|link| link.alias);
+        if former != Some(self.settings(plan.mtu)) {
+            netlink.add(&self.name, self.message(netlink, plan.mtu).await?).await?;
+        }
         let found = netlink.link(&self.name).await?;
         let link = found.ok_or_else(|| Error::NotFound(self.name.clone()))?;
         netlink.set_controller(&link, bridge.index).await?;

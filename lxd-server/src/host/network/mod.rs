@@ -212,7 +212,12 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
     }
     plan.offline = running.health.offline(&plan);
     let netlink = Netlink::open()?;
-    if plan == running.plan && running.is_served(&plan) {
+    let is_missing = netlink.link(&plan.name).await?.is_none();
+    // Its sockets belong to the deleted bridge.
+    if let Some(service) = running.dnsmasq.take_if(|_| is_missing) {
+        service.stop().await;
+    }
+    if !is_missing && plan == running.plan && running.is_served(&plan) {
         if running.checked.elapsed() > CHECK_INTERVAL {
             repair(&netlink, &plan).await?;
             running.checked = Instant::now();
@@ -220,7 +225,7 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
         return tunnel::apply(&netlink, &plan).await.map(|()| false);
     }
     let old = running.plan.clone();
-    let affects_instances = !plan.differs_only_in_traffic(&old);
+    let affects_instances = is_missing || !plan.differs_only_in_traffic(&old);
     let removed = old.ports.iter().filter(|port| !plan.ports.contains(port));
     let changed = match bridge::release(&netlink, removed).await {
         Ok(()) => replace_plan(running, &netlink, plan).await,
