@@ -373,18 +373,16 @@ async fn take_down(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
         ..plan.clone()
     };
     // Each removal waits until the kernel no longer uses the object, so they overlap well.
-    let (interfaces, chains, tables) = tokio::join!(
-        remove_interfaces(netlink, plan),
-        firewall::remove(&plan.name),
-        apply_tables(plan)
-    );
-    interfaces.and(chains).and(tables)
+    let (tunnel, chains) = tokio::join!(tunnel::apply(netlink, plan), firewall::remove(&plan.name));
+    // The tables protect the tunnel from other hosts as long as it exists.
+    tunnel?;
+    let (bridge, tables) = tokio::join!(remove_bridge(netlink, plan), apply_tables(plan));
+    bridge.and(chains).and(tables)
 }
 
-/// Removes the bridge with its tunnels. The plan must have no tunnels.
-async fn remove_interfaces(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+/// Removes the bridge with its tunnels to other hosts. The plan must have no tunnels.
+async fn remove_bridge(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     external_tunnels::apply(netlink, plan).await?;
-    tunnel::apply(netlink, plan).await?;
     match netlink.link(&plan.name).await? {
         Some(link) if link.is_bridge() => netlink.delete(&link).await,
         _ => Ok(()),
