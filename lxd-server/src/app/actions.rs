@@ -2,7 +2,7 @@
 
 use crate::app::cluster::{AbandonJoin, ActivateMember, LeaveCluster, RemoveReplica};
 use crate::app::everywhere::networks::RestoreNetwork;
-use crate::app::everywhere::{Delete, Networks, Pools, RenameNetwork};
+use crate::app::everywhere::{Delete, EndCreation, Networks, Pools, RenameNetwork};
 use crate::app::instances::{
     DeleteSnapshot, InstanceData, MovingData, RemoveSnapshot, RenameInstance, RenameSnapshot,
     RestoreSnapshot, StartMoved, Unpause,
@@ -16,6 +16,8 @@ pub const ACTIONS: &[Action] = &[
     undo::<AbandonJoin>(),
     undo::<Delete<Networks>>(),
     undo::<Delete<Pools>>(),
+    undo::<EndCreation<Networks>>(),
+    undo::<EndCreation<Pools>>(),
     undo::<EndMove>(),
     undo::<InstanceData>(),
     undo::<MovingData>(),

@@ -10,10 +10,12 @@ use crate::db::tables::objects::{New, Object, State};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::failpoint::reached;
+use crate::jobs::Undo;
 use crate::peers::lookup;
 use crate::peers::notify::{self, Task};
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
+use std::marker::PhantomData;
 
 /// A requested object, validated as far as possible without the database.
 #[derive(Clone, Debug)]
@@ -47,14 +49,28 @@ pub async fn define<K: ObjectKind>(ctx: &Context, target: &str, request: K::Requ
 ///
 /// Offline members create their part when they are online again. If an online member fails, the object is in state
 /// "errored", and the member repeats its part until it succeeds or the object is deleted. The object can also be created
-/// again without keys. The same applies after a crash.
+/// again without keys. After a crash, this member completes the creation.
 pub async fn create<K: ObjectKind>(ctx: &Context, request: K::Request) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
-    let (rules, requested) = (K::RULES, &check::<K>(request)?);
+    let requested = &check::<K>(request)?;
     let config = &K::complete(requested).await?;
-    let (id, node) = (new_id(), ctx.node.id());
+    let description = format!("Creating {} on all members", K::RULES.noun);
+    let created = ctx.jobs.run(ctx, &description, [], async |job| {
+        job.undo(&EndCreation::<K> { name: requested.name.clone(), of: PhantomData }).await?;
+        // An error has already ended the creation.
+        Ok(create_everywhere::<K>(ctx, requested, config).await)
+    });
+    created.await?
+}
+
+async fn create_everywhere<K: ObjectKind>(
+    ctx: &Context,
+    requested: &Requested,
+    config: &Map,
+) -> Result<()> {
+    let (rules, id, node) = (K::RULES, new_id(), ctx.node.id());
     let begin = ctx.db.write("create", |tx| {
         let begun = begin(tx, rules, id, node, requested, config)?;
         let object = rules.find(tx, &requested.name)?;
@@ -75,22 +91,35 @@ pub async fn create<K: ObjectKind>(ctx: &Context, request: K::Request) -> Result
         if is_new {
             return delete::end::<K>(tx, id);
         }
-        rules.tables.set_state(tx, id, state)
+        rules.tables.end_creation(tx, id, state)
     });
     end.await
 }
 
-/// Marks a creation that a restart has interrupted as failed, so that all members create their missing parts.
-pub(super) async fn resume<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
-    let tables = K::RULES.tables;
-    let marked = ctx.db.write_idempotent(|tx| match tables.by_name(tx, &object.name)? {
-        Some(now) if now.id == object.id && now.state == State::Creating => {
-            tables.set_state(tx, now.id, State::Errored)
+/// Completes a creation that a crash has interrupted, if it had begun.
+#[derive(Serialize, Deserialize)]
+pub struct EndCreation<K> {
+    name: String,
+    #[serde(skip)]
+    of: PhantomData<K>,
+}
+
+impl<K: ObjectKind> Undo for EndCreation<K> {
+    const NAME: &'static str = K::END_CREATION;
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        let (name, tables) = (&self.name, K::RULES.tables);
+        let found = ctx.db.read(|tx| tables.by_name(tx, name)).await?;
+        let Some(Object { id, state: State::Creating, .. }) = found else { return Ok(()) };
+        // In this state, members wipe no devices, and report and repeat their failures.
+        ctx.db.write_idempotent(|tx| tables.end_creation(tx, id, State::Errored)).await?;
+        if apply_to_host::<K>(ctx, name).await.is_ok()
+            && notify::members(ctx, Task::Apply, &(K::RULES.internal_url)(name)).await.is_ok()
+        {
+            ctx.db.write_idempotent(|tx| tables.end_creation(tx, id, State::Created)).await?;
         }
-        _ => Ok(()),
-    });
-    marked.await?;
-    apply_to_host::<K>(ctx, &object.name).await
+        Ok(())
+    }
 }
 
 /// Rejects a request that is invalid regardless of the host.
@@ -167,11 +196,12 @@ fn begin(
         return Ok((id, Before::Nothing));
     };
     check_announced(rules, &object, &members, requested)?;
-    // A member that has its part already uses the present keys.
-    let is_repeated =
-        requested.config.is_empty() && object.parts.iter().any(|part| part.state == State::Created);
-    if object.state.is_pending() && !is_repeated {
+    // A repetition keeps the values that it omits.
+    let is_first = object.state == State::Pending;
+    if is_first || !requested.config.is_empty() {
         rules.tables.set_config(tx, object.id, 0, config)?;
+    }
+    if is_first || !requested.description.is_empty() {
         rules.tables.set_description(tx, object.id, &requested.description)?;
     }
     rules.tables.set_state(tx, object.id, State::Creating)?;
@@ -192,6 +222,7 @@ fn check_announced(
             _ => Error::conflict(format_args!("The {} is already created", rules.noun)),
         });
     }
+    rules.require_not_deleting(object)?;
     same_kind(rules, object, requested)?;
     let missing: Vec<&str> = members
         .iter()
@@ -294,6 +325,11 @@ mod tests {
             error("Config key \"source\" is cluster member specific")
         );
         assert_eq!(begin(shared).await, Ok((7, Before::Announced)));
+
+        assert_eq!(begin(&requested(&[])).await, Ok((7, Before::Announced)));
+        db.write_idempotent(|tx| RULES.tables.set_state(tx, 7, State::Deleting)).await.unwrap();
+        db.write_idempotent(|tx| RULES.tables.end_creation(tx, 7, State::Created)).await.unwrap();
+        assert_eq!(begin(shared).await.map(drop), error("The storage pool is being deleted"));
 
         db.write_idempotent(|tx| RULES.tables.set_state(tx, 7, State::Errored)).await.unwrap();
         assert!(begin(shared).await.unwrap_err().contains("partially created"));

@@ -20,6 +20,8 @@ pub trait ObjectKind: Send + Sync + 'static {
     const RULES: &'static Rules;
     /// The name of the undo action that deletes an object from a host. It must never change.
     const DELETE: &'static str;
+    /// The name of the action that completes an interrupted creation. It must never change.
+    const END_CREATION: &'static str;
     /// Whether hosts compare running objects with their keys again and again. Otherwise they only apply changes.
     const REPAIRS: bool;
     /// Whether the parts of different members can share resources. One member then deletes its part after the others.
@@ -182,6 +184,14 @@ impl Rules {
     /// Splits a configuration into member-specific and shared keys.
     pub fn split(&self, config: &Map) -> (Map, Map) {
         config.clone().into_iter().partition(|(key, _)| (self.is_member_specific)(key))
+    }
+
+    /// Returns an error if the deletion of an object has begun.
+    pub(super) fn require_not_deleting(&self, object: &Object) -> Result<()> {
+        if object.state == State::Deleting {
+            return Err(Error::conflict(format_args!("The {} is being deleted", self.noun)));
+        }
+        Ok(())
     }
 
     /// Rejects member-specific keys.

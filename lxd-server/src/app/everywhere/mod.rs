@@ -16,7 +16,7 @@ mod tunnel;
 mod update;
 mod view;
 
-pub use create::{check, create, define};
+pub use create::{EndCreation, check, create, define};
 pub use delete::{Delete, delete, delete_actions, remove};
 pub use join::{conflicts, deleted_by_join, prepare_join};
 pub use kind::{ObjectKind, host_error};

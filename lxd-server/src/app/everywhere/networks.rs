@@ -48,6 +48,7 @@ impl ObjectKind for Networks {
         defined: "The network is already defined on member",
     };
     const DELETE: &'static str = "delete network";
+    const END_CREATION: &'static str = "end creation of network";
     const REPAIRS: bool = true;
     const SHARES: bool = false;
     type Request = NetworksPost;

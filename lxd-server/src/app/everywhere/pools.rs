@@ -62,6 +62,7 @@ impl ObjectKind for Pools {
         defined: "The storage pool already defined on member",
     };
     const DELETE: &'static str = "delete storage pool";
+    const END_CREATION: &'static str = "end creation of storage pool";
     const REPAIRS: bool = false;
     const SHARES: bool = true;
     type Request = PoolsPost;

@@ -1,7 +1,6 @@
 //! Applies the cluster's objects to this host.
 
-use super::create;
-use super::delete::{self, Delete, delete_missed, missed};
+use super::delete::{Delete, delete_missed, missed, resume};
 use super::kind::{HostObject, ObjectKind, exists_on};
 use crate::context::Context;
 use crate::db::tables::members;
@@ -32,9 +31,7 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
         if exists_on(&object, node) {
             return K::start(ctx, &here).await;
         }
-        if object.state == State::Deleting {
-            return Err(Error::conflict(format_args!("The {} is being deleted", rules.noun)));
-        }
+        rules.require_not_deleting(&object)?;
         // Only the request that creates a pool may wipe devices. Later, they can have other contents.
         if object.state != State::Creating {
             here.config.remove(WIPE);
@@ -102,12 +99,12 @@ async fn start_first<K: ObjectKind>(ctx: &Context, object: Object) -> Option<(St
 }
 
 /// Deletes and creates the objects that were deleted and created while this member was unreachable, and repeats creations and
-/// starts that failed, until the daemon stops. Changed keys are also applied, and creations and deletions that began before
-/// the start of the daemon are completed.
+/// starts that failed, until the daemon stops. Changed keys are also applied, and deletions that began before the start of the
+/// daemon are completed.
 pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
     let mut outcomes = BTreeMap::new();
     let mut interrupted = stored::<K>(&ctx).await;
-    interrupted.retain(|object| matches!(object.state, State::Creating | State::Deleting));
+    interrupted.retain(|object| object.state == State::Deleting);
     loop {
         let replica = ctx.db.replica();
         let (known, mut status) = (replica.status().addresses, replica.watch());
@@ -119,8 +116,8 @@ pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
             complete_recovered::<K>(&ctx, &object).await;
             let config = object.config_on(ctx.node.id());
             let former = outcomes.get(&object.id);
-            interrupted.retain(|one| one.id != object.id || one.state == object.state);
-            let is_interrupted = interrupted.iter().any(|one| one.id == object.id);
+            let is_interrupted = object.state == State::Deleting
+                && interrupted.iter().any(|one| one.id == object.id);
             let applied = match exists_on(&object, ctx.node.id()) {
                 _ if is_interrupted => resume::<K>(&ctx, &object).await,
                 true if !K::REPAIRS && former == Some(&(config.clone(), Ok(()))) => continue,
@@ -147,14 +144,6 @@ pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
             // Networks connect the members.
             Ok(_) = status.wait_for(|now| now.addresses != known) => {}
         }
-    }
-}
-
-/// Continues an interrupted creation or deletion.
-async fn resume<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
-    match object.state {
-        State::Creating => create::resume::<K>(ctx, object).await,
-        _ => delete::resume::<K>(ctx, object).await,
     }
 }
 

@@ -199,6 +199,16 @@ impl Tables {
         Ok(())
     }
 
+    /// Sets the state of an object after its creation, unless it is already created or its deletion has begun.
+    pub fn end_creation(&self, tx: &mut Tx<'_>, id: i64, state: State) -> Result<()> {
+        let select = format!("SELECT state FROM {} WHERE id = ?", self.name);
+        let found = tx.fetch_optional(sqlx::query_scalar(AssertSqlSafe(select)).bind(id));
+        match found.context(format_args!("read {}", self.name))?.map(self::state) {
+            Some(State::Creating | State::Errored) => self.set_state(tx, id, state),
+            _ => Ok(()),
+        }
+    }
+
     /// Adds the part of a member, or sets its state.
     pub fn set_part(&self, tx: &mut Tx<'_>, id: i64, node: u64, state: State) -> Result<()> {
         let insert = format!(
