@@ -88,7 +88,8 @@ fn an_update_that_fails_on_another_member_is_rolled_back() -> Result<()> {
 
 #[test]
 fn a_pool_is_unavailable_on_a_member_while_its_source_is_missing() -> Result<()> {
-    let rack = Rack::new("partial-unavailable", Flavour::Ours, 2)?;
+    let mut rack = Rack::new("partial-unavailable", Flavour::Ours, 2)?;
+    rack.expect_error("'/run/data' doesn't exist");
     let mut cluster = Cluster::form(&rack)?;
     let (near, far) = (&rack.hosts[0], &rack.hosts[1]);
     let wait_for = |query: &str, status: &str| {
@@ -98,6 +99,11 @@ fn a_pool_is_unavailable_on_a_member_while_its_source_is_missing() -> Result<()>
         })
     };
     far.sh("mkdir /run/data && lxc storage create data dir --member node2:source=/run/data")?;
+    rack.serve_images()?;
+    far.sh("lxc init demo:busybox web --target node2 --config boot.autostart=true")?;
+    far.sh(
+        "lxc storage volume create data files && lxc storage volume attach data files web /srv",
+    )?;
     cluster.daemons.remove(1).stop()?;
     far.sh("umount $LXD_DIR/storage-pools/data && mv /run/data /run/away")?;
     let _daemon = Daemon::start_ready(far)?;
@@ -107,6 +113,7 @@ fn a_pool_is_unavailable_on_a_member_while_its_source_is_missing() -> Result<()>
     }
     far.sh("mv /run/away /run/data")?;
     wait_for("data?target=node2", "Created")?;
+    wait_until("the instance starts", LIMIT, || far.sh("lxc exec web ls /srv").ok())?;
     rack.finish()
 }
 

@@ -2,7 +2,7 @@
 
 use super::expand::{self, Expanded};
 use super::state::{self, Stop};
-use super::{apply, available_pool, delete, lock, watch};
+use super::{apply, delete, lock, mounted_pool, watch};
 use crate::app::cluster;
 use crate::app::everywhere::host_error;
 use crate::context::Context;
@@ -12,7 +12,7 @@ use crate::error::{Error, ErrorContext, Result};
 use crate::host::{instance, network};
 use futures::StreamExt;
 use futures::stream;
-use shared_api::config::is_true;
+use shared_api::config::{device, is_true};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs;
@@ -61,7 +61,7 @@ pub async fn resume(ctx: &Context) {
         let at_once = if has_delay { 1 } else { AT_ONCE };
         let each = stream::iter(group);
         each.for_each_concurrent(at_once, async |one| {
-            if !start(ctx, &one).await && available_pool(ctx, &one).await.is_err() {
+            if !start(ctx, &one).await && !has_pools(ctx, &one).await {
                 waiting.lock().unwrap_or_else(PoisonError::into_inner).push(one);
                 return;
             }
@@ -77,6 +77,16 @@ async fn is_evacuated(ctx: &Context) -> bool {
     cluster::own(ctx).await.is_ok_and(|own| own.state == members::State::Evacuated)
 }
 
+/// Returns whether the pools of all disks of an instance are available.
+async fn has_pools(ctx: &Context, one: &Expanded) -> bool {
+    for (_, pool) in Vec::from_iter(device::pools(&one.devices)) {
+        if !matches!(mounted_pool(ctx, pool).await, Ok(Some(_))) {
+            return false;
+        }
+    }
+    true
+}
+
 /// Starts instances whose storage pools are not available yet as soon as they are.
 async fn start_with_pools(ctx: Context, mut waiting: Vec<Expanded>) {
     while !waiting.is_empty() {
@@ -88,9 +98,9 @@ async fn start_with_pools(ctx: Context, mut waiting: Vec<Expanded>) {
             continue;
         }
         for one in std::mem::take(&mut waiting) {
-            match available_pool(&ctx, &one).await {
-                Ok(_) => drop(start(&ctx, &one).await),
-                Err(_) => waiting.push(one),
+            match has_pools(&ctx, &one).await {
+                true => drop(start(&ctx, &one).await),
+                false => waiting.push(one),
             }
         }
     }

@@ -6,7 +6,7 @@ use crate::app::instances::{backups, delete_volumes};
 use crate::context::Context;
 use crate::db::tables::instances::State;
 use crate::db::tables::volumes as table;
-use crate::error::{Error, ErrorContext, Kind, Result};
+use crate::error::{ErrorContext, Kind, Result};
 use crate::failpoint::reached;
 use crate::host::storage;
 use crate::host::storage::volumes::{self, Volume, block};
@@ -51,12 +51,14 @@ pub async fn resume(ctx: &Context) {
     let node = ctx.node.id();
     let resumed = async {
         let all = ctx.db.read_local(|tx| table::on_member(tx, node)).await?;
+        let mut deleted = Ok(());
         for volume in all.iter().filter(|volume| volume.state != State::Ready) {
             // A job that works on it ends first.
             let _locked = ctx.jobs.lock([lock(volume.id)]).await;
-            VolumeData(volume.id).delete(ctx).await?;
+            // An unavailable pool must not affect the others.
+            deleted = deleted.and(VolumeData(volume.id).delete(ctx).await);
         }
-        Ok::<_, Error>(())
+        deleted
     };
     if let Err(error) = resumed.await {
         tracing::error!("Unfinished storage volumes are still present: {}", error.chain());

@@ -135,6 +135,7 @@ pub(in crate::app) async fn attach(
     let mut locks = Vec::new();
     for (name, volume) in attached.await? {
         let volume = usable(volume, &format!("Failed to start device \"{name}\""))?;
+        super::pool(ctx, &volume.pool).await?;
         let is_unmapped =
             volume.config.get("security.unmapped").is_some_and(|value| is_true(value));
         let path = instances::volume_path(ctx, &volume.pool, &volume.on_host());
