@@ -29,6 +29,10 @@ fn the_tunnel_can_use_another_link_port_and_id() -> Result<()> {
     wait_for_reply(near, &format!("-s 3000 {far}"))?;
     let same = "network create blue tunnel.cluster.id=7 tunnel.cluster.port=4800";
     rejects(near, same, "Network \"lxdbr0\" already uses the VXLAN ID 7")?;
+    rack.hosts[1].sh("ip link delete vpn")?;
+    wait_until("the missing address is reported", LIMIT, || {
+        near.sh("lxc network show lxdbr0 --target node2 | grep Unavailable").ok()
+    })?;
     rack.finish()
 }
 
@@ -53,6 +57,8 @@ fn a_deleted_bridge_returns_with_its_instances_and_tunnels() -> Result<()> {
         near,
         "udhcpc -n -q -i eth0 -s /etc/lease && nslookup web.lxd. | grep 10.158",
     )?;
+    far.sh("lxc network create blue && ip link delete blue && lxc network delete blue")?;
+    ensure!(far.sh("ip -oneline link show type vxlan")?.lines().count() == 1);
     rack.finish()
 }
 

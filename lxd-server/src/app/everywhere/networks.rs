@@ -181,7 +181,8 @@ impl ObjectKind for Networks {
             let (ctx, name) = (ctx.clone(), network.name.clone());
             tokio::spawn(async move { instances::apply_network(&ctx, &name).await });
         }
-        Ok(())
+        // Without the address, the bridge only serves the instances of this member.
+        network::check_address(&network.config).await.map_err(|error| host_error(&error))
     }
 
     async fn delete(ctx: &Context, network: &HostObject) -> Result<()> {

@@ -37,7 +37,7 @@ pub use names::set_names;
 pub use plan::{address_ranges, has_dynamic_names, parse_hwaddr};
 pub use supervisor::Networks;
 pub use traffic::Traffic;
-pub use tunnel::{Segment, Tunnel, forget_location};
+pub use tunnel::{Segment, Tunnel, check_address, forget_location};
 pub use vlan::Vlan;
 
 use std::io;
@@ -77,6 +77,8 @@ pub struct Running {
     checked: Instant,
     /// The health of the backends of load balancers.
     health: Health,
+    /// Whether the bridge was deleted, and the caller has yet to reconnect the instances.
+    was_deleted: bool,
 }
 
 /// Interval between checks of the bridge and the firewall rules, which other programs may have changed.
@@ -213,11 +215,12 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
     plan.offline = running.health.offline(&plan);
     let netlink = Netlink::open()?;
     let is_missing = netlink.link(&plan.name).await?.is_none();
+    running.was_deleted |= is_missing;
     // Its sockets belong to the deleted bridge.
     if let Some(service) = running.dnsmasq.take_if(|_| is_missing) {
         service.stop().await;
     }
-    if !is_missing && plan == running.plan && running.is_served(&plan) {
+    if !running.was_deleted && plan == running.plan && running.is_served(&plan) {
         if running.checked.elapsed() > CHECK_INTERVAL {
             repair(&netlink, &plan).await?;
             running.checked = Instant::now();
@@ -225,7 +228,7 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
         return tunnel::apply(&netlink, &plan).await.map(|()| false);
     }
     let old = running.plan.clone();
-    let affects_instances = is_missing || !plan.differs_only_in_traffic(&old);
+    let affects_instances = !plan.differs_only_in_traffic(&old);
     let removed = old.ports.iter().filter(|port| !plan.ports.contains(port));
     let changed = match bridge::release(&netlink, removed).await {
         Ok(()) => replace_plan(running, &netlink, plan).await,
@@ -237,7 +240,7 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
         let network = running.plan.name.as_str();
         tracing::error!(network, %error, "Failed to restore a network after a failed change");
     }
-    changed.map(|()| affects_instances)
+    changed.map(|()| std::mem::take(&mut running.was_deleted) || affects_instances)
 }
 
 /// Records the result of a health check. Backends that are offline receive no new connections.
@@ -293,9 +296,13 @@ async fn bring_up(plan: Plan) -> Result<Running, Error> {
         start_service(&plan).await
     };
     match started.await {
-        Ok(dnsmasq) => {
-            Ok(Running { plan, dnsmasq, checked: Instant::now(), health: Health::default() })
-        }
+        Ok(dnsmasq) => Ok(Running {
+            plan,
+            dnsmasq,
+            checked: Instant::now(),
+            health: Health::default(),
+            was_deleted: false,
+        }),
         Err(error) => {
             if existing.is_none()
                 && let Err(error) = take_down(&netlink, &plan).await

@@ -77,14 +77,18 @@ pub(super) async fn link_mtu(netlink: &Netlink, address: IpAddr) -> Result<Optio
 }
 
 /// Checks that the host has the address that a configuration selects for the tunnel.
-pub(super) async fn check_address(config: &Map) -> Result<(), Error> {
+pub async fn check_address(config: &Map) -> Result<(), Error> {
     let Some(address) = Tunnel::chosen_address(config) else { return Ok(()) };
-    link_mtu(&Netlink::open()?, address).await?.map(drop).ok_or(Error::NoAddress(address))
+    let exists =
+        Netlink::open()?.addresses().await?.iter().any(|entry| entry.net.addr() == address);
+    exists.then_some(()).ok_or(Error::NoAddress(address))
 }
 
 /// Creates or changes the tunnel of a bridge, or removes it. Corrects missing and outdated entries.
 pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
-    let Some(bridge) = netlink.link(&plan.name).await? else { return Ok(()) };
+    let Some(bridge) = netlink.link(&plan.name).await? else {
+        return remove_orphans(netlink, plan).await;
+    };
     let name = plan.tunnel.as_ref().map(|tunnel| interface(&plan.name, tunnel));
     for port in netlink.ports(&bridge).await?.iter().filter(|link| is_port(link)) {
         if Some(&port.name) != name.as_ref() {
@@ -93,6 +97,7 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     }
     let (Some(tunnel), Some(name)) = (&plan.tunnel, name) else { return Ok(()) };
     if netlink.link(&name).await?.is_none() {
+        remove_orphans(netlink, plan).await?;
         netlink.add_vxlan(&name, tunnel.segment.id, tunnel.local, tunnel.segment.port).await?;
     }
     let port = netlink.link(&name).await?.ok_or(Error::NotFound(name))?;
@@ -109,6 +114,17 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     }
     if port.controller != Some(bridge.index) || !port.is_up() {
         netlink.set_controller(&port, bridge.index).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the tunnel of a bridge that another program has deleted.
+async fn remove_orphans(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    let prefix = prefix(&plan.name);
+    for link in netlink.links().await? {
+        if is_port(&link) && link.controller.is_none() && link.name.starts_with(&prefix) {
+            netlink.delete(&link).await?;
+        }
     }
     Ok(())
 }
@@ -206,5 +222,10 @@ pub(super) fn is_port(link: &Link) -> bool {
 fn interface(network: &str, tunnel: &Tunnel) -> String {
     let Tunnel { segment: Segment { id: number, port }, local, .. } = tunnel;
     let hash = Sha256::digest(format!("{local} {port} {number}"));
-    format!("{PREFIX}{:06x}{:02x}{:02x}", id(network), hash[0], hash[1])
+    format!("{}{:02x}{:02x}", prefix(network), hash[0], hash[1])
+}
+
+/// Returns the part of the interface's name that never changes.
+fn prefix(network: &str) -> String {
+    format!("{PREFIX}{:06x}", id(network))
 }
