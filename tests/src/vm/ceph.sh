@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests pools of type ceph and cephfs with the members "one" and "two". Runs on the emulated host of ceph-cluster.sh.
 set -eEux
-trap 'journalctl --no-pager --unit lxd --unit two --lines 30; systemctl poweroff' EXIT
+trap 'nft flush ruleset; journalctl --no-pager --unit lxd --unit two --lines 30; systemctl poweroff' EXIT
 export HOME=/root
 PS4='+ $SECONDS '
 pools=/var/lib/lxd/storage-pools

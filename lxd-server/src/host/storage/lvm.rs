@@ -7,6 +7,7 @@ use std::path::Path;
 
 use shared_api::config::Map;
 
+use super::ceph::rbd;
 use super::ext4::{self, Ext4};
 use super::managed::{Manager, Source};
 use super::{Error, Pool, Resources, device, file};
@@ -99,7 +100,7 @@ impl Manager for ThinPool {
             if let Source::File = Source::of(&self.0) {
                 device = device::attach(&device)?;
             }
-            let create = Program::new("vgcreate").args(["--addtag", &self.tag(), self.group()]);
+            let create = lvm("vgcreate").args(["--addtag", &self.tag(), self.group()]);
             device::run(create.arg(device))?;
             reached("pool: formatted");
         }
@@ -126,8 +127,7 @@ impl Manager for ThinPool {
     fn expand(&self) -> Result<(), Error> {
         for device in device::loops(&file::path(&self.0))? {
             device::run(Program::new("losetup").arg("--set-capacity").arg(&device))?;
-            let resize = Program::new("pvresize").arg(&device).limit(limits::VOLUME_TIMEOUT);
-            device::run(resize)?;
+            device::run(lvm("pvresize").arg(&device))?;
         }
         if self.group_field("vg_free_count")? != "0" {
             run("lvextend", &["--extents", "+100%FREE", &self.volume(self.thin_pool())])?;
@@ -218,5 +218,17 @@ impl Manager for ThinPool {
 }
 
 fn run(program: &'static str, arguments: &[&str]) -> Result<String, Failed> {
-    device::run(Program::new(program).args(arguments).limit(limits::VOLUME_TIMEOUT))
+    device::run(lvm(program).args(arguments))
+}
+
+/// Returns a program of LVM that ignores the volumes of Ceph pools. It reads all other devices, and would wait forever while
+/// Ceph does not respond. A filter of the administrator takes precedence.
+fn lvm(name: &'static str) -> Program {
+    const FILTER: &str = "devices/global_filter";
+    let program = Program::new(name).limit(limits::VOLUME_TIMEOUT);
+    let rejected = Vec::from_iter(rbd::devices().map(|device| format!("\"r|^{device}$|\"")));
+    if rejected.is_empty() || device::run(Program::new("lvmconfig").arg(FILTER)).is_ok() {
+        return program;
+    }
+    program.arg(format!("--config={FILTER}=[{}]", rejected.join(",")))
 }

@@ -20,6 +20,8 @@ use crate::host::storage::managed::{Manager, POOL, mount_point};
 use crate::host::storage::{Error, Pool, Resources, device, mount, volumes};
 use crate::limits;
 
+/// The first letters of the names of all images.
+const PREFIX: &str = "lxd_";
 /// The unit of the sizes of images.
 const UNIT_BYTES: u64 = 4 << 10;
 /// The objects that remain in an OSD pool without images.
@@ -50,7 +52,7 @@ impl Manager for Images {
     }
 
     fn prefix(&self) -> String {
-        format!("lxd_{}_", member_id(&self.0))
+        format!("{PREFIX}{}_", member_id(&self.0))
     }
 
     fn create(&self) -> Result<(), Error> {
@@ -271,6 +273,13 @@ impl Mapped {
     fn read(&self, attribute: &str) -> String {
         fs::read_to_string(self.0.join(attribute)).unwrap_or_default().trim().to_owned()
     }
+}
+
+/// Returns the paths of the block devices of all pools on this host.
+pub(in crate::host::storage) fn devices() -> impl Iterator<Item = String> {
+    Mapped::all()
+        .filter(|mapped| mapped.read("name").starts_with(PREFIX))
+        .map(|mapped| mapped.device())
 }
 
 /// Repeats an attempt while an image is in use. udev and other commands only open it for a moment, and Ceph forgets a host
