@@ -58,6 +58,11 @@ fn a_seed_replays_exactly() {
 }
 
 #[test]
+fn a_member_restarts_with_a_state_ahead_of_its_log_and_snapshot() {
+    child(ONE, 228_363_805_689).unwrap();
+}
+
+#[test]
 fn a_snapshot_whose_stream_dies_silently_is_sent_again() {
     if let Some(seed) = entropy::seed() {
         simulate(seed, World::lose_snapshot);

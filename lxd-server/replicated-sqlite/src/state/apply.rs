@@ -11,7 +11,9 @@ use crate::state::snapshot::{self, Builder, Snapshot, SnapshotFile};
 use crate::state::store::{Store, Writers};
 use crate::types::{Applied, Command, Entry, LogId, Membership, SnapshotMeta, Types};
 use futures::{Stream, StreamExt};
-use openraft::storage::{EntryResponder, RaftLogReader, RaftStateMachine};
+use openraft::storage::{
+    EntryResponder, RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine,
+};
 use openraft::{EntryPayload, OptionalSend};
 use std::io::{Error, Result};
 use std::sync::Arc;
@@ -34,15 +36,22 @@ impl StateMachine {
         Self { store, log, metrics }
     }
 
-    /// Installs this member's own snapshot if it is newer than the state, which can happen after a power cut. Call it
-    /// before openraft reads the log, because it purges the entries that the snapshot holds.
+    /// Reconciles the state with this member's own snapshot after a crash. Call it before openraft reads the log.
+    ///
+    /// A snapshot that is newer than the state is installed. If the state is ahead of the log, openraft purges the log up to
+    /// the state, so an older snapshot is replaced. Otherwise, neither would have the entries in between.
     pub(crate) async fn restore(&mut self) -> Result<()> {
-        let newest = snapshot::current(self.store.dir()).await?;
+        let Some(Snapshot { meta, snapshot }) = snapshot::current(self.store.dir()).await? else {
+            return Ok(());
+        };
         let applied = self.store.progress().applied;
-        match newest.filter(|newest| newest.meta.last_log_id > applied) {
-            Some(Snapshot { meta, snapshot }) => self.install_snapshot(&meta, snapshot).await,
-            None => Ok(()),
+        if meta.last_log_id > applied {
+            return self.install_snapshot(&meta, snapshot).await;
         }
+        if meta.last_log_id < applied && self.log.get_log_state().await?.last_log_id < applied {
+            self.get_snapshot_builder().await.build_snapshot().await?;
+        }
+        Ok(())
     }
 
     /// Applies entries. If this replica turns out to differ from the others, rebuilds it and tries once more.
