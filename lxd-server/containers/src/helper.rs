@@ -84,7 +84,9 @@ fn start(container: &Container) -> Result<(), String> {
     started.map_err(|error| {
         // The monitor is still cleaning up.
         wait_until(|| container.running().is_none());
-        let failed = records::read(container.directory(), records::FAILED);
+        let failed: Option<String> = records::read(container.directory(), records::FAILED);
+        // A failed hook has not recorded the monitor, which still writes its last record.
+        wait_until(|| failed.is_none() || container.ended().is_some());
         failed.or_else(|| first_error(&container.log())).unwrap_or(error)
     })
 }
