@@ -45,7 +45,8 @@ impl Running {
 
     /// Returns whether the container has ended, although its monitor still cleans up.
     pub fn has_ended(&self) -> bool {
-        self.open_init().is_err()
+        // An exiting init leaves its namespaces before the monitor reaps it.
+        self.open_init().is_err() || fs::read_link(format!("/proc/{}/ns/mnt", self.init)).is_err()
     }
 
     /// Opens init. Fails if it has ended, even if another process has its id now.
