@@ -11,6 +11,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::commands::refused;
+
 #[test]
 fn a_restarted_member_completes_its_changes_on_all_members() -> Result<()> {
     let rack = Rack::new("partial-kills", Flavour::Ours, 3)?;
@@ -119,7 +121,5 @@ fn a_pool_is_unavailable_on_a_member_while_its_source_is_missing() -> Result<()>
 
 /// Checks that `lxc` fails with an error that contains a text.
 pub(crate) fn rejects(host: &Host, arguments: &str, text: &str) -> Result<()> {
-    let error = host.sh(&format!("! lxc {arguments} 2>&1"))?;
-    ensure!(error.contains(text), "{arguments}: {error}");
-    Ok(())
+    refused(host.sh(&format!("lxc {arguments}")), text)
 }
