@@ -56,7 +56,7 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
     let events = Events::default();
     logging::start(global, &events)?;
     #[cfg(debug_assertions)]
-    args::fail_at().map_or(Ok(()), |name| failpoint::choose(&name))?;
+    args::fail_at().map_or(Ok(()), |name| failpoint::choose(&name)).map_err(Error::invalid)?;
     for failure in containers::priority::raise() {
         tracing::info!("The daemon has no full priority over containers: {failure}");
     }

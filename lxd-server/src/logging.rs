@@ -25,8 +25,7 @@ pub fn start(global: &Global, events: &Events) -> Result<()> {
             format.with_writer(Mutex::new(Escaped(file))).boxed()
         }
     };
-    let listeners =
-        events.clone().with_filter(Targets::new().with_target("lxd_server", LevelFilter::DEBUG));
+    let listeners = events.clone().with_filter(daemon(LevelFilter::DEBUG));
     let started =
         tracing_subscriber::registry().with(output.with_filter(shown(global))).with(listeners);
     started.try_init().context("start logging")
@@ -46,6 +45,11 @@ impl<W: Write> Write for Escaped<W> {
     }
 }
 
+/// Returns the events of the daemon's crates up to a level.
+fn daemon(level: LevelFilter) -> Targets {
+    Targets::new().with_target("lxd_server", level).with_target("host", level)
+}
+
 /// Returns which events are written to the log.
 fn shown(global: &Global) -> Targets {
     let level = match (global.debug, global.verbose) {
@@ -55,9 +59,8 @@ fn shown(global: &Global) -> Targets {
     };
     // Libraries also log errors that they recover from, which only helps when debugging.
     let libraries = if global.debug { LevelFilter::DEBUG } else { LevelFilter::OFF };
-    Targets::new()
+    daemon(level)
         .with_default(libraries)
-        .with_target("lxd_server", level)
         // Without the events of the cluster, an outage cannot be understood afterwards.
         .with_target("lxd_server::app::cluster", level.max(LevelFilter::INFO))
         .with_target("replicated_sqlite", level)
@@ -81,5 +84,6 @@ mod tests {
         let shown = shown(&global);
         assert!(shown.would_enable("lxd_server::app::cluster::changes", &Level::INFO));
         assert!(!shown.would_enable("lxd_server::daemon", &Level::INFO));
+        assert!(shown.would_enable("host::network", &Level::WARN));
     }
 }

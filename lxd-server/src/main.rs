@@ -1,11 +1,11 @@
 //! The program `lxd`: parses the command line and runs the daemon or a command.
 
 use clap::Parser;
+use host::instance::render;
 use lxd_server::args::{Arguments, Command};
 use lxd_server::commands::{self, init};
 use lxd_server::daemon;
 use lxd_server::error::Result;
-use lxd_server::host::instance::render;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

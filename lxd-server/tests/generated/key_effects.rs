@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use shared_api::config::{Usage, tables, volume};
 
 /// The folders of the daemon that use configurations.
-const DAEMON: [&str; 4] = ["src/app", "src/host", "src/http", "src/peers"];
+const DAEMON: [&str; 4] = ["src/app", "host/src", "src/http", "src/peers"];
 /// The files of shared-api with functions that read keys for the daemon.
 const ACCESSORS: [&str; 3] = ["load_balancer.rs", "network.rs", "pool.rs"];
 /// The files of shared-api with constants for the names of keys.

@@ -9,8 +9,6 @@ const AREAS: &[(&str, &[&str])] = &[
     ("idempotency/", &["crate::api", "crate::host", "sqlx", "replicated_sqlite"]),
     ("app/", &["crate::api", "crate::http", "axum", "http", "hyper", "reqwest", "sqlx"]),
     ("db/", &["crate::api", "crate::http", "crate::app", "crate::host", "axum"]),
-    ("host/", &["crate::api", "crate::http", "crate::app", "crate::db", "crate::context"]),
-    ("host/", &["axum", "http", "hyper", "reqwest", "sqlx", "replicated_sqlite"]),
     ("peers/", &["crate::api", "crate::http", "crate::app", "crate::host"]),
     ("metrics/", &["crate::api", "crate::http", "crate::app", "crate::db"]),
     ("jobs/", &["crate::api", "crate::http", "crate::app", "crate::host"]),
@@ -23,9 +21,8 @@ const AREAS: &[(&str, &[&str])] = &[
 const DATABASE: &[&str] = &["db", "transaction", "group", "transport", "state", "log", "sqlite"];
 
 /// Exceptions for code without a use case: requests are authenticated and may allow stale reads before a use case runs,
-/// and the SQL of an operator needs none. Hosts download images.
+/// and the SQL of an operator needs none.
 const EXCEPTIONS: &[(&str, &str)] = &[
-    ("host/image/download.rs", "reqwest"),
     ("http/authentication.rs", "crate::db"),
     ("http/stale_reads.rs", "crate::db"),
     ("api/internal/sql.rs", "crate::db"),
@@ -42,6 +39,10 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     ("sqlx", &["lxd-server/src/db/", "lxd-server/replicated-sqlite/"]),
+    (
+        "reqwest",
+        &["lxc-cli/", "lxd-server/src/", "lxd-server/host/src/image/download.rs", "tests/"],
+    ),
     ("openraft", &["lxd-server/replicated-sqlite/"]),
     ("replicated_sqlite", &["lxd-server/", "tests/src/bin/bench/replicas.rs"]),
     ("lxd_server", &["lxd-server/"]),
@@ -58,7 +59,7 @@ const CALLS: &[(&str, &[&str], &str)] = &[
     (
         "Command::new(",
         &[
-            "lxd-server/src/host/programs.rs",
+            "lxd-server/host/src/programs.rs",
             "lxd-server/containers/src/enter.rs",
             "lxd-server/containers/src/proxies.rs",
             "lxc-cli/src/editor.rs",
@@ -185,16 +186,11 @@ fn forbidden_imports_and_calls_are_rejected() {
     check(areas, "lxd-server/src/api/x.rs", "use crate::{app, db::tables};\n", 1);
     check(areas, "lxd-server/src/api/x.rs", "use crate::app;\n", 0);
     check(areas, "lxd-server/src/app/x.rs", "fn a() -> axum::Json<u8> {}\n", 1);
-    check(areas, "lxd-server/src/host/storage/dir.rs", "use super::super::super::db;\n", 1);
-    check(areas, "lxd-server/src/host/storage/dir.rs", "use super::driver;\n", 0);
+    check(areas, "lxd-server/src/api/cluster/x.rs", "use super::super::super::db;\n", 1);
+    check(areas, "lxd-server/src/api/cluster/x.rs", "use super::groups;\n", 0);
     check(database, "lxd-server/replicated-sqlite/src/log/x.rs", "use crate::state::store;\n", 1);
     check(database, "lxd-server/replicated-sqlite/src/log/x.rs", "use crate::sqlite::tx;\n", 0);
-    check(
-        areas,
-        "lxd-server/src/host/storage/dir.rs",
-        "#[cfg(test)]\nmod t { use crate::db::X; }\n",
-        0,
-    );
+    check(areas, "lxd-server/src/api/x.rs", "#[cfg(test)]\nmod t { use crate::db::X; }\n", 0);
     check(crates, "lxd-server/src/app/x.rs", "use openraft::Raft;\n", 1);
     check(crates, "lxd-server/src/daemon.rs", "use axum::Router;\n", 1);
     check(crates, "lxd-server/src/idempotency/runs.rs", "use axum::Router;\n", 1);
@@ -202,8 +198,8 @@ fn forbidden_imports_and_calls_are_rejected() {
     check(crates, "lxd-server/replicated-sqlite/src/log.rs", "use openraft::Raft;\n", 0);
     check(crates, "lxc-cli/src/lib.rs", "use lxd_server::daemon;\n", 1);
     check(crates, "shared-api/src/size.rs", "use std::{fmt, fs::File};\n", 1);
-    check(calls, "lxd-server/src/host/network/bridge.rs", "    Command::new(\"ip\")\n", 1);
-    check(calls, "lxd-server/src/host/programs.rs", "    Command::new(\"ip\")\n", 0);
+    check(calls, "lxd-server/host/src/network/bridge.rs", "    Command::new(\"ip\")\n", 1);
+    check(calls, "lxd-server/host/src/programs.rs", "    Command::new(\"ip\")\n", 0);
     check(calls, "lxd-server/src/app/x.rs", "    Timestamp::now()\n", 1);
     check(calls, "lxd-server/src/app/x.rs", "    sql(\"SELECT 1\") // why\n", 1);
     check(calls, "lxd-server/src/app/x.rs", "    // Timestamp::now()\n", 0);

@@ -11,12 +11,12 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
     ),
     (
         &["Program::new(\"nft\")", ".with_checked_text("],
-        &["host/network/nft.rs", "host/network/firewall.rs"],
+        &["host/src/network/nft.rs", "host/src/network/firewall.rs"],
         "nft receives scripts from nft!, or JSON from firewall.rs",
     ),
     (
         &["\"--dhcp-", "\"--interface", "\"--listen-address"],
-        &["host/network/dnsmasq_syntax.rs"],
+        &["host/src/network/dnsmasq_syntax.rs"],
         "arguments of dnsmasq are built in dnsmasq_syntax.rs",
     ),
     (
@@ -28,7 +28,7 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
             "lxd-server/src/commands/mod.rs",
             "lxd-server/src/logging.rs",
             // Helpers write to the daemon.
-            "lxd-server/src/host/instance/render.rs",
+            "lxd-server/host/src/instance/render.rs",
             "lxd-server/containers/",
         ],
         "text is printed by ui.rs and commands/mod.rs, which escape control characters",
@@ -45,7 +45,7 @@ const PARSERS: [&str; 4] = ["from_str", "from_slice", "from_reader", "Deserializ
 
 /// The places that turn names of objects into paths.
 const NAMED_PATHS: [&str; 2] =
-    ["lxd-server/src/app/", "lxd-server/src/host/storage/volumes/mod.rs"];
+    ["lxd-server/src/app/", "lxd-server/host/src/storage/volumes/mod.rs"];
 
 /// Rejects code that violates [`WRITERS`].
 pub(crate) fn writers(files: &[File]) -> Vec<String> {
@@ -100,7 +100,7 @@ fn other_writers_and_parsers_are_rejected() {
     let app = "lxd-server/src/app/x.rs";
     check(writers, app, "raw += &format!(\"lxc.sysctl.{key} = {value}\");\n", 1);
     check(writers, app, "Program::new(\"nft\").stdin(rules)\n", 1);
-    check(writers, "lxd-server/src/host/network/nft.rs", "Program::new(\"nft\")\n", 0);
+    check(writers, "lxd-server/host/src/network/nft.rs", "Program::new(\"nft\")\n", 0);
     check(writers, "lxc-cli/src/commands/x.rs", "write!(io::stdout(), \"{name}\")\n", 1);
     check(yaml, app, "let value = serde_yaml::from_str::<Value>(text);\n", 1);
     check(yaml, app, "use serde_yaml::{Value, from_slice};\n", 1);

@@ -1,0 +1,5 @@
+//! Limits, ids, the clock and failpoints, which all parts of the daemon use.
+
+pub mod clock;
+pub mod failpoint;
+pub mod limits;

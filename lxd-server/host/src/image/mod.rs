@@ -1,0 +1,153 @@
+//! Images: the formats of their files, and the servers that offer them. Takes and returns plain values.
+
+pub mod download;
+pub mod lxd;
+mod pack;
+pub mod simplestreams;
+mod unpack;
+
+pub use super::tar::Room;
+pub use pack::{metadata, pack};
+pub use unpack::check;
+pub(super) use unpack::decompressor;
+pub use unpack::{extension, unpack};
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use sha2::{Digest, Sha256};
+use shared_api::images::ImageMetadata;
+
+use crate::programs::Failed;
+use base::limits;
+
+/// The files of an image in `LXD_DIR/images`: `FINGERPRINT` and, for split images, `FINGERPRINT.rootfs` (mode 0600).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Files {
+    /// A tarball with `metadata.yaml` and `templates/`. That of a unified image also contains `rootfs/`.
+    pub metadata: PathBuf,
+    /// The root file system of a split image: a tarball or squashfs.
+    pub rootfs: Option<PathBuf>,
+}
+
+/// An image, as its files describe it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Inspected {
+    /// The contents of `metadata.yaml`.
+    pub metadata: ImageMetadata,
+    /// Bytes of all files.
+    pub size: u64,
+    /// The SHA-256 of all files in a row, in hex.
+    pub fingerprint: String,
+}
+
+/// Errors of images and image servers. Those about the contents of files have LXD's texts.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A file is neither a tarball nor a squashfs.
+    #[error("Unsupported compression")]
+    UnknownFormat,
+    /// The first file has no metadata.
+    #[error("Metadata tarball is missing metadata.yaml")]
+    NoMetadata,
+    /// The file is not a backup.
+    #[error("Backup is missing index.yaml")]
+    NoIndex,
+    /// The index of a backup is malformed.
+    #[error("Could not parse index.yaml: {0}")]
+    InvalidIndex(serde_yaml::Error),
+    /// The metadata is malformed.
+    #[error("Could not parse metadata.yaml: {0}")]
+    InvalidMetadata(serde_yaml::Error),
+    /// A part of the image is missing or has the wrong type. A link could lead to files of the host.
+    #[error("Invalid image: {0:?} is missing or has the wrong type")]
+    InvalidPart(PathBuf),
+    /// A tarball ends too early, or has an invalid header.
+    #[error("The archive is damaged or incomplete")]
+    Damaged,
+    /// An archive contains more data than a limit allows.
+    #[error("The unpacked archive exceeds {limit} ({bytes} bytes)")]
+    TooLarge { limit: &'static str, bytes: u64 },
+    /// An archive contains more files than a limit allows.
+    #[error("The archive contains too many files for {limit} (at most {files})")]
+    TooManyFiles { limit: &'static str, files: u64 },
+    /// A backup has more snapshots than any may have.
+    #[error("The backup contains more than {} snapshots", limits::BACKUP_SNAPSHOTS_MAX)]
+    TooManySnapshots,
+    /// Other files are between those of a volume or snapshot in a backup.
+    #[error("The files of {0:?} are not consecutive in the backup")]
+    Scattered(String),
+    /// The operation was cancelled.
+    #[error("The operation was cancelled")]
+    Cancelled,
+    /// No image of the server has this alias or fingerprint.
+    #[error("The requested image couldn't be found")]
+    NotFound,
+    /// The server of a URL does not name the image.
+    #[error("Missing {0} header")]
+    MissingHeader(&'static str),
+    /// The given certificate of an image server is malformed, or the system has no certificates of authorities.
+    #[error("Failed to load the certificates for image servers: {0}")]
+    InvalidCertificate(String),
+    /// An image server did not send a file.
+    #[error("Failed to download {url}: {reason}")]
+    Server {
+        /// The URL of the file.
+        url: String,
+        /// The cause, such as "404 Not Found".
+        reason: String,
+    },
+    /// The downloaded files have another hash than the server's index.
+    #[error("Image fingerprint doesn't match. Got {found} expected {expected}")]
+    WrongFingerprint {
+        /// The fingerprint of the files.
+        found: String,
+        /// The fingerprint in the index.
+        expected: String,
+    },
+    /// A program failed.
+    #[error(transparent)]
+    Program(#[from] Failed),
+    /// A file could not be accessed.
+    #[error("Failed to {action} {path:?}")]
+    File {
+        /// The failed action, such as "read".
+        action: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The error of the host.
+        #[source]
+        source: io::Error,
+    },
+}
+
+impl Error {
+    pub(super) fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        let path = path.to_owned();
+        move |source| Self::File { action, path, source }
+    }
+}
+
+/// Reads and checks files that were uploaded or downloaded to temporary names.
+pub async fn inspect(files: &Files) -> Result<Inspected, Error> {
+    let metadata = unpack::read_metadata(&files.metadata).await?;
+    if let Some(rootfs) = &files.rootfs {
+        unpack::Format::of(rootfs)?;
+    }
+    let files = files.clone();
+    let hashed = tokio::task::spawn_blocking(move || hash(&files)).await;
+    let (size, fingerprint) = hashed.expect("hashing does not panic and is not cancelled")?;
+    Ok(Inspected { metadata, size, fingerprint })
+}
+
+/// Returns the size and fingerprint of an image.
+fn hash(files: &Files) -> Result<(u64, String), Error> {
+    let mut size = 0;
+    let mut hash = Sha256::new();
+    for path in std::iter::once(&files.metadata).chain(&files.rootfs) {
+        let read = File::open(path).and_then(|mut file| io::copy(&mut file, &mut hash));
+        size += read.map_err(Error::file("read", path))?;
+    }
+    Ok((size, format!("{:x}", hash.finalize())))
+}

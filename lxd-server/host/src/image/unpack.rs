@@ -1,0 +1,209 @@
+//! Reads tarballs and squashfs files with GNU tar and unsquashfs.
+//!
+//! Images come from anyone who may create instances, but are unpacked as root. Both programs keep absolute paths, `..`
+//! and links of an archive inside the target; the tests check that. Neither writes much more than its [`Room`] allows.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
+use std::time::Duration;
+
+use shared_api::images::ImageMetadata;
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use super::{Error, Files};
+use crate::programs::Program;
+use crate::tar::{self, Reader, Room};
+use base::limits;
+
+/// The pause between two measurements of a squashfs file that is being unpacked and may be too large.
+const MEASURE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A kind of tarball: the offset and the bytes by which it is recognised, the extension of its name, and its compressor.
+type Tarball = (usize, &'static [u8], &'static str, Option<&'static str>);
+
+const TARBALLS: [Tarball; 7] = [
+    (0, b"\x1f\x8b", "tar.gz", Some("gzip")),
+    (0, b"BZh", "tar.bz2", Some("bzip2")),
+    (0, b"\xfd7zXZ\0", "tar.xz", Some("xz")),
+    (0, b"\x28\xb5\x2f\xfd", "tar.zst", Some("zstd")),
+    (0, b"\x5d\0\0", "tar.lzma", Some("xz")),
+    (0, b"\x04\x22\x4d\x18", "tar.lz4", Some("lz4")),
+    (257, b"ustar", "tar", None),
+];
+
+/// The format of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    /// A tarball, which may be compressed.
+    Tar,
+    Squashfs,
+}
+
+impl Format {
+    /// Returns the format of a file, which its first bytes show.
+    pub(super) fn of(path: &Path) -> Result<Self, Error> {
+        let head = head(path)?;
+        if head.starts_with(b"hsqs") {
+            return Ok(Self::Squashfs);
+        }
+        tarball(&head).map(|_| Self::Tar).ok_or(Error::UnknownFormat)
+    }
+}
+
+/// Returns the usual extension for the name of a tarball.
+pub fn extension(path: &Path) -> Result<&'static str, Error> {
+    tarball(&head(path)?).map(|(_, _, extension, _)| extension).ok_or(Error::UnknownFormat)
+}
+
+/// Returns the program that turns a tarball in its standard input into an uncompressed one.
+pub(crate) fn decompressor(path: &Path) -> Result<Program, Error> {
+    let (.., compressor) = tarball(&head(path)?).ok_or(Error::UnknownFormat)?;
+    Ok(compressor.map_or(Program::worker("cat"), |name| Program::worker(name).arg("-dc")))
+}
+
+fn head(path: &Path) -> Result<Vec<u8>, Error> {
+    let mut head = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(512).read_to_end(&mut head));
+    read.map_err(Error::file("read", path))?;
+    Ok(head)
+}
+
+fn tarball(head: &[u8]) -> Option<Tarball> {
+    let is_at = |offset: usize, magic: &[u8]| {
+        head.get(offset..).is_some_and(|rest| rest.starts_with(magic))
+    };
+    TARBALLS.into_iter().find(|(offset, magic, ..)| is_at(*offset, magic))
+}
+
+/// Reads `metadata.yaml` from the first file of an image.
+pub(super) async fn read_metadata(tarball: &Path) -> Result<ImageMetadata, Error> {
+    if Format::of(tarball)? != Format::Tar {
+        return Err(Error::NoMetadata);
+    }
+    // `tar --create .` writes names in the second way.
+    let text = Reader::open(tarball).await?.find(&["metadata.yaml", "./metadata.yaml"]).await?;
+    let text = text.ok_or(Error::NoMetadata)?;
+    shared_api::yaml::from_str(&text).map_err(Error::InvalidMetadata)
+}
+
+/// Unpacks an image into an empty directory: `rootfs/`, `metadata.yaml` and `templates/`.
+///
+/// Keeps numeric owners, modes, extended attributes, capabilities, devices and links.
+/// The image must fit into each of the `rooms`.
+pub async fn unpack(image: &Files, into: &Path, rooms: &[Room]) -> Result<(), Error> {
+    let mut rooms = [rooms, &[Room::IMAGE]].concat();
+    extract(&image.metadata, into, &mut rooms).await?;
+    let root = into.join("rootfs");
+    if let Some(rootfs) = &image.rootfs {
+        // Fails if the first archive contains it, maybe as a link to a directory of the host.
+        fs::create_dir(&root).map_err(Error::file("create", &root))?;
+        extract(rootfs, &root, &mut rooms).await?;
+    }
+    check(into)
+}
+
+/// Rejects links in places where the daemon reads or writes files later.
+pub fn check(image: &Path) -> Result<(), Error> {
+    let is = |path: &Path, expected: fn(&fs::FileType) -> bool| {
+        fs::symlink_metadata(path).is_ok_and(|found| expected(&found.file_type()))
+    };
+    let invalid =
+        |path: &Path| Err(Error::InvalidPart(path.strip_prefix(image).unwrap_or(path).to_owned()));
+    let [root, metadata, templates] =
+        ["rootfs", "metadata.yaml", "templates"].map(|name| image.join(name));
+    if !is(&root, fs::FileType::is_dir) {
+        return invalid(&root);
+    }
+    if !is(&metadata, fs::FileType::is_file) {
+        return invalid(&metadata);
+    }
+    if fs::symlink_metadata(&templates).is_err() {
+        return Ok(());
+    }
+    if !is(&templates, fs::FileType::is_dir) {
+        return invalid(&templates);
+    }
+    for entry in fs::read_dir(&templates).map_err(Error::file("read", &templates))? {
+        let path = entry.map_err(Error::file("read", &templates))?.path();
+        if !is(&path, fs::FileType::is_file) {
+            return invalid(&path);
+        }
+    }
+    Ok(())
+}
+
+async fn extract(archive: &Path, into: &Path, rooms: &mut [Room]) -> Result<(), Error> {
+    if Format::of(archive)? == Format::Squashfs {
+        return unsquash(archive, into, rooms).await;
+    }
+    let mut reader = Reader::open(archive).await?;
+    reader.extract(tar::extract(into), |_| true, rooms).await?;
+    reader.finish().await
+}
+
+async fn unsquash(archive: &Path, into: &Path, rooms: &mut [Room]) -> Result<(), Error> {
+    let listed = list_squashfs(archive, rooms).await?;
+    // The list includes holes, and each name of a file. If it is too large, only the unpacked files show their size.
+    let may_exceed = Room::take(&mut rooms.to_vec(), 0, listed).is_err();
+    let unsquashfs = Program::worker("unsquashfs").args(["-force", "-quiet", "-no-progress"]);
+    let mut exceeded = None;
+    let (found, rooms) = (&mut exceeded, &*rooms);
+    let unpacked = unsquashfs.arg("-dest").arg(into).arg(archive).drain(|mut output| async move {
+        let mut sink = tokio::io::sink();
+        tokio::select! {
+            ended = tokio::io::copy(&mut output, &mut sink) => ended.map(drop),
+            error = watch(into, rooms), if may_exceed => {
+                *found = Some(error);
+                Err(io::ErrorKind::QuotaExceeded.into())
+            }
+        }
+    });
+    let unpacked = unpacked.await;
+    exceeded.map_or(Ok(()), Err)?;
+    unpacked?;
+    if may_exceed { measure(into, rooms).await } else { Ok(()) }
+}
+
+/// Counts the files of a squashfs file in the rooms, and returns the sum of their sizes.
+async fn list_squashfs(archive: &Path, rooms: &mut [Room]) -> Result<u64, Error> {
+    let (mut bytes, mut counted) = (0u64, Ok(()));
+    let (sum, result) = (&mut bytes, &mut counted);
+    let list = Program::worker("unsquashfs").arg("-lls").arg(archive).drain(|output| async move {
+        let mut lines = BufReader::new(output).split(b'\n');
+        while let Some(line) = lines.next_segment().await? {
+            // Mode, owner, size, time and name.
+            let line = String::from_utf8_lossy(&line);
+            let size = line.split_whitespace().nth(2).and_then(|size| size.parse().ok());
+            *sum = sum.saturating_add(size.unwrap_or(0));
+            *result = Room::take(rooms, 1, 0);
+            if result.is_err() {
+                return Err(io::ErrorKind::QuotaExceeded.into());
+            }
+        }
+        Ok(())
+    });
+    let listed = list.await;
+    counted?;
+    listed?;
+    Ok(bytes)
+}
+
+/// Waits until the files of a directory exceed one of the rooms.
+async fn watch(directory: &Path, rooms: &[Room]) -> Error {
+    loop {
+        tokio::time::sleep(MEASURE_INTERVAL).await;
+        // Measuring can fail while files are created.
+        if let Err(error @ Error::TooLarge { .. }) = measure(directory, rooms).await {
+            return error;
+        }
+    }
+}
+
+/// Returns an error if the files of a directory exceed one of the rooms.
+async fn measure(directory: &Path, rooms: &[Room]) -> Result<(), Error> {
+    let du = Program::worker("du").args(["--summarize", "--block-size=1", "--"]).arg(directory);
+    let printed = du.limit(limits::VOLUME_TIMEOUT).run().await?;
+    let bytes = printed.split_whitespace().next().and_then(|bytes| bytes.parse().ok());
+    Room::take(&mut rooms.to_vec(), 0, bytes.unwrap_or(u64::MAX))
+}

@@ -1,0 +1,199 @@
+//! The devices of containers.
+
+use containers::{Device, Disk, Link, Nic, Node, Routes};
+use ipnet::IpNet;
+use nix::sys::stat::{major, minor};
+use sha2::{Digest, Sha256};
+use shared_api::config::device::get;
+use shared_api::config::{Map, is_true};
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::path::Path;
+
+use super::{Error, Instance, proxies};
+use crate::network::{Lease, parse_hwaddr};
+use crate::path::is_entry;
+
+/// The addresses of the host's end of routed interfaces, as in LXD.
+const HOST_IPV4: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 0, 1));
+const HOST_IPV6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));
+
+/// Returns the devices of the container of an instance. The root disk is not one of them.
+pub(super) fn all(instance: &Instance) -> Result<containers::Devices, Error> {
+    let mut all = containers::Devices::new();
+    for (name, device) in &instance.devices {
+        let found = match get(device, "type") {
+            Some("nic") => Some(Device::Nic(nic(instance, name, device)?)),
+            Some("disk") => disk(device).map(Device::Disk),
+            Some("unix-char" | "unix-block") => node(name, device)?.map(Device::Node),
+            Some("proxy") if !proxies::is_nat(device) => {
+                let proxy = proxies::proxy(device).map_err(|reason| failed(name, &reason))?;
+                Some(Device::Proxy(proxy))
+            }
+            _ => None,
+        };
+        all.extend(found.map(|found| (name.clone(), found)));
+    }
+    Ok(all)
+}
+
+/// Returns only the network interfaces.
+pub(super) fn nics(instance: &Instance) -> Result<containers::Devices, Error> {
+    let nics = instance.devices.iter().filter(|(_, device)| get(device, "type") == Some("nic"));
+    nics.map(|(name, device)| Ok((name.clone(), Device::Nic(nic(instance, name, device)?))))
+        .collect()
+}
+
+/// Returns the DHCP leases of network interfaces on bridges.
+pub(super) fn leases(instance: &Instance) -> Result<Vec<Lease>, Error> {
+    let mut leases = Vec::new();
+    for (name, nic) in nics(instance)? {
+        let Device::Nic(Nic {
+            link: Link::Bridge { name: bridge, .. }, hwaddr: Some(hwaddr), ..
+        }) = nic
+        else {
+            continue;
+        };
+        // Bridges with other names are not managed networks.
+        let Ok(network) = bridge.parse() else { continue };
+        let invalid = |value: &str| failed(&name, &format!("Invalid address {value:?}"));
+        let address = |key: &str| {
+            let chosen = get(&instance.config, &format!("volatile.{name}.{key}"));
+            let address = get(&instance.devices[&name], key).or(chosen);
+            let address = address.filter(|address| *address != "none")?;
+            Some(address.parse::<IpAddr>().map_err(|_| invalid(address)))
+        };
+        let addresses = ["ipv4.address", "ipv6.address"].into_iter().filter_map(address);
+        leases.push(Lease {
+            network,
+            instance: instance.id,
+            device: name.clone(),
+            hwaddr: parse_hwaddr(&hwaddr).ok_or_else(|| invalid(&hwaddr))?,
+            name: instance.name.parse().ok(),
+            addresses: addresses.collect::<Result<_, _>>()?,
+        });
+    }
+    Ok(leases)
+}
+
+pub(super) fn nic(instance: &Instance, name: &str, device: &Map) -> Result<Nic, Error> {
+    let volatile = |key: &str| get(&instance.config, &format!("volatile.{name}.{key}"));
+    let value = |key: &str| get(device, key).or(volatile(key)).map(str::to_owned);
+    let parent = get(device, "network").or(get(device, "parent"));
+    // The name becomes part of paths in /proc and /sys.
+    if let Some(parent) = parent.filter(|parent| !is_entry(parent)) {
+        return Err(failed(name, &format!("Invalid parent device {parent:?}")));
+    }
+    let parent =
+        || parent.map(str::to_owned).ok_or_else(|| failed(name, "Parent device is missing"));
+    let link = match get(device, "nictype").filter(|_| get(device, "network").is_none()) {
+        Some("p2p") => Link::PointToPoint,
+        Some("macvlan") => Link::Macvlan { parent: parent()? },
+        Some("physical") => Link::Physical { parent: parent()? },
+        Some("routed") => Link::Routed {
+            parent: get(device, "parent").map(str::to_owned),
+            families: [("ipv4", HOST_IPV4), ("ipv6", HOST_IPV6)]
+                .into_iter()
+                .filter_map(|(family, host)| routes(device, family, host))
+                .collect(),
+        },
+        _ => Link::Bridge {
+            name: parent()?,
+            isolated: get(device, "security.port_isolation").is_some_and(is_true),
+        },
+    };
+    Ok(Nic {
+        host_name: value("host_name").unwrap_or_else(|| host_name(instance.id, name)),
+        name: value("name").unwrap_or_else(|| name.to_owned()),
+        // An interface of the host keeps its address.
+        hwaddr: match &link {
+            Link::Physical { .. } => get(device, "hwaddr").map(str::to_owned),
+            _ => value("hwaddr"),
+        },
+        mtu: get(device, "mtu").and_then(|mtu| mtu.parse().ok()),
+        link,
+        routes: ["ipv4.routes", "ipv6.routes"]
+            .into_iter()
+            .filter_map(|key| get(device, key))
+            .flat_map(subnets)
+            .collect(),
+    })
+}
+
+/// Parses a list of subnets.
+fn subnets(list: &str) -> impl Iterator<Item = (IpAddr, u8)> {
+    let subnets = list.split(',').filter_map(|subnet| subnet.trim().parse::<IpNet>().ok());
+    subnets.map(|subnet| (subnet.addr(), subnet.prefix_len()))
+}
+
+/// Returns the fixed addresses of a routed interface, if it has any of this family.
+fn routes(device: &Map, family: &str, host: IpAddr) -> Option<Routes> {
+    let value = |key: &str| get(device, &format!("{family}.{key}"));
+    let addresses = value("address")?.split(',');
+    Some(Routes {
+        addresses: addresses.filter_map(|address| address.trim().parse().ok()).collect(),
+        host: value("host_address").and_then(|host| host.parse().ok()).unwrap_or(host),
+        is_gateway: value("gateway") != Some("none"),
+    })
+}
+
+/// Returns a disk, unless it is the root disk, or is optional and missing on this host.
+fn disk(device: &Map) -> Option<Disk> {
+    let (source, path) = (get(device, "source")?, get(device, "path")?);
+    let is_on = |key: &str| get(device, key).is_some_and(is_true);
+    if !is_required(device) && !Path::new(source).exists() {
+        return None;
+    }
+    Some(Disk {
+        source: source.into(),
+        path: path.into(),
+        readonly: is_on("readonly"),
+        recursive: is_on("recursive"),
+        shift: is_on("shift"),
+    })
+}
+
+/// Returns a device file, unless it is optional and missing on this host.
+fn node(name: &str, device: &Map) -> Result<Option<Node>, Error> {
+    let block = get(device, "type") == Some("unix-block");
+    let source = get(device, "source").or(get(device, "path")).unwrap_or_default();
+    let number = |key: &str| get(device, key).and_then(|value| value.parse::<u32>().ok());
+    let on_host = fs::metadata(source).ok().filter(|found| {
+        let kind = found.file_type();
+        if block { kind.is_block_device() } else { kind.is_char_device() }
+    });
+    let device_number = |part: fn(u64) -> u64| {
+        on_host.as_ref().and_then(|found| u32::try_from(part(found.rdev())).ok())
+    };
+    let numbers =
+        number("major").or(device_number(major)).zip(number("minor").or(device_number(minor)));
+    let Some((major, minor)) = numbers else {
+        let reason = "The required device path doesn't exist and the major and minor settings are not specified";
+        return if is_required(device) { Err(failed(name, reason)) } else { Ok(None) };
+    };
+    let mode = get(device, "mode").and_then(|mode| u32::from_str_radix(mode, 8).ok());
+    Ok(Some(Node {
+        path: get(device, "path").unwrap_or(source).into(),
+        block,
+        major,
+        minor,
+        mode: mode.unwrap_or(0o660),
+        uid: number("uid").unwrap_or_default(),
+        gid: number("gid").unwrap_or_default(),
+    }))
+}
+
+fn is_required(device: &Map) -> bool {
+    get(device, "required").is_none_or(is_true)
+}
+
+/// Returns the name of an interface on the host. It is the same at every start.
+fn host_name(id: i64, device: &str) -> String {
+    let hash = Sha256::digest(format!("{id} {device}"));
+    format!("veth{}", hash[..4].iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+}
+
+pub(super) fn failed(name: &str, reason: &str) -> Error {
+    Error::Device { name: name.to_owned(), reason: reason.to_owned() }
+}

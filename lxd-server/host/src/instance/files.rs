@@ -1,0 +1,267 @@
+//! Files of instances. A helper process accesses them, one for each request at a time, and is kept for the next request.
+
+use std::collections::HashMap;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use containers::{
+    Container, FILE_FRAME_BYTES, FileAnswer, FileError, FileInfo, FileRequest, FileTree,
+};
+use futures::future::pending;
+use futures::stream::try_unfold;
+use futures::{FutureExt, Stream};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirectional, join};
+use tokio::process::{Child, ChildStdin, ChildStdout};
+use tokio::sync::broadcast;
+
+use super::ids;
+use crate::programs::Program;
+use base::limits;
+
+/// The helpers that are waiting for requests, by instance, and SFTP sessions.
+#[derive(Clone)]
+pub struct Files {
+    idle: Arc<Mutex<HashMap<i64, Vec<Idle>>>>,
+    /// Receives the ids of instances whose SFTP sessions have to end.
+    closed: broadcast::Sender<i64>,
+}
+
+/// Ids of closed instances that a session may not have seen yet. If there are more, it ends.
+const SESSIONS_CLOSED_MAX: usize = 64;
+
+struct Idle {
+    helper: Helper,
+    since: Instant,
+}
+
+/// A running helper. It is killed when this is dropped.
+struct Helper {
+    tree: FileTree,
+    child: Child,
+    input: ChildStdin,
+    output: ChildStdout,
+}
+
+/// A helper for one request. It can be used again once the request has been completed.
+pub struct Session {
+    helper: Helper,
+    files: Files,
+    id: i64,
+}
+
+/// An SFTP session.
+pub struct Sftp {
+    id: i64,
+    tree: FileTree,
+    closed: broadcast::Receiver<i64>,
+}
+
+/// Returns the files of an instance: those that its container sees, or else those of its volume.
+pub fn tree(container: &Container, volume: &Path) -> io::Result<FileTree> {
+    if let Some(running) = container.running() {
+        return Ok(FileTree::Running(running));
+    }
+    let root = volume.join("rootfs");
+    let (shift, found) = (ids::shift(&root)?, fs::metadata(&root)?);
+    Ok(FileTree::Stopped { root, shift, identity: (found.dev(), found.ino()) })
+}
+
+impl Files {
+    /// Returns a helper for the files of an instance.
+    pub fn open(&self, id: i64, tree: FileTree) -> io::Result<Session> {
+        let helper = match self.take(id, &tree) {
+            Some(helper) => helper,
+            None => Helper::start(tree)?,
+        };
+        Ok(Session { helper, files: self.clone(), id })
+    }
+
+    /// Returns an SFTP session for the files of an instance.
+    pub fn open_sftp(&self, id: i64, tree: FileTree) -> Sftp {
+        Sftp { id, tree, closed: self.closed.subscribe() }
+    }
+
+    /// Ends the waiting helpers and the SFTP sessions of an instance, which keep its volume in use.
+    pub async fn close(&self, id: i64) {
+        // Fails if there are no sessions.
+        let _ = self.closed.send(id);
+        let idle = self.lock().get_mut(&id).map(std::mem::take).unwrap_or_default();
+        for Idle { mut helper, .. } in idle {
+            // It has ended already if this fails.
+            let _ = helper.child.kill().await;
+        }
+    }
+
+    fn take(&self, id: i64, tree: &FileTree) -> Option<Helper> {
+        let mut all = self.lock();
+        let idle = all.get_mut(&id)?;
+        // The container may have been started or stopped since then.
+        idle.retain(|one| one.helper.tree == *tree);
+        idle.pop().map(|one| one.helper)
+    }
+
+    fn keep(&self, id: i64, helper: Helper) {
+        let mut all = self.lock();
+        if all.is_empty() {
+            tokio::spawn(self.clone().expire());
+        }
+        all.entry(id).or_default().push(Idle { helper, since: Instant::now() });
+    }
+
+    /// Ends helpers that have waited for too long, until there are none.
+    async fn expire(self) {
+        loop {
+            tokio::time::sleep(limits::FILES_IDLE_TIMEOUT).await;
+            let mut all = self.lock();
+            all.retain(|_, idle| {
+                idle.retain(|one| one.since.elapsed() < limits::FILES_IDLE_TIMEOUT);
+                !idle.is_empty()
+            });
+            if all.is_empty() {
+                return;
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<i64, Vec<Idle>>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Default for Files {
+    fn default() -> Self {
+        Self { idle: Arc::default(), closed: broadcast::channel(SESSIONS_CLOSED_MAX).0 }
+    }
+}
+
+impl Sftp {
+    /// Serves the files until the client disconnects or the files are closed.
+    pub async fn serve(
+        mut self,
+        mut client: impl AsyncRead + AsyncWrite + Unpin,
+    ) -> io::Result<()> {
+        let program = Program::helper()?.args(self.tree.sftp_arguments());
+        let child = program.attach([Stdio::piped(), Stdio::piped(), Stdio::inherit()]);
+        let mut child = child.map_err(io::Error::other)?;
+        let streams = child.stdout.take().zip(child.stdin.take());
+        let (output, input) =
+            streams.ok_or_else(|| io::Error::other("the helper has no streams"))?;
+        let ended = match &self.tree {
+            FileTree::Running(running) => containers::end_of(running)?.boxed(),
+            FileTree::Stopped { .. } => pending().boxed(),
+        };
+        let closed = async { while self.closed.recv().await.is_ok_and(|id| id != self.id) {} };
+        let mut streams = join(output, input);
+        tokio::select! {
+            copied = copy_bidirectional(&mut client, &mut streams) => copied.map(drop),
+            ended = ended => ended,
+            () = closed => Ok(()),
+        }
+    }
+}
+
+impl Session {
+    /// Describes a file.
+    pub async fn describe(mut self, path: String) -> io::Result<Result<FileInfo, FileError>> {
+        let answer = self.helper.request(&FileRequest::Describe { path }).await?;
+        self.end();
+        let Some(info) = answer.transpose() else { return Err(ErrorKind::InvalidData.into()) };
+        Ok(info)
+    }
+
+    /// Reads a file. The stream is empty if it is not a regular file.
+    pub async fn read(
+        mut self,
+        path: String,
+    ) -> io::Result<Result<(FileInfo, impl Stream<Item = io::Result<Vec<u8>>> + Send), FileError>>
+    {
+        let info = match self.helper.request(&FileRequest::Read { path }).await? {
+            Ok(info) => info.ok_or(ErrorKind::InvalidData)?,
+            Err(error) => {
+                self.end();
+                return Ok(Err(error));
+            }
+        };
+        let session = match info.kind {
+            containers::FileKind::Regular => Some(self),
+            _ => {
+                self.end();
+                None
+            }
+        };
+        let contents = try_unfold(session, async |session| {
+            let Some(mut session) = session else { return Ok(None) };
+            let frame = session.helper.receive().await?;
+            if frame.is_empty() {
+                session.end();
+                return Ok(None);
+            }
+            Ok(Some((frame, Some(session))))
+        });
+        Ok(Ok((info, contents)))
+    }
+
+    /// Changes a file. `contents` is only read for [`FileRequest::Write`].
+    pub async fn change(
+        mut self,
+        request: &FileRequest,
+        mut contents: impl AsyncRead + Unpin,
+    ) -> io::Result<Result<(), FileError>> {
+        let mut answer = self.helper.request(request).await?;
+        if answer.is_ok() && matches!(request, FileRequest::Write { .. }) {
+            let mut buffer = vec![0; FILE_FRAME_BYTES];
+            loop {
+                let length = contents.read(&mut buffer).await?;
+                self.helper.send(&buffer[..length]).await?;
+                if length == 0 {
+                    break;
+                }
+            }
+            answer = self.helper.answer().await?;
+        }
+        self.end();
+        Ok(answer.map(drop))
+    }
+
+    fn end(self) {
+        self.files.keep(self.id, self.helper);
+    }
+}
+
+impl Helper {
+    fn start(tree: FileTree) -> io::Result<Self> {
+        let program = Program::helper()?.args(tree.arguments());
+        let child = program.attach([Stdio::piped(), Stdio::piped(), Stdio::inherit()]);
+        let mut child = child.map_err(io::Error::other)?;
+        let lost = || io::Error::other("the streams of the helper are missing");
+        let input = child.stdin.take().ok_or_else(lost)?;
+        let output = child.stdout.take().ok_or_else(lost)?;
+        Ok(Self { tree, child, input, output })
+    }
+
+    async fn request(&mut self, request: &FileRequest) -> io::Result<FileAnswer> {
+        self.send(&serde_json::to_vec(request)?).await?;
+        self.answer().await
+    }
+
+    async fn answer(&mut self) -> io::Result<FileAnswer> {
+        Ok(serde_json::from_slice(&self.receive().await?)?)
+    }
+
+    async fn send(&mut self, frame: &[u8]) -> io::Result<()> {
+        let length = u32::try_from(frame.len()).map_err(io::Error::other)?;
+        self.input.write_all(&[&length.to_le_bytes(), frame].concat()).await
+    }
+
+    async fn receive(&mut self) -> io::Result<Vec<u8>> {
+        let length = self.output.read_u32_le().await?;
+        let mut frame = vec![0; usize::try_from(length).map_err(io::Error::other)?];
+        self.output.read_exact(&mut frame).await?;
+        Ok(frame)
+    }
+}

@@ -1,0 +1,172 @@
+//! Renders a template in a helper process with limits for memory and processor time. The engine's fuel limits
+//! neither the parser nor the depth of expressions and values, so a template can overflow the stack of its process.
+
+use std::io::{self, Write};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use minijinja::syntax::SyntaxConfig;
+use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context};
+use rustix::process::{Resource, Rlimit, setrlimit};
+use serde::{Deserialize, Serialize};
+use shared_api::config::{Devices, Map, is_true};
+
+use super::Instance;
+use crate::programs::{Program, Status};
+use base::limits::{TEMPLATE_MEMORY_BYTES, TEMPLATE_OUTPUT_BYTES, TEMPLATE_SECONDS};
+
+/// The only argument of the helper.
+pub const HELPER: &str = "forktemplate";
+/// Steps after which a template is cancelled. Every 64 bytes that it produces count as one.
+const FUEL: u64 = 1_000_000;
+
+/// A template with everything that it can refer to.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Job {
+    template: String,
+    event: String,
+    path: String,
+    properties: Map,
+    name: String,
+    architecture: String,
+    ephemeral: bool,
+    config: Map,
+    devices: Devices,
+}
+
+impl Job {
+    pub(super) fn new(
+        instance: &Instance,
+        template: &[u8],
+        event: &str,
+        path: &str,
+        properties: &Map,
+    ) -> Self {
+        Self {
+            template: String::from_utf8_lossy(template).into_owned(),
+            event: event.to_owned(),
+            path: path.to_owned(),
+            properties: properties.clone(),
+            name: instance.name.clone(),
+            architecture: instance.architecture.to_owned(),
+            ephemeral: instance.ephemeral,
+            config: instance.config.clone(),
+            devices: instance.devices.clone(),
+        }
+    }
+
+    /// Returns the contents of the file, or the reason why the template has failed.
+    pub(super) async fn run(&self) -> Result<String, String> {
+        let input = serde_json::to_vec(self).expect("plain data is valid JSON");
+        let helper = Program::helper().map_err(|error| error.to_string())?;
+        helper.arg(HELPER).stdin(input).run().await.map_err(|failed| match failed.code() {
+            Some(_) => failed.stderr,
+            None if matches!(failed.status, Status::Ended(_)) => format!(
+                "It is nested too deeply, or needs more than {} MiB of memory or {TEMPLATE_SECONDS} seconds",
+                TEMPLATE_MEMORY_BYTES >> 20
+            ),
+            None => failed.to_string(),
+        })
+    }
+
+    fn render(&self) -> Result<String, minijinja::Error> {
+        let mut jinja = Environment::new();
+        jinja.set_syntax(SyntaxConfig::builder().keep_trailing_newline(true).build()?);
+        jinja.set_undefined_behavior(UndefinedBehavior::Chainable);
+        jinja.set_auto_escape_callback(|_| AutoEscape::None);
+        jinja.set_fuel(Some(FUEL));
+        let config = Arc::new(self.config.clone());
+        jinja.add_function("config_get", move |key: &str, default: Option<Value>| {
+            config.get(key).map_or(default.unwrap_or_default(), Value::from)
+        });
+        let privileged = self.config.get("security.privileged");
+        let subject = context! {
+            name => self.name.clone(),
+            type => "container",
+            architecture => self.architecture.clone(),
+            ephemeral => self.ephemeral.to_string(),
+            privileged => privileged.is_some_and(|value| is_true(value)).to_string(),
+        };
+        let values = context! {
+            trigger => self.event.as_str(),
+            path => self.path.as_str(),
+            container => subject.clone(),
+            instance => subject,
+            config => self.config.clone(),
+            devices => self.devices.clone(),
+            properties => &self.properties,
+        };
+        jinja.render_str(&self.template, values)
+    }
+}
+
+/// Runs the helper, which reads a job from stdin and writes the file to stdout, or the reason of a failure to stderr.
+pub fn helper() -> ExitCode {
+    let Err(error) = serve() else { return ExitCode::SUCCESS };
+    // The exit code reports the failure if stderr is closed.
+    let _ = write!(io::stderr(), "{error}");
+    ExitCode::FAILURE
+}
+
+fn serve() -> Result<(), Box<dyn std::error::Error>> {
+    let limits = [
+        (Resource::Data, TEMPLATE_MEMORY_BYTES),
+        (Resource::Cpu, TEMPLATE_SECONDS),
+        (Resource::Core, 0),
+    ];
+    for (resource, limit) in limits {
+        setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) })?;
+    }
+    let job: Job = serde_json::from_reader(io::stdin().lock())?;
+    let text = job.render()?;
+    if text.len() > TEMPLATE_OUTPUT_BYTES {
+        return Err(format!("The file is larger than {} MiB", TEMPLATE_OUTPUT_BYTES >> 20).into());
+    }
+    let mut stdout = io::stdout().lock();
+    stdout.write_all(text.as_bytes())?;
+    Ok(stdout.flush()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The templates of common images.
+    #[test]
+    fn templates_of_distributions_are_understood() {
+        let mut instance = Instance {
+            id: 1,
+            name: "web".to_owned(),
+            architecture: "x86_64",
+            ephemeral: false,
+            volume: "/".into(),
+            config: Map::new(),
+            devices: Devices::new(),
+        };
+        let properties = Map::from([("default".to_owned(), "#cloud-config\n{}".to_owned())]);
+        let render = |instance: &Instance, text: &str| {
+            Job::new(instance, text.as_bytes(), "create", "/a", &properties).render().unwrap()
+        };
+        let network = "{% if config_get(\"user.network-config\", \"\") == \"\" %}version: 1
+      - type: {% if config_get(\"user.network_mode\", \"\") == \"link-local\" %}manual{% else %}dhcp{% endif %}\
+            {% else %}{{ config_get(\"user.network-config\", \"\") }}{% endif %}\n";
+        for (text, expected) in [
+            ("{{ container.name }}\n", "web\n"),
+            ("{{ config_get(\"user.user-data\", properties.default) }}", "#cloud-config\n{}"),
+            ("{{ config_get(\"user.meta-data\", \"\") }}.", "."),
+            ("{{ config_get(\"user.x\", properties.none) }}{{ devices.root.path }}.", "."),
+            (
+                "{% if instance.privileged == \"false\" %}{{ trigger }} {{ path }}{% endif %}",
+                "create /a",
+            ),
+            (network, "version: 1\n      - type: dhcp\n"),
+        ] {
+            assert_eq!(render(&instance, text), expected, "{text}");
+        }
+        instance.config.insert("user.network-config".to_owned(), "<a & b>".to_owned());
+        assert_eq!(render(&instance, network), "<a & b>\n");
+        let endless =
+            "{% for a in range(9999) %}{% for b in range(9999) %}x{% endfor %}{% endfor %}";
+        assert!(Job::new(&instance, endless.as_bytes(), "", "", &properties).render().is_err());
+    }
+}

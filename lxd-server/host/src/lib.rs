@@ -1,0 +1,18 @@
+//! The host: storage, images, networks, programs and facts. Takes and returns plain values.
+
+pub mod backup;
+pub mod disk;
+pub mod dns;
+pub mod facts;
+pub mod image;
+pub mod instance;
+pub mod lxd_directory;
+pub mod network;
+pub mod path;
+pub mod power;
+pub mod programs;
+pub mod resources;
+pub mod storage;
+mod tar;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,429 @@
+//! Host side of networks: bridges with addresses, NAT, DHCP and DNS.
+//!
+//! Networks keep working while the daemon restarts. Dropping a [`Running`] changes nothing on the host, and the next
+//! [`start`] takes over the network.
+
+mod acls;
+mod address;
+mod bridge;
+mod conflicts;
+mod dnsmasq;
+mod dnsmasq_syntax;
+mod external_tunnels;
+mod firewall;
+mod forwards;
+mod health;
+mod instance_rules;
+mod interfaces;
+mod leases;
+mod load_balancers;
+mod names;
+mod netlink;
+mod nft;
+mod orphan;
+mod plan;
+mod supervisor;
+mod sysctl;
+mod together;
+mod traffic;
+mod tunnel;
+mod vlan;
+
+pub use address::{autoconfigured, choose, fill};
+pub use conflicts::{check, check_parent, check_subnets};
+pub use dnsmasq_syntax::Word;
+pub use forwards::all_targets;
+pub use instance_rules::{Filter, Forward, InstanceRules, set_rules};
+pub use interfaces::{Address, Bridge, Counters, Interface, State, addresses, interfaces, state};
+pub use leases::{Lease, remove_leases, set_leases};
+pub use load_balancers::{CheckedPort, all_backends, checked_ports};
+pub use names::set_names;
+pub use plan::{address_ranges, has_dynamic_names, parse_hwaddr};
+pub use supervisor::Networks;
+pub use traffic::Traffic;
+pub use tunnel::{Segment, Tunnel, check_address, forget_location};
+pub use vlan::Vlan;
+
+use std::io;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use ipnet::IpNet;
+use shared_api::config::Map;
+use shared_api::name::NetworkName;
+
+use crate::programs;
+use health::{Check, Health};
+use netlink::Netlink;
+use plan::Plan;
+
+/// A network that the daemon manages on this host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Network {
+    /// The name of the network, and of its bridge.
+    pub name: NetworkName,
+    /// The shared and the member-specific keys. `auto` addresses must have been replaced.
+    pub config: Map,
+    /// The daemon's directory (`LXD_DIR`). The network's files are in `networks/NAME`.
+    pub root: PathBuf,
+    /// The connection to the other members, if they share the network.
+    pub tunnel: Option<Tunnel>,
+    pub traffic: Traffic,
+}
+
+/// A running network, with its supervised dnsmasq.
+#[derive(Debug)]
+pub struct Running {
+    plan: Plan,
+    dnsmasq: Option<dnsmasq::Service>,
+    /// Time of the last check of the bridge and the firewall rules.
+    checked: Instant,
+    /// The health of the backends of load balancers.
+    health: Health,
+    /// Whether the bridge was deleted, and the caller has yet to reconnect the instances.
+    was_deleted: bool,
+}
+
+/// Interval between checks of the bridge and the firewall rules, which other programs may have changed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+
+impl Running {
+    fn new(plan: Plan, dnsmasq: Option<dnsmasq::Service>) -> Self {
+        Self {
+            plan,
+            dnsmasq,
+            checked: Instant::now(),
+            health: Health::default(),
+            was_deleted: false,
+        }
+    }
+
+    /// Returns whether dnsmasq runs if the plan needs it. It does not after a failed change.
+    fn is_served(&self, plan: &Plan) -> bool {
+        self.dnsmasq.is_some() == plan.has_service()
+    }
+}
+
+/// An error while checking, creating, changing, removing or inspecting a network.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// An interface with this name exists that does not belong to the network.
+    #[error("Network interface {0:?} already exists")]
+    Exists(String),
+    /// Another interface has an address in the network's subnet.
+    #[error("Subnet {subnet} contains address {address} of interface {interface:?}")]
+    SubnetInUse {
+        /// The address of the other interface.
+        address: IpAddr,
+        /// The name of the other interface.
+        interface: String,
+        /// The subnet of the network.
+        subnet: IpNet,
+    },
+    /// Another program uses the DNS port on all addresses.
+    #[error("Port {} is already bound on all addresses of this host", conflicts::DNS_PORT)]
+    DnsPortInUse,
+    /// The interface does not exist.
+    #[error("Network interface {0:?} not found")]
+    NotFound(String),
+    /// The parent of a network does not exist.
+    #[error("Parent interface {0:?} not found")]
+    NoParent(String),
+    /// The address in `tunnel.cluster.local` belongs to another host.
+    #[error("No interface of this host has the address {0}")]
+    NoAddress(IpAddr),
+    /// The parent already has an interface for this VLAN.
+    #[error("VLAN {0} of {1:?} already has an interface; use that as the parent, without \"vlan\"")]
+    VlanInUse(u16, String),
+    /// An external interface has addresses or belongs to another bridge.
+    #[error("Only unconfigured network interfaces can be bridged")]
+    PortInUse(String),
+    /// A value is invalid, although the API validates keys.
+    #[error("Invalid value {value:?} for {key:?}")]
+    Value {
+        /// The key.
+        key: &'static str,
+        /// The value.
+        value: String,
+    },
+    /// No unused subnet was found.
+    #[error("Failed to find a free subnet for {0:?}")]
+    NoSubnet(&'static str),
+    /// dnsmasq exited right after its start.
+    #[error(
+        "The DNS and DHCP service exited prematurely: Process exited with non-zero value {status} ({message:?})"
+    )]
+    Service {
+        /// The exit status, or −1 after a signal.
+        status: i32,
+        /// The last line of its log.
+        message: String,
+    },
+    /// A program failed.
+    #[error(transparent)]
+    Run(#[from] programs::Failed),
+    /// The kernel rejected a request for interfaces, addresses or routes.
+    #[error("Failed to {action}")]
+    Netlink {
+        /// The action that failed.
+        action: String,
+        /// The kernel's error.
+        #[source]
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
+    /// An operation on a file, a kernel setting or a process failed.
+    #[error("Failed to {action} {path:?}")]
+    Host {
+        /// The action that failed, such as "write".
+        action: &'static str,
+        /// The path of the file, setting or process.
+        path: PathBuf,
+        /// The system's error.
+        #[source]
+        source: io::Error,
+    },
+}
+
+impl Error {
+    fn host(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        let path = path.to_owned();
+        move |source| Self::Host { action, path, source }
+    }
+}
+
+/// Creates a network. If that fails, it is removed again.
+///
+/// Fails if an interface with its name exists, unless it was created by an earlier attempt to create this network.
+/// Callers must not call two functions for the same network concurrently.
+pub async fn create(network: &Network) -> Result<Running, Error> {
+    check(network).await?;
+    let plan = measured_plan(network).await?;
+    let existed = plan.dir.exists();
+    let dir = plan.dir.clone();
+    let running = bring_up(plan).await;
+    if running.is_err() && !existed {
+        remove_dir(&dir).await?;
+    }
+    running
+}
+
+/// Starts an existing network, after a restart of the host or of the daemon.
+///
+/// Missing or different settings are corrected. If that fails, the bridge is removed only if this call created it.
+pub async fn start(network: &Network) -> Result<Running, Error> {
+    bring_up(measured_plan(network).await?).await
+}
+
+/// Changes a running network, and returns whether this may affect the settings of instances. If it fails, the previous
+/// state is restored.
+pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Error> {
+    let mut plan = Plan::on_link(network, running.plan.link_mtu)?;
+    if plan.tunnel_address() != running.plan.tunnel_address() {
+        tunnel::check_address(&network.config).await?;
+        plan = measured_plan(network).await?;
+    } else if plan.link_mtu.is_none() {
+        // A VPN may have started after the daemon.
+        plan = measured_plan(network).await?;
+    }
+    plan.offline = running.health.offline(&plan);
+    let netlink = Netlink::open()?;
+    let is_missing = netlink.link(&plan.name).await?.is_none();
+    running.was_deleted |= is_missing;
+    // Its sockets belong to the deleted bridge.
+    if let Some(service) = running.dnsmasq.take_if(|_| is_missing) {
+        service.stop().await;
+    }
+    if !running.was_deleted && plan == running.plan && running.is_served(&plan) {
+        if running.checked.elapsed() > CHECK_INTERVAL {
+            repair(&netlink, &plan).await?;
+            running.checked = Instant::now();
+        }
+        return tunnel::apply(&netlink, &plan).await.map(|()| false);
+    }
+    let old = running.plan.clone();
+    let affects_instances = !plan.differs_only_in_traffic(&old);
+    let removed = old.ports.iter().filter(|port| !plan.ports.contains(port));
+    let changed = match bridge::release(&netlink, removed).await {
+        Ok(()) => replace_plan(running, &netlink, plan).await,
+        Err(error) => Err(error),
+    };
+    if changed.is_err()
+        && let Err(error) = replace_plan(running, &netlink, old).await
+    {
+        let network = running.plan.name.as_str();
+        tracing::error!(network, %error, "Failed to restore a network after a failed change");
+    }
+    changed.map(|()| std::mem::take(&mut running.was_deleted) || affects_instances)
+}
+
+/// Records the result of a health check. Backends that are offline receive no new connections.
+async fn record(running: &mut Running, check: &Check, has_passed: bool) -> Result<(), Error> {
+    running.health.record(check, has_passed);
+    let offline = running.health.offline(&running.plan);
+    if offline != running.plan.offline {
+        let plan = Plan { offline, ..running.plan.clone() };
+        traffic::script(&plan).run().await?;
+        running.plan = plan;
+    }
+    Ok(())
+}
+
+/// Stops a network but keeps its files, so that [`start`] can restore it. `lxd shutdown` does this.
+pub async fn stop(running: Running) -> Result<(), Error> {
+    let Running { plan, dnsmasq, .. } = running;
+    if let Some(service) = dnsmasq {
+        service.stop().await;
+    }
+    take_down(&Netlink::open()?, &plan).await
+}
+
+/// Removes a network and its files, whether it is running or not. Missing parts are ignored.
+///
+/// If the network has no directory, an interface with its name is kept, because it does not belong to the network.
+pub async fn delete(network: &Network, running: Option<Running>) -> Result<(), Error> {
+    if running.is_none() && !Plan::bare(network).dir.exists() {
+        return Ok(());
+    }
+    if let Some(service) = running.and_then(|running| running.dnsmasq) {
+        service.stop().await;
+    }
+    let plan = Plan::bare(network);
+    take_down(&Netlink::open()?, &plan).await?;
+    remove_dir(&plan.dir).await
+}
+
+/// Returns the plan of a network for the present MTU of the interface that carries its tunnel.
+async fn measured_plan(network: &Network) -> Result<Plan, Error> {
+    let Some(Tunnel { local, .. }) = network.tunnel else { return Plan::of(network) };
+    Plan::on_link(network, tunnel::link_mtu(&Netlink::open()?, local).await?)
+}
+
+async fn bring_up(plan: Plan) -> Result<Running, Error> {
+    let netlink = Netlink::open()?;
+    let existing = netlink.link(&plan.name).await?;
+    if existing.as_ref().is_some_and(|link| !link.is_bridge()) {
+        return Err(Error::Exists(plan.name));
+    }
+    let started = async {
+        apply(&netlink, &plan).await?;
+        start_service(&plan).await
+    };
+    match started.await {
+        Ok(dnsmasq) => Ok(Running::new(plan, dnsmasq)),
+        Err(error) => {
+            if existing.is_none()
+                && let Err(error) = take_down(&netlink, &plan).await
+            {
+                let network = plan.name.as_str();
+                tracing::error!(network, %error, "Failed to remove a partly created network");
+            }
+            Err(error)
+        }
+    }
+}
+
+/// Applies the plan to the interfaces and the firewall rules.
+async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    bridge::apply(netlink, plan).await?;
+    // The rules exist before the first packet.
+    apply_rules(plan).await?;
+    external_tunnels::apply(netlink, plan).await?;
+    tunnel::apply(netlink, plan).await
+}
+
+/// Restores the settings and the firewall rules that other programs have removed.
+async fn repair(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    let has_rules = firewall::has_rules(plan).await
+        && tunnel::has_rules(plan).await
+        && traffic::has_rules(plan).await;
+    if !has_rules {
+        apply_rules(plan).await?;
+    }
+    bridge::configure(netlink, plan).await?;
+    external_tunnels::apply(netlink, plan).await
+}
+
+async fn apply_rules(plan: &Plan) -> Result<(), Error> {
+    let (chains, tables) = tokio::join!(firewall::apply(plan), apply_tables(plan));
+    chains.and(tables)
+}
+
+/// Replaces the tables that only this network uses.
+async fn apply_tables(plan: &Plan) -> Result<(), Error> {
+    let mut script = tunnel::script(plan);
+    script += traffic::script(plan);
+    script.run().await
+}
+
+/// Starts dnsmasq if the network needs it. One of an earlier run is stopped.
+async fn start_service(plan: &Plan) -> Result<Option<dnsmasq::Service>, Error> {
+    orphan::stop(plan).await?;
+    start_dnsmasq(plan).await
+}
+
+async fn start_dnsmasq(plan: &Plan) -> Result<Option<dnsmasq::Service>, Error> {
+    if !plan.has_service() {
+        dnsmasq::remove_files(plan)?;
+        return Ok(None);
+    }
+    dnsmasq::start(plan).await.map(Some)
+}
+
+async fn replace_plan(running: &mut Running, netlink: &Netlink, plan: Plan) -> Result<(), Error> {
+    if running.is_served(&plan) && dnsmasq::has_same_settings(&plan, &running.plan) {
+        apply(netlink, &plan).await?;
+    } else {
+        if let Some(service) = running.dnsmasq.take() {
+            service.stop().await;
+        }
+        apply(netlink, &plan).await?;
+        running.dnsmasq = start_service(&plan).await?;
+    }
+    running.plan = plan;
+    Ok(())
+}
+
+async fn take_down(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    orphan::stop(plan).await?;
+    let plan = &Plan {
+        tunnel: None,
+        external_tunnels: Vec::new(),
+        traffic: Traffic::default(),
+        access: None,
+        ..plan.clone()
+    };
+    // Each removal waits until the kernel no longer uses the object, so they overlap well.
+    let (tunnel, chains) = tokio::join!(tunnel::apply(netlink, plan), firewall::remove(&plan.name));
+    // The tables protect the tunnel from other hosts as long as it exists.
+    tunnel?;
+    let (bridge, tables) = tokio::join!(remove_bridge(netlink, plan), apply_tables(plan));
+    bridge.and(chains).and(tables)
+}
+
+/// Removes the bridge with its tunnels to other hosts. The plan must have no tunnels.
+async fn remove_bridge(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    external_tunnels::apply(netlink, plan).await?;
+    match netlink.link(&plan.name).await? {
+        Some(link) if link.is_bridge() => netlink.delete(&link).await,
+        _ => Ok(()),
+    }
+}
+
+async fn remove_dir(dir: &Path) -> Result<(), Error> {
+    match tokio::fs::remove_dir_all(dir).await {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(Error::host("remove", dir)(error))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the scripts for nft and the arguments for dnsmasq, on separate lines.
+#[cfg(test)]
+pub(super) fn all_text(network: &Network) -> Result<String, Error> {
+    let plan = Plan::of(network)?;
+    let mut script = tunnel::script(&plan);
+    script += traffic::script(&plan);
+    Ok(format!("{}\n{}", script.text()?, dnsmasq_syntax::args(&plan, None).join("\n")))
+}

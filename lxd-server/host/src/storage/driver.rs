@@ -1,0 +1,276 @@
+//! The supported storage drivers, chosen by name.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use shared_api::config::Map;
+use shared_api::config::pool::is_remote;
+use tokio::runtime::Handle;
+use tokio::sync::OnceCell;
+
+use super::managed::{self, Managed};
+use super::state::Start;
+use super::{Error, Pool, Resources, blocking, btrfs, ceph, dir, mount, volumes};
+use crate::programs::Program;
+
+/// A driver that works on this host, as `GET /1.0` lists it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Driver {
+    /// The name, as in the key `driver` of pools.
+    pub name: &'static str,
+    /// The version of the driver or its tools.
+    pub version: String,
+    /// Whether its pools are shared by all members.
+    pub remote: bool,
+}
+
+/// Returns the drivers that work on this host. The result of the first call is cached.
+pub async fn supported() -> &'static [Driver] {
+    static SUPPORTED: OnceCell<Vec<Driver>> = OnceCell::const_new();
+    let found = SUPPORTED.get_or_init(|| async {
+        let driver = |name, version| Driver { name, version, remote: is_remote(name) };
+        let dir = driver("dir", "1".to_owned());
+        let (btrfs, rbd, cephfs, lvm, zfs) = tokio::join!(
+            btrfs_version(),
+            ceph::version("rbd"),
+            ceph::version("ceph"),
+            lvm_version(),
+            zfs_version()
+        );
+        let others =
+            [("btrfs", btrfs), ("ceph", rbd), ("cephfs", cephfs), ("lvm", lvm), ("zfs", zfs)]
+                .into_iter();
+        let others = others.filter_map(|(name, version)| Some(driver(name, version?)));
+        std::iter::once(dir).chain(others).collect()
+    });
+    found.await
+}
+
+/// Returns an error if a driver does not work on this host. Blocks, so it must run in a blocking task.
+pub(super) fn require(name: &str) -> Result<(), Error> {
+    let supported = Handle::current().block_on(supported());
+    let is_supported = supported.iter().any(|driver| driver.name == name);
+    if is_supported { Ok(()) } else { Err(Error::NotOnHost(name.to_owned())) }
+}
+
+/// The supported drivers.
+pub(super) enum Kind {
+    Btrfs,
+    CephFs,
+    Dir,
+    /// A volume manager.
+    Managed(Arc<Managed>),
+}
+
+/// Returns the driver of a pool.
+pub(super) fn of(pool: &Pool) -> Result<Kind, Error> {
+    match pool.driver.as_str() {
+        "btrfs" => Ok(Kind::Btrfs),
+        "dir" => Ok(Kind::Dir),
+        "cephfs" => Ok(Kind::CephFs),
+        "ceph" | "lvm" | "zfs" => Ok(Kind::Managed(Arc::new(Managed::of(pool)))),
+        _ => Err(Error::UnknownDriver),
+    }
+}
+
+impl Kind {
+    pub(super) fn plan(&self, pool: &Pool) -> Result<Map, Error> {
+        match self {
+            Self::Btrfs => btrfs::plan(pool),
+            Self::CephFs => ceph::fs::plan(pool),
+            Self::Dir => dir::plan(pool),
+            Self::Managed(managed) => managed.plan(),
+        }
+    }
+
+    pub(super) fn create(&self, pool: &Pool) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => btrfs::create(pool),
+            Self::CephFs => ceph::fs::create(pool),
+            Self::Dir => dir::create(pool),
+            Self::Managed(managed) => managed.create(),
+        }
+    }
+
+    pub(super) fn start(&self, pool: &Pool, start: Start) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => btrfs::start(pool),
+            Self::CephFs => ceph::fs::start(pool, start),
+            Self::Dir => dir::start(pool),
+            Self::Managed(managed) => managed.start(start),
+        }
+    }
+
+    pub(super) fn stop(&self, pool: &Pool) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => btrfs::stop(pool),
+            Self::CephFs => mount::unmount(&pool.path()),
+            Self::Dir => dir::stop(pool),
+            Self::Managed(managed) => managed.stop(),
+        }
+    }
+
+    pub(super) fn delete(&self, pool: &Pool) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => btrfs::delete(pool),
+            Self::CephFs => ceph::fs::delete(pool),
+            Self::Dir => dir::delete(pool),
+            Self::Managed(managed) => managed.delete(),
+        }
+    }
+
+    pub(super) fn resources(&self, pool: &Pool) -> Result<Resources, Error> {
+        match self {
+            Self::Btrfs | Self::CephFs | Self::Dir => mount::resources(&pool.path()),
+            Self::Managed(managed) => managed.resources(),
+        }
+    }
+
+    /// Writes the files of all volumes to disk.
+    pub(super) fn flush(&self, pool: &Pool) -> Result<(), Error> {
+        match self {
+            Self::Btrfs | Self::CephFs | Self::Dir => volumes::sync(&pool.path()),
+            Self::Managed(_) => {
+                rustix::fs::sync();
+                Ok(())
+            }
+        }
+    }
+
+    /// Creates an empty volume.
+    pub(super) async fn create_volume(&self, path: &Path) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => volumes::btrfs::create(path).await,
+            Self::CephFs | Self::Dir => volumes::dir::create(path),
+            Self::Managed(managed) => {
+                run(managed, path, |managed, path| managed.create_volume(path, None)).await
+            }
+        }
+    }
+
+    /// Returns whether copies are either complete or missing after a crash.
+    pub(super) fn copies_at_once(&self) -> bool {
+        matches!(self, Self::Btrfs)
+    }
+
+    /// Returns whether a copy has the files of one moment, even if the original is in use.
+    pub(super) fn copies_consistently(&self) -> bool {
+        !matches!(self, Self::Dir)
+    }
+
+    /// Copies a volume or snapshot to a new volume.
+    pub(super) async fn copy_volume(&self, from: &Path, to: &Path) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => volumes::btrfs::copy(from, to).await,
+            Self::CephFs => ceph::fs::copy_volume(from, to).await,
+            Self::Dir => volumes::dir::copy(from, to).await,
+            Self::Managed(_) => self.clone_volume(managed::volume(from)?.0, to).await,
+        }
+    }
+
+    /// Copies the volume with this id in a volume manager to a new volume.
+    pub(super) async fn clone_volume(&self, id: String, to: &Path) -> Result<(), Error> {
+        let Self::Managed(managed) = self else { return Err(Error::UnknownDriver) };
+        run(managed, to, move |managed, to| managed.create_volume(to, Some(&id))).await
+    }
+
+    /// Makes a snapshot or an image read-only, or writable before it is deleted, if the driver requires that.
+    pub(super) async fn protect_volume(&self, path: &Path, read_only: bool) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => volumes::btrfs::protect(path, read_only).await,
+            Self::Managed(managed) if read_only => {
+                run(managed, path, Managed::unmount_volume).await
+            }
+            Self::CephFs | Self::Dir | Self::Managed(_) => Ok(()),
+        }
+    }
+
+    /// Deletes a volume, if it exists.
+    pub(super) async fn delete_volume(&self, path: &Path) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => volumes::btrfs::delete(path).await,
+            Self::CephFs => at(path, ceph::fs::delete_volume).await,
+            Self::Dir => volumes::dir::delete(path).await,
+            Self::Managed(managed) => run(managed, path, Managed::delete_volume).await,
+        }
+    }
+
+    pub(super) async fn limit_volume(
+        &self,
+        pool: &Pool,
+        path: &Path,
+        bytes: Option<u64>,
+    ) -> Result<(), Error> {
+        match self {
+            Self::Btrfs => volumes::btrfs::limit(pool, path, bytes).await,
+            Self::CephFs => at(path, move |path| ceph::fs::limit_volume(path, bytes)).await,
+            Self::Dir => volumes::dir::limit(pool, bytes),
+            Self::Managed(managed) => {
+                run(managed, path, move |managed, path| managed.limit_volume(path, bytes)).await
+            }
+        }
+    }
+
+    pub(super) async fn volume_usage(&self, path: &Path) -> Result<Option<u64>, Error> {
+        match self {
+            Self::Btrfs => volumes::btrfs::usage(path).await,
+            Self::CephFs => at(path, ceph::fs::volume_usage).await.map(Some),
+            Self::Dir => Ok(None),
+            Self::Managed(managed) => run(managed, path, Managed::volume_usage).await.map(Some),
+        }
+    }
+}
+
+/// Runs a function of a volume manager in a blocking task.
+async fn run<T: Send + 'static>(
+    managed: &Arc<Managed>,
+    path: &Path,
+    work: impl FnOnce(&Managed, &Path) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let managed = Arc::clone(managed);
+    at(path, move |path| work(&managed, path)).await
+}
+
+/// Runs a function of a volume in a blocking task.
+async fn at<T: Send + 'static>(
+    path: &Path,
+    work: impl FnOnce(&Path) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let path = path.to_owned();
+    blocking(move || work(&path)).await
+}
+
+/// Returns the version of LVM, if it is installed and the kernel supports thin pools.
+async fn lvm_version() -> Option<String> {
+    let printed = Program::new("lvm").arg("version").run().await.ok()?;
+    Program::new("thin_check").arg("--version").run().await.ok()?;
+    Program::new("modprobe").arg("dm-thin-pool").run().await.ok()?;
+    // For example "LVM version:     2.03.16(2) (2022-05-18)".
+    let version = printed.lines().find_map(|line| line.trim().strip_prefix("LVM version:"))?;
+    version.split_whitespace().next().map(str::to_owned)
+}
+
+/// Returns the version of the kernel's ZFS module, if it can be loaded and the tools are installed.
+async fn zfs_version() -> Option<String> {
+    Program::new("zfs").arg("version").run().await.ok()?;
+    Program::new("modprobe").arg("zfs").run().await.ok()?;
+    let version = fs::read_to_string("/sys/module/zfs/version").ok()?;
+    Some(version.trim().to_owned())
+}
+
+/// Returns the version of the btrfs tools, if they are installed and the kernel supports btrfs.
+async fn btrfs_version() -> Option<String> {
+    let printed = Program::new("btrfs").arg("version").run().await.ok()?;
+    Program::new("mkfs.btrfs").arg("--version").run().await.ok()?;
+    if !kernel_has_btrfs() {
+        Program::new("modprobe").arg("btrfs").run().await.ok()?;
+    }
+    let version = printed.split_whitespace().last()?.trim_start_matches('v').to_owned();
+    kernel_has_btrfs().then_some(version)
+}
+
+fn kernel_has_btrfs() -> bool {
+    let supported = fs::read_to_string("/proc/filesystems").unwrap_or_default();
+    supported.split_whitespace().any(|name| name == "btrfs")
+}

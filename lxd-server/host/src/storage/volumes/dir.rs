@@ -1,0 +1,37 @@
+//! Volumes that are directories. A new one is a full copy, unless the file system can share data between files.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use crate::programs::Program;
+use crate::storage::{Error, Pool, blocking, dir};
+use base::limits;
+
+pub(in crate::storage) fn create(path: &Path) -> Result<(), Error> {
+    dir::make(path, 0o700)
+}
+
+/// Copies a tree with its owners, modes, extended attributes, capabilities, devices and links.
+pub(in crate::storage) async fn copy(from: &Path, to: &Path) -> Result<(), Error> {
+    let cp = Program::worker("cp").args(["--archive", "--reflink=auto", "--no-target-directory"]);
+    cp.arg("--").arg(from).arg(to).limit(limits::VOLUME_TIMEOUT).run().await?;
+    Ok(())
+}
+
+/// Returns the bytes that the files of a tree occupy.
+pub(in crate::storage) async fn count_bytes(path: &Path) -> Result<u64, Error> {
+    let counted =
+        Program::new("du").args(["--summarize", "--block-size=1"]).arg(path).run().await?;
+    let bytes = counted.split_whitespace().next().and_then(|bytes| bytes.parse().ok());
+    bytes.ok_or_else(|| Error::host("measure", path)(ErrorKind::InvalidData.into()))
+}
+
+pub(in crate::storage) async fn delete(path: &Path) -> Result<(), Error> {
+    let path = path.to_owned();
+    blocking(move || dir::gone(fs::remove_dir_all(&path), &path)).await
+}
+
+pub(in crate::storage) fn limit(pool: &Pool, bytes: Option<u64>) -> Result<(), Error> {
+    if bytes.is_none() { Ok(()) } else { Err(Error::NoQuota(pool.name.clone())) }
+}

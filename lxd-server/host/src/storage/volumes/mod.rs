@@ -1,0 +1,433 @@
+//! Volumes of instances and custom volumes, and the unpacked images that instances are created from.
+//!
+//! Everything outside of `POOL/.new` is complete, even after a crash, or belongs to the [`Claim`] of an unfinished job.
+//! Callers run one action on a volume at a time.
+
+mod backup;
+pub mod block;
+pub(super) mod btrfs;
+mod checksums;
+mod claim;
+pub(super) mod dir;
+mod frames;
+mod nested;
+mod patch;
+mod quota;
+mod receive;
+mod subvolume;
+mod transfer;
+mod unchanged;
+
+pub use backup::{Part, restore_backup};
+pub use checksums::Checksums;
+pub use claim::{Claim, is_temporary, snapshot_names, temporary};
+pub use nested::find_subvolume;
+pub use quota::Quota;
+pub use receive::Incoming;
+pub use transfer::{Format, Outgoing, Round, Sent, prepare};
+
+use std::fmt::Display;
+use std::fs::{self, Permissions};
+use std::io::ErrorKind;
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+use shared_api::config::pool::CEPHFS_DRIVER;
+
+use super::driver;
+use super::{Error, Pool, blocking, ceph};
+use crate::image;
+use crate::path::Directory;
+
+/// The directory of unfinished and deleted volumes in a pool.
+pub(super) const NEW: &str = ".new";
+/// The mode of an instance's volume. Only its owner can pass through it, which a start sets to the root user of the
+/// container. Otherwise, users of the host could run set-uid programs that containers create.
+const MODE: u32 = 0o100;
+/// The mode of a new custom volume. Only root can enter the directory above it.
+const CUSTOM_MODE: u32 = 0o711;
+
+/// A volume in a pool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Volume {
+    /// The volume of an instance.
+    Instance(String),
+    Custom {
+        custom: String,
+    },
+}
+
+impl Volume {
+    /// Returns a custom volume.
+    pub fn custom(project: &str, name: &str) -> Self {
+        Self::Custom { custom: format!("{project}_{name}") }
+    }
+
+    /// Returns the directory of the volume.
+    pub fn path(&self, pool: &Path) -> PathBuf {
+        match self {
+            Self::Instance(name) => pool.join("containers").entry(name),
+            Self::Custom { custom } => pool.join("custom").entry(custom),
+        }
+    }
+
+    /// Returns the directory that contains the snapshots of the volume.
+    pub fn snapshots_path(&self, pool: &Path) -> PathBuf {
+        match self {
+            Self::Instance(name) => pool.join("containers-snapshots").entry(name),
+            Self::Custom { custom } => pool.join("custom-snapshots").entry(custom),
+        }
+    }
+}
+
+/// The initial contents of a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin<'a> {
+    /// An unpacked image, by fingerprint.
+    Image(&'a str),
+    /// Nothing.
+    Empty,
+    /// Another volume of the pool.
+    Volume(&'a Volume),
+    /// A snapshot of a volume.
+    Snapshot(&'a Volume, &'a str),
+}
+
+impl Origin<'_> {
+    fn path(&self, pool: &Pool) -> Option<PathBuf> {
+        match self {
+            Self::Empty => None,
+            Self::Image(fingerprint) => Some(image_path(pool, fingerprint)),
+            Self::Volume(volume) => Some(volume.path(&pool.path())),
+            Self::Snapshot(volume, snapshot) => Some(snapshot_path(pool, volume, snapshot)),
+        }
+    }
+}
+
+/// Unpacks an image into the pool, unless that was already done. `quota` is that of the instance that needs it.
+pub async fn unpack_image(
+    pool: &Pool,
+    image: &image::Files,
+    fingerprint: &str,
+    (quota, id): (Quota, i64),
+) -> Result<(), Error> {
+    let target = image_path(pool, fingerprint);
+    if target.exists() {
+        return Ok(());
+    }
+    let driver = driver::of(pool)?;
+    let new = unfinished(pool, &id);
+    driver.delete_volume(&new).await?;
+    driver.create_volume(&new).await?;
+    let unpacked = async {
+        image::unpack(image, &new, &[quota.for_volume(pool), quota::of_pool(pool).await?]).await?;
+        let unpacked = new.clone();
+        blocking(move || close(&unpacked).and_then(|()| sync(&unpacked))).await?;
+        rename(&new, &target).await
+    };
+    if let Err(error) = unpacked.await {
+        driver.delete_volume(&new).await?;
+        // Another instance may have needed the same image at the same time.
+        return if target.exists() { Ok(()) } else { Err(error) };
+    }
+    // A read-only volume could not be moved.
+    driver.protect_volume(&target, true).await
+}
+
+/// Deletes an unpacked image, if it exists. Instances that were created from it are independent of it.
+pub async fn delete_image(pool: &Pool, fingerprint: &str) -> Result<(), Error> {
+    let path = image_path(pool, fingerprint);
+    if !path.exists() {
+        return Ok(());
+    }
+    driver::of(pool)?.protect_volume(&path, false).await?;
+    discard(pool, &path, &fingerprint).await
+}
+
+/// Creates a volume and returns its path. Its size is not limited.
+pub async fn create_volume(
+    pool: &Pool,
+    claim: &Claim,
+    origin: Origin<'_>,
+    id: i64,
+) -> Result<PathBuf, Error> {
+    let path = claim.path(pool, None)?;
+    create(pool, &path, origin.path(pool).as_deref(), id).await?;
+    if let (Volume::Custom { .. }, Origin::Empty) = (claim.volume_name(), origin) {
+        let mode = Permissions::from_mode(CUSTOM_MODE);
+        fs::set_permissions(&path, mode).map_err(Error::host("change the mode of", &path))?;
+    }
+    Ok(path)
+}
+
+/// Deletes a volume, if it exists. Its snapshots remain.
+pub async fn delete_volume(pool: &Pool, volume: &Volume, id: i64) -> Result<(), Error> {
+    discard(pool, &volume.path(&pool.path()), &id).await
+}
+
+/// Renames a volume and its snapshots, or neither. Can be repeated after a crash.
+pub async fn rename_volume(pool: &Pool, old: &Volume, new: &Volume) -> Result<(), Error> {
+    let root = pool.path();
+    let (from, to) = (old.snapshots_path(&root), new.snapshots_path(&root));
+    let has_snapshots = from.exists();
+    if has_snapshots {
+        // Only an empty directory is removed.
+        let _ = fs::remove_dir(&to);
+        rename(&from, &to).await?;
+    }
+    let renamed = rename_once(&old.path(&root), &new.path(&root)).await;
+    if renamed.is_err() && has_snapshots {
+        rename(&to, &from).await?;
+    }
+    renamed
+}
+
+/// Creates a snapshot of a volume.
+pub async fn create_snapshot(
+    pool: &Pool,
+    claim: &Claim,
+    snapshot: &str,
+    id: i64,
+) -> Result<(), Error> {
+    copy_snapshot(pool, Origin::Volume(claim.volume_name()), claim, snapshot, id).await
+}
+
+/// Copies another volume, or a snapshot of it, to a snapshot of a volume.
+pub async fn copy_snapshot(
+    pool: &Pool,
+    from: Origin<'_>,
+    claim: &Claim,
+    snapshot: &str,
+    id: i64,
+) -> Result<(), Error> {
+    let path = claim.path(pool, Some(snapshot))?;
+    super::dir::make(&claim.volume_name().snapshots_path(&pool.path()), 0o700)?;
+    create(pool, &path, from.path(pool).as_deref(), id).await?;
+    driver::of(pool)?.protect_volume(&path, true).await
+}
+
+/// Deletes a snapshot, if it exists.
+pub async fn delete_snapshot(
+    pool: &Pool,
+    volume: &Volume,
+    snapshot: &str,
+    id: i64,
+) -> Result<(), Error> {
+    let path = snapshot_path(pool, volume, snapshot);
+    if path.exists() {
+        // A directory that is no subvolume needs no change. Otherwise, the next step reports the failure.
+        let _ = driver::of(pool)?.protect_volume(&path, false).await;
+    }
+    discard(pool, &path, &id).await?;
+    // Fails while there are other snapshots.
+    let _ = fs::remove_dir(volume.snapshots_path(&pool.path()));
+    Ok(())
+}
+
+/// Deletes all snapshots of a volume.
+pub async fn delete_snapshots(pool: &Pool, volume: &Volume, id: i64) -> Result<(), Error> {
+    for snapshot in snapshot_names(pool, volume)? {
+        delete_snapshot(pool, volume, &snapshot, id).await?;
+    }
+    // An interrupted creation can leave the empty directory.
+    let _ = fs::remove_dir(volume.snapshots_path(&pool.path()));
+    Ok(())
+}
+
+/// Renames a snapshot. Can be repeated after a crash.
+pub async fn rename_snapshot(
+    pool: &Pool,
+    volume: &Volume,
+    old: &str,
+    new: &str,
+) -> Result<(), Error> {
+    rename_once(&snapshot_path(pool, volume, old), &snapshot_path(pool, volume, new)).await
+}
+
+/// Replaces the contents of a volume with those of a snapshot, at once. `size` is the limit of the volume in bytes.
+pub async fn restore_snapshot(
+    pool: &Pool,
+    volume: &Volume,
+    snapshot: &str,
+    (size, id): (Option<u64>, i64),
+) -> Result<(), Error> {
+    let driver = driver::of(pool)?;
+    let (path, new) = (volume.path(&pool.path()), unfinished(pool, &id));
+    driver.delete_volume(&new).await?;
+    let replaced = async {
+        driver.copy_volume(&snapshot_path(pool, volume, snapshot), &new).await?;
+        if size.is_some() {
+            driver.limit_volume(pool, &new, size).await?;
+        }
+        if !driver.copies_at_once() {
+            // A power failure must not leave incomplete files in the place of the former ones.
+            flush(pool).await?;
+        }
+        move_with(&new, &path, RenameFlags::EXCHANGE).await
+    };
+    let replaced = replaced.await;
+    if let Err(error) = driver.delete_volume(&new).await {
+        tracing::warn!(path = ?new, %error, "Unused files remain until the next start");
+    }
+    replaced
+}
+
+/// Returns whether a volume has a snapshot of this name.
+pub fn has_snapshot(pool: &Pool, volume: &Volume, snapshot: &str) -> bool {
+    fs::symlink_metadata(snapshot_path(pool, volume, snapshot)).is_ok()
+}
+
+/// Returns an error if a snapshot is larger than the limit of its volume, so that it cannot replace the files of the volume.
+pub async fn check_snapshot_size(
+    pool: &Pool,
+    volume: &Volume,
+    snapshot: &str,
+    limit: Option<u64>,
+) -> Result<(), Error> {
+    let Some(wanted) = limit else { return Ok(()) };
+    match driver::of(pool)?.volume_usage(&snapshot_path(pool, volume, snapshot)).await? {
+        Some(used) => Error::check_size(used, Some(wanted)),
+        None => Ok(()),
+    }
+}
+
+/// Limits the size of a volume to `bytes`, including the data of its image, or removes the limit.
+pub async fn set_volume_size(
+    pool: &Pool,
+    volume: &Volume,
+    bytes: Option<u64>,
+) -> Result<(), Error> {
+    driver::of(pool)?.limit_volume(pool, &volume.path(&pool.path()), bytes).await
+}
+
+/// Returns the size of a volume in bytes, or `None` if the pool does not measure it.
+pub async fn volume_usage(pool: &Pool, volume: &Volume) -> Result<Option<u64>, Error> {
+    driver::of(pool)?.volume_usage(&volume.path(&pool.path())).await
+}
+
+/// Returns the size of a volume in bytes. If the pool does not measure it, its files are counted, which can take long.
+pub async fn count_bytes(pool: &Pool, volume: &Volume) -> Result<u64, Error> {
+    match volume_usage(pool, volume).await? {
+        Some(bytes) => Ok(bytes),
+        None => dir::count_bytes(&volume.path(&pool.path())).await,
+    }
+}
+
+/// Deletes unfinished volumes that a crash has left. Called once when the pool is started.
+pub async fn clean(pool: &Pool) -> Result<(), Error> {
+    let folder = unfinished_folder(pool);
+    let driver = driver::of(pool)?;
+    for entry in fs::read_dir(&folder).map_err(Error::host("read", &folder))? {
+        let entry = entry.map_err(Error::host("read", &folder))?;
+        driver.delete_volume(&entry.path()).await?;
+    }
+    Ok(())
+}
+
+/// Creates a volume or snapshot, empty or as a copy of another.
+async fn create(pool: &Pool, path: &Path, source: Option<&Path>, id: i64) -> Result<(), Error> {
+    let driver = driver::of(pool)?;
+    if let Some(source) = source.filter(|_| driver.copies_at_once()) {
+        // The copy would become a part of an existing directory.
+        let exists = || Error::host("create", path)(ErrorKind::AlreadyExists.into());
+        return if path.exists() { Err(exists()) } else { driver.copy_volume(source, path).await };
+    }
+    let new = unfinished(pool, &id);
+    // An earlier attempt may have left a part.
+    driver.delete_volume(&new).await?;
+    let created = async {
+        match source {
+            Some(source) => driver.copy_volume(source, &new).await?,
+            None => driver.create_volume(&new).await?,
+        }
+        rename(&new, path).await
+    };
+    if let Err(error) = created.await {
+        driver.delete_volume(&new).await?;
+        return Err(error);
+    }
+    Ok(())
+}
+
+/// Moves a volume, snapshot or image to `.new/NAME`, if it exists, and deletes it there.
+async fn discard(pool: &Pool, path: &Path, name: &impl Display) -> Result<(), Error> {
+    let driver = driver::of(pool)?;
+    let new = unfinished(pool, name);
+    driver.delete_volume(&new).await?;
+    // A link may lead nowhere.
+    if fs::symlink_metadata(path).is_ok() {
+        rename(path, &new).await?;
+    }
+    driver.delete_volume(&new).await
+}
+
+/// Moves a directory to a path that must not exist, unless that was done before a crash.
+async fn rename_once(from: &Path, to: &Path) -> Result<(), Error> {
+    let exists = |path| fs::symlink_metadata(path).is_ok();
+    if !exists(from) && exists(to) { Ok(()) } else { rename(from, to).await }
+}
+
+/// Moves a directory to a path that must not exist. A power failure does not undo it.
+async fn rename(from: &Path, to: &Path) -> Result<(), Error> {
+    move_with(from, to, RenameFlags::NOREPLACE).await
+}
+
+async fn move_with(from: &Path, to: &Path, flags: RenameFlags) -> Result<(), Error> {
+    let (from, to) = (from.to_owned(), to.to_owned());
+    blocking(move || {
+        let moved = match renameat_with(CWD, &from, CWD, &to, flags) {
+            Err(Errno::INVAL) if ceph::fs::contains(&from) => ceph::fs::rename(&from, &to, flags),
+            moved => moved.map_err(Into::into),
+        };
+        moved.map_err(Error::host("move", &from))?;
+        let folder = to.parent().unwrap_or(&to);
+        let synced = fs::File::open(folder).and_then(|folder| folder.sync_all());
+        synced.map_err(Error::host("write", folder))
+    })
+    .await
+}
+
+/// Writes the files of a pool to disk, because the originals of new ones may be deleted soon.
+pub async fn flush(pool: &Pool) -> Result<(), Error> {
+    let pool = pool.clone();
+    blocking(move || driver::of(&pool)?.flush(&pool)).await
+}
+
+/// Writes the files of the file system with this directory to disk.
+pub async fn flush_directory(path: PathBuf) -> Result<(), Error> {
+    blocking(move || sync(&path)).await
+}
+
+/// Writes the files of a file system to disk. A power failure must not damage an image, which later instances use.
+pub(super) fn sync(path: &Path) -> Result<(), Error> {
+    let synced = fs::File::open(path).and_then(|folder| Ok(rustix::fs::syncfs(&folder)?));
+    synced.map_err(Error::host("write", path))
+}
+
+/// Sets owner and mode of a volume and removes its description, whatever the image says.
+fn close(path: &Path) -> Result<(), Error> {
+    super::descriptions::remove_foreign(path).map_err(Error::host("clean", path))?;
+    chown(path, Some(0), Some(0)).map_err(Error::host("change the owner of", path))?;
+    let mode = Permissions::from_mode(MODE);
+    fs::set_permissions(path, mode).map_err(Error::host("change the mode of", path))
+}
+
+fn image_path(pool: &Pool, fingerprint: &str) -> PathBuf {
+    pool.path().join("images").entry(fingerprint)
+}
+
+fn snapshot_path(pool: &Pool, volume: &Volume, snapshot: &str) -> PathBuf {
+    volume.snapshots_path(&pool.path()).entry(snapshot)
+}
+
+fn unfinished(pool: &Pool, name: &impl Display) -> PathBuf {
+    unfinished_folder(pool).entry(&name.to_string())
+}
+
+fn unfinished_folder(pool: &Pool) -> PathBuf {
+    if pool.driver == CEPHFS_DRIVER { ceph::fs::unfinished(pool) } else { pool.path().join(NEW) }
+}

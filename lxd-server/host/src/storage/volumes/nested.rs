@@ -1,0 +1,140 @@
+//! The subvolumes of a btrfs volume in streams with tarballs.
+//!
+//! The tarball contains their files. Before it, each subvolume has a frame with a comment, which a btrfs pool uses to create
+//! the subvolume. Other pools create a directory. So do earlier releases, which pass the comment to tar.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Component, Path, PathBuf};
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use uuid::Uuid;
+
+use super::frames::{Reader, Writer};
+use super::subvolume::{self, Nested};
+use super::{Volume, btrfs, dir, snapshot_path};
+use crate::storage::driver::{self, Kind};
+use crate::storage::{Error, Pool, blocking};
+use crate::tar;
+
+/// The beginnings of the comments, which the path follows.
+const WRITABLE: &[u8] = b"subvolume ";
+const READ_ONLY: &[u8] = b"read-only subvolume ";
+
+/// Returns the path of a subvolume that one of these parts of a volume contains. `parts` contains the names of snapshots, and
+/// `None` for the volume.
+pub async fn find_subvolume(
+    pool: &Pool,
+    volume: &Volume,
+    parts: &[Option<String>],
+) -> Result<Option<PathBuf>, Error> {
+    let driver = driver::of(pool)?;
+    for part in parts {
+        let path = match part {
+            Some(snapshot) => snapshot_path(pool, volume, snapshot),
+            None => volume.path(&pool.path()),
+        };
+        // A part that is missing only fails if it is sent.
+        if subvolume::exists(&path)
+            && let Some(found) = list(&driver, &path).await?.pop()
+        {
+            return Ok(Some(found.path));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the subvolumes in a volume.
+pub(super) async fn list(driver: &Kind, volume: &Path) -> Result<Vec<Nested>, Error> {
+    on_btrfs(driver, volume, subvolume::list).await
+}
+
+/// Sends the comments for the subvolumes in a volume.
+pub(super) async fn send(
+    driver: &Kind,
+    volume: &Path,
+    frames: &mut Writer<impl AsyncWrite + Unpin>,
+) -> Result<(), Error> {
+    for Nested { path, is_read_only } in list(driver, volume).await? {
+        let kind = if is_read_only { READ_ONLY } else { WRITABLE };
+        frames.send(tar::comment(&[kind, path.as_os_str().as_bytes()].concat()).into()).await?;
+    }
+    Ok(())
+}
+
+/// Reads the comments of a stream, and gives a volume exactly these subvolumes, all writable. Its files are kept.
+///
+/// The volume must not be in use, and must contain no links, because paths are followed.
+pub(super) async fn receive(
+    driver: &Kind,
+    volume: &Path,
+    frames: &mut Reader<impl AsyncRead + Unpin>,
+) -> Result<Vec<Nested>, Error> {
+    let mut wanted = Vec::new();
+    while let Some(nested) = frames.next_if(parse).await? {
+        wanted.push(nested);
+    }
+    if !matches!(driver, Kind::Btrfs) {
+        return Ok(Vec::new());
+    }
+    for present in list(driver, volume).await? {
+        let path = volume.join(&present.path);
+        if !wanted.iter().any(|nested| nested.path == present.path) && subvolume::exists(&path) {
+            replace(&path, &beside(&path)).await?;
+        }
+    }
+    for nested in &wanted {
+        let path = volume.join(&nested.path);
+        if !subvolume::exists(&path) {
+            fs::create_dir_all(&path).map_err(Error::host("create", &path))?;
+            let new = beside(&path);
+            btrfs::create(&new).await?;
+            replace(&path, &new).await?;
+        }
+    }
+    Ok(wanted)
+}
+
+/// Makes the subvolumes in a volume writable.
+pub(super) async fn unlock(driver: &Kind, volume: &Path) -> Result<(), Error> {
+    on_btrfs(driver, volume, subvolume::unlock).await.map(drop)
+}
+
+/// Makes the received subvolumes read-only whose originals are.
+pub(super) async fn lock(driver: &Kind, volume: &Path, nested: Vec<Nested>) -> Result<(), Error> {
+    on_btrfs(driver, volume, move |volume| subvolume::lock(volume, &nested)).await
+}
+
+/// Replaces a directory or subvolume by a copy, which shares its data. `new` is an empty subvolume, or does not exist.
+async fn replace(path: &Path, new: &Path) -> Result<(), Error> {
+    dir::copy(path, new).await?;
+    btrfs::delete(path).await?;
+    fs::rename(new, path).map_err(Error::host("move", new))
+}
+
+fn beside(path: &Path) -> PathBuf {
+    path.with_file_name(Uuid::new_v4().to_string())
+}
+
+fn parse(frame: &[u8]) -> Option<Nested> {
+    let comment = tar::parse_comment(frame)?;
+    let path = comment.strip_prefix(WRITABLE).or_else(|| comment.strip_prefix(READ_ONLY))?;
+    let path = Path::new(OsStr::from_bytes(path));
+    let is_inside = path.components().all(|part| matches!(part, Component::Normal(_)));
+    let is_read_only = comment.starts_with(READ_ONLY);
+    is_inside.then(|| Nested { path: path.to_owned(), is_read_only })
+}
+
+async fn on_btrfs<T: Default + Send + 'static>(
+    driver: &Kind,
+    volume: &Path,
+    work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+) -> Result<T, Error> {
+    if !matches!(driver, Kind::Btrfs) {
+        return Ok(T::default());
+    }
+    let volume = volume.to_owned();
+    blocking(move || work(&volume).map_err(Error::host("access the subvolumes of", &volume))).await
+}

@@ -1,0 +1,119 @@
+//! Changed blocks of files that the receiver of a volume already has. They are written in place, so the other blocks remain
+//! shared with snapshots.
+//!
+//! A patch is a frame that describes the file, one frame for each block, and an empty frame. The frame of a block starts with
+//! its number, and has no data if the block only contains zeros.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustix::fs::{FallocateFlags, Mode, OFlags, ResolveFlags, Timespec, Timestamps};
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::frames::{Reader, Writer};
+use super::unchanged::Stamp;
+use crate::storage::{Error, blocking};
+
+/// The unit in which files are compared. The checksums of one terabyte need 40 MB of memory.
+pub(super) const BLOCK_BYTES: usize = 1 << 20;
+
+/// The changes of a file.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Patch {
+    pub(super) path: String,
+    /// The new size and mtime.
+    pub(super) stamp: Stamp,
+    pub(super) nanoseconds: i64,
+    /// The numbers of the changed blocks.
+    #[serde(skip)]
+    pub(super) blocks: Vec<u64>,
+}
+
+/// Sends patches with the data of the volume at `root`.
+pub(super) async fn send(
+    root: &Path,
+    patches: &[Patch],
+    frames: &mut Writer<impl AsyncWrite + Unpin>,
+) -> Result<(), Error> {
+    for patch in patches {
+        let failed = || Error::host("read", &root.join(&patch.path));
+        let file = Arc::new(open(root, &patch.path, OFlags::RDONLY).map_err(failed())?);
+        frames.send_value(patch).await?;
+        for &number in &patch.blocks {
+            let (file, size, failed) = (Arc::clone(&file), patch.stamp.size, failed());
+            let frame = blocking(move || read_block(&file, number, size).map_err(failed));
+            frames.send(frame.await?.into()).await?;
+        }
+        frames.end().await?;
+    }
+    frames.end().await
+}
+
+/// Applies the patches of a stream to the volume at `root`.
+pub(super) async fn receive(
+    root: &Path,
+    frames: &mut Reader<impl AsyncRead + Unpin>,
+) -> Result<(), Error> {
+    while let Some(patch) = frames.next_value::<Patch>().await? {
+        let failed = || Error::host("update", &root.join(&patch.path));
+        let file = Arc::new(open(root, &patch.path, OFlags::WRONLY).map_err(failed())?);
+        while let Some(frame) = frames.next().await? {
+            let (file, size, failed) = (Arc::clone(&file), patch.stamp.size, failed());
+            blocking(move || write_block(&file, &frame, size).map_err(failed)).await?;
+        }
+        let failed = failed();
+        blocking(move || complete(&file, &patch).map_err(failed)).await?;
+    }
+    Ok(())
+}
+
+/// Opens a regular file of a volume without following links, which containers control.
+pub(super) fn open(root: &Path, path: &str, access: OFlags) -> io::Result<File> {
+    let flags = access | OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK | OFlags::NOATIME;
+    let inside = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
+    let file =
+        File::from(rustix::fs::openat2(File::open(root)?, path, flags, Mode::empty(), inside)?);
+    if file.metadata()?.is_file() { Ok(file) } else { Err(ErrorKind::InvalidInput.into()) }
+}
+
+/// Returns the offset and the length of a block in a file of this size.
+pub(super) fn locate(number: u64, size: u64) -> (u64, usize) {
+    let offset = number.saturating_mul(BLOCK_BYTES as u64);
+    let rest = usize::try_from(size.saturating_sub(offset)).unwrap_or(usize::MAX);
+    (offset, rest.min(BLOCK_BYTES))
+}
+
+pub(super) fn is_zero(data: &[u8]) -> bool {
+    // Comparing slices is much faster than testing each byte.
+    data.split_first().is_none_or(|(first, rest)| *first == 0 && data.starts_with(rest))
+}
+
+fn read_block(file: &File, number: u64, size: u64) -> io::Result<Vec<u8>> {
+    let (offset, length) = locate(number, size);
+    let mut data = vec![0; length];
+    file.read_exact_at(&mut data, offset)?;
+    Ok([&number.to_be_bytes()[..], if is_zero(&data) { &[] } else { &data }].concat())
+}
+
+fn write_block(file: &File, frame: &[u8], size: u64) -> io::Result<()> {
+    let (number, data) = frame.split_first_chunk().ok_or(ErrorKind::InvalidData)?;
+    let (offset, length) = locate(u64::from_be_bytes(*number), size);
+    if !data.is_empty() {
+        return file.write_all_at(data, offset);
+    }
+    let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    match rustix::fs::fallocate(file, hole, offset, BLOCK_BYTES as u64) {
+        Err(rustix::io::Errno::NOTSUP) => file.write_all_at(&vec![0; length], offset),
+        punched => Ok(punched?),
+    }
+}
+
+fn complete(file: &File, patch: &Patch) -> io::Result<()> {
+    file.set_len(patch.stamp.size)?;
+    let time = Timespec { tv_sec: patch.stamp.modified, tv_nsec: patch.nanoseconds };
+    Ok(rustix::fs::futimens(file, &Timestamps { last_access: time, last_modification: time })?)
+}

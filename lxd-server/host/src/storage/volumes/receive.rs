@@ -1,0 +1,185 @@
+//! Creating volumes from the streams of [`super::transfer`].
+
+use std::collections::HashMap;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use tokio::io::{AsyncRead, AsyncWriteExt};
+use tokio::process::ChildStdin;
+
+use super::frames::Reader;
+use super::unchanged::{self, Stamp};
+use super::{Checksums, Claim, Format, NEW, create, flush, nested, patch, rename, unfinished};
+use crate::programs::{Failed, Program, Status};
+use crate::storage::driver::{self, Kind};
+use crate::storage::{self, Error, Pool, blocking};
+use crate::tar;
+
+/// A new volume that is received in rounds. After an error or a crash, the caller discards its claim.
+pub struct Incoming<'a> {
+    pool: &'a Pool,
+    claim: &'a Claim,
+    driver: Kind,
+    format: Format,
+    /// Temporary copies. The last one is the base of the next round.
+    copies: Vec<PathBuf>,
+}
+
+impl<'a> Incoming<'a> {
+    /// Prepares the first round. The caller ends the transfer with [`Self::delete`].
+    pub fn new(pool: &'a Pool, claim: &'a Claim, format: Format) -> Result<Self, Error> {
+        Ok(Self { pool, claim, driver: driver::of(pool)?, format, copies: Vec::new() })
+    }
+
+    /// Makes the present files of the volume the base of [`Format::Patches`], and returns their checksums for the sender.
+    /// The volume itself does not change.
+    pub async fn reuse(&mut self, id: i64) -> Result<Checksums, Error> {
+        let path = unfinished(self.pool, &format_args!("{id}-0"));
+        self.copies.push(path.clone());
+        self.driver.copy_volume(&self.claim.volume_name().path(&self.pool.path()), &path).await?;
+        if let Kind::Btrfs = self.driver {
+            // The copy has inherited the limit, but snapshots may be larger.
+            self.driver.limit_volume(self.pool, &path, None).await?;
+        }
+        let mut checksums = Checksums::default();
+        checksums.advance(&path).await?;
+        Ok(checksums)
+    }
+
+    /// Receives the volume and its snapshots in the order in which they are sent. `parts` contains the names of the
+    /// snapshots, and `None` for the volume. `id` is the one with which the sender has prepared them.
+    pub async fn receive(
+        &mut self,
+        parts: &[Option<String>],
+        id: i64,
+        from: impl AsyncRead + Unpin,
+    ) -> Result<(), Error> {
+        let pool = self.pool;
+        let (mut frames, mut before) = (Reader::new(from), None::<PathBuf>);
+        for (number, part) in parts.iter().enumerate() {
+            let path = unfinished(pool, &format_args!("{id}-{number}"));
+            let is_reused = self.copies.contains(&path);
+            if !is_reused {
+                self.copies.push(path.clone());
+            }
+            match self.format {
+                Format::Clones => {
+                    let image = frames.next_value().await?.ok_or(Error::Interrupted)?;
+                    self.driver.clone_volume(image, &path).await?;
+                }
+                Format::Tar => {
+                    self.driver.create_volume(&path).await?;
+                    self.extract(&path, &mut frames).await?;
+                }
+                Format::Patches => {
+                    match &before {
+                        Some(before) => self.driver.copy_volume(before, &path).await?,
+                        None if is_reused => {}
+                        None => self.driver.create_volume(&path).await?,
+                    }
+                    self.keep_listed(&path, &mut frames).await?;
+                    patch::receive(&path, &mut frames).await?;
+                    self.extract(&path, &mut frames).await?;
+                }
+                // The name is that of the sender's copy.
+                Format::Subvolumes | Format::Changes => {
+                    let receive = Program::worker("btrfs").args(["receive", "--quiet"]);
+                    feed(receive.arg(pool.path().join(NEW)), &mut frames).await?;
+                }
+            }
+            before = Some(place(pool, &self.driver, (self.claim, part.as_deref()), &path).await?);
+            if self.copies.len() > 1 {
+                self.driver.delete_volume(&self.copies.remove(0)).await?;
+            }
+        }
+        // The original may be deleted soon.
+        flush(pool).await
+    }
+
+    /// Receives the changes of the volume since the previous round.
+    pub async fn update(&mut self, id: i64, from: impl AsyncRead + Unpin) -> Result<(), Error> {
+        let path = self.claim.path(self.pool, None)?;
+        if self.format != Format::Tar {
+            self.driver.delete_volume(&path).await?;
+            return self.receive(&[None], id, from).await;
+        }
+        let mut frames = Reader::new(from);
+        self.keep_listed(&path, &mut frames).await?;
+        self.extract(&path, &mut frames).await?;
+        flush(self.pool).await
+    }
+
+    /// Deletes temporary copies.
+    pub async fn delete(self) -> Result<(), Error> {
+        for path in &self.copies {
+            self.driver.delete_volume(path).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the files of a volume that the next section of a stream does not list.
+    async fn keep_listed(
+        &self,
+        root: &Path,
+        frames: &mut Reader<impl AsyncRead + Unpin>,
+    ) -> Result<(), Error> {
+        nested::unlock(&self.driver, root).await?;
+        let (root, mut files) = (root.to_owned(), HashMap::new());
+        while let Some(listed) = frames.next_value::<Vec<(PathBuf, Stamp)>>().await? {
+            files.extend(listed);
+        }
+        blocking(move || unchanged::keep_only(&root, files)).await
+    }
+
+    /// Extracts the next tarball of a stream into a volume that is empty or only has the files to keep.
+    async fn extract(
+        &self,
+        root: &Path,
+        frames: &mut Reader<impl AsyncRead + Unpin>,
+    ) -> Result<(), Error> {
+        let subvolumes = nested::receive(&self.driver, root, frames).await?;
+        feed(tar::receive(root), frames).await?;
+        nested::lock(&self.driver, root, subvolumes).await
+    }
+}
+
+/// Moves or copies new data to its place, and returns that.
+pub(super) async fn place(
+    pool: &Pool,
+    driver: &Kind,
+    (claim, snapshot): (&Claim, Option<&str>),
+    received: &Path,
+) -> Result<PathBuf, Error> {
+    let path = claim.path(pool, snapshot)?;
+    if snapshot.is_some() {
+        storage::dir::make(&claim.volume_name().snapshots_path(&pool.path()), 0o700)?;
+    }
+    if driver.copies_at_once() {
+        // The next volume may contain only the changes since this one.
+        create(pool, &path, Some(received), 0).await?;
+    } else {
+        rename(received, &path).await?;
+    }
+    if snapshot.is_some() {
+        driver.protect_volume(&path, true).await?;
+    }
+    Ok(path)
+}
+
+/// Passes the next volume of a stream to a program.
+async fn feed(program: Program, frames: &mut Reader<impl AsyncRead + Unpin>) -> Result<(), Error> {
+    program.feed(|input| receive_data(frames, input)).await.map_err(|failed| match failed {
+        Failed { status: Status::Io(_), .. } => Error::Interrupted,
+        failed => failed.into(),
+    })
+}
+
+async fn receive_data(
+    frames: &mut Reader<impl AsyncRead + Unpin>,
+    mut input: ChildStdin,
+) -> io::Result<()> {
+    while let Some(frame) = frames.next().await.map_err(|_| ErrorKind::UnexpectedEof)? {
+        input.write_all(&frame).await?;
+    }
+    Ok(())
+}

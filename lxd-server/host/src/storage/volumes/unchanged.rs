@@ -1,0 +1,192 @@
+//! Files that the receiver of a volume keeps, because they have not changed since the previous round of a transfer.
+//!
+//! Only regular files are kept. The receiver deletes everything else before it extracts the next tarball, so that no link of
+//! an earlier round can lead out of the volume. A file that is missing from a listing is merely sent again.
+
+use std::collections::HashMap;
+use std::ffi::OsStr;
+use std::fs::{self, Metadata};
+use std::io::{self, ErrorKind};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::subvolume::ROOT_INODE;
+use crate::storage::Error;
+use crate::tar;
+use base::limits;
+
+/// Nanoseconds by which the timestamps of file systems may lag behind the clock.
+const CLOCK_TICK: i128 = 20_000_000;
+/// Size of the longest extended attribute in Linux, and of the longest list of their names.
+pub(super) const XATTR_BYTES_MAX: usize = 64 << 10;
+
+/// The regular files of a volume, by relative path.
+#[derive(Default)]
+pub(super) struct Listing(HashMap<String, File>);
+
+struct File {
+    /// The device, which differs between the btrfs subvolumes in a volume, and between its snapshots.
+    device: u64,
+    version: Version,
+    links: u64,
+    stamp: Stamp,
+}
+
+/// The properties that a file has in common with its copy.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Stamp {
+    pub(super) size: u64,
+    /// The mtime in seconds.
+    pub(super) modified: i64,
+}
+
+/// The state of a file. If it is equal in two btrfs snapshots of a volume, so are the contents.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Version {
+    /// The creation time of the subvolume with the file, if that is nested. Each subvolume numbers its inodes separately.
+    subvolume: Option<SystemTime>,
+    inode: u64,
+    /// The ctime in nanoseconds. Unlike the mtime, programs cannot set it.
+    changed: i128,
+}
+
+impl Listing {
+    /// Lists the files whose last change was before `time`. Further changes of newer ones might get the same ctime.
+    pub(super) fn read(root: &Path, time: Timestamp) -> Self {
+        let (mut files, mut directories) = (HashMap::new(), vec![(".".to_owned(), None)]);
+        while let Some((directory, subvolume)) = directories.pop() {
+            for entry in fs::read_dir(root.join(&directory)).into_iter().flatten().flatten() {
+                let (Ok(name), Ok(found)) = (entry.file_name().into_string(), entry.metadata())
+                else {
+                    continue;
+                };
+                if !tar::can_leave_out(&name) {
+                    continue;
+                }
+                let (path, file) = (format!("{directory}/{name}"), File::of(&found, subvolume));
+                if found.is_dir() {
+                    let own = found.created().ok().filter(|_| found.ino() == ROOT_INODE);
+                    directories.push((path, own.or(subvolume)));
+                } else if found.is_file() && file.is_older(time.as_nanosecond()) {
+                    files.insert(path, file);
+                }
+                if files.len() + directories.len() >= limits::UNCHANGED_FILES_MAX {
+                    return Self(files);
+                }
+            }
+        }
+        Self(files)
+    }
+
+    /// Returns the files that are the same in a later listing, under all of their names.
+    pub(super) fn unchanged_in(mut self, later: &Self) -> Vec<(String, Stamp)> {
+        self.0.retain(|path, file| later.0.get(path).is_some_and(|later| later.is_same(file)));
+        let mut names: HashMap<_, u64> = HashMap::new();
+        for file in self.0.values() {
+            *names.entry(file.id()).or_default() += 1;
+        }
+        let complete = self.0.into_iter().filter(|(_, file)| names[&file.id()] == file.links);
+        complete.map(|(path, file)| (path, file.stamp)).collect()
+    }
+
+    /// Returns the sorted names of each file whose names are all listed. Files that may have been changed immediately before
+    /// the snapshot have no version, because a later change could have got the same ctime.
+    pub(super) fn into_inodes(self) -> impl Iterator<Item = (Vec<String>, Option<Version>)> {
+        let latest = self.0.values().map(|file| file.version.changed).max().unwrap_or_default();
+        let mut inodes = HashMap::new();
+        for (path, file) in self.0 {
+            inodes.entry(file.id()).or_insert_with(|| (Vec::with_capacity(1), file)).0.push(path);
+        }
+        let complete =
+            inodes.into_values().filter(|(names, file)| names.len() as u64 == file.links);
+        complete.map(move |(mut names, file)| {
+            names.sort();
+            (names, file.is_older(latest).then_some(file.version))
+        })
+    }
+}
+
+/// Deletes everything in a volume that is not in use, except for these files and the directories above them.
+///
+/// # Errors
+/// One of the files is missing or different, because its directory was renamed and renamed back while it was sent.
+pub(super) fn keep_only(root: &Path, mut files: HashMap<PathBuf, Stamp>) -> Result<(), Error> {
+    let (mut pending, mut directories) = (vec![PathBuf::from(".")], Vec::new());
+    while let Some(relative) = pending.pop() {
+        let directory = root.join(&relative);
+        let pruned = fs::read_dir(&directory).and_then(|entries| {
+            for entry in entries {
+                let entry = entry?;
+                let (path, found) = (relative.join(entry.file_name()), entry.metadata()?);
+                if found.is_dir() {
+                    pending.push(path);
+                } else if found.is_file() && files.get(&path) == Some(&Stamp::of(&found)) {
+                    files.remove(&path);
+                } else {
+                    fs::remove_file(entry.path())?;
+                }
+            }
+            remove_attributes(&directory)
+        });
+        pruned.map_err(Error::host("update", &directory))?;
+        directories.push(directory);
+    }
+    for directory in directories.iter().skip(1).rev() {
+        match fs::remove_dir(directory) {
+            Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => {}
+            removed => removed.map_err(Error::host("delete", directory))?,
+        }
+    }
+    files.into_keys().next().map_or(Ok(()), |path| Err(Error::Renamed(path)))
+}
+
+impl File {
+    fn of(found: &Metadata, subvolume: Option<SystemTime>) -> Self {
+        // Some file systems round down to seconds.
+        let seconds = found.ctime() + i64::from(found.ctime_nsec() == 0);
+        let changed = i128::from(seconds) * 1_000_000_000 + i128::from(found.ctime_nsec());
+        let version = Version { subvolume, inode: found.ino(), changed };
+        Self { device: found.dev(), version, links: found.nlink(), stamp: Stamp::of(found) }
+    }
+
+    /// Returns the numbers that all names of the file in one listing have in common.
+    fn id(&self) -> (u64, u64) {
+        (self.device, self.version.inode)
+    }
+
+    /// Returns whether a file of another listing is this one, unchanged.
+    fn is_same(&self, other: &Self) -> bool {
+        (self.version, self.links, self.stamp) == (other.version, other.links, other.stamp)
+    }
+
+    /// Returns whether the file was last changed clearly before this time in nanoseconds.
+    fn is_older(&self, time: i128) -> bool {
+        self.version.changed + CLOCK_TICK < time
+    }
+}
+
+impl Stamp {
+    pub(super) fn of(found: &Metadata) -> Self {
+        Self { size: found.len(), modified: found.mtime() }
+    }
+}
+
+/// Removes the extended attributes of a directory, because tar only adds them.
+fn remove_attributes(directory: &Path) -> io::Result<()> {
+    let mut names = vec![0u8; XATTR_BYTES_MAX];
+    let length = match rustix::fs::listxattr(directory, &mut names[..]) {
+        Err(rustix::io::Errno::NOTSUP) => 0,
+        length => length?,
+    };
+    for name in names[..length].split(|byte| *byte == 0) {
+        if !name.is_empty() && name != b"security.selinux" {
+            rustix::fs::removexattr(directory, OsStr::from_bytes(name))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,232 @@
+//! Reads a tarball that a client has sent, once and within limits.
+//!
+//! The reader only finds the boundaries of entries. It counts each entry before it passes it on, and GNU tar creates the
+//! files.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
+use tokio::process::{ChildStdin, ChildStdout};
+
+use super::header::{self, BLOCK, Header};
+use super::{CHUNK_BYTES, Room};
+use crate::image::{self, Error};
+use crate::programs::{self, Program, Running};
+use base::limits;
+
+/// The usual bytes of an entry's headers. Further ones count as data, because they contain extended attributes.
+const HEADER_BYTES: u64 = 4 * BLOCK as u64;
+
+/// An open tarball.
+pub(crate) struct Reader {
+    path: PathBuf,
+    from: BufReader<ChildStdout>,
+    decompressor: Option<Running>,
+    /// The entry whose data comes next, or `None` at the end.
+    next: Option<Entry>,
+}
+
+struct Entry {
+    /// All blocks before the data.
+    headers: Vec<u8>,
+    name: Vec<u8>,
+    /// The bytes of the data, without holes and padding.
+    size: u64,
+}
+
+impl Reader {
+    /// Opens a file, which may be compressed.
+    pub(crate) async fn open(path: &Path) -> Result<Self, Error> {
+        let file = File::open(path).map_err(Error::file("read", path))?;
+        let mut decompressor = image::decompressor(path)?.spawn(file.into(), Stdio::piped())?;
+        let from = BufReader::with_capacity(CHUNK_BYTES, decompressor.stdout());
+        let mut reader =
+            Self { path: path.to_owned(), from, decompressor: Some(decompressor), next: None };
+        reader.next = reader.read_entry().await?;
+        Ok(reader)
+    }
+
+    /// Returns the name of the next entry, or `None` at the end.
+    pub(crate) fn name(&self) -> Option<&[u8]> {
+        self.next.as_ref().map(|entry| &entry.name[..])
+    }
+
+    /// Skips the next entry.
+    pub(crate) async fn skip(&mut self, rooms: &mut [Room]) -> Result<(), Error> {
+        self.copy_entry(&mut tokio::io::sink(), rooms).await
+    }
+
+    /// Returns the text of the first entry with one of these names, without reading further.
+    pub(crate) async fn find(mut self, names: &[&str]) -> Result<Option<String>, Error> {
+        let mut rooms = [Room::IMAGE];
+        while let Some(entry) = &self.next {
+            if names.iter().any(|name| name.as_bytes() == entry.name) {
+                let (size, mut data) = (entry.size, Vec::new());
+                let room = Room::new("the limit for its description", limits::INDEX_BYTES_MAX);
+                Room::take(&mut [room], 0, size)?;
+                self.copy(size, &mut data).await?;
+                return Ok(Some(String::from_utf8_lossy(&data).into_owned()));
+            }
+            self.skip(&mut rooms).await?;
+        }
+        Ok(None)
+    }
+
+    /// Runs a program that extracts its standard input, with the next entries whose names are `wanted`.
+    pub(crate) async fn extract(
+        &mut self,
+        tar: Program,
+        wanted: impl Fn(&[u8]) -> bool,
+        rooms: &mut [Room],
+    ) -> Result<(), Error> {
+        let mut tar = tar.spawn(Stdio::piped(), Stdio::null())?;
+        let input = tar.stdin();
+        self.feed(tar, input, wanted, rooms).await
+    }
+
+    /// Like [`Self::extract`], for a program that has been started.
+    pub(crate) async fn feed(
+        &mut self,
+        tar: Running,
+        input: ChildStdin,
+        wanted: impl Fn(&[u8]) -> bool,
+        rooms: &mut [Room],
+    ) -> Result<(), Error> {
+        let mut fed = Ok(());
+        let feed = async {
+            fed = self.copy_entries(input, wanted, rooms).await;
+            Ok(())
+        };
+        let ended = tar.finish(feed).await.map_err(Error::from);
+        // Each side fails when the other one stops early. The cause is reported.
+        if matches!(fed, Err(Error::File { .. })) { ended.and(fed) } else { fed.and(ended) }
+    }
+
+    /// Reads the padding after the last entry, so that the decompressor verifies its checksum.
+    pub(crate) async fn finish(mut self) -> Result<(), Error> {
+        let mut padding = (&mut self.from).take(limits::ENTRY_HEADER_BYTES_MAX);
+        let read = tokio::io::copy(&mut padding, &mut tokio::io::sink()).await;
+        match read.map_err(Error::file("read", &self.path))? {
+            limits::ENTRY_HEADER_BYTES_MAX => Ok(()),
+            _ => self.wait().await,
+        }
+    }
+
+    async fn copy_entries(
+        &mut self,
+        to: ChildStdin,
+        wanted: impl Fn(&[u8]) -> bool,
+        rooms: &mut [Room],
+    ) -> Result<(), Error> {
+        let mut to = BufWriter::with_capacity(CHUNK_BYTES, to);
+        while self.name().is_some_and(&wanted) {
+            self.copy_entry(&mut to, rooms).await?;
+        }
+        let ended = to.write_all(&[0; 2 * BLOCK]).await;
+        ended.and(to.flush().await).map_err(|error| self.failed(error))
+    }
+
+    async fn copy_entry(
+        &mut self,
+        to: &mut (impl AsyncWrite + Unpin),
+        rooms: &mut [Room],
+    ) -> Result<(), Error> {
+        let Some(Entry { headers, size, .. }) = self.next.take() else { return Ok(()) };
+        let attributes = (headers.len() as u64).saturating_sub(HEADER_BYTES);
+        Room::take(rooms, 1, size.saturating_add(attributes))?;
+        to.write_all(&headers).await.map_err(|error| self.failed(error))?;
+        self.copy(padded(size)?, to).await?;
+        self.next = self.read_entry().await?;
+        Ok(())
+    }
+
+    async fn read_entry(&mut self) -> Result<Option<Entry>, Error> {
+        let (mut headers, mut size) = (Vec::new(), None);
+        // The names of a sparse file, of pax and of GNU tar, in the order of their precedence.
+        let mut names: [Option<Vec<u8>>; 3] = Default::default();
+        let header = loop {
+            let block = self.append(BLOCK as u64, &mut headers).await?;
+            if block == [0; BLOCK] {
+                return Ok(None);
+            }
+            let header = Header::parse(block).ok_or(Error::Damaged)?;
+            if !b"xXgLK".contains(&header.kind) {
+                break header;
+            }
+            let data = self.append(padded(header.size)?, &mut headers).await?;
+            if header.kind == b'L' {
+                names[2] = Some(header::text(data).to_vec());
+            } else if b"xX".contains(&header.kind) {
+                for (keyword, value) in header::records(data).ok_or(Error::Damaged)? {
+                    match keyword {
+                        b"GNU.sparse.name" => names[0] = Some(value.to_vec()),
+                        b"path" => names[1] = Some(value.to_vec()),
+                        b"size" => size = Some(header::decimal(value).ok_or(Error::Damaged)?),
+                        _ => {}
+                    }
+                }
+            }
+        };
+        // In GNU's format, each block with the map of a sparse file says whether another one follows.
+        let mut has_more = header.kind == b'S' && headers[headers.len() - BLOCK + 482] != 0;
+        while has_more {
+            has_more = self.append(BLOCK as u64, &mut headers).await?[504] != 0;
+        }
+        // Links, devices and directories have no data, whatever their size says.
+        let size = if b"123456".contains(&header.kind) { 0 } else { size.unwrap_or(header.size) };
+        let name = names.into_iter().flatten().next().unwrap_or(header.name);
+        Ok(Some(Entry { headers, name, size }))
+    }
+
+    /// Adds bytes to the headers of an entry, and returns them.
+    async fn append<'a>(&mut self, bytes: u64, to: &'a mut Vec<u8>) -> Result<&'a [u8], Error> {
+        let start = to.len();
+        let room =
+            Room::new("the limit for the attributes of a file", limits::ENTRY_HEADER_BYTES_MAX);
+        Room::take(&mut [room], 0, bytes.saturating_add(start as u64))?;
+        self.copy(bytes, to).await?;
+        Ok(&to[start..])
+    }
+
+    async fn copy(
+        &mut self,
+        mut rest: u64,
+        to: &mut (impl AsyncWrite + Unpin),
+    ) -> Result<(), Error> {
+        while rest > 0 {
+            if programs::is_cancelled() {
+                return Err(Error::Cancelled);
+            }
+            let copied = async {
+                let data = self.from.fill_buf().await?;
+                let length = data.len().min(usize::try_from(rest).unwrap_or(usize::MAX));
+                to.write_all(&data[..length]).await.map(|()| length)
+            };
+            let length = copied.await.map_err(|error| self.failed(error))?;
+            if length == 0 {
+                return self.wait().await.and(Err(Error::Damaged));
+            }
+            self.from.consume(length);
+            rest -= length as u64;
+        }
+        Ok(())
+    }
+
+    /// Waits for the decompressor after the end of its output.
+    async fn wait(&mut self) -> Result<(), Error> {
+        let Some(decompressor) = self.decompressor.take() else { return Ok(()) };
+        Ok(decompressor.finish(async { Ok(()) }).await?)
+    }
+
+    fn failed(&self, error: io::Error) -> Error {
+        let action = if error.kind() == ErrorKind::BrokenPipe { "unpack" } else { "read" };
+        Error::file(action, &self.path)(error)
+    }
+}
+
+fn padded(size: u64) -> Result<u64, Error> {
+    size.checked_next_multiple_of(BLOCK as u64).ok_or(Error::Damaged)
+}

@@ -1,0 +1,314 @@
+//! One tree with every kind of file (`contents.sh`) takes every path of a volume's data.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use host::backup::{self, CUSTOM, Contents};
+use host::image::{self, Files};
+use host::storage::{Pool, volumes};
+use shared_api::backups::Index;
+use volumes::{Checksums, Claim, Format, Incoming, Origin, Part, Quota, Round, Sent, Volume};
+
+use crate::sandbox::{Sandbox, inside, run};
+use crate::transfer::twin;
+use crate::volumes::{IMAGE, claim, is_empty, pool, take_snapshot, volume};
+
+/// A name that tar would decode, match as a pattern or take for a part of its expressions.
+const AWKWARD: &str = r"-a\tb,&[*\1\057";
+
+/// The tree in the volume `c1` of a pool, with the snapshot [`AWKWARD`].
+struct Fixture {
+    pool: Pool,
+    volume: Volume,
+    /// The directory to which links in the tree lead.
+    outside: PathBuf,
+}
+
+impl Fixture {
+    async fn new(sandbox: &Sandbox, pool: &Pool, volume: Volume) -> Self {
+        let outside = sandbox.scratch().join("outside");
+        fs::create_dir_all(&outside).unwrap();
+        let root =
+            volumes::create_volume(pool, &claim(pool, &volume), Origin::Empty, 1).await.unwrap();
+        fs::create_dir(root.join("rootfs")).unwrap();
+        fs::write(root.join("metadata.yaml"), "architecture: x86_64\ncreation_date: 1\n").unwrap();
+        let fixture = Self { pool: pool.clone(), volume, outside };
+        fixture.run("create", &root);
+        take_snapshot(pool, &fixture.volume, AWKWARD).await;
+        fixture
+    }
+
+    fn root(&self) -> PathBuf {
+        self.volume.path(&self.pool.path())
+    }
+
+    /// Runs a function of the script in a volume.
+    fn run(&self, function: &str, volume: &Path) -> String {
+        let script = format!("cd \"$0\"/rootfs\n{}", include_str!("contents.sh"));
+        let [volume, outside] = [volume, &self.outside].map(|path| path.display().to_string());
+        run("sh", &["-euc", &script, &volume, function, &outside])
+    }
+
+    /// Checks that these functions of the script print the same for two volumes.
+    fn compare(&self, functions: &[&str], original: &Path, copy: &Path) {
+        for function in functions {
+            let [expected, found] = [original, copy].map(|volume| self.run(function, volume));
+            let differs = expected.lines().zip(found.lines()).find(|(one, other)| one != other);
+            assert!(found == expected, "{function} of {original:?} and {copy:?}: {differs:#?}");
+        }
+        assert!(is_empty(&self.outside));
+    }
+
+    /// Compares the volume and its snapshot with a copy, and deletes that.
+    async fn check_copy(&self, functions: &[&str], pool: &Pool, copy: &Claim) {
+        let name = copy.volume_name();
+        self.compare(functions, &self.root(), &name.path(&pool.path()));
+        self.compare(functions, &snapshot(&self.pool, &self.volume), &snapshot(pool, name));
+        copy.discard(pool, 9).await.unwrap();
+        assert!(is_empty(&pool.path().join(".new")) && is_empty(&self.pool.path().join(".new")));
+    }
+
+    /// Returns the stream with these parts.
+    async fn send(&self, parts: &[Option<String>], format: Format, base: Checksums) -> Vec<u8> {
+        let outgoing = volumes::prepare(&self.pool, &self.volume, parts, 10).await.unwrap();
+        let mut data = Vec::new();
+        outgoing.send(format, base, &mut data).await.unwrap();
+        outgoing.delete().await.unwrap();
+        data
+    }
+}
+
+fn snapshot(pool: &Pool, volume: &Volume) -> PathBuf {
+    volume.snapshots_path(&pool.path()).join(AWKWARD)
+}
+
+fn parts() -> [Option<String>; 2] {
+    [Some(AWKWARD.to_owned()), None]
+}
+
+/// Returns the properties that streams keep between two pools.
+fn kept(from: &Pool, to: &Pool) -> &'static [&'static str] {
+    if to.driver == "btrfs" || from.driver == "dir" {
+        &["describe", "subvolumes"]
+    } else {
+        &["describe"]
+    }
+}
+
+#[test]
+fn snapshots_restores_and_copies_keep_everything() {
+    inside("contents::snapshots_restores_and_copies_keep_everything", |sandbox| async move {
+        for (driver, kept) in
+            [("dir", &["describe"][..]), ("btrfs", &["describe", "subvolumes", "flags"])]
+        {
+            let pool = pool(&sandbox, driver).await;
+            let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
+            let (root, taken) = (fixture.root(), snapshot(&pool, &fixture.volume));
+            let described = fixture.run("describe", &root);
+            assert!(described.contains("security.capability") && !described.contains("filled"));
+            assert_eq!(fixture.run("subvolumes", &root).contains("ro=true"), driver == "btrfs");
+            fixture.compare(kept, &root, &taken);
+            fixture.run("change", &root);
+
+            let (copy, from) =
+                (claim(&pool, &volume("c2")), Origin::Snapshot(&fixture.volume, AWKWARD));
+            volumes::copy_snapshot(&pool, from, &copy, AWKWARD, 2).await.unwrap();
+            volumes::create_volume(&pool, &copy, Origin::Volume(&fixture.volume), 2).await.unwrap();
+            fixture.check_copy(kept, &pool, &copy).await;
+
+            volumes::restore_snapshot(&pool, &fixture.volume, AWKWARD, (None, 3)).await.unwrap();
+            fixture.compare(kept, &taken, &root);
+            assert_eq!(fixture.run("describe", &root), described);
+        }
+    });
+}
+
+#[test]
+fn transfers_and_refreshes_keep_everything() {
+    inside("contents::transfers_and_refreshes_keep_everything", |sandbox| async move {
+        let pools = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
+        let targets = [twin(&pools[0]).await, twin(&pools[1]).await];
+        for from in &pools {
+            let fixture = Fixture::new(&sandbox, from, volume("c1")).await;
+            fixture.run("change", &fixture.root());
+            for (to, format) in
+                targets.iter().flat_map(|to| [(to, Format::Tar), (to, Format::Patches)])
+            {
+                let copy = claim(to, &volume("c2"));
+                let data = fixture.send(&parts(), format, Checksums::default()).await;
+                let mut incoming = Incoming::new(to, &copy, format).unwrap();
+                incoming.receive(&parts(), 10, &data[..]).await.unwrap();
+                incoming.delete().await.unwrap();
+                if format == Format::Patches {
+                    // The snapshot is sent again, as the differences to the changed volume.
+                    volumes::delete_snapshots(to, copy.volume_name(), 4).await.unwrap();
+                    let mut incoming = Incoming::new(to, &copy, format).unwrap();
+                    let base = Checksums::decode(&incoming.reuse(10).await.unwrap().encode());
+                    let data = fixture.send(&parts()[..1], format, base.unwrap()).await;
+                    assert!(data.len() < 1 << 20, "unchanged files were sent");
+                    incoming.receive(&parts()[..1], 10, &data[..]).await.unwrap();
+                    incoming.delete().await.unwrap();
+                }
+                fixture.check_copy(kept(from, to), to, &copy).await;
+            }
+        }
+    });
+}
+
+#[test]
+fn rounds_keep_everything() {
+    inside("contents::rounds_keep_everything", |sandbox| async move {
+        let pools = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
+        let targets = [twin(&pools[0]).await, twin(&pools[1]).await];
+        for (from, to) in pools.iter().flat_map(|from| targets.iter().map(move |to| (from, to))) {
+            let fixture = Fixture::new(&sandbox, from, volume(to.name.as_str())).await;
+            let (copy, mut sent) = (claim(to, &volume("c2")), Sent::default());
+            let mut incoming = Incoming::new(to, &copy, Format::Tar).unwrap();
+            for id in [10, 11] {
+                let parts = &parts()[usize::from(id > 10)..];
+                let (round, mut data) = (Round::begin(from).await.unwrap(), Vec::new());
+                let outgoing = volumes::prepare(from, &fixture.volume, parts, id).await.unwrap();
+                sent.push(outgoing).await.unwrap();
+                sent.send(round, Format::Tar, &mut data).await.unwrap();
+                if id == 10 {
+                    incoming.receive(parts, id, &data[..]).await.unwrap();
+                    fixture.run("change", &fixture.root());
+                } else {
+                    incoming.update(id, &data[..]).await.unwrap();
+                }
+            }
+            sent.delete().await.unwrap();
+            incoming.delete().await.unwrap();
+            fixture.check_copy(kept(from, to), to, &copy).await;
+        }
+    });
+}
+
+#[test]
+fn backups_and_images_keep_everything() {
+    inside("contents::backups_and_images_keep_everything", |sandbox| async move {
+        let pools = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
+        let (scratch, compression) = (sandbox.scratch().join("new"), "gzip -1".parse().unwrap());
+        fs::create_dir(&scratch).unwrap();
+        let (file, limits) = (scratch.join("backup"), (Quota::default(), 5));
+        let names = [(volume("c1"), "container"), (Volume::custom("default", AWKWARD), CUSTOM)];
+        for (from, to) in [(&pools[0], &pools[1]), (&pools[1], &pools[0])] {
+            for (name, kind) in &names {
+                let fixture = Fixture::new(&sandbox, from, name.clone()).await;
+                let outgoing = volumes::prepare(from, name, &parts(), 10).await.unwrap();
+                let (snapshots, volumes) = (vec![AWKWARD.to_owned()], outgoing.directories());
+                let index = Index { snapshots, kind: (*kind).to_owned(), ..Index::default() };
+                let contents = Contents { index, volumes };
+                backup::write(&contents, &compression, &scratch).await.unwrap();
+                let mut copy = Volume::custom("default", "copy");
+                if *kind != CUSTOM {
+                    let (root, path) = (&contents.volumes[1], sandbox.scratch().join("image"));
+                    image::pack(root, &image::metadata(root).unwrap(), &compression, &path)
+                        .await
+                        .unwrap();
+                    let files = Files { metadata: path, rootfs: None };
+                    volumes::unpack_image(to, &files, IMAGE, limits).await.unwrap();
+                    fixture.compare(&["describe"], root, &to.path().join("images").join(IMAGE));
+                    copy = volume("copy");
+                }
+                outgoing.delete().await.unwrap();
+                let wanted = parts().map(|snapshot| Part { snapshot, ..Part::default() });
+                let copy = claim(to, &copy);
+                volumes::restore_backup(to, &copy, &file, &wanted, limits).await.unwrap();
+                fixture.check_copy(&["describe"], to, &copy).await;
+            }
+        }
+    });
+}
+
+#[test]
+fn earlier_releases_get_the_files_of_subvolumes_or_an_error() {
+    inside(
+        "contents::earlier_releases_get_the_files_of_subvolumes_or_an_error",
+        |sandbox| async move {
+            let pool = pool(&sandbox, "btrfs").await;
+            let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
+            // They pass all frames to tar.
+            let data = fixture.send(&[None], Format::Tar, Checksums::default()).await;
+            let (mut rest, mut tarball) = (&data[..], Vec::new());
+            while let Some((length, after)) = rest.split_first_chunk() {
+                let frame;
+                (frame, rest) = after.split_at(u32::from_be_bytes(*length) as usize);
+                tarball.extend_from_slice(frame);
+            }
+            fs::write(sandbox.scratch().join("old.tar"), tarball).unwrap();
+            let extract = "mkdir old; tar -xpf old.tar -C old --warning=no-timestamp --xattrs --xattrs-include='*' --acls";
+            crate::images::script(&sandbox, extract);
+            fixture.compare(&["describe"], &fixture.root(), &sandbox.scratch().join("old"));
+
+            let outgoing = volumes::prepare(&pool, &fixture.volume, &[None], 10).await.unwrap();
+            let sent = outgoing.send(Format::Changes, Checksums::default(), Vec::new()).await;
+            let error = sent.unwrap_err().to_string();
+            assert!(
+                error.starts_with("The volume contains the btrfs subvolume \"rootfs/"),
+                "{error}"
+            );
+        },
+    );
+}
+
+#[test]
+fn access_control_lists_keep_their_ids_between_hosts() {
+    inside("contents::access_control_lists_keep_their_ids_between_hosts", |sandbox| async move {
+        let name_user = |id: u32| {
+            let users =
+                format!("echo alice:x:{id}:1::/:/bin/sh >users; mount --bind users /etc/passwd");
+            crate::images::script(&sandbox, &users);
+        };
+        let pool = pool(&sandbox, "dir").await;
+        let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
+        name_user(1234);
+        let data = fixture.send(&parts(), Format::Tar, Checksums::default()).await;
+        name_user(4321);
+        let copy = claim(&pool, &volume("c2"));
+        let mut incoming = Incoming::new(&pool, &copy, Format::Tar).unwrap();
+        incoming.receive(&parts(), 10, &data[..]).await.unwrap();
+        fixture.check_copy(&["describe"], &pool, &copy).await;
+    });
+}
+
+/// Earlier releases took snapshots without the subvolumes, which left directories that cannot contain anything.
+#[test]
+fn snapshots_without_their_subvolumes_remain_usable() {
+    inside("contents::snapshots_without_their_subvolumes_remain_usable", |sandbox| async move {
+        let pool = pool(&sandbox, "btrfs").await;
+        let (to, fixture) = (twin(&pool).await, Fixture::new(&sandbox, &pool, volume("c1")).await);
+        let (name, root) = (&fixture.volume, fixture.root());
+        let old = name.snapshots_path(&pool.path()).join("old");
+        let [from, old] = [&root, &old].map(|path| path.display().to_string());
+        run("btrfs", &["subvolume", "snapshot", "-r", &from, &old]);
+        volumes::restore_snapshot(&pool, name, "old", (None, 3)).await.unwrap();
+        assert!(is_empty(&root.join("rootfs/locked")));
+        let parts = [Some("old".to_owned()), None];
+        assert_eq!(volumes::find_subvolume(&pool, name, &parts).await.unwrap(), None);
+        for format in [Format::Changes, Format::Patches] {
+            let (copy, data) =
+                (claim(&to, name), fixture.send(&parts, format, Checksums::default()).await);
+            let mut incoming = Incoming::new(&to, &copy, format).unwrap();
+            incoming.receive(&parts, 10, &data[..]).await.unwrap();
+            incoming.delete().await.unwrap();
+            assert_eq!(fs::read(name.path(&to.path()).join("rootfs/file")).unwrap(), b".\n");
+            copy.discard(&to, 4).await.unwrap();
+        }
+        volumes::delete_snapshots(&pool, name, 4).await.unwrap();
+    });
+}
+
+/// The kernel lists at most 255 subvolumes at a time.
+#[test]
+fn hundreds_of_subvolumes_are_found() {
+    inside("contents::hundreds_of_subvolumes_are_found", |sandbox| async move {
+        let (pool, name) = (pool(&sandbox, "btrfs").await, volume("c1"));
+        let whole = claim(&pool, &name);
+        let root = volumes::create_volume(&pool, &whole, Origin::Empty, 1).await.unwrap();
+        let create = "cd \"$0\"; for n in $(seq 260); do btrfs subvolume create $n; done";
+        run("sh", &["-euc", create, &root.display().to_string()]);
+        whole.discard(&pool, 2).await.unwrap();
+        assert!(!root.exists() && is_empty(&pool.path().join(".new")));
+    });
+}

@@ -1,0 +1,18 @@
+//! Tests of storage pools and networks on a real kernel: bridges, nftables and dnsmasq. They need root.
+//!
+//! Each test runs in separate namespaces, so it cannot change the machine's configuration.
+
+#![allow(clippy::disallowed_methods, reason = "tests start programs and read the environment")]
+#![allow(clippy::unwrap_used, reason = "an unexpected result fails the test")]
+
+mod archives;
+mod contents;
+mod images;
+mod lease;
+mod network;
+mod restart;
+mod routing;
+mod sandbox;
+mod storage;
+mod transfer;
+mod volumes;
