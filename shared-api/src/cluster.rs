@@ -135,6 +135,11 @@ impl Member {
     pub fn is_witness(&self) -> bool {
         self.roles.iter().any(|role| role == WITNESS)
     }
+
+    /// Returns whether the member runs, but others cannot connect to it. Servers report that only in its message.
+    pub fn is_unreachable(&self) -> bool {
+        self.message.contains(UNREACHABLE)
+    }
 }
 
 /// The roles of a member with their reasons. LXD does not have this type (extension `cluster_role_reasons`).

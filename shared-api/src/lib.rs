@@ -24,6 +24,7 @@ pub mod operations;
 pub mod paths;
 pub mod profiles;
 pub mod projects;
+pub mod reason;
 pub mod resources;
 pub mod response;
 pub mod server;

@@ -1,15 +1,13 @@
 //! The images of a remote, which is an LXD server, or an image server with the simplestreams protocol.
 
 use shared_api::images::{Image, ImageAliasesEntry};
+use shared_api::reason::Reason;
 use shared_api::{paths, simplestreams};
 
 use crate::client::{Client, ImageServer, is_missing};
 use crate::context::Context;
 use crate::error::ErrorWithHint;
 use crate::remote::Resource;
-
-/// The end of the error message for an image that an image server does not have.
-pub(crate) const MISSING: &str = "The requested image couldn't be found";
 
 pub(crate) enum Catalog {
     Server(Client),
@@ -60,7 +58,7 @@ pub(super) async fn look_up_stream(
 ) -> anyhow::Result<simplestreams::Image> {
     let Resource { remote, name } = resource;
     let found = simplestreams::find(server.images().await?, name);
-    found.ok_or_else(|| missing(format!("Failed getting image: {MISSING}"), remote))
+    found.ok_or_else(|| missing(format!("Failed getting image: {}", Reason::MissingImage), remote))
 }
 
 /// Returns an error with a hint to list the images of a remote.

@@ -4,6 +4,7 @@ use anyhow::{Context as _, anyhow};
 use shared_api::instances::InstanceSource;
 use shared_api::operations::Operation;
 use shared_api::paths;
+use shared_api::reason::Reason;
 use shared_api::server::Server;
 
 use crate::client::Client;
@@ -83,8 +84,8 @@ async fn on_server(
 /// Describes why the daemon could not create an instance from an image of another server.
 pub(super) fn failed(error: &anyhow::Error, image: &Resource) -> anyhow::Error {
     let text = format!("Failed instance creation: {error}");
-    match text.ends_with(catalog::MISSING) {
-        true => catalog::missing(text, &image.remote),
-        false => anyhow!(text),
+    match Reason::of(&text) {
+        Some(Reason::MissingImage) => catalog::missing(text, &image.remote),
+        _ => anyhow!(text),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use shared_api::cluster::{Member, UNREACHABLE};
+use shared_api::cluster::Member;
 use shared_api::finding::Finding;
 use shared_api::health::{self, DISK_MAX, LAG_MAX, percent};
 use shared_api::instances::identity;
@@ -14,7 +14,7 @@ use shared_api::upgrades::version_numbers;
 use shared_api::warnings::{Severity, Status, Warning};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::{Facts, Observed};
+use super::{Facts, Observed, Unobserved};
 
 /// Number of characters of a fingerprint that identify an image.
 const FINGERPRINT_SHOWN: usize = 12;
@@ -53,13 +53,13 @@ fn majority(facts: &Facts) -> Option<Finding> {
 
 /// Returns whether a member responds, but runs the first release, which does not report its state.
 fn has_no_state(facts: &Facts, name: &str) -> bool {
-    matches!(facts.states.get(name), Some(Err(reason)) if reason == "not found")
+    matches!(facts.states.get(name), Some(Err(Unobserved::FirstRelease)))
 }
 
 /// Reports a member that is down, or that cannot use the database.
 fn availability(facts: &Facts, member: &Member) -> Option<Finding> {
     let Member { server_name: name, message, .. } = member;
-    if message.contains(UNREACHABLE) {
+    if member.is_unreachable() {
         let address = address(member);
         return Some(Finding::new(
             format!("{name} runs, but the other members cannot connect to {address}"),
@@ -70,15 +70,15 @@ fn availability(facts: &Facts, member: &Member) -> Option<Finding> {
             ),
         ));
     }
-    if has_no_state(facts, name) {
-        return Some(Finding::new(
-            format!("{name} runs an earlier release, which cannot be checked"),
-            format!("On {name}, install the new release, then: systemctl restart lxd"),
-        ));
-    }
     let is_offline = member.status == "Offline";
     let disk = match &facts.states[name] {
-        Err(reason) => {
+        Err(Unobserved::FirstRelease) => {
+            return Some(Finding::new(
+                format!("{name} runs an earlier release, which cannot be checked"),
+                format!("On {name}, install the new release, then: systemctl restart lxd"),
+            ));
+        }
+        Err(Unobserved::Failed(reason)) => {
             let reason = if is_offline { message } else { reason };
             return Some(Finding::new(
                 format!("{name} does not respond: {reason}{}", instances(facts, name)),
@@ -104,7 +104,7 @@ fn availability(facts: &Facts, member: &Member) -> Option<Finding> {
 fn connections(facts: &Facts) -> Vec<Finding> {
     let is_available = |member: &&Member| {
         let responds = facts.observed(&member.server_name).is_some();
-        responds && member.status != "Offline" && !member.message.contains(UNREACHABLE)
+        responds && member.status != "Offline" && !member.is_unreachable()
     };
     let mut findings = Vec::new();
     for to in facts.members.iter().filter(is_available) {

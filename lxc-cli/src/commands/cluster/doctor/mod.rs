@@ -16,7 +16,7 @@ use shared_api::server::Server;
 use shared_api::warnings::Warning;
 use shared_api::{extensions, paths};
 
-use crate::client::Client;
+use crate::client::{Client, is_missing};
 use crate::context::Context;
 use crate::error::Exit;
 use crate::{clock, json};
@@ -46,8 +46,8 @@ enum Format {
 /// The facts that are checked.
 struct Facts {
     members: Vec<Member>,
-    /// The state of each member by name, or the reason why it does not respond.
-    states: BTreeMap<String, Result<Observed, String>>,
+    /// The state of each member by name.
+    states: BTreeMap<String, Result<Observed, Unobserved>>,
     /// The certificate of the cluster in PEM.
     certificate: String,
     warnings: Vec<Warning>,
@@ -71,6 +71,14 @@ struct Observed {
     state: MemberState,
     /// Seconds by which the member's clock is ahead of the clock of this machine.
     ahead: i64,
+}
+
+/// The reason why the state of a member is unknown.
+enum Unobserved {
+    /// The member runs the first release, which does not have the route.
+    FirstRelease,
+    /// The request failed with this error.
+    Failed(String),
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
@@ -100,7 +108,11 @@ async fn collect(client: &Client) -> anyhow::Result<Facts> {
             let ahead = state.health.time.as_second() - clock::now().as_second();
             Observed { state, ahead }
         });
-        (member.server_name.clone(), observed.map_err(|error| error.to_string()))
+        let observed = observed.map_err(|error| match is_missing(&error) {
+            true => Unobserved::FirstRelease,
+            false => Unobserved::Failed(error.to_string()),
+        });
+        (member.server_name.clone(), observed)
     });
     Ok(Facts {
         states: join_all(states).await.into_iter().collect(),

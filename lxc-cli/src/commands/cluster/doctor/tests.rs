@@ -6,7 +6,7 @@ use shared_api::storage::Usage;
 use shared_api::warnings::{Severity, Status, Warning};
 
 use super::checks::check;
-use super::{Facts, Instance, Observed};
+use super::{Facts, Instance, Observed, Unobserved};
 
 const NOW: Timestamp = Timestamp::constant(1_797_840_000, 0);
 
@@ -65,7 +65,7 @@ fn a_healthy_cluster_has_no_problems() {
 fn members_of_the_first_release_are_not_reported_as_down() {
     let mut facts = healthy();
     for name in ["node2", "node3"] {
-        facts.states.insert(name.to_owned(), Err("not found".to_owned()));
+        facts.states.insert(name.to_owned(), Err(Unobserved::FirstRelease));
     }
     let expected = ["node2", "node3"]
         .map(|name| format!("{name} runs an earlier release, which cannot be checked"));
@@ -75,14 +75,14 @@ fn members_of_the_first_release_are_not_reported_as_down() {
 #[test]
 fn members_that_are_down_are_named_with_their_instances() {
     let mut facts = healthy();
-    facts.states.insert("node3".to_owned(), Err("no response".to_owned()));
+    facts.states.insert("node3".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
     let instance = |name: &str, location: &str| {
         let (name, location) = (name.to_owned(), location.to_owned());
         Instance { name, location, ..Instance::default() }
     };
     facts.instances = vec![instance("web", "node3"), instance("db", "node1")];
     assert_eq!(problems(&facts), ["node3 does not respond: no response. Its instances: web"]);
-    facts.states.insert("node2".to_owned(), Err("no response".to_owned()));
+    facts.states.insert("node2".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
     assert_eq!(problems(&facts)[0], "The cluster has no majority: 1 of 3 voters respond");
 }
 
