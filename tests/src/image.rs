@@ -12,8 +12,8 @@ use anyhow::{Context, Result};
 
 use crate::{flavour, keep, program};
 
-const BUSYBOX: &str = include_str!("image.sh");
-const DEBIAN: &str = include_str!("debian.sh");
+const BUSYBOX: &str = include_str!("../scripts/image.sh");
+const DEBIAN: &str = include_str!("../scripts/debian.sh");
 /// The folder of images that take long to create. It outlives checkouts of the repository.
 const CACHE: &str = "/var/cache/lxd-demo";
 

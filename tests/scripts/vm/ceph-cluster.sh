@@ -44,7 +44,7 @@ ceph-mds --id a
 ceph auth get client.lxd >"$work/srv/lab.client.lxd.keyring"
 
 cp --sparse=always "$root/ceph-disk" "$work/disk"
-cp "$here/src/vm/ceph.sh" "$work/srv/host.sh"
+cp "$here/scripts/vm/ceph.sh" "$work/srv/host.sh"
 # The test runs one short program at a time, for which a second emulated processor only adds overhead.
 boot_connected -smp 1
 [ -e "$work/srv/ceph-passed" ]

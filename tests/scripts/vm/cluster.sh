@@ -13,7 +13,7 @@ lxc --quiet image import "$root"/busybox.{tar.xz,squashfs} --alias busybox
 lxc cluster add host | tail -n 1 >"$work/srv/token"
 
 cp --sparse=always "$root/disk" "$work/disk"
-cp "$here/src/vm/member.sh" "$work/srv/host.sh"
+cp "$here/scripts/vm/member.sh" "$work/srv/host.sh"
 for _ in first second; do boot_connected; done &
 timeout 600 sh -c 'until [ -e "$work/srv/joined" ]; do sleep 1; done'
 
