@@ -45,7 +45,8 @@ impl Api {
     #[must_use]
     pub fn socket(path: PathBuf) -> Self {
         let client = reqwest::Client::builder().unix_socket(path).timeout(LIMIT).no_proxy();
-        let client = client.build().expect("a client without TLS");
+        // Reading the certificates of the host would take longer than most requests.
+        let client = client.tls_certs_only([]).build().expect("a client without TLS");
         Self { upgrades: client.clone(), client, base: "http://lxd".to_owned() }
     }
 

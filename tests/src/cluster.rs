@@ -1,7 +1,5 @@
 //! Forms clusters as users do: with preseed files, tokens, `lxc` and `lxd init`.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
@@ -27,7 +25,10 @@ pub struct Cluster {
 impl Cluster {
     /// Starts a daemon on every host of the rack, bootstraps the first one and joins the others.
     pub fn form(rack: &Rack) -> Result<Self> {
-        let daemons = rack.hosts.iter().map(Daemon::start_ready).collect::<Result<Vec<_>>>()?;
+        let mut daemons = rack.hosts.iter().map(Daemon::start).collect::<Result<Vec<_>>>()?;
+        for (daemon, host) in daemons.iter_mut().zip(&rack.hosts) {
+            daemon.wait_ready(host)?;
+        }
         let (first, others) = rack.hosts.split_first().context("a cluster needs a host")?;
         bootstrap(first)?;
         for host in others {
@@ -167,7 +168,7 @@ pub fn wait_write(host: &Host, name: &str) -> Result<()> {
 
 /// Returns the index in the rack of the current leader, as seen by `host`.
 pub fn leader(rack: &Rack, host: &Host) -> Result<usize> {
-    wait_until("a leader is listed", Duration::from_secs(30), || {
+    wait_until("a leader is listed", LIMIT, || {
         let members = members(host).ok()?;
         let leads = |member: &&Value| {
             let roles = member["roles"].as_array();

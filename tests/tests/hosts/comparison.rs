@@ -1,7 +1,7 @@
 //! Runs the same commands with Debian's client and ours, against Debian's daemon and ours. The outputs must be equal,
 //! except for ids, dates, versions and the intended differences.
 
-use std::process::Command;
+use std::{process::Command, thread};
 
 use anyhow::{Result, ensure};
 use tests::{cluster::Cluster, flavour::Flavour, host::Host, rack::Rack};
@@ -391,13 +391,15 @@ const LINES: &[(Compare, &str)] = &[
 
 #[test]
 fn clients_and_daemons_print_the_same_as_debians() -> Result<()> {
-    let debian = Rack::new("comparison-debian", Flavour::Debian, 3)?;
-    let ours = Rack::new("comparison-ours", Flavour::under_test(), 3)?;
-    let (_debian_cluster, _our_cluster) = (Cluster::form(&debian)?, Cluster::form(&ours)?);
-    let expected = print(&debian.hosts[1], Flavour::Debian)?;
+    let clients = [Flavour::Debian, Flavour::under_test()];
+    let (expected, found) = thread::scope(|scope| {
+        let debian = scope.spawn(|| print_all(Flavour::Debian, &[Flavour::Debian]));
+        let found = print_all(Flavour::under_test(), &clients);
+        (debian.join().expect("no panic in a command"), found)
+    });
+    let expected = expected?.concat();
     let mut differences = Vec::new();
-    for client in [Flavour::Debian, Flavour::under_test()] {
-        let found = print(&ours.hosts[1], client)?;
+    for (client, found) in clients.into_iter().zip(found?) {
         for (((how, line), expected), found) in all().zip(&expected).zip(found) {
             let is_intended = matches!(how, Unless(text) if found.contains(text));
             if *expected != found && !is_intended {
@@ -414,8 +416,17 @@ fn clients_and_daemons_print_the_same_as_debians() -> Result<()> {
         differences.len(),
         differences.join("\n\n")
     );
-    debian.finish()?;
-    ours.finish()
+    Ok(())
+}
+
+/// Runs all commands with one client after the other, on a new cluster of these daemons.
+fn print_all(daemon: Flavour, clients: &[Flavour]) -> Result<Vec<Vec<String>>> {
+    let rack = Rack::new(&format!("comparison-{}", daemon.name()), daemon, 3)?;
+    let _cluster = Cluster::form(&rack)?;
+    let outputs = clients.iter().map(|client| print(&rack.hosts[1], *client));
+    let outputs = outputs.collect::<Result<_>>()?;
+    rack.finish()?;
+    Ok(outputs)
 }
 
 /// Returns all commands.

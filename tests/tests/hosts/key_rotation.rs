@@ -32,7 +32,7 @@ fn the_former_authority_is_rejected_and_clients_are_not_interrupted() -> Result<
     let mut daemons = Cluster::form(&rack)?.daemons;
     let [one, two, three] = &rack.hosts[..] else { anyhow::bail!("there are three") };
     let leader = cluster::leader(&rack, one)?;
-    let load = Load::start(&rack);
+    let load = Load::with_clients(&rack, 8);
     for member in [one, two] {
         let stolen = Stolen::from(three)?;
         let open = rack.hosts.iter().zip(1..).map(|(host, node)| stolen.connect(host, node));
