@@ -29,6 +29,16 @@ pub struct Cell {
     pub faults: Vec<Fault>,
 }
 
+/// The length of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Length {
+    /// The faults last for their [`Fault::duration`], under the full load.
+    Full,
+    /// A few clients send requests, and the faults end when each member of the majority has answered enough of
+    /// them. Such a run adapts to the speed of the machine.
+    UntilServed,
+}
+
 /// The result of a cell.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
@@ -55,18 +65,21 @@ impl Cell {
     ///
     /// # Errors
     /// Setup and injection failed, or the cluster did not recover.
-    pub fn run(&self, members: u8) -> Result<Row> {
+    pub fn run(&self, members: u8, length: Length) -> Result<Row> {
         let name = format!("{}-{members}", self.name.replace([' ', ',', '%'], "-"));
         let mut stage = Stage::form(&name, members, &self.faults)?;
         let before = growth::measure(&stage)?;
-        let load = Load::start(&stage.rack);
+        let load = match length {
+            Length::Full => Load::start(&stage.rack),
+            Length::UntilServed => Load::with_clients(&stage.rack, 8),
+        };
         let all_members = (0..stage.count()).collect();
         load.wait_for(&all_members, ANSWERS, Duration::ZERO)?;
         stage.find_leader()?;
         let impact = stage.impact(&self.faults);
         let majority = impact.majority(stage.count());
         let started = load.time();
-        self.inject_faults(&mut stage)?;
+        self.inject_faults(&mut stage, length, || load.wait_for(&majority, ANSWERS, load.time()))?;
         let ended = load.time();
         stage.wait_recovered()?;
         let recovered = load.time();
@@ -96,14 +109,22 @@ impl Cell {
         finish(stage, row, &events)
     }
 
-    /// Injects the faults, waits for their duration, and ends them in the same order.
-    fn inject_faults(&self, stage: &mut Stage) -> Result<()> {
+    /// Injects the faults, lets them last, and ends them in the same order.
+    fn inject_faults(
+        &self,
+        stage: &mut Stage,
+        length: Length,
+        wait_served: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
         let begin = Instant::now();
         for fault in &self.faults {
             stage.begin(*fault).with_context(|| format!("begin {fault:?}"))?;
         }
         let duration = self.faults.iter().map(|fault| fault.duration()).max().unwrap_or_default();
-        thread::sleep(duration.saturating_sub(begin.elapsed()));
+        match length {
+            Length::Full => thread::sleep(duration.saturating_sub(begin.elapsed())),
+            Length::UntilServed => wait_served()?,
+        }
         for fault in &self.faults {
             stage.end(*fault).with_context(|| format!("end {fault:?}"))?;
         }

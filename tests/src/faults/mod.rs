@@ -7,14 +7,16 @@ mod host;
 mod matrix;
 mod pressure;
 mod stage;
+mod times;
 mod verdict;
 
 use std::{collections::BTreeSet, time::Duration};
 
-pub use cell::{Cell, Row};
+pub use cell::{Cell, Length, Row};
 pub use matrix::matrix;
 pub use pressure::{Resource, raise_oom_score};
 pub use stage::Stage;
+pub use times::{TIME_LIMITS, TimeLimit};
 
 /// A member by its role when the fault begins. Followers are counted from the leader's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

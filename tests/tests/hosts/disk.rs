@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 use std::{
     fs,
     net::TcpListener,
-    path::PathBuf,
-    time::{Duration, Instant},
+    path::{Path, PathBuf},
+    process::Child,
+    time::Duration,
 };
 use tests::{
     api::Api,
@@ -17,7 +18,7 @@ use tests::{
     host::Host,
     program,
     rack::Rack,
-    wait::wait_until,
+    wait::{wait_until, wait_until_with_interval},
 };
 
 /// Mounts a small disk for the databases.
@@ -34,7 +35,7 @@ fn a_leader_with_a_full_disk_is_replaced_and_recovers() -> Result<()> {
     let (host, other) = (&rack.hosts[full], &rack.hosts[(full + 1) % 3]);
     host.sh("cat /dev/zero > /run/lxd/database/filler || true")?;
     let (api, mut count) = (Api::of(other), 0);
-    wait_until("the member reports its full disk", LIMIT, || {
+    wait_until_with_interval("the member reports its full disk", LIMIT, Duration::ZERO, || {
         count += 1;
         let profile = json!({"name": format!("p{count}"), "description": "x".repeat(10_000)});
         if let Err(error) = api.post("/1.0/profiles", &profile) {
@@ -183,8 +184,13 @@ fn replica(host: &Host) -> Result<PathBuf> {
     paths.find(name).context("a replica's directory")
 }
 
-/// Delays every fsync of a process.
-const SLOW: &str = "inject=fdatasync,fsync:delay_exit=500000";
+/// Starts strace, which delays every fsync of a daemon and writes it to `log`.
+fn delay_fsync(daemon: &Daemon, delay: Duration, log: &Path) -> Result<Child> {
+    let inject = format!("inject=fdatasync,fsync:delay_exit={}", delay.as_micros());
+    let mut strace = program::command("strace");
+    strace.args(["--quiet", "--follow-forks", "--trace=fdatasync,fsync", "-e", &inject, "-o"]);
+    strace.arg(log).args(["-p", &daemon.id().to_string()]).spawn().context("start strace")
+}
 
 #[test]
 fn a_leader_with_a_slow_disk_transfers_the_leadership_without_failed_requests() -> Result<()> {
@@ -193,35 +199,27 @@ fn a_leader_with_a_slow_disk_transfers_the_leadership_without_failed_requests() 
     wait_until("all members vote", LIMIT, || votes(&rack.hosts[0]))?;
     let slow = cluster::leader(&rack, &rack.hosts[0])?;
     let (other, third) = (&rack.hosts[(slow + 1) % 3], &rack.hosts[(slow + 2) % 3]);
-    let (process, log) = (cluster.daemons[slow].id().to_string(), rack.folder.join("strace"));
-    let mut strace = program::command("strace")
-        .args(["--quiet", "--follow-forks", "--trace=fdatasync,fsync", "-e", SLOW, "-o"])
-        .arg(&log)
-        .args(["-p", &process])
-        .spawn()
-        .context("start strace")?;
     let (api, mut count) = (Api::of(other), 0);
-    wait_until("another member leads", LIMIT, || {
+    let mut write = || {
         count += 1;
-        if let Err(error) = api.post("/1.0/profiles", &json!({"name": format!("p{count}")})) {
-            return Some(Err(error));
-        }
-        (cluster::leader(&rack, third).ok()? != slow).then_some(Ok(()))
-    })??;
-    // The slow disk now belongs to a follower.
-    let mut times = Vec::new();
-    for round in 0..15 {
-        let start = Instant::now();
-        api.post("/1.0/profiles", &json!({"name": format!("q{round}")}))?;
-        times.push(start.elapsed());
+        api.post("/1.0/profiles", &json!({"name": format!("p{count}")}))
+    };
+    // The leadership moves away from a slow disk. Afterwards, writes succeed even if that disk hangs.
+    for (name, delay) in [("slow", Duration::from_millis(500)), ("hanging", 10 * LIMIT)] {
+        let log = rack.folder.join(name);
+        let mut strace = delay_fsync(&cluster.daemons[slow], delay, &log)?;
+        wait_until("an fsync is delayed, and another member leads", LIMIT, || {
+            if let Err(error) = write() {
+                return Some(Err(error));
+            }
+            let is_delayed = fs::read_to_string(&log).ok()?.contains("DELAYED");
+            (is_delayed && cluster::leader(&rack, third).ok()? != slow).then_some(Ok(()))
+        })??;
+        (0..15).try_for_each(|_| write().map(drop))?;
+        ensure!(cluster::leader(&rack, third)? != slow, "the {name} member leads again");
+        strace.kill()?;
+        strace.wait()?;
     }
-    times.sort();
-    // A request that depends on the slow disk takes longer than one fsync.
-    ensure!(times[7] < Duration::from_millis(500), "{times:?}");
-    ensure!(fs::read_to_string(&log)?.contains("DELAYED"), "no fsync was slow");
-    ensure!(cluster::leader(&rack, third)? != slow, "the slow member leads again");
-    strace.kill()?;
-    strace.wait()?;
     cluster::wait_online(third, 3)?;
     wait_until("the slow disk has all changes", LIMIT, || cluster::check_tables(&rack).ok())?;
     rack.finish()

@@ -8,7 +8,7 @@ use tests::{
     api::Api,
     cluster::{self, Cluster},
     daemon::{self, Daemon, LIMIT},
-    faults::matrix,
+    faults::{Length, matrix},
     flavour::Flavour,
     host::Host,
     rack::Rack,
@@ -161,7 +161,7 @@ fn gauge(host: &Host, name: &str) -> Result<String> {
 /// Runs a cell of the fault matrix with three members.
 fn run_cell(cell: &str) -> Result<()> {
     let cell = matrix().into_iter().find(|one| one.name == cell).context("the cell is missing")?;
-    let row = cell.run(3)?;
+    let row = cell.run(3, Length::UntilServed)?;
     ensure!(row.violations.is_empty(), "{}", row.violations.join("\n"));
     ensure!(row.operations > 500, "too few requests: {row:?}");
     Ok(())

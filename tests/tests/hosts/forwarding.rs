@@ -1,7 +1,5 @@
 //! Requests that are forwarded to another member.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Context, Result, ensure};
 use futures::{SinkExt, StreamExt, channel::mpsc};
 use reqwest::{Body, Method};
@@ -14,10 +12,8 @@ use tests::{
     rack::Rack,
     wait::wait_until,
 };
+use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
-
-/// Limit of the time until a request fails because the owner is known to be offline.
-const FAST: Duration = Duration::from_secs(3);
 
 #[test]
 fn forwarded_requests_keep_the_permissions_of_the_caller() -> Result<()> {
@@ -107,11 +103,11 @@ async fn check_disconnect(client: &Api) -> Result<()> {
         seen["waiting"].as_u64().context("a number of requests")
     };
     let wait_for = async |count: u64| -> Result<()> {
-        let start = Instant::now();
-        while waiting().await? != count {
-            ensure!(start.elapsed() < LIMIT, "{} requests wait, not {count}", waiting().await?);
-        }
-        Ok(())
+        let reached = async {
+            while waiting().await? != count {}
+            anyhow::Ok(())
+        };
+        timeout(LIMIT, reached).await.with_context(|| format!("{count} requests do not wait"))?
     };
     let start = |method: Method| {
         tokio::spawn(client.request(method, "/internal/test/wait?target=node2").send())
@@ -127,15 +123,13 @@ async fn check_disconnect(client: &Api) -> Result<()> {
 }
 
 #[test]
-fn an_offline_owner_is_reported_quickly() -> Result<()> {
+fn an_offline_owner_is_reported_with_the_reason() -> Result<()> {
     let rack = Rack::new("forwarding-offline", Flavour::Ours, 3)?;
     let mut cluster = Cluster::form(&rack)?;
     let [first, second, _] = &rack.hosts[..] else { anyhow::bail!("there are three") };
     let (path, api) = ("/1.0?target=node2", Api::of(first));
     let error = || -> Result<Option<String>> {
-        let start = Instant::now();
         let reply = api.call(Method::GET, path, None)?;
-        ensure!(start.elapsed() < FAST, "{} after {:?}", reply.error(), start.elapsed());
         Ok((reply.status == 503).then(|| reply.error().to_owned()))
     };
     let expected =
@@ -149,9 +143,7 @@ fn an_offline_owner_is_reported_quickly() -> Result<()> {
 
     // The connections of earlier requests are still open when the host stops responding.
     rack.isolate(1)?;
-    let start = Instant::now();
-    let reply = api.call(Method::GET, path, None)?;
-    ensure!(reply.status == 503 && start.elapsed() < 2 * FAST, "{:?}", start.elapsed());
+    error()?.context("a silent host answers")?;
     let text = error()?.context("a silent host answers")?;
     ensure!(text == format!("{expected}it does not respond in time"), "{text}");
     rack.restore_links()?;

@@ -1,7 +1,6 @@
 //! Devices of running instances, changed from other members and through profiles.
 
 use anyhow::{Context, Result, ensure};
-use std::time::{Duration, Instant};
 use tests::{
     api::Api,
     cluster::Cluster,
@@ -105,16 +104,16 @@ fn root_disks_are_resized_and_throttled() -> Result<()> {
     let shown = host.lxc(&["config", "device", "get", "web", "root", "size"])?;
     ensure!(shown == "80MiB\n", "{shown}");
 
-    let read = || -> Result<Duration> {
-        let start = Instant::now();
-        in_web(host, "dd if=/var/file of=/dev/null bs=1M count=8 iflag=direct")?;
-        Ok(start.elapsed())
-    };
+    // The files of cgroup v1 and v2 list the limits by the number of the device.
+    let limits = format!(
+        r"find /sys/fs/cgroup -path '*/lxd.payload/*' \( -name blkio.throttle.read_bps_device -o -name io.max \) \
+        -exec grep -hw ^$(stat -c %Hr:%Lr {}) {{}} + 2>/dev/null || :",
+        disk.path
+    );
     set("limits.read=4MB")?;
-    let slow = read()?;
+    ensure!(host.sh(&limits)?.contains("4000000"), "the kernel has no limit");
     set("limits.read=")?;
-    let fast = read()?;
-    ensure!(slow > Duration::from_secs(1) && fast < slow / 2, "{slow:?} {fast:?}");
+    ensure!(!host.sh(&limits)?.contains("4000000"), "the limit remains");
 
     host.lxc(&["launch", "demo:busybox", "other"])?;
     let resize = ["config", "device", "override", "other", "root", "size=1GiB"];

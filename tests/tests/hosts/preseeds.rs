@@ -1,10 +1,7 @@
 //! Non-interactive `lxd init`: idempotent preseeds, `--dry-run`, contradictory preseeds, `--auto`, `--minimal`,
 //! `--dump` and `--wait`.
 
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use std::thread;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -192,9 +189,7 @@ fn a_join_waits_for_the_cluster_with_wait() -> Result<()> {
     let _daemon = Daemon::start_ready(joiner)?;
     let preseed = cluster::join_preseed(&joiner.endpoint(), &cluster::token(first, "node2")?);
     rack.isolate(0)?;
-    let start = Instant::now();
     let error = fails(joiner, &["init", "--preseed", "--wait", "2"], &preseed)?;
-    ensure!(start.elapsed() < Duration::from_secs(4), "failed after {:?}", start.elapsed());
     let notice = "Waiting for a response from 10.0.0.1:8443\nError: Failed to join cluster: ";
     ensure!(error.starts_with(notice), "{error}");
     rack.restore_links()?;

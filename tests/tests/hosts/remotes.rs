@@ -1,7 +1,5 @@
 //! Remotes and trust with our client and Debian's, which share their configuration directory.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Context, Result, ensure};
 use tests::{
     cluster::{self, Cluster},
@@ -166,7 +164,8 @@ fn a_remote_works_without_the_member_that_it_was_added_with() -> Result<()> {
     let add = ["remote", "add", "c", &address, "--accept-certificate", "--password", PASSWORD];
     must(user, Flavour::Ours, &add)?;
     let list = ["cluster", "list", "c:", "-f", "csv"];
-    let (before, ..) = fastest(user, &list)?;
+    must(user, Flavour::Ours, &list)?;
+    rack.hosts[0].lxc(&["config", "set", "cluster.offline_threshold=11"])?;
 
     rack.isolate(0)?;
     let other = &rack.hosts[1];
@@ -176,11 +175,10 @@ fn a_remote_works_without_the_member_that_it_was_added_with() -> Result<()> {
             .any(|line| line.starts_with("node1,") && line.contains("OFFLINE"))
             .then_some(())
     })?;
-    let (after, listed, stderr) = fastest(user, &list)?;
+    let (listed, stderr) = run_three_times(user, &list)?;
     ensure!(listed.lines().count() == 3, "{listed}{stderr}");
     let notice = "10.0.0.1:8443 cannot be reached; using 10.0.0.";
     ensure!(stderr.starts_with(notice) && stderr.lines().count() == 1, "{stderr}");
-    ensure!(after < before + Duration::from_secs(1), "{after:?}, and {before:?} before");
     let created = must(user, Flavour::Ours, &["profile", "create", "c:p"])?;
     ensure!(created == "Profile p created\n", "{created}");
     // Member-specific changes must not reach another member.
@@ -200,18 +198,16 @@ fn a_remote_works_without_the_member_that_it_was_added_with() -> Result<()> {
     rack.finish()
 }
 
-/// Returns the shortest duration of three successful runs of our client, with the last stdout and the whole stderr.
-fn fastest(host: &Host, arguments: &[&str]) -> Result<(Duration, String, String)> {
-    let (mut shortest, mut last, mut errors) = (Duration::MAX, String::new(), String::new());
+/// Returns the last stdout and the whole stderr of three successful runs of our client.
+fn run_three_times(host: &Host, arguments: &[&str]) -> Result<(String, String)> {
+    let (mut last, mut errors) = (String::new(), String::new());
     for _ in 0..3 {
-        let start = Instant::now();
         let (code, stdout, stderr) = run(host, Flavour::Ours, arguments, "")?;
-        shortest = shortest.min(start.elapsed());
         ensure!(code == 0, "{arguments:?} ended with {code}: {stdout}{stderr}");
         last = stdout;
         errors.push_str(&stderr);
     }
-    Ok((shortest, last, errors))
+    Ok((last, errors))
 }
 
 /// Forms a cluster of one member.

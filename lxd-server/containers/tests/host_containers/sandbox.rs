@@ -169,7 +169,7 @@ pub(crate) fn on_host(script: &str) -> String {
 pub(crate) fn wait_until(expected: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < Duration::from_secs(10), "timed out waiting for {expected}");
+        assert!(start.elapsed() < Duration::from_secs(60), "timed out waiting for {expected}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

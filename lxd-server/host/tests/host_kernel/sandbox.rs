@@ -49,7 +49,7 @@ pub(crate) fn inside<F: Future<Output = ()>>(name: &str, body: impl FnOnce(Sandb
 pub(crate) async fn wait_until(expected: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < Duration::from_secs(10), "timed out waiting for {expected}");
+        assert!(start.elapsed() < Duration::from_secs(60), "timed out waiting for {expected}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

@@ -1,27 +1,32 @@
 //! Tests of closed members and cut links, and of the errors that callers receive.
 
 use crate::cluster::{Cluster, Members, add, get, within};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use replicated_sqlite::{Error, Options};
 use std::time::{Duration, Instant};
 
-/// The last responses may arrive a little before the cut.
-const SLACK: Duration = Duration::from_secs(1);
-
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_fail_quickly_without_a_majority() {
+async fn requests_fail_without_a_majority() {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let leader = cluster.leader().await;
     let other = (1..=3).find(|id| *id != leader).unwrap();
     let third = (1..=3).find(|id| *id != leader && *id != other).unwrap();
-    let lost = Instant::now();
+    let before = Instant::now();
+    for db in [leader, other].map(|id| cluster.db(id)) {
+        within(async {
+            while db.status().current < Some(before) {
+                db.read(|tx| get(tx, "a")).await.unwrap();
+            }
+        })
+        .await;
+    }
     cluster.close(third).await;
     cluster.wire.cut(leader, other);
-    let begun = Instant::now();
     for id in [leader, other] {
         let db = cluster.db(id);
         let result = within(db.write(|tx| add(tx, "a", 1))).await;
         assert!(matches!(result, Err(Error::Unavailable { .. })), "{result:?}");
-        assert!(begun.elapsed() < Duration::from_secs(2), "member {id}: {:?}", begun.elapsed());
     }
     let begun = Instant::now();
     for id in [leader, other] {
@@ -35,13 +40,12 @@ async fn requests_fail_quickly_without_a_majority() {
         assert!(matches!(read, Err(Error::Unavailable { .. })), "{read:?}");
         let status = db.status();
         assert!(!status.quorum && status.peers.values().all(|peer| !peer.connected), "{status:?}");
-        // It knows the age of its data, which is about that of the silence.
-        let age = status.current.expect("the member had a leader").elapsed();
-        assert!(age > Duration::from_secs(1) && age < lost.elapsed() + SLACK, "{age:?}");
+        // It knows that its data is from the time when the majority was lost.
+        let current = status.current.expect("the member had a leader");
+        assert!((before..begun).contains(&current), "{before:?} {current:?} {begun:?}");
         // Local reads need no majority.
         assert_eq!(db.read_local(|tx| get(tx, "b")).await.unwrap(), None);
     }
-    assert!(begun.elapsed() < Duration::from_millis(200), "{:?}", begun.elapsed());
     cluster.wire.restore_links();
     for id in [leader, other] {
         let db = cluster.db(id);
@@ -107,8 +111,9 @@ async fn counters_add_up_despite_closed_members_and_cut_links() {
     let begun = Instant::now();
     let clients: Vec<_> =
         (0..8).map(|client| tokio::spawn(count(client, begun, cluster.shared()))).collect();
+    let mut rng = StdRng::seed_from_u64(8);
     while begun.elapsed() < SPAN {
-        inject_faults(&mut cluster).await;
+        inject_faults(&mut cluster, &mut rng).await;
     }
     let mut all = Tally::default();
     for client in clients {
@@ -129,14 +134,14 @@ async fn counters_add_up_despite_closed_members_and_cut_links() {
 /// Increments shared counters and an own one at random members.
 async fn count(client: u64, begun: Instant, members: Members) -> Tally {
     let mut tally = Tally::default();
-    let own = format!("own{client}");
+    let (own, mut rng) = (format!("own{client}"), StdRng::seed_from_u64(client));
     while begun.elapsed() < SPAN {
-        let id = 1 + rand::random::<u64>() % 3;
+        let id: u64 = rng.random_range(1..=3);
         let Some(db) = members.borrow().get(&id).cloned() else {
             tokio::task::yield_now().await;
             continue;
         };
-        let name = if rand::random_bool(0.3) { &own } else { "shared" };
+        let name = if rng.random_bool(0.3) { &own } else { "shared" };
         let write = db.write(|tx| {
             add(tx, "total", 1)?;
             add(tx, name, 1)
@@ -154,16 +159,16 @@ async fn count(client: u64, begun: Instant, members: Members) -> Tally {
 }
 
 /// Restarts a member, or cuts a link for some time.
-async fn inject_faults(cluster: &mut Cluster) {
-    let (id, other) = (1 + rand::random::<u64>() % 3, 1 + rand::random::<u64>() % 3);
+async fn inject_faults(cluster: &mut Cluster, rng: &mut StdRng) {
+    let (id, other) = (rng.random_range(1..=3), rng.random_range(1..=3));
     if id == other {
         cluster.close(id).await;
         cluster.open(id).await;
     } else {
         cluster.wire.cut(id, other);
-        tokio::time::sleep(Duration::from_millis(rand::random::<u64>() % 1500)).await;
+        tokio::time::sleep(Duration::from_millis(rng.random_range(0..1500))).await;
     }
     cluster.wire.restore_links();
     // A pause, so that some writes succeed.
-    tokio::time::sleep(Duration::from_millis(rand::random::<u64>() % 500)).await;
+    tokio::time::sleep(Duration::from_millis(rng.random_range(0..500))).await;
 }

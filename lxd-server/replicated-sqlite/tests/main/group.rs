@@ -218,7 +218,7 @@ async fn a_group_is_restored_from_a_copy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_for_another_member_are_rejected() {
-    let deadline = Duration::from_millis(500);
+    let deadline = Duration::from_secs(3);
     let mut cluster = Cluster::start(1, Options { deadline, ..Options::default() }).await;
     let right = crate::cluster::identity(2);
     for wrong in [

@@ -1,10 +1,10 @@
-//! Runs the fault matrix and prints its results as a table.
+//! Runs the fault matrix, prints its results as a table, and checks the limits of time.
 
 use std::{fmt::Write, fs, path::PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use tests::faults::{Cell, Row, matrix};
+use tests::faults::{Cell, Length, Row, TIME_LIMITS, matrix};
 
 /// Inject faults into clusters under load and check the guarantees
 #[derive(Parser)]
@@ -12,7 +12,7 @@ struct Arguments {
     /// Run only clusters of this size: 3 or 5
     #[arg(long)]
     members: Option<u8>,
-    /// Run only cells whose name contains this text
+    /// Run only cells and limits of time whose name contains this text
     #[arg(long)]
     only: Option<String>,
     /// Also write the table to this file
@@ -30,17 +30,16 @@ struct Arguments {
 )]
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    let chosen = |cell: &Cell| match &arguments.only {
-        Some(text) => cell.name.contains(text.as_str()),
-        None => true,
-    };
-    let cells: Vec<_> = matrix().into_iter().filter(chosen).collect();
-    ensure!(!cells.is_empty(), "no cell has a name with this text");
+    let chosen = |name: &str| name.contains(arguments.only.as_deref().unwrap_or_default());
+    let cells: Vec<_> = matrix().into_iter().filter(|cell| chosen(cell.name)).collect();
+    let limits: Vec<_> = TIME_LIMITS.into_iter().filter(|limit| chosen(limit.name)).collect();
+    ensure!(!cells.is_empty() || !limits.is_empty(), "no name contains this text");
     let mut rows = Vec::new();
     for members in arguments.members.map_or_else(|| vec![3, 5], |members| vec![members]) {
         for cell in &cells {
             eprintln!("{}, {members} members", cell.name);
-            let row = cell.run(members).unwrap_or_else(|error| failed(cell, members, &error));
+            let row = cell.run(members, Length::Full);
+            let row = row.unwrap_or_else(|error| failed(cell, members, &error));
             row.violations.iter().for_each(|violation| eprintln!("  {violation}"));
             rows.push(row);
             save(&arguments, &rows)?;
@@ -49,7 +48,17 @@ fn main() -> Result<()> {
     println!("{}", markdown(&rows));
     let failed_cells = rows.iter().filter(|row| !row.violations.is_empty()).count();
     println!("{} of {} cells hold", rows.len() - failed_cells, rows.len());
-    ensure!(failed_cells == 0, "{failed_cells} of {} cells failed", rows.len());
+    let mut missed = 0;
+    for limit in limits {
+        match (limit.check)() {
+            Ok(()) => println!("{}: holds", limit.name),
+            Err(error) => {
+                println!("{}: **fails**: {error:#}", limit.name);
+                missed += 1;
+            }
+        }
+    }
+    ensure!(failed_cells + missed == 0, "{failed_cells} cells and {missed} limits of time failed");
     Ok(())
 }
 
