@@ -6,12 +6,10 @@ use crate::simulation::world::World;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 
-/// Number of fixed seeds, which every run includes.
+/// Number of seeds that the tests run. `tests/seeds` runs new ones.
 const FIXED: u64 = 228;
 /// Number of tests that share them.
 const SHARES: u64 = 4;
-/// Number of new seeds, which are different in every run.
-const NEW: u64 = 76;
 /// The test that runs a simulation when SIMULATION_SEED is set.
 const ONE: &str = "simulation::tests::a_seed_replays_exactly";
 
@@ -33,16 +31,6 @@ fn fixed_seeds_third_quarter() {
 #[test]
 fn fixed_seeds_fourth_quarter() {
     share(3);
-}
-
-#[test]
-fn new_seeds() {
-    // A run with START or SEEDS repeats or extends the others.
-    if variable("START").is_none() && variable("SEEDS").is_none() {
-        let start = u64::from(rand::random::<u32>()) * NEW;
-        eprintln!("New seeds, to be repeated with START={start} SEEDS={NEW}");
-        run("new seeds", start..start + NEW);
-    }
 }
 
 #[test]
