@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use base::id::InstanceId;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -110,7 +111,7 @@ fn filtered(config: Map) -> Instance {
     });
     let hwaddr = ("volatile.eth0.hwaddr".to_owned(), "00:16:3e:00:00:02".to_owned());
     Instance {
-        id: 1,
+        id: InstanceId::new(1),
         name: "web".to_owned(),
         architecture: "x86_64",
         ephemeral: false,

@@ -11,6 +11,7 @@ pub(super) use backups::{send_backup, send_file};
 use axum::extract::{FromRequest, Request, State};
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use base::id::{InstanceId, VolumeId};
 use shared_api::instances::{
     InstanceExecPost, InstanceFull, InstancePost, InstancePut, InstanceState, InstanceStatePut,
     InstancesPost, InstancesPut,
@@ -232,7 +233,7 @@ async fn states(
     _: Member,
     State(ctx): State<Context>,
     query: Query,
-) -> Result<Sync<HashMap<i64, HostState>>> {
+) -> Result<Sync<HashMap<InstanceId, HostState>>> {
     instances::here(&ctx, query.get("recursion") == Some("2")).await.map(Sync)
 }
 
@@ -240,7 +241,7 @@ async fn states(
 async fn has_subvolumes(
     _: Member,
     State(ctx): State<Context>,
-    Path(id): Path<i64>,
+    Path(id): Path<VolumeId>,
 ) -> Result<Sync<bool>> {
     instances::has_subvolumes(&ctx, id).await.map(Sync)
 }
@@ -249,7 +250,7 @@ async fn has_subvolumes(
 async fn send_data(
     _: Member,
     State(ctx): State<Context>,
-    Path(id): Path<i64>,
+    Path(id): Path<VolumeId>,
     Body(request): Body<DataRequest>,
 ) -> Result<Empty> {
     instances::send_data(&ctx, id, request).await.map(|()| Empty)
@@ -259,7 +260,7 @@ async fn send_data(
 async fn receive_instance(
     _: Member,
     State(ctx): State<Context>,
-    Path(id): Path<i64>,
+    Path(id): Path<InstanceId>,
     Body(request): Body<Move>,
 ) -> Result<Accepted> {
     instances::receive_instance(&ctx, id, request).map(Accepted)

@@ -9,6 +9,7 @@ use crate::db::tables::references::{self, Reference, User};
 use crate::db::tables::{self, profiles};
 use crate::db::{Database, Tx, new_id};
 use crate::error::{Error, Kind, Result};
+use base::id::ProjectId;
 use serde::Deserialize;
 use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::{self, Changes};
@@ -371,7 +372,7 @@ pub fn check_networks(tx: &mut Tx<'_>, devices: &Devices) -> Result<()> {
     Ok(())
 }
 
-fn find(tx: &mut Tx<'_>, project: i64, name: &str) -> Result<profiles::Profile> {
+fn find(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<profiles::Profile> {
     let profile = profiles::by_name(tx, project, name)?;
     profile.ok_or_else(|| Error::not_found("Profile not found"))
 }

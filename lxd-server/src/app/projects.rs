@@ -11,6 +11,7 @@ use crate::db::tables::{objects, profiles, projects};
 use crate::db::{Database, Tx, new_id};
 use crate::error::{Error, Result};
 use crate::operations::Task;
+use base::id::ProjectId;
 use shared_api::config::Map;
 use shared_api::config::project::{FEATURES, INITIAL, PROFILES, has, is_restricted, validate};
 use shared_api::name::ProjectName;
@@ -69,7 +70,7 @@ pub async fn state(db: &Database, name: &str) -> Result<ProjectState> {
 pub async fn create(db: &Database, request: ProjectsPost) -> Result<()> {
     let request = checked(request)?;
     let ProjectsPost { config, description, name } = request;
-    let new = &projects::Project { id: new_id(), name, description, config };
+    let new = &projects::Project { id: ProjectId::random(), name, description, config };
     let profile = new_id();
     db.write("create", |tx| {
         projects::insert(tx, new).map_err(|error| {
@@ -285,12 +286,12 @@ fn create_default_profile(tx: &mut Tx<'_>, project: &projects::Project, id: i64)
     profiles::insert(tx, project.id, id, &profile)
 }
 
-fn is_empty(tx: &mut Tx<'_>, project: i64) -> Result<bool> {
+fn is_empty(tx: &mut Tx<'_>, project: ProjectId) -> Result<bool> {
     let names = profiles::names(tx, project)?;
     Ok(names.iter().all(|name| name == DEFAULT) && !projects::has_data(tx, project)?)
 }
 
-fn id(tx: &mut Tx<'_>, name: &str) -> Result<i64> {
+fn id(tx: &mut Tx<'_>, name: &str) -> Result<ProjectId> {
     projects::id(tx, name)?.ok_or_else(|| loading(not_found(), name))
 }
 

@@ -11,6 +11,7 @@ use crate::db::tables::warnings::{self, Condition};
 use crate::db::tables::{images, instances};
 use crate::error::{self, Error, Result};
 use crate::host::instance;
+use base::id::InstanceId;
 use jiff::ToSpan;
 use shared_api::warnings::{Severity, Status, Warning};
 use shared_api::{health, paths};
@@ -42,7 +43,7 @@ struct Found {
     /// The problems of pools and networks, by the URL of their collection. Each has the URL of the object and a message.
     objects: BTreeMap<&'static str, Vec<(String, String)>>,
     /// The reasons why instances did not start with the host, by their ids.
-    starts: BTreeMap<i64, String>,
+    starts: BTreeMap<InstanceId, String>,
 }
 
 impl Problems {
@@ -59,7 +60,7 @@ impl Problems {
     }
 
     /// Records that an instance did not start with the host.
-    pub fn add_start(&self, instance: i64, reason: String) {
+    pub fn add_start(&self, instance: InstanceId, reason: String) {
         self.found().starts.insert(instance, reason);
     }
 

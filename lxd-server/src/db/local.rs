@@ -4,6 +4,7 @@
 use crate::clock;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::jobs::FormerJoin;
+use base::id::InstanceId;
 use replicated_sqlite::{Connection, OpenOptions, Tx};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -120,7 +121,7 @@ impl Local {
     }
 
     /// Returns whether an instance of this host should run when the host starts.
-    pub async fn is_running(&self, id: i64) -> Result<bool> {
+    pub async fn is_running(&self, id: InstanceId) -> Result<bool> {
         let one = sqlx::query_scalar("SELECT running FROM instances WHERE id = ?").bind(id);
         let one = |tx: &mut Tx<'_>| tx.fetch_optional(one);
         let running: Option<bool> = self.run("read the state of an instance", one).await?;
@@ -128,7 +129,7 @@ impl Local {
     }
 
     /// Records whether an instance of this host should run when the host starts. A start is recorded with its time.
-    pub async fn set_running(&self, id: i64, running: bool) -> Result<()> {
+    pub async fn set_running(&self, id: InstanceId, running: bool) -> Result<()> {
         let write =
             "INSERT INTO instances (id, running, last_used) VALUES (?1, ?2, ?3) ON CONFLICT (id)
             DO UPDATE SET running = ?2, last_used = CASE ?2 WHEN 1 THEN ?3 ELSE last_used END";
@@ -137,7 +138,7 @@ impl Local {
     }
 
     /// Records when an instance that has moved to this host was started last.
-    pub async fn set_last_used(&self, id: i64, last_used: &str) -> Result<()> {
+    pub async fn set_last_used(&self, id: InstanceId, last_used: &str) -> Result<()> {
         let write =
             "INSERT INTO instances (id, running, last_used) VALUES (?1, 0, ?2) ON CONFLICT (id)
             DO UPDATE SET last_used = ?2";
@@ -146,15 +147,15 @@ impl Local {
     }
 
     /// Returns the times at which the instances of this host were started last, by id.
-    pub async fn last_used(&self) -> Result<BTreeMap<i64, String>> {
+    pub async fn last_used(&self) -> Result<BTreeMap<InstanceId, String>> {
         let all = sqlx::query_as("SELECT id, last_used FROM instances");
         let all = |tx: &mut Tx<'_>| tx.fetch_all(all);
-        let rows: Vec<(i64, String)> = self.run("read the use of instances", all).await?;
+        let rows: Vec<(InstanceId, String)> = self.run("read the use of instances", all).await?;
         Ok(rows.into_iter().collect())
     }
 
     /// Deletes the record of an instance.
-    pub async fn forget_instance(&self, id: i64) -> Result<()> {
+    pub async fn forget_instance(&self, id: InstanceId) -> Result<()> {
         let delete = sqlx::query("DELETE FROM instances WHERE id = ?").bind(id);
         self.run("delete the state of an instance", |tx| tx.execute(delete).map(drop)).await
     }

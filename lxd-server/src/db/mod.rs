@@ -284,9 +284,9 @@ fn restore<T: 'static>(result: Erased) -> T {
     *result.downcast().expect("the closure returned this type")
 }
 
-/// Returns a random id for a new row. It is below 2^53, so that JavaScript clients can represent it exactly.
+/// Returns a random id for a new row of a kind that has no type in [`base::id`].
 pub fn new_id() -> i64 {
-    rand::random_range(1..1 << 53)
+    base::id::random()
 }
 
 impl From<replicated_sqlite::Error> for Error {

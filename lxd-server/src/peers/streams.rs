@@ -8,6 +8,7 @@ use super::reconnect;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::limits::{self, TRANSFER_WINDOW_BYTES};
+use base::id::TemporaryId;
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
@@ -35,11 +36,11 @@ type Connection = (u64, DuplexStream);
 
 /// The streams that this member sends, by id.
 #[derive(Default)]
-pub struct Streams(Mutex<HashMap<i64, mpsc::Sender<Connection>>>);
+pub struct Streams(Mutex<HashMap<TemporaryId, mpsc::Sender<Connection>>>);
 
 impl Streams {
     /// Returns the data of a stream after `offset` bytes. The previous connection ends.
-    pub async fn connect(&self, id: i64, offset: u64) -> Result<DuplexStream> {
+    pub async fn connect(&self, id: TemporaryId, offset: u64) -> Result<DuplexStream> {
         let ended = || Error::not_found("The sending member has cancelled the transfer");
         let stream = self.lock().get(&id).cloned().ok_or_else(ended)?;
         let (from, to) = tokio::io::duplex(CHUNK_BYTES);
@@ -48,11 +49,11 @@ impl Streams {
     }
 
     /// Ends a stream, complete or not.
-    pub fn close(&self, id: i64) {
+    pub fn close(&self, id: TemporaryId) {
         self.lock().remove(&id);
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<i64, mpsc::Sender<Connection>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<TemporaryId, mpsc::Sender<Connection>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -61,7 +62,7 @@ impl Streams {
 pub fn offer(
     ctx: &Context,
     receiver: OtherMember,
-    id: i64,
+    id: TemporaryId,
     data: impl AsyncRead + Send + Unpin + 'static,
 ) {
     let (sender, mut connections) = mpsc::channel(1);
@@ -95,9 +96,9 @@ pub fn offer(
 pub fn receive(
     ctx: &Context,
     sender: &OtherMember,
-    id: i64,
+    id: TemporaryId,
 ) -> impl AsyncRead + Send + Unpin + use<> {
-    let (ctx, sender, path) = (ctx.clone(), sender.clone(), paths::internal_stream(id));
+    let (ctx, sender, path) = (ctx.clone(), sender.clone(), paths::internal_stream(id.get()));
     let receiver = Receiver { ctx, sender, path, offset: 0, connection: None };
     let chunks = stream::try_unfold(receiver, |mut receiver| async {
         let chunk = receiver.next().await.map_err(|error| io::Error::other(error.message))?;

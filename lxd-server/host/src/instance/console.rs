@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use base::id::InstanceId;
 use containers::{Console, Container, Terminal, resize_terminal};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -15,7 +16,7 @@ use crate::programs::Program;
 
 /// The sessions on consoles, by instance. A console has one at a time, and a new one ends the present one.
 #[derive(Clone, Default)]
-pub struct Consoles(Arc<Mutex<HashMap<i64, Session>>>);
+pub struct Consoles(Arc<Mutex<HashMap<InstanceId, Session>>>);
 
 struct Session {
     stop: CancellationToken,
@@ -30,7 +31,7 @@ pub struct Turn {
 
 impl Consoles {
     /// Ends the present session of an instance and begins another one.
-    pub async fn begin(&self, id: i64) -> Turn {
+    pub async fn begin(&self, id: InstanceId) -> Turn {
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
         let new = Session { stop: stop.clone(), ended: ended.clone() };
         let turn = Turn { stop, _ended: ended.drop_guard() };

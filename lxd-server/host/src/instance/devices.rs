@@ -1,5 +1,6 @@
 //! The devices of containers.
 
+use base::id::InstanceId;
 use containers::{Device, Disk, Link, Nic, Node, Routes};
 use ipnet::IpNet;
 use nix::sys::stat::{major, minor};
@@ -189,7 +190,7 @@ fn is_required(device: &Map) -> bool {
 }
 
 /// Returns the name of an interface on the host. It is the same at every start.
-fn host_name(id: i64, device: &str) -> String {
+fn host_name(id: InstanceId, device: &str) -> String {
     let hash = Sha256::digest(format!("{id} {device}"));
     format!("veth{}", hash[..4].iter().map(|byte| format!("{byte:02x}")).collect::<String>())
 }

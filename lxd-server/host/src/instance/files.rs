@@ -9,6 +9,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use base::id::InstanceId;
 use containers::{
     Container, FILE_FRAME_BYTES, FileAnswer, FileError, FileInfo, FileRequest, FileTree,
 };
@@ -26,9 +27,9 @@ use base::limits;
 /// The helpers that are waiting for requests, by instance, and SFTP sessions.
 #[derive(Clone)]
 pub struct Files {
-    idle: Arc<Mutex<HashMap<i64, Vec<Idle>>>>,
+    idle: Arc<Mutex<HashMap<InstanceId, Vec<Idle>>>>,
     /// Receives the ids of instances whose SFTP sessions have to end.
-    closed: broadcast::Sender<i64>,
+    closed: broadcast::Sender<InstanceId>,
 }
 
 /// Ids of closed instances that a session may not have seen yet. If there are more, it ends.
@@ -51,14 +52,14 @@ struct Helper {
 pub struct Session {
     helper: Helper,
     files: Files,
-    id: i64,
+    id: InstanceId,
 }
 
 /// An SFTP session.
 pub struct Sftp {
-    id: i64,
+    id: InstanceId,
     tree: FileTree,
-    closed: broadcast::Receiver<i64>,
+    closed: broadcast::Receiver<InstanceId>,
 }
 
 /// Returns the files of an instance: those that its container sees, or else those of its volume.
@@ -73,7 +74,7 @@ pub fn tree(container: &Container, volume: &Path) -> io::Result<FileTree> {
 
 impl Files {
     /// Returns a helper for the files of an instance.
-    pub fn open(&self, id: i64, tree: FileTree) -> io::Result<Session> {
+    pub fn open(&self, id: InstanceId, tree: FileTree) -> io::Result<Session> {
         let helper = match self.take(id, &tree) {
             Some(helper) => helper,
             None => Helper::start(tree)?,
@@ -82,12 +83,12 @@ impl Files {
     }
 
     /// Returns an SFTP session for the files of an instance.
-    pub fn open_sftp(&self, id: i64, tree: FileTree) -> Sftp {
+    pub fn open_sftp(&self, id: InstanceId, tree: FileTree) -> Sftp {
         Sftp { id, tree, closed: self.closed.subscribe() }
     }
 
     /// Ends the waiting helpers and the SFTP sessions of an instance, which keep its volume in use.
-    pub async fn close(&self, id: i64) {
+    pub async fn close(&self, id: InstanceId) {
         // Fails if there are no sessions.
         let _ = self.closed.send(id);
         let idle = self.lock().get_mut(&id).map(std::mem::take).unwrap_or_default();
@@ -97,7 +98,7 @@ impl Files {
         }
     }
 
-    fn take(&self, id: i64, tree: &FileTree) -> Option<Helper> {
+    fn take(&self, id: InstanceId, tree: &FileTree) -> Option<Helper> {
         let mut all = self.lock();
         let idle = all.get_mut(&id)?;
         // The container may have been started or stopped since then.
@@ -105,7 +106,7 @@ impl Files {
         idle.pop().map(|one| one.helper)
     }
 
-    fn keep(&self, id: i64, helper: Helper) {
+    fn keep(&self, id: InstanceId, helper: Helper) {
         let mut all = self.lock();
         if all.is_empty() {
             tokio::spawn(self.clone().expire());
@@ -128,7 +129,7 @@ impl Files {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<i64, Vec<Idle>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<InstanceId, Vec<Idle>>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

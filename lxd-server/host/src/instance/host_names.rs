@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use base::id::InstanceId;
 use containers::{Container, Device, Devices};
 
 use super::{Error, Instance, devices};
 
 /// The id of the instance that has each name. A restarted daemon fills it when it resumes its containers.
-static OWNERS: Mutex<BTreeMap<String, i64>> = Mutex::new(BTreeMap::new());
+static OWNERS: Mutex<BTreeMap<String, InstanceId>> = Mutex::new(BTreeMap::new());
 
 /// Reserves the names of the interfaces of an instance, in addition to those that it has.
 ///
@@ -40,7 +41,7 @@ pub fn reserve(container: &Container, instance: &Instance) -> Result<(), Error> 
 }
 
 /// Releases the names of an instance whose rules have been removed or replaced, except those of its running container.
-pub fn release(container: &Container, id: i64) {
+pub fn release(container: &Container, id: InstanceId) {
     let attached = container.running().map(|_| container.devices()).unwrap_or_default();
     let is_attached = |name: &str| names(&attached).any(|(_, attached)| attached == name);
     owners().retain(|name, owner| *owner != id || is_attached(name));
@@ -48,7 +49,7 @@ pub fn release(container: &Container, id: i64) {
 
 /// Waits until the kernel has removed the interfaces of a stopped container, which it does in the background if the
 /// monitor was killed.
-pub async fn wait_for_removal(container: &Container, id: i64) {
+pub async fn wait_for_removal(container: &Container, id: InstanceId) {
     let recorded = container.devices();
     let is_free = |name: &&str| owners().get(*name).is_none_or(|owner| *owner == id);
     let left: Vec<_> =
@@ -67,6 +68,6 @@ fn names(devices: &Devices) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-fn owners() -> MutexGuard<'static, BTreeMap<String, i64>> {
+fn owners() -> MutexGuard<'static, BTreeMap<String, InstanceId>> {
     OWNERS.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,5 +1,6 @@
 //! The limits of containers.
 
+use base::id::InstanceId;
 use containers::{DiskLimit, Limits};
 use nix::sys::stat::{major, minor};
 use shared_api::config::device::{Rate, get, parse_rate};
@@ -72,7 +73,7 @@ fn block_device(path: &Path) -> Option<(u32, u32)> {
 }
 
 /// Returns the limits that the configuration of an instance sets.
-fn of(id: i64, config: &Map) -> Limits {
+fn of(id: InstanceId, config: &Map) -> Limits {
     let get = |key: &str| config.get(key).map(String::as_str).filter(|value| !value.is_empty());
     let memory = get("limits.memory").and_then(|value| value.parse::<Memory>().ok());
     let memory = memory.map(|memory| memory.bytes(facts::system().total_ram));
@@ -106,9 +107,9 @@ fn of(id: i64, config: &Map) -> Limits {
 }
 
 /// Returns the CPUs to use: a given set, or as many as wanted. The id of the instance spreads them over the host.
-fn cpus(id: i64, wanted: &Cpus) -> String {
+fn cpus(id: InstanceId, wanted: &Cpus) -> String {
     let all = std::thread::available_parallelism().map_or(1, NonZero::get) as u64;
-    let first = id.unsigned_abs() % all;
+    let first = id.get().unsigned_abs() % all;
     let chosen: Vec<String> = match wanted {
         Cpus::Count(count) => {
             (0..(*count).clamp(1, all)).map(|next| ((first + next) % all).to_string()).collect()
@@ -158,7 +159,7 @@ mod tests {
     fn values_are_those_of_lxd() {
         let limits = |pairs: &[(&str, &str)]| {
             let config = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-            of(0, &config.collect())
+            of(InstanceId::new(0), &config.collect())
         };
         let memory = limits(&[("limits.memory", "100MB")]);
         assert_eq!((memory.memory, memory.memory_soft), (Some(100_000_000), Some(90_000_000)));

@@ -29,6 +29,7 @@ pub use running::{RunningContainer, running_containers};
 pub use templates::apply as apply_templates;
 pub use trial::check;
 
+use base::id::InstanceId;
 use containers::{IdKind, Setting, Spec};
 use shared_api::config::{Devices, Map, is_true};
 use std::io;
@@ -46,7 +47,7 @@ pub const GUEST_API: &str = "devlxd";
 /// An instance with the configuration and devices of its profiles.
 #[derive(Clone, Debug)]
 pub struct Instance {
-    pub id: i64,
+    pub id: InstanceId,
     pub name: String,
     pub architecture: &'static str,
     pub ephemeral: bool,
@@ -109,7 +110,7 @@ impl Error {
 }
 
 /// Returns the container of an instance. `root` is the daemon's directory.
-pub fn container(root: &Path, id: i64) -> Container {
+pub fn container(root: &Path, id: InstanceId) -> Container {
     let id = id.to_string();
     Container::new(&id, &root.join("run").join(&id))
 }

@@ -129,13 +129,15 @@ fn serve() -> Result<(), Box<dyn std::error::Error>> {
 
 #[cfg(test)]
 mod tests {
+    use base::id::InstanceId;
+
     use super::*;
 
     /// The templates of common images.
     #[test]
     fn templates_of_distributions_are_understood() {
         let mut instance = Instance {
-            id: 1,
+            id: InstanceId::new(1),
             name: "web".to_owned(),
             architecture: "x86_64",
             ephemeral: false,

@@ -3,12 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use base::id::InstanceId;
+
 use super::container;
 
 /// A container that runs.
 #[derive(Clone, Debug)]
 pub struct RunningContainer {
-    pub id: i64,
+    pub id: InstanceId,
     /// The process id of its init on the host.
     pub init: i32,
     /// The directory of its volume.
@@ -16,7 +18,10 @@ pub struct RunningContainer {
 }
 
 /// Returns the running containers with a wanted id, sorted by id. `root` is the daemon's directory.
-pub fn running_containers(root: &Path, is_wanted: impl Fn(i64) -> bool) -> Vec<RunningContainer> {
+pub fn running_containers(
+    root: &Path,
+    is_wanted: impl Fn(InstanceId) -> bool,
+) -> Vec<RunningContainer> {
     let records = fs::read_dir(root.join("run")).into_iter().flatten().flatten();
     let ids = records.filter_map(|record| record.file_name().to_str()?.parse().ok());
     let running = ids.filter(|id| is_wanted(*id)).filter_map(|id| {

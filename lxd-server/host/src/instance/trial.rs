@@ -1,5 +1,6 @@
 //! Checks that this host can start an instance with changed keys and devices, with the code that starts it.
 
+use base::id::InstanceId;
 use containers::{Device, Trial};
 use shared_api::config::device::get;
 use shared_api::config::usable::Changes;
@@ -78,7 +79,7 @@ fn check_devices(config: &Map, all: &Devices, names: &[String]) -> Result<(), St
         names.contains(name) && uses_file && get(device, "pool").is_none()
     });
     let instance = Instance {
-        id: 0,
+        id: InstanceId::new(0),
         name: String::new(),
         architecture: facts::architecture_name(facts::architecture_id()),
         ephemeral: false,

@@ -5,6 +5,8 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 
+use base::id::InstanceId;
+
 use super::Error;
 use super::nft::{Script, bits, delete_table, nft};
 
@@ -49,7 +51,11 @@ pub struct Filter {
 }
 
 /// Replaces the rules of an instance. `root` is the daemon's directory.
-pub async fn set_rules(root: &Path, instance: i64, rules: &InstanceRules) -> Result<(), Error> {
+pub async fn set_rules(
+    root: &Path,
+    instance: InstanceId,
+    rules: &InstanceRules,
+) -> Result<(), Error> {
     let directory = root.join("run").join(instance.to_string());
     let mark = directory.join(MARK);
     let has_rules = *rules != InstanceRules::default();
@@ -69,7 +75,7 @@ pub async fn set_rules(root: &Path, instance: i64, rules: &InstanceRules) -> Res
 
 impl InstanceRules {
     /// Returns a transaction that replaces all rules.
-    pub(crate) fn script(&self, instance: i64) -> Script {
+    pub(crate) fn script(&self, instance: InstanceId) -> Script {
         let table = format!("lxd_instance_{instance}");
         let mut script = Script::default();
         for (family, chains) in [("inet", self.inet()), ("bridge", self.bridge())] {

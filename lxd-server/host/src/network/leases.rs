@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use base::id::InstanceId;
 use rustix::process::{Pid, Signal, kill_process};
 use shared_api::name::NetworkName;
 
@@ -23,7 +24,7 @@ pub struct Lease {
     /// The name of the bridge. Bridges that are not managed networks are ignored.
     pub network: NetworkName,
     /// The id of the instance.
-    pub instance: i64,
+    pub instance: InstanceId,
     /// The name of the device.
     pub device: String,
     pub hwaddr: [u8; 6],
@@ -34,7 +35,7 @@ pub struct Lease {
 }
 
 /// Replaces the leases of an instance. `root` is the daemon's directory.
-pub fn set_leases(root: &Path, instance: i64, leases: &[Lease]) -> Result<(), Error> {
+pub fn set_leases(root: &Path, instance: InstanceId, leases: &[Lease]) -> Result<(), Error> {
     let networks = root.join("networks");
     let mut wanted: Vec<(PathBuf, String)> = Vec::new();
     for lease in leases {
@@ -73,7 +74,7 @@ pub fn set_leases(root: &Path, instance: i64, leases: &[Lease]) -> Result<(), Er
 }
 
 /// Deletes the leases of an instance in all networks.
-pub fn remove_leases(root: &Path, instance: i64) -> Result<(), Error> {
+pub fn remove_leases(root: &Path, instance: InstanceId) -> Result<(), Error> {
     set_leases(root, instance, &[])
 }
 

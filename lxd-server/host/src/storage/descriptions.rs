@@ -8,6 +8,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use base::id::VolumeId;
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use serde::Deserialize;
 use shared_api::backups::Config;
@@ -29,7 +30,7 @@ const UNFINISHED: &str = ".backup.yaml.new";
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Description {
     /// The id in the database. LXD does not record it.
-    pub id: Option<i64>,
+    pub id: Option<VolumeId>,
     pub config: Config,
 }
 
@@ -42,7 +43,7 @@ pub struct Version {
 
 #[derive(Deserialize)]
 struct Id {
-    id: Option<i64>,
+    id: Option<VolumeId>,
 }
 
 /// Returns the description of a volume, or `None` if it is missing or damaged.

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use base::id::TemporaryId;
 use host::backup;
 use host::image::{self, Files, Room};
 use host::storage::{Pool, volumes};
@@ -22,9 +23,10 @@ async fn restore(
     let parts = Vec::from_iter(names.map(|snapshot| Part { snapshot, ..Part::default() }));
     let (file, new) =
         (sandbox.scratch().join("backup.tar"), claim(pool, &Volume::custom("p", "v")));
-    let restored = volumes::restore_backup(pool, &new, &file, &parts, (quota, 1)).await;
+    let restored =
+        volumes::restore_backup(pool, &new, &file, &parts, (quota, TemporaryId::new(1))).await;
     if restored.is_err() {
-        new.discard(pool, 1).await.unwrap();
+        new.discard(pool, TemporaryId::new(1)).await.unwrap();
         assert!(is_empty(&pool.path().join("custom")));
     }
     assert!(is_empty(&pool.path().join(".new")));
@@ -84,7 +86,7 @@ fn images_must_fit_their_instance() {
             metadata: sandbox.scratch().join("meta.tar"),
             rootfs: Some(sandbox.scratch().join(name)),
         };
-        let limits = (Quota { volume: Some(1 << 20), project: None }, 1);
+        let limits = (Quota { volume: Some(1 << 20), project: None }, TemporaryId::new(1));
         for format in ["tar", "squashfs"] {
             let [large, sparse] =
                 ["large", "sparse"].map(|name| files(&format!("{name}.{format}")));

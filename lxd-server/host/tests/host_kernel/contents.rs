@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use base::id::TemporaryId;
 use host::backup::{self, CUSTOM, Contents};
 use host::image::{self, Files};
 use host::storage::{Pool, volumes};
@@ -29,7 +30,9 @@ impl Fixture {
         let outside = sandbox.scratch().join("outside");
         fs::create_dir_all(&outside).unwrap();
         let root =
-            volumes::create_volume(pool, &claim(pool, &volume), Origin::Empty, 1).await.unwrap();
+            volumes::create_volume(pool, &claim(pool, &volume), Origin::Empty, TemporaryId::new(1))
+                .await
+                .unwrap();
         fs::create_dir(root.join("rootfs")).unwrap();
         fs::write(root.join("metadata.yaml"), "architecture: x86_64\ncreation_date: 1\n").unwrap();
         let fixture = Self { pool: pool.clone(), volume, outside };
@@ -64,13 +67,14 @@ impl Fixture {
         let name = copy.volume_name();
         self.compare(functions, &self.root(), &name.path(&pool.path()));
         self.compare(functions, &snapshot(&self.pool, &self.volume), &snapshot(pool, name));
-        copy.discard(pool, 9).await.unwrap();
+        copy.discard(pool, TemporaryId::new(9)).await.unwrap();
         assert!(is_empty(&pool.path().join(".new")) && is_empty(&self.pool.path().join(".new")));
     }
 
     /// Returns the stream with these parts.
     async fn send(&self, parts: &[Option<String>], format: Format, base: Checksums) -> Vec<u8> {
-        let outgoing = volumes::prepare(&self.pool, &self.volume, parts, 10).await.unwrap();
+        let outgoing =
+            volumes::prepare(&self.pool, &self.volume, parts, TemporaryId::new(10)).await.unwrap();
         let mut data = Vec::new();
         outgoing.send(format, base, &mut data).await.unwrap();
         outgoing.delete().await.unwrap();
@@ -112,11 +116,20 @@ fn snapshots_restores_and_copies_keep_everything() {
 
             let (copy, from) =
                 (claim(&pool, &volume("c2")), Origin::Snapshot(&fixture.volume, AWKWARD));
-            volumes::copy_snapshot(&pool, from, &copy, AWKWARD, 2).await.unwrap();
-            volumes::create_volume(&pool, &copy, Origin::Volume(&fixture.volume), 2).await.unwrap();
+            volumes::copy_snapshot(&pool, from, &copy, AWKWARD, TemporaryId::new(2)).await.unwrap();
+            volumes::create_volume(
+                &pool,
+                &copy,
+                Origin::Volume(&fixture.volume),
+                TemporaryId::new(2),
+            )
+            .await
+            .unwrap();
             fixture.check_copy(kept, &pool, &copy).await;
 
-            volumes::restore_snapshot(&pool, &fixture.volume, AWKWARD, (None, 3)).await.unwrap();
+            volumes::restore_snapshot(&pool, &fixture.volume, AWKWARD, (None, TemporaryId::new(3)))
+                .await
+                .unwrap();
             fixture.compare(kept, &taken, &root);
             assert_eq!(fixture.run("describe", &root), described);
         }
@@ -137,16 +150,20 @@ fn transfers_and_refreshes_keep_everything() {
                 let copy = claim(to, &volume("c2"));
                 let data = fixture.send(&parts(), format, Checksums::default()).await;
                 let mut incoming = Incoming::new(to, &copy, format).unwrap();
-                incoming.receive(&parts(), 10, &data[..]).await.unwrap();
+                incoming.receive(&parts(), TemporaryId::new(10), &data[..]).await.unwrap();
                 incoming.delete().await.unwrap();
                 if format == Format::Patches {
                     // The snapshot is sent again, as the differences to the changed volume.
-                    volumes::delete_snapshots(to, copy.volume_name(), 4).await.unwrap();
+                    volumes::delete_snapshots(to, copy.volume_name(), TemporaryId::new(4))
+                        .await
+                        .unwrap();
                     let mut incoming = Incoming::new(to, &copy, format).unwrap();
-                    let base = Checksums::decode(&incoming.reuse(10).await.unwrap().encode());
+                    let base = Checksums::decode(
+                        &incoming.reuse(TemporaryId::new(10)).await.unwrap().encode(),
+                    );
                     let data = fixture.send(&parts()[..1], format, base.unwrap()).await;
                     assert!(data.len() < 1 << 20, "unchanged files were sent");
-                    incoming.receive(&parts()[..1], 10, &data[..]).await.unwrap();
+                    incoming.receive(&parts()[..1], TemporaryId::new(10), &data[..]).await.unwrap();
                     incoming.delete().await.unwrap();
                 }
                 fixture.check_copy(kept(from, to), to, &copy).await;
@@ -167,14 +184,16 @@ fn rounds_keep_everything() {
             for id in [10, 11] {
                 let parts = &parts()[usize::from(id > 10)..];
                 let (round, mut data) = (Round::begin(from).await.unwrap(), Vec::new());
-                let outgoing = volumes::prepare(from, &fixture.volume, parts, id).await.unwrap();
+                let outgoing = volumes::prepare(from, &fixture.volume, parts, TemporaryId::new(id))
+                    .await
+                    .unwrap();
                 sent.push(outgoing).await.unwrap();
                 sent.send(round, Format::Tar, &mut data).await.unwrap();
                 if id == 10 {
-                    incoming.receive(parts, id, &data[..]).await.unwrap();
+                    incoming.receive(parts, TemporaryId::new(id), &data[..]).await.unwrap();
                     fixture.run("change", &fixture.root());
                 } else {
-                    incoming.update(id, &data[..]).await.unwrap();
+                    incoming.update(TemporaryId::new(id), &data[..]).await.unwrap();
                 }
             }
             sent.delete().await.unwrap();
@@ -190,12 +209,13 @@ fn backups_and_images_keep_everything() {
         let pools = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
         let (scratch, compression) = (sandbox.scratch().join("new"), "gzip -1".parse().unwrap());
         fs::create_dir(&scratch).unwrap();
-        let (file, limits) = (scratch.join("backup"), (Quota::default(), 5));
+        let (file, limits) = (scratch.join("backup"), (Quota::default(), TemporaryId::new(5)));
         let names = [(volume("c1"), "container"), (Volume::custom("default", AWKWARD), CUSTOM)];
         for (from, to) in [(&pools[0], &pools[1]), (&pools[1], &pools[0])] {
             for (name, kind) in &names {
                 let fixture = Fixture::new(&sandbox, from, name.clone()).await;
-                let outgoing = volumes::prepare(from, name, &parts(), 10).await.unwrap();
+                let outgoing =
+                    volumes::prepare(from, name, &parts(), TemporaryId::new(10)).await.unwrap();
                 let (snapshots, volumes) = (vec![AWKWARD.to_owned()], outgoing.directories());
                 let index = Index { snapshots, kind: (*kind).to_owned(), ..Index::default() };
                 let contents = Contents { index, volumes };
@@ -241,7 +261,9 @@ fn earlier_releases_get_the_files_of_subvolumes_or_an_error() {
             crate::images::script(&sandbox, extract);
             fixture.compare(&["describe"], &fixture.root(), &sandbox.scratch().join("old"));
 
-            let outgoing = volumes::prepare(&pool, &fixture.volume, &[None], 10).await.unwrap();
+            let outgoing = volumes::prepare(&pool, &fixture.volume, &[None], TemporaryId::new(10))
+                .await
+                .unwrap();
             let sent = outgoing.send(Format::Changes, Checksums::default(), Vec::new()).await;
             let error = sent.unwrap_err().to_string();
             assert!(
@@ -267,7 +289,7 @@ fn access_control_lists_keep_their_ids_between_hosts() {
         name_user(4321);
         let copy = claim(&pool, &volume("c2"));
         let mut incoming = Incoming::new(&pool, &copy, Format::Tar).unwrap();
-        incoming.receive(&parts(), 10, &data[..]).await.unwrap();
+        incoming.receive(&parts(), TemporaryId::new(10), &data[..]).await.unwrap();
         fixture.check_copy(&["describe"], &pool, &copy).await;
     });
 }
@@ -282,7 +304,7 @@ fn snapshots_without_their_subvolumes_remain_usable() {
         let old = name.snapshots_path(&pool.path()).join("old");
         let [from, old] = [&root, &old].map(|path| path.display().to_string());
         run("btrfs", &["subvolume", "snapshot", "-r", &from, &old]);
-        volumes::restore_snapshot(&pool, name, "old", (None, 3)).await.unwrap();
+        volumes::restore_snapshot(&pool, name, "old", (None, TemporaryId::new(3))).await.unwrap();
         assert!(is_empty(&root.join("rootfs/locked")));
         let parts = [Some("old".to_owned()), None];
         assert_eq!(volumes::find_subvolume(&pool, name, &parts).await.unwrap(), None);
@@ -290,12 +312,12 @@ fn snapshots_without_their_subvolumes_remain_usable() {
             let (copy, data) =
                 (claim(&to, name), fixture.send(&parts, format, Checksums::default()).await);
             let mut incoming = Incoming::new(&to, &copy, format).unwrap();
-            incoming.receive(&parts, 10, &data[..]).await.unwrap();
+            incoming.receive(&parts, TemporaryId::new(10), &data[..]).await.unwrap();
             incoming.delete().await.unwrap();
             assert_eq!(fs::read(name.path(&to.path()).join("rootfs/file")).unwrap(), b".\n");
-            copy.discard(&to, 4).await.unwrap();
+            copy.discard(&to, TemporaryId::new(4)).await.unwrap();
         }
-        volumes::delete_snapshots(&pool, name, 4).await.unwrap();
+        volumes::delete_snapshots(&pool, name, TemporaryId::new(4)).await.unwrap();
     });
 }
 
@@ -305,10 +327,12 @@ fn hundreds_of_subvolumes_are_found() {
     inside("contents::hundreds_of_subvolumes_are_found", |sandbox| async move {
         let (pool, name) = (pool(&sandbox, "btrfs").await, volume("c1"));
         let whole = claim(&pool, &name);
-        let root = volumes::create_volume(&pool, &whole, Origin::Empty, 1).await.unwrap();
+        let root = volumes::create_volume(&pool, &whole, Origin::Empty, TemporaryId::new(1))
+            .await
+            .unwrap();
         let create = "cd \"$0\"; for n in $(seq 260); do btrfs subvolume create $n; done";
         run("sh", &["-euc", create, &root.display().to_string()]);
-        whole.discard(&pool, 2).await.unwrap();
+        whole.discard(&pool, TemporaryId::new(2)).await.unwrap();
         assert!(!root.exists() && is_empty(&pool.path().join(".new")));
     });
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use base::id::TemporaryId;
 use host::storage::{Pool, volumes};
 use tokio::io::AsyncReadExt;
 use volumes::{Checksums, Claim, Format, Incoming, Origin, Quota, Round, Sent};
@@ -20,11 +21,12 @@ async fn transfer(from: &Pool, to: &Pool, limit: u64) -> Result<(), String> {
     let format = Format::between(&from.driver, to);
     let parts = [Some("s1".to_owned()), None];
     let (input, output) = tokio::io::duplex(1 << 16);
-    let outgoing = volumes::prepare(from, &volume("c1"), &parts, 10).await.unwrap();
+    let outgoing =
+        volumes::prepare(from, &volume("c1"), &parts, TemporaryId::new(10)).await.unwrap();
     let send = outgoing.send(format, Checksums::default(), input);
     let copy = claim(to, &volume("c2"));
     let mut incoming = Incoming::new(to, &copy, format).unwrap();
-    let receive = incoming.receive(&parts, 10, output.take(limit));
+    let receive = incoming.receive(&parts, TemporaryId::new(10), output.take(limit));
     let (sent, received) = tokio::join!(send, receive);
     outgoing.delete().await.unwrap();
     incoming.delete().await.unwrap();
@@ -39,12 +41,14 @@ fn volumes_keep_their_contents_between_all_pools() {
         let mut pools = Vec::new();
         for driver in ["dir", "btrfs"] {
             let pool = pool(&sandbox, driver).await;
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), 1)).await.unwrap();
+            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), TemporaryId::new(1)))
+                .await
+                .unwrap();
             let root = volumes::create_volume(
                 &pool,
                 &claim(&pool, &volume("c1")),
                 Origin::Image(IMAGE),
-                2,
+                TemporaryId::new(2),
             )
             .await
             .unwrap();
@@ -62,7 +66,7 @@ fn volumes_keep_their_contents_between_all_pools() {
                 let context = format!("{} to {}", from.name, to.name);
                 let error = transfer(from, &to, 5000).await.unwrap_err();
                 assert!(error == "The data did not arrive completely", "{context}: {error}");
-                volumes::delete_snapshots(&to, &volume("c2"), 4).await.unwrap();
+                volumes::delete_snapshots(&to, &volume("c2"), TemporaryId::new(4)).await.unwrap();
                 assert!(is_empty(&to.path().join(".new")) && is_empty(&from.path().join(".new")));
 
                 transfer(from, &to, u64::MAX).await.unwrap();
@@ -75,8 +79,8 @@ fn volumes_keep_their_contents_between_all_pools() {
                 assert!(new.0.contains("system.posix_acl_access"));
                 let holes = fs::metadata(to.path().join("containers/c2/rootfs/holes")).unwrap();
                 assert!(holes.len() == 100 << 20 && holes.blocks() < 100, "{context}");
-                volumes::delete_snapshots(&to, &volume("c2"), 4).await.unwrap();
-                volumes::delete_volume(&to, &volume("c2"), 4).await.unwrap();
+                volumes::delete_snapshots(&to, &volume("c2"), TemporaryId::new(4)).await.unwrap();
+                volumes::delete_volume(&to, &volume("c2"), TemporaryId::new(4)).await.unwrap();
                 assert!(is_empty(&to.path().join(".new")) && is_empty(&from.path().join(".new")));
             }
         }
@@ -104,10 +108,17 @@ fn later_rounds_contain_exactly_the_changes() {
         for driver in ["dir", "btrfs"] {
             let from = pool(&sandbox, driver).await;
             let to = twin(&from).await;
-            volumes::unpack_image(&from, &files, IMAGE, (Quota::default(), 1)).await.unwrap();
-            volumes::create_volume(&from, &claim(&from, &name), Origin::Image(IMAGE), 2)
+            volumes::unpack_image(&from, &files, IMAGE, (Quota::default(), TemporaryId::new(1)))
                 .await
                 .unwrap();
+            volumes::create_volume(
+                &from,
+                &claim(&from, &name),
+                Origin::Image(IMAGE),
+                TemporaryId::new(2),
+            )
+            .await
+            .unwrap();
             let root = |pool: &Pool| name.path(&pool.path()).join("rootfs");
             let sh = |pool: &Pool, line: &str| sh(&root(pool), line, &outside);
             let contents = |pool| contents(&root(pool));
@@ -118,14 +129,16 @@ fn later_rounds_contain_exactly_the_changes() {
             for (id, changes) in (10..).zip(ROUNDS) {
                 sh(&from, changes);
                 let (round, mut data) = (Round::begin(&from).await.unwrap(), Vec::new());
-                sent.push(volumes::prepare(&from, &name, &[None], id).await.unwrap())
-                    .await
-                    .unwrap();
+                sent.push(
+                    volumes::prepare(&from, &name, &[None], TemporaryId::new(id)).await.unwrap(),
+                )
+                .await
+                .unwrap();
                 sent.send(round, format, &mut data).await.unwrap();
                 assert_eq!(data.len() > 1 << 20, id == 10, "{driver}: {changes}");
                 match id {
-                    10 => incoming.receive(&[None], id, &data[..]).await.unwrap(),
-                    _ => incoming.update(id, &data[..]).await.unwrap(),
+                    10 => incoming.receive(&[None], TemporaryId::new(id), &data[..]).await.unwrap(),
+                    _ => incoming.update(TemporaryId::new(id), &data[..]).await.unwrap(),
                 }
                 assert_eq!(contents(&to), contents(&from), "{driver}: {changes}");
                 assert!(is_empty(&outside));
@@ -135,7 +148,8 @@ fn later_rounds_contain_exactly_the_changes() {
                 sh(&to, "rm a/b/large");
                 let mut data = Vec::new();
                 sent.send(Round::Last, format, &mut data).await.unwrap();
-                let error = incoming.update(20, &data[..]).await.unwrap_err().to_string();
+                let error =
+                    incoming.update(TemporaryId::new(20), &data[..]).await.unwrap_err().to_string();
                 assert!(error.contains("a/b/large\" was moved"), "{error}");
             }
             sent.delete().await.unwrap();
@@ -167,10 +181,18 @@ fn a_refresh_sends_exactly_the_changed_blocks() {
         fs::create_dir(&outside).unwrap();
         let [dir, btrfs] = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
         for (from, to) in [(&dir, &btrfs), (&btrfs, &dir)] {
-            let original =
-                volumes::create_volume(from, &claim(from, &name), Origin::Empty, 1).await.unwrap();
+            let original = volumes::create_volume(
+                from,
+                &claim(from, &name),
+                Origin::Empty,
+                TemporaryId::new(1),
+            )
+            .await
+            .unwrap();
             let copy =
-                volumes::create_volume(to, &claim(to, &name), Origin::Empty, 1).await.unwrap();
+                volumes::create_volume(to, &claim(to, &name), Origin::Empty, TemporaryId::new(1))
+                    .await
+                    .unwrap();
             let snapshot = |pool: &Pool, part: &str| name.snapshots_path(&pool.path()).join(part);
             let (mut parts, mut total) = (Vec::new(), 0);
             for (changes, blocks) in ROUNDS.into_iter().zip([3, 0, 0, 0]).chain(PATCHES) {
@@ -184,9 +206,11 @@ fn a_refresh_sends_exactly_the_changed_blocks() {
                     blocks,
                     "{changes}"
                 );
-                volumes::restore_snapshot(to, &name, &part, (None, 3)).await.unwrap();
+                volumes::restore_snapshot(to, &name, &part, (None, TemporaryId::new(3)))
+                    .await
+                    .unwrap();
                 assert_eq!(contents(&copy), contents(&original), "{changes}");
-                volumes::delete_snapshots(to, &name, 4).await.unwrap();
+                volumes::delete_snapshots(to, &name, TemporaryId::new(4)).await.unwrap();
                 parts.push(Some(part));
                 total += blocks;
             }
@@ -201,8 +225,8 @@ fn a_refresh_sends_exactly_the_changed_blocks() {
                 );
             }
             for pool in [from, to] {
-                volumes::delete_snapshots(pool, &name, 4).await.unwrap();
-                volumes::delete_volume(pool, &name, 4).await.unwrap();
+                volumes::delete_snapshots(pool, &name, TemporaryId::new(4)).await.unwrap();
+                volumes::delete_volume(pool, &name, TemporaryId::new(4)).await.unwrap();
                 assert!(is_empty(&outside) && is_empty(&pool.path().join(".new")));
             }
         }
@@ -214,10 +238,11 @@ async fn refresh(from: &Pool, to: &Pool, parts: &[Option<String>]) -> usize {
     let (name, mut data) = (volume("c1"), Vec::new());
     let claim = Claim::snapshots(to, &name, parts.iter().flatten()).unwrap();
     let mut incoming = Incoming::new(to, &claim, Format::Patches).unwrap();
-    let base = Checksums::decode(&incoming.reuse(10).await.unwrap().encode()).unwrap();
-    let outgoing = volumes::prepare(from, &name, parts, 10).await.unwrap();
+    let base =
+        Checksums::decode(&incoming.reuse(TemporaryId::new(10)).await.unwrap().encode()).unwrap();
+    let outgoing = volumes::prepare(from, &name, parts, TemporaryId::new(10)).await.unwrap();
     outgoing.send(Format::Patches, base, &mut data).await.unwrap();
-    incoming.receive(parts, 10, &data[..]).await.unwrap();
+    incoming.receive(parts, TemporaryId::new(10), &data[..]).await.unwrap();
     outgoing.delete().await.unwrap();
     incoming.delete().await.unwrap();
     data.len()

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
+use base::id::TemporaryId;
 use host::storage::{self, Pool, volumes};
 use volumes::{Claim, Origin, Quota, Volume};
 
@@ -35,7 +36,7 @@ pub(crate) fn claim(pool: &Pool, volume: &Volume) -> Claim {
 
 pub(crate) async fn take_snapshot(pool: &Pool, volume: &Volume, name: &str) {
     let claim = Claim::snapshots(pool, volume, [name]).unwrap();
-    volumes::create_snapshot(pool, &claim, name, 3).await.unwrap();
+    volumes::create_snapshot(pool, &claim, name, TemporaryId::new(3)).await.unwrap();
 }
 
 fn btrfs(args: &[&str], path: &Path) {
@@ -53,13 +54,17 @@ fn volumes_are_created_copied_restored_and_deleted() {
         let original = describe(&sandbox.scratch().join("image/rootfs"));
         for driver in ["dir", "btrfs"] {
             let pool = pool(&sandbox, driver).await;
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), 1)).await.unwrap();
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), 1)).await.unwrap();
+            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), TemporaryId::new(1)))
+                .await
+                .unwrap();
+            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), TemporaryId::new(1)))
+                .await
+                .unwrap();
             let c1 = volumes::create_volume(
                 &pool,
                 &claim(&pool, &volume("c1")),
                 Origin::Image(IMAGE),
-                2,
+                TemporaryId::new(2),
             )
             .await
             .unwrap();
@@ -75,13 +80,24 @@ fn volumes_are_created_copied_restored_and_deleted() {
             volumes::rename_snapshot(&pool, &volume("c2"), "s1", "s3").await.unwrap();
             let (second, third) = (volume("c2"), volume("c3"));
             let from = Origin::Snapshot(&second, "s3");
-            let c3 = volumes::create_volume(&pool, &claim(&pool, &third), from, 4).await.unwrap();
+            let c3 =
+                volumes::create_volume(&pool, &claim(&pool, &third), from, TemporaryId::new(4))
+                    .await
+                    .unwrap();
             fs::write(c3.join("rootfs/writable"), "").unwrap();
             let from = Origin::Volume(&second);
-            let c4 =
-                volumes::create_volume(&pool, &claim(&pool, &volume("c4")), from, 5).await.unwrap();
+            let c4 = volumes::create_volume(
+                &pool,
+                &claim(&pool, &volume("c4")),
+                from,
+                TemporaryId::new(5),
+            )
+            .await
+            .unwrap();
             assert!(c4.join("rootfs/new").exists());
-            volumes::restore_snapshot(&pool, &volume("c2"), "s3", (None, 6)).await.unwrap();
+            volumes::restore_snapshot(&pool, &volume("c2"), "s3", (None, TemporaryId::new(6)))
+                .await
+                .unwrap();
             let c2 = pool.path().join("containers/c2");
             assert_eq!(describe(&c2.join("rootfs")), original, "{driver}");
             fs::write(c2.join("rootfs/writable"), "").unwrap();
@@ -89,10 +105,12 @@ fn volumes_are_created_copied_restored_and_deleted() {
             let taken = Claim::volume(&pool, &volume("c4"));
             assert!(taken.is_err() && c4.join("rootfs/new").exists());
             for name in ["c2", "c3", "c4", "c4"] {
-                volumes::delete_volume(&pool, &volume(name), 8).await.unwrap();
+                volumes::delete_volume(&pool, &volume(name), TemporaryId::new(8)).await.unwrap();
             }
             for name in ["s2", "s3", "s3"] {
-                volumes::delete_snapshot(&pool, &volume("c2"), name, 9).await.unwrap();
+                volumes::delete_snapshot(&pool, &volume("c2"), name, TemporaryId::new(9))
+                    .await
+                    .unwrap();
             }
             volumes::delete_image(&pool, IMAGE).await.unwrap();
             for folder in [".new", "containers", "containers-snapshots", "images"] {
@@ -109,14 +127,18 @@ fn a_claim_only_covers_names_without_data() {
         for driver in ["dir", "btrfs"] {
             let (pool, name) = (pool(&sandbox, driver).await, volume("c1"));
             let (whole, snapshots) = (claim(&pool, &name), name.snapshots_path(&pool.path()));
-            let root = volumes::create_volume(&pool, &whole, Origin::Empty, 1).await.unwrap();
+            let root = volumes::create_volume(&pool, &whole, Origin::Empty, TemporaryId::new(1))
+                .await
+                .unwrap();
             fs::create_dir_all(snapshots.join("foreign")).unwrap();
             assert!(Claim::snapshots(&pool, &name, ["new", "foreign"]).is_err());
 
             let part = Claim::snapshots(&pool, &name, ["new"]).unwrap();
-            assert!(volumes::create_snapshot(&pool, &part, "other", 2).await.is_err());
-            volumes::create_snapshot(&pool, &part, "new", 2).await.unwrap();
-            part.discard(&pool, 3).await.unwrap();
+            assert!(
+                volumes::create_snapshot(&pool, &part, "other", TemporaryId::new(2)).await.is_err()
+            );
+            volumes::create_snapshot(&pool, &part, "new", TemporaryId::new(2)).await.unwrap();
+            part.discard(&pool, TemporaryId::new(3)).await.unwrap();
             assert_eq!(volumes::snapshot_names(&pool, &name).unwrap(), ["foreign"]);
             assert!(root.exists());
 
@@ -126,7 +148,7 @@ fn a_claim_only_covers_names_without_data() {
             assert!(snapshots.join("foreign").exists());
 
             // Snapshots without a volume occupy its name, too.
-            volumes::delete_volume(&pool, &name, 4).await.unwrap();
+            volumes::delete_volume(&pool, &name, TemporaryId::new(4)).await.unwrap();
             let error = Claim::volume(&pool, &name).unwrap_err().to_string();
             assert!(error.contains("c1/foreign") && error.contains("lxd recover"), "{error}");
         }
@@ -137,16 +159,21 @@ fn a_claim_only_covers_names_without_data() {
 fn subvolumes_of_containers_are_deleted() {
     inside("volumes::subvolumes_of_containers_are_deleted", |sandbox| async move {
         let pool = pool(&sandbox, "btrfs").await;
-        let c1 = volumes::create_volume(&pool, &claim(&pool, &volume("c1")), Origin::Empty, 1)
-            .await
-            .unwrap();
+        let c1 = volumes::create_volume(
+            &pool,
+            &claim(&pool, &volume("c1")),
+            Origin::Empty,
+            TemporaryId::new(1),
+        )
+        .await
+        .unwrap();
         btrfs(&["subvolume", "create"], &c1.join("outer"));
         fs::create_dir(c1.join("outer/folder")).unwrap();
         btrfs(&["subvolume", "create"], &c1.join("outer/folder/inner\n subvolume"));
         let read_only = ["property", "set", "-t", "subvol"];
         let outer = c1.join("outer").display().to_string();
         run("btrfs", &[&read_only[..], &[&outer, "ro", "true"]].concat());
-        volumes::delete_volume(&pool, &volume("c1"), 1).await.unwrap();
+        volumes::delete_volume(&pool, &volume("c1"), TemporaryId::new(1)).await.unwrap();
         assert!(is_empty(&pool.path().join("containers")) && is_empty(&pool.path().join(".new")));
 
         // A pool in a directory of a btrfs file system is deleted with its volumes.
@@ -158,9 +185,14 @@ fn subvolumes_of_containers_are_deleted() {
         inner.config = [("source".to_owned(), source.display().to_string())].into();
         inner.config = storage::plan(&inner).await.unwrap();
         storage::create(&inner).await.unwrap();
-        volumes::unpack_image(&inner, &unified(&sandbox), IMAGE, (Quota::default(), 1))
-            .await
-            .unwrap();
+        volumes::unpack_image(
+            &inner,
+            &unified(&sandbox),
+            IMAGE,
+            (Quota::default(), TemporaryId::new(1)),
+        )
+        .await
+        .unwrap();
         btrfs(&["subvolume", "create"], &source.join("foreign"));
         storage::delete(&inner).await.unwrap();
         btrfs(&["subvolume", "delete"], &source.join("foreign"));
@@ -176,9 +208,14 @@ fn unfinished_volumes_are_removed() {
             let new = pool.path().join(".new");
             // An interrupted copy, deletion and creation.
             fs::create_dir_all(new.join("1/rootfs")).unwrap();
-            volumes::create_volume(&pool, &claim(&pool, &volume("c1")), Origin::Empty, 1)
-                .await
-                .unwrap();
+            volumes::create_volume(
+                &pool,
+                &claim(&pool, &volume("c1")),
+                Origin::Empty,
+                TemporaryId::new(1),
+            )
+            .await
+            .unwrap();
             assert!(is_empty(&new));
             fs::rename(pool.path().join("containers/c1"), new.join("2")).unwrap();
             fs::create_dir_all(new.join("3/rootfs")).unwrap();
@@ -192,9 +229,14 @@ fn unfinished_volumes_are_removed() {
 fn size_of_btrfs_volumes_is_limited() {
     inside("volumes::size_of_btrfs_volumes_is_limited", |sandbox| async move {
         let pool = pool(&sandbox, "btrfs").await;
-        let c1 = volumes::create_volume(&pool, &claim(&pool, &volume("c1")), Origin::Empty, 1)
-            .await
-            .unwrap();
+        let c1 = volumes::create_volume(
+            &pool,
+            &claim(&pool, &volume("c1")),
+            Origin::Empty,
+            TemporaryId::new(1),
+        )
+        .await
+        .unwrap();
         volumes::set_volume_size(&pool, &volume("c1"), None).await.unwrap();
         assert_eq!(volumes::volume_usage(&pool, &volume("c1")).await.unwrap(), None);
         volumes::set_volume_size(&pool, &volume("c1"), Some(10 << 20)).await.unwrap();
@@ -212,9 +254,14 @@ fn size_of_btrfs_volumes_is_limited() {
 fn size_of_dir_volumes_is_rejected() {
     inside("volumes::size_of_dir_volumes_is_rejected", |sandbox| async move {
         let pool = pool(&sandbox, "dir").await;
-        volumes::create_volume(&pool, &claim(&pool, &volume("c1")), Origin::Empty, 1)
-            .await
-            .unwrap();
+        volumes::create_volume(
+            &pool,
+            &claim(&pool, &volume("c1")),
+            Origin::Empty,
+            TemporaryId::new(1),
+        )
+        .await
+        .unwrap();
         volumes::set_volume_size(&pool, &volume("c1"), None).await.unwrap();
         let error = volumes::set_volume_size(&pool, &volume("c1"), Some(1)).await.unwrap_err();
         let text = "Storage pool \"dir\" cannot limit the size of volumes; use a btrfs pool";

@@ -2,6 +2,7 @@
 
 use axum::body::Body as HttpBody;
 use axum::extract::State;
+use base::id::TemporaryId;
 use tokio_util::io::ReaderStream;
 
 use crate::context::Context;
@@ -15,14 +16,18 @@ use crate::peers::streams::{CHUNK_BYTES, Position};
 pub(super) async fn connect(
     _: Member,
     State(ctx): State<Context>,
-    Path(id): Path<i64>,
+    Path(id): Path<TemporaryId>,
     Body(position): Body<Position>,
 ) -> Result<HttpBody> {
     let data = ctx.streams.connect(id, position.offset).await?;
     Ok(HttpBody::from_stream(ReaderStream::with_capacity(data, CHUNK_BYTES)))
 }
 
-pub(super) async fn close(_: Member, State(ctx): State<Context>, Path(id): Path<i64>) -> Empty {
+pub(super) async fn close(
+    _: Member,
+    State(ctx): State<Context>,
+    Path(id): Path<TemporaryId>,
+) -> Empty {
     ctx.streams.close(id);
     Empty
 }

@@ -4,6 +4,7 @@ use super::home;
 use crate::db::Tx;
 use crate::db::tables::images::{self, Image};
 use crate::error::{Error, Result};
+use base::id::ProjectId;
 use shared_api::config::Map;
 
 /// How a request names an image of this cluster.
@@ -40,7 +41,7 @@ pub fn find(tx: &mut Tx<'_>, project: &str, selector: &Selector) -> Result<Image
     }
 }
 
-fn by_fingerprint(tx: &mut Tx<'_>, project: i64, prefix: &str) -> Result<Image> {
+fn by_fingerprint(tx: &mut Tx<'_>, project: ProjectId, prefix: &str) -> Result<Image> {
     let mut found = images::by_prefix(tx, project, prefix)?;
     if prefix.is_empty() || found.is_empty() {
         return Err(Error::not_found("Image not found"));

@@ -63,8 +63,7 @@ pub async fn maintain_once(ctx: &Context, now: Timestamp, hour: i64) -> Result<(
     let read = ctx.db.read(|tx| {
         let mut all = Vec::new();
         for project in projects::list(tx)? {
-            let id = projects::id(tx, &project.name)?.unwrap_or_default();
-            let images = images::list(tx, id)?;
+            let images = images::list(tx, project.id)?;
             all.extend(images.into_iter().map(|image| (project.name.clone(), image)));
         }
         Ok((config::all(tx)?, all))

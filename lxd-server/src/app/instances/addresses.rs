@@ -9,6 +9,7 @@ use crate::db::tables::objects::NETWORKS;
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::host::network::address_ranges;
+use base::id::InstanceId;
 use sha2::{Digest, Sha256};
 use shared_api::config::nic::bridge;
 use shared_api::config::{Devices, Map, device, is_true};
@@ -23,7 +24,12 @@ const FAMILIES: [(&str, &str); 2] = [("ipv4", "IPv4"), ("ipv6", "IPv6")];
 ///
 /// Every configuration passes through this function before it is stored, so it also renews the identities that came
 /// along with another instance.
-pub(super) fn add(tx: &mut Tx<'_>, id: i64, config: &mut Map, devices: &Devices) -> Result<()> {
+pub(super) fn add(
+    tx: &mut Tx<'_>,
+    id: InstanceId,
+    config: &mut Map,
+    devices: &Devices,
+) -> Result<()> {
     config.retain(|key, _| {
         let key = key.strip_prefix("volatile.").unwrap_or_default();
         let name = [".hwaddr", ".ipv4.address", ".ipv6.address"]
@@ -43,7 +49,7 @@ pub(super) fn add(tx: &mut Tx<'_>, id: i64, config: &mut Map, devices: &Devices)
 
 fn add_family(
     tx: &mut Tx<'_>,
-    id: i64,
+    id: InstanceId,
     family: &'static str,
     config: &mut Map,
     devices: &Devices,
@@ -97,7 +103,7 @@ fn nics(devices: &Devices) -> impl Iterator<Item = (&String, &Map)> {
 }
 
 /// Returns a MAC address that no other instance has.
-fn choose_hwaddr(tx: &mut Tx<'_>, id: i64, owner: &str) -> Result<String> {
+fn choose_hwaddr(tx: &mut Tx<'_>, id: InstanceId, owner: &str) -> Result<String> {
     let mut hash = Sha256::digest(owner);
     loop {
         let address = format!("00:16:3e:{:02x}:{:02x}:{:02x}", hash[0], hash[1], hash[2]);

@@ -11,6 +11,7 @@ use crate::db::tables::profiles;
 use crate::db::tables::snapshots::{Saved, Snapshot};
 use crate::error::{Error, Result};
 use crate::host;
+use base::id::InstanceId;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::{self, Changes, changed};
@@ -50,7 +51,11 @@ pub(super) async fn check_on_host(
 }
 
 /// Checks on this member the changes of a profile that an instance does not override.
-pub(super) async fn check_inherited(ctx: &Context, id: i64, changes: &Changes) -> Result<()> {
+pub(super) async fn check_inherited(
+    ctx: &Context,
+    id: InstanceId,
+    changes: &Changes,
+) -> Result<()> {
     if *changes == Changes::default() {
         return Ok(());
     }

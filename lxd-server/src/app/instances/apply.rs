@@ -21,6 +21,7 @@ use crate::host::network::InstanceRules;
 use crate::host::storage::volumes;
 use crate::host::{self, instance, network};
 use crate::peers::notify::{self, Task};
+use base::id::InstanceId;
 use shared_api::config::Devices;
 use shared_api::config::nic::bridge;
 use shared_api::config::usable::{self, Changes};
@@ -28,7 +29,7 @@ use shared_api::paths;
 
 /// Applies the size of the root disk in the database, and the configuration and devices to the container, if it is
 /// running. The caller has locked the instance. `former` is the instance before a change, if that is known.
-pub(super) async fn apply(ctx: &Context, id: i64, former: Option<&Expanded>) -> Result<()> {
+pub(super) async fn apply(ctx: &Context, id: InstanceId, former: Option<&Expanded>) -> Result<()> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     if found.row.node != ctx.node.id() {
         // It has moved to another member, which applies them.
@@ -77,7 +78,7 @@ pub(super) async fn prepare_networks(
 }
 
 /// Removes the firewall rules of a stopped instance, and releases the names of its interfaces.
-pub(super) async fn remove_rules(ctx: &Context, id: i64) -> Result<()> {
+pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     let removed = network::set_rules(&ctx.dir, id, &InstanceRules::default()).await;
     removed.map_err(|error| host_error(&error))?;
     host_names::release(&instance::container(&ctx.dir, id), id);

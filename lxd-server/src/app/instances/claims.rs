@@ -4,22 +4,23 @@
 use super::{backups, mounted_pool};
 use crate::app::everywhere::host_error;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::{self, State};
 use crate::db::tables::{snapshots, volumes as table};
-use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::host::path::Directory;
 use crate::host::storage::volumes::{self, Claim, Volume, is_temporary};
 use crate::host::storage::{self, Pool};
 use crate::jobs::{Job, Undo};
+use base::id::{InstanceId, SnapshotId, TemporaryId, VolumeId};
 use serde::{Deserialize, Serialize};
 
 /// The row that needs the data of a claim once it is complete, by its id.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(in crate::app) enum User {
-    Instance(i64),
-    CustomVolume(i64),
-    Snapshot(i64),
+    Instance(InstanceId),
+    CustomVolume(VolumeId),
+    Snapshot(SnapshotId),
     /// The data is temporary.
     Nobody,
 }
@@ -45,7 +46,7 @@ pub(in crate::app) async fn snapshots(
 }
 
 /// Returns an error if a volume has snapshots in its pool that the database does not list. A move would delete them.
-pub(in crate::app) async fn require_known(ctx: &Context, id: i64) -> Result<()> {
+pub(in crate::app) async fn require_known(ctx: &Context, id: VolumeId) -> Result<()> {
     let read = ctx.db.read(|tx| Ok((table::by_id(tx, id)?, snapshots::names(tx, id)?)));
     let (Some(row), known) = read.await? else { return Ok(()) };
     let Some(pool) = mounted_pool(ctx, &row.pool).await? else { return Ok(()) };
@@ -93,7 +94,7 @@ impl Undo for DiscardData {
 /// Deletes the data of a claim. The pool may have been deleted with its contents.
 pub(super) async fn discard(ctx: &Context, pool: &str, claim: &Claim) -> Result<()> {
     let Some(pool) = mounted_pool(ctx, pool).await? else { return Ok(()) };
-    claim.discard(&pool, new_id()).await.map_err(error)
+    claim.discard(&pool, TemporaryId::random()).await.map_err(error)
 }
 
 impl User {

@@ -7,6 +7,7 @@ use crate::error::{Error, ErrorContext, Result};
 use crate::host::instance::{self, Container, Streams};
 use crate::operations::Metadata;
 use crate::operations::sockets::Socket;
+use base::id::InstanceId;
 use serde_json::Value;
 use shared_api::instances::InstanceConsolePost;
 use shared_api::operations::Operation;
@@ -85,7 +86,7 @@ async fn log<T: Send + 'static>(
     done.context("access the log of the console")?.context("access the log of the console")
 }
 
-async fn find(ctx: &Context, project: &str, name: &str) -> Result<(i64, Container)> {
+async fn find(ctx: &Context, project: &str, name: &str) -> Result<(InstanceId, Container)> {
     let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;
     Ok((id, instance::container(&ctx.dir, id)))
 }

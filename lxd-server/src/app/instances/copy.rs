@@ -5,7 +5,6 @@ use super::transfer::{Fetch, Purpose};
 use super::{lock, parts};
 use crate::app::profiles::Place;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::snapshots::{self as table, Snapshot};
 use crate::error::{Error, Result};
 use crate::host::storage::Pool;
@@ -13,6 +12,7 @@ use crate::host::storage::volumes::Claim;
 use crate::jobs::Locked;
 use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
+use base::id::{InstanceId, SnapshotId};
 use shared_api::instances::InstanceSource;
 
 /// The instance or snapshot that a client wants to copy.
@@ -68,7 +68,7 @@ impl Wanted {
     pub(super) async fn find(
         &self,
         ctx: &Context,
-        copy: i64,
+        copy: InstanceId,
         progress: &Progress,
     ) -> Result<Original> {
         let Self { project, name, .. } = self;
@@ -99,7 +99,7 @@ impl Wanted {
         }
         snapshots.retain(|_| self.has_snapshots);
         for snapshot in &mut snapshots {
-            (snapshot.id, snapshot.volume) = (new_id(), copy);
+            (snapshot.id, snapshot.volume) = (SnapshotId::random(), copy.volume());
             // Addresses and UUIDs belong to one instance.
             let config = &mut snapshot.saved.config;
             config.retain(|key, _| !key.starts_with("volatile.") || key == "volatile.base_image");
@@ -129,7 +129,7 @@ impl Original {
         let mut parts = parts(&self.snapshots);
         parts[self.snapshots.len()].clone_from(&self.snapshot);
         let data = Fetch {
-            volume: self.instance.row.id,
+            volume: self.instance.row.id.volume(),
             pool: &self.instance.row.pool,
             owner: self.owner.as_ref(),
             parts,

@@ -15,12 +15,12 @@ use crate::app::volumes::check_attached;
 use crate::caller::Caller;
 use crate::clock;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::{self as table, New, State};
 use crate::db::tables::snapshots::Snapshot;
 use crate::db::tables::{
     images as image_table, profiles as profile_table, projects as project_table, snapshots,
 };
-use crate::db::{Tx, new_id};
 use crate::error::{Error, ErrorContext, Result};
 use crate::failpoint::reached;
 use crate::host::facts;
@@ -30,6 +30,7 @@ use crate::host::storage::volumes::{self, Claim, Part, Quota};
 use crate::host::storage::{self, Pool};
 use crate::jobs::Object;
 use crate::operations::Progress;
+use base::id::{InstanceId, TemporaryId};
 use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map, device, effect, instance};
@@ -58,7 +59,7 @@ pub(super) enum Origin {
 
 /// An instance that is to be created.
 pub(super) struct Draft {
-    pub(super) id: i64,
+    pub(super) id: InstanceId,
     pub(super) project: String,
     pub(super) name: String,
     pub(super) who: Caller,
@@ -147,7 +148,7 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         // Images are unpacked into volumes of the default size.
         let pool = if image.is_none() { pool.with_volume_size(size) } else { pool };
         let claim = claims::volume(job, &pool, &volume, User::Instance(draft.id)).await?;
-        origin.create_volume(ctx, &pool, &claim, (quota, draft.id)).await?;
+        origin.create_volume(ctx, &pool, &claim, (quota, draft.id.volume().temporary())).await?;
         reached("instance: volume created");
         let path = super::volume_path(ctx, pool.name.as_str(), &volume);
         let event = match origin {
@@ -187,7 +188,7 @@ impl Origin {
         ctx: &Context,
         pool: &Pool,
         claim: &Claim,
-        (quota, id): (Quota, i64),
+        (quota, id): (Quota, TemporaryId),
     ) -> Result<()> {
         let host = |error: storage::Error| host_error(&error);
         let origin = match self {
@@ -198,7 +199,12 @@ impl Origin {
                 let object = Object::named("image", &format!("{fingerprint} in {}", pool.name));
                 let _unpacking = ctx.jobs.lock([object]).await;
                 let files = images::files(ctx, fingerprint);
-                let unpacked = volumes::unpack_image(pool, &files, fingerprint, (quota, new_id()));
+                let unpacked = volumes::unpack_image(
+                    pool,
+                    &files,
+                    fingerprint,
+                    (quota, TemporaryId::random()),
+                );
                 Box::pin(unpacked).await.map_err(host)?;
                 volumes::Origin::Image(fingerprint)
             }
@@ -276,7 +282,7 @@ impl Source {
 impl Draft {
     pub(super) fn new(place: &Place<'_>, request: InstancesPost) -> Self {
         Self {
-            id: new_id(),
+            id: InstanceId::random(),
             project: place.project.to_owned(),
             name: request.name.clone(),
             who: place.who.clone(),

@@ -12,6 +12,7 @@ use crate::failpoint::reached;
 use crate::host::storage::volumes::{self, Volume};
 use crate::host::{instance, network};
 use crate::jobs::{Finish, Job, Outcome, Undo};
+use base::id::{InstanceId, VolumeId};
 use serde::{Deserialize, Serialize};
 use shared_api::config::is_true;
 use shared_api::operations::Operation;
@@ -46,15 +47,16 @@ pub async fn delete(ctx: &Context, who: &Caller, project: &str, name: &str) -> R
 /// restarts.
 pub(super) async fn delete_locked(ctx: &Context, row: &Instance) -> Result<()> {
     let data = InstanceData::of(row);
-    let deleted = ctx.jobs.run(ctx, "Deleting instance", [data_lock(row.id)], async |job| {
-        // Without a quorum, the request fails before anything is recorded.
-        ctx.db.read(|tx| instances::by_id(tx, row.id)).await?;
-        job.undo(&data).await?;
-        let hidden = |tx: &mut Tx<'_>| instances::set_state(tx, row.id, State::Deleting);
-        ctx.db.write_idempotent(hidden).await?;
-        reached("instance: hidden");
-        job.must_finish(data).await
-    });
+    let deleted =
+        ctx.jobs.run(ctx, "Deleting instance", [data_lock(row.id.volume())], async |job| {
+            // Without a quorum, the request fails before anything is recorded.
+            ctx.db.read(|tx| instances::by_id(tx, row.id)).await?;
+            job.undo(&data).await?;
+            let hidden = |tx: &mut Tx<'_>| instances::set_state(tx, row.id, State::Deleting);
+            ctx.db.write_idempotent(hidden).await?;
+            reached("instance: hidden");
+            job.must_finish(data).await
+        });
     deleted.await
 }
 
@@ -62,13 +64,15 @@ pub(super) async fn delete_locked(ctx: &Context, row: &Instance) -> Result<()> {
 /// proves that the data with its name belongs to it.
 pub(super) async fn complete(ctx: &Context, row: &Instance) -> Result<()> {
     let release = async |_: &mut Job| ReleaseInstance { id: row.id }.undo(ctx).await;
-    ctx.jobs.run(ctx, "Removing instance", [lock(row.id), data_lock(row.id)], release).await
+    ctx.jobs
+        .run(ctx, "Removing instance", [lock(row.id), data_lock(row.id.volume())], release)
+        .await
 }
 
 /// Deletes the row of an instance that is not ready, and none of its data.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReleaseInstance {
-    pub(super) id: i64,
+    pub(super) id: InstanceId,
 }
 
 impl Undo for ReleaseInstance {
@@ -87,7 +91,7 @@ impl Undo for ReleaseInstance {
 /// instance with the same name is never affected.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct InstanceData {
-    id: i64,
+    id: InstanceId,
     pool: String,
     volume: Volume,
 }
@@ -122,13 +126,13 @@ impl InstanceData {
             return Ok(());
         }
         forget(ctx, self.id).await?;
-        delete_volumes(ctx, &self.pool, &self.volume, self.id).await?;
+        delete_volumes(ctx, &self.pool, &self.volume, self.id.volume()).await?;
         ctx.db.write_idempotent(|tx| instances::delete(tx, self.id)).await
     }
 }
 
 /// Deletes everything that this host knows about an instance, except for its volumes.
-pub(super) async fn forget(ctx: &Context, id: i64) -> Result<()> {
+pub(super) async fn forget(ctx: &Context, id: InstanceId) -> Result<()> {
     apply::remove_rules(ctx, id).await?;
     let records = ctx.dir.join("run").join(id.to_string());
     match fs::remove_dir_all(records) {
@@ -137,7 +141,7 @@ pub(super) async fn forget(ctx: &Context, id: i64) -> Result<()> {
         }
         _ => {}
     }
-    backups::delete_all(ctx, id)?;
+    backups::delete_all(ctx, id.volume())?;
     ctx.local.forget_instance(id).await?;
     network::remove_leases(&ctx.dir, id).map_err(|error| host_error(&error))
 }
@@ -147,13 +151,13 @@ pub(in crate::app) async fn delete_volumes(
     ctx: &Context,
     pool: &str,
     volume: &Volume,
-    id: i64,
+    id: VolumeId,
 ) -> Result<()> {
-    ctx.files.close(id).await;
+    ctx.files.close(id.instance()).await;
     let Some(pool) = mounted_pool(ctx, pool).await? else { return Ok(()) };
     let deleted = async {
-        volumes::delete_snapshots(&pool, volume, id).await?;
-        volumes::delete_volume(&pool, volume, id).await
+        volumes::delete_snapshots(&pool, volume, id.temporary()).await?;
+        volumes::delete_volume(&pool, volume, id.temporary()).await
     };
     deleted.await.map_err(|error| host_error(&error))
 }

@@ -9,6 +9,7 @@ use crate::db::tables::instances;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::error::{ErrorContext, Result};
 use crate::host::network::{self, Word, autoconfigured, parse_hwaddr};
+use base::id::InstanceId;
 use shared_api::config::nic::bridge;
 use shared_api::config::{Map, device, is_true};
 use std::collections::HashMap;
@@ -35,7 +36,7 @@ pub async fn publish_names(ctx: Context) {
 }
 
 /// Writes the present names, and follows moves. `owners` has the member of each instance at the previous call.
-async fn publish(ctx: &Context, owners: &mut HashMap<i64, u64>) -> Result<()> {
+async fn publish(ctx: &Context, owners: &mut HashMap<InstanceId, u64>) -> Result<()> {
     // A witness has no networks, and should not need the memory for all instances.
     if cluster::is_witness(ctx).await {
         return Ok(());

@@ -9,13 +9,14 @@ use crate::caller::Caller;
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
 use crate::host::instance;
+use base::id::InstanceId;
 use shared_api::config::is_true;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
 /// Records that a locked instance has stopped for good. It is deleted when its container is cleaned up, if it is ephemeral.
-pub(super) async fn end(ctx: &Context, id: i64) -> Result<()> {
+pub(super) async fn end(ctx: &Context, id: InstanceId) -> Result<()> {
     match is_disposable(&ctx.db.read_local(|tx| expand::by_id(tx, id)).await?) {
         true => fs::write(record(ctx, id), "").context("record the end of the instance"),
         false => Ok(()),
@@ -23,7 +24,7 @@ pub(super) async fn end(ctx: &Context, id: i64) -> Result<()> {
 }
 
 /// Cancels the deletion of an instance that starts again.
-pub(super) fn keep(ctx: &Context, id: i64) -> Result<()> {
+pub(super) fn keep(ctx: &Context, id: InstanceId) -> Result<()> {
     match fs::remove_file(record(ctx, id)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.context("record the start of the instance"),
@@ -31,7 +32,7 @@ pub(super) fn keep(ctx: &Context, id: i64) -> Result<()> {
 }
 
 /// Deletes a locked and stopped instance if its [`end`] was recorded.
-pub(super) async fn delete_ended(ctx: &Context, id: i64) -> Result<()> {
+pub(super) async fn delete_ended(ctx: &Context, id: InstanceId) -> Result<()> {
     if !record(ctx, id).exists() {
         return Ok(());
     }
@@ -50,6 +51,6 @@ fn is_disposable(found: &Expanded) -> bool {
     found.row.ephemeral && !protection.is_some_and(|value| is_true(value))
 }
 
-fn record(ctx: &Context, id: i64) -> PathBuf {
+fn record(ctx: &Context, id: InstanceId) -> PathBuf {
     instance::container(&ctx.dir, id).directory().join("disposable")
 }

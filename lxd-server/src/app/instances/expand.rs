@@ -5,6 +5,7 @@ use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::profiles::{self, Profile};
 use crate::error::{Error, Result};
+use base::id::InstanceId;
 use shared_api::config::{Devices, Map, device};
 use std::collections::HashMap;
 
@@ -24,7 +25,7 @@ pub(super) fn find(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Expande
 }
 
 /// Returns the instance with this id, in every state.
-pub(super) fn by_id(tx: &mut Tx<'_>, id: i64) -> Result<Expanded> {
+pub(super) fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Expanded> {
     let row = instances::by_id(tx, id)?.ok_or_else(|| Error::not_found("Instance not found"))?;
     Ok(expand_all(tx, vec![row])?.remove(0))
 }

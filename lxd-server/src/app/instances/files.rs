@@ -8,6 +8,7 @@ use crate::error::{Error, Result};
 use crate::host::instance::{self, FileError, FileTree, Session, Sftp};
 pub use crate::host::instance::{FileInfo, FileKind, FileRequest, NewFile};
 use crate::operations::Metadata;
+use base::id::InstanceId;
 use futures::Stream;
 use std::io;
 use tokio::io::AsyncRead;
@@ -69,7 +70,7 @@ async fn open(ctx: &Context, project: &str, name: &str) -> Result<Session> {
     ctx.files.open(id, tree).map_err(lost)
 }
 
-async fn find(ctx: &Context, project: &str, name: &str) -> Result<(i64, FileTree)> {
+async fn find(ctx: &Context, project: &str, name: &str) -> Result<(InstanceId, FileTree)> {
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
     let (id, volume) = (found.row.id, on_host(ctx, &found)?.volume);
     let container = instance::container(&ctx.dir, id);

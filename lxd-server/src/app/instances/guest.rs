@@ -10,6 +10,7 @@ use crate::error::{Error, Result};
 use crate::events::Filter;
 use crate::host::instance;
 use crate::limits;
+use base::id::InstanceId;
 use serde_json::{Value, json};
 use shared_api::config::device::get;
 use shared_api::config::{Devices, Map, is_true};
@@ -22,13 +23,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The connections of each instance to the guest API.
 #[derive(Clone, Default)]
-pub struct Guests(Arc<Mutex<HashMap<Option<i64>, Arc<Semaphore>>>>);
+pub struct Guests(Arc<Mutex<HashMap<Option<InstanceId>, Arc<Semaphore>>>>);
 
 /// A connection to the guest API.
 #[derive(Clone)]
 pub struct Guest {
     /// `None` if the process does not run in an instance.
-    id: Option<i64>,
+    id: Option<InstanceId>,
     _connection: Arc<OwnedSemaphorePermit>,
 }
 

@@ -7,6 +7,7 @@ use crate::db::tables::profiles::{self, Profile};
 use crate::db::tables::{addresses, instances, references};
 use crate::error::{Error, Result};
 use crate::host::instance;
+use base::id::{InstanceId, ProjectId};
 use sha2::{Digest, Sha256};
 use shared_api::config::Map;
 use shared_api::instances::identity::{self, Identity, Kind};
@@ -20,7 +21,7 @@ const META_DATA: &str = "user.meta-data";
 
 /// Replaces the UUID, and removes the MAC addresses and interface names, that an instance is about to share with another
 /// one. The values that it already has are kept.
-pub(super) fn renew(tx: &mut Tx<'_>, id: i64, config: &mut Map) -> Result<()> {
+pub(super) fn renew(tx: &mut Tx<'_>, id: InstanceId, config: &mut Map) -> Result<()> {
     let stored = instances::by_id(tx, id)?.map(|row| row.config).unwrap_or_default();
     for (key, value) in config.clone() {
         let Some(kind) = Kind::of_volatile(&key).filter(|_| stored.get(&key) != Some(&value))
@@ -104,14 +105,19 @@ fn next_cloud_init_id(name: &str, former: &Map, new: &Map) -> Option<String> {
 }
 
 /// Lets cloud-init run again in a stored instance, if that is necessary since it had the expanded configuration `former`.
-pub(super) fn update_cloud_init_id(tx: &mut Tx<'_>, id: i64, former: &Map) -> Result<()> {
+pub(super) fn update_cloud_init_id(tx: &mut Tx<'_>, id: InstanceId, former: &Map) -> Result<()> {
     let found = expand::by_id(tx, id)?;
     let next = next_cloud_init_id(&found.row.name, former, &found.config);
     next.map_or(Ok(()), |next| set_cloud_init_id(tx, id, next))
 }
 
 /// Lets cloud-init run again in the instances that a stored change of a profile affects. `home` is the id of its project.
-pub fn follow_profile(tx: &mut Tx<'_>, home: i64, former: &Profile, new: &Profile) -> Result<()> {
+pub fn follow_profile(
+    tx: &mut Tx<'_>,
+    home: ProjectId,
+    former: &Profile,
+    new: &Profile,
+) -> Result<()> {
     if settings(&former.config) == settings(&new.config) {
         return Ok(());
     }
@@ -140,7 +146,7 @@ pub(super) fn derive(texts: &[&str]) -> String {
     uuid::Builder::from_random_bytes(bytes).into_uuid().to_string()
 }
 
-fn set_cloud_init_id(tx: &mut Tx<'_>, id: i64, value: String) -> Result<()> {
+fn set_cloud_init_id(tx: &mut Tx<'_>, id: InstanceId, value: String) -> Result<()> {
     instances::delete_key(tx, id, CLOUD_INIT_ID)?;
     instances::add_keys(tx, id, &Map::from([(CLOUD_INIT_ID.to_owned(), value)]))
 }
@@ -167,7 +173,7 @@ fn of(found: &Expanded) -> Vec<Identity> {
 }
 
 /// Returns the ids of the other instances that have an identity.
-fn sharing(tx: &mut Tx<'_>, id: i64, one: &Identity) -> Result<Vec<i64>> {
+fn sharing(tx: &mut Tx<'_>, id: InstanceId, one: &Identity) -> Result<Vec<InstanceId>> {
     let mut sharing = Vec::new();
     for other in addresses::holders(tx, id, one.kind, &one.value)? {
         if of(&expand::by_id(tx, other)?).iter().any(|theirs| theirs.is_same(one)) {

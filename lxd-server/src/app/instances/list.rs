@@ -7,6 +7,7 @@ use crate::db::tables::instances;
 use crate::error::Result;
 use crate::host::{facts, instance};
 use crate::peers::lookup;
+use base::id::InstanceId;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use shared_api::backups::InstanceBackup;
@@ -71,7 +72,7 @@ pub fn writable(instance: &Instance) -> InstancePut {
 }
 
 /// Returns the states of this member's instances by id.
-pub async fn here(ctx: &Context, is_detailed: bool) -> Result<HashMap<i64, HostState>> {
+pub async fn here(ctx: &Context, is_detailed: bool) -> Result<HashMap<InstanceId, HostState>> {
     let node = ctx.node.id();
     let rows = ctx.db.read_local(|tx| instances::on_member(tx, node)).await?;
     let last_used = ctx.local.last_used().await?;
@@ -80,7 +81,8 @@ pub async fn here(ctx: &Context, is_detailed: bool) -> Result<HashMap<i64, HostS
         let state = |row: &instances::Instance| {
             let (status, state) = host_state(&ctx, row.id, is_detailed);
             let last_used = last_used.get(&row.id).cloned().unwrap_or_default();
-            let backups = if is_detailed { backups::list(&ctx, row.id) } else { Ok(Vec::new()) };
+            let backups =
+                if is_detailed { backups::list(&ctx, row.id.volume()) } else { Ok(Vec::new()) };
             (row.id, HostState { status, last_used, state, backups: backups.unwrap_or_default() })
         };
         rows.iter().map(state).collect()
@@ -93,12 +95,12 @@ async fn states(
     ctx: &Context,
     owners: &BTreeSet<u64>,
     is_detailed: bool,
-) -> Result<HashMap<i64, HostState>> {
+) -> Result<HashMap<InstanceId, HostState>> {
     let others = lookup::answering(ctx).await?;
     let asked = others.iter().filter(|member| owners.contains(&member.id));
     let depth = if is_detailed { "2" } else { "1" };
     let path = &paths::with_query(paths::INTERNAL_INSTANCES, &[("recursion", depth)]);
-    let ask = |member| lookup::ask::<HashMap<i64, HostState>>(ctx, member, path);
+    let ask = |member| lookup::ask::<HashMap<InstanceId, HostState>>(ctx, member, path);
     let asked = join_all(asked.map(ask));
     let own = async {
         match owners.contains(&ctx.node.id()) {
@@ -112,7 +114,7 @@ async fn states(
     Ok(all)
 }
 
-pub(super) fn show(found: Expanded, states: &HashMap<i64, HostState>) -> InstanceFull {
+pub(super) fn show(found: Expanded, states: &HashMap<InstanceId, HostState>) -> InstanceFull {
     let Expanded { row, config, devices } = found;
     let known = states.get(&row.id);
     let status = known.map_or(StatusCode::Error, |known| known.status);
@@ -143,7 +145,11 @@ pub(super) fn show(found: Expanded, states: &HashMap<i64, HostState>) -> Instanc
     }
 }
 
-fn host_state(ctx: &Context, id: i64, is_detailed: bool) -> (StatusCode, Option<InstanceState>) {
+fn host_state(
+    ctx: &Context,
+    id: InstanceId,
+    is_detailed: bool,
+) -> (StatusCode, Option<InstanceState>) {
     let container = instance::container(&ctx.dir, id);
     let running = container.running();
     let status = match &running {

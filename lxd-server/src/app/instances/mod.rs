@@ -98,6 +98,7 @@ use crate::host::storage::volumes::Volume;
 use crate::host::{self, facts, storage};
 use crate::jobs;
 use crate::operations::Task;
+use base::id::{InstanceId, VolumeId};
 use jiff::Timestamp;
 use shared_api::config::{Devices, device};
 use shared_api::instances::NEVER;
@@ -107,7 +108,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Returns what is locked during work on an instance.
-fn lock(id: i64) -> jobs::Object {
+fn lock(id: InstanceId) -> jobs::Object {
     jobs::Object::named("instance", &id.to_string())
 }
 
@@ -115,7 +116,7 @@ fn lock(id: i64) -> jobs::Object {
 ///
 /// # Errors
 /// Not found: it was deleted or has moved to another member in the meantime.
-async fn lock_here(ctx: &Context, id: i64) -> Result<(jobs::Locked, Expanded)> {
+async fn lock_here(ctx: &Context, id: InstanceId) -> Result<(jobs::Locked, Expanded)> {
     let locked = ctx.jobs.lock([lock(id)]).await;
     Ok((locked, require_here(ctx, id).await?))
 }
@@ -136,7 +137,7 @@ fn require_name(present: &Instance, named: &Instance) -> Result<()> {
 }
 
 /// Returns an instance that the caller has locked, if it is on this member.
-async fn require_here(ctx: &Context, id: i64) -> Result<Expanded> {
+async fn require_here(ctx: &Context, id: InstanceId) -> Result<Expanded> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     match found.row.node == ctx.node.id() {
         true => Ok(found),
@@ -144,8 +145,8 @@ async fn require_here(ctx: &Context, id: i64) -> Result<Expanded> {
     }
 }
 
-/// Returns what jobs lock in addition if others have already locked the instance.
-fn data_lock(id: i64) -> jobs::Object {
+/// Returns what jobs lock in addition if others have already locked the instance or custom volume.
+fn data_lock(id: VolumeId) -> jobs::Object {
     jobs::Object::named("data of instance", &id.to_string())
 }
 

@@ -9,6 +9,7 @@ use crate::host::path::Directory;
 use crate::host::storage::volumes;
 use crate::peers::Method;
 use crate::peers::lookup::OtherMember;
+use base::id::VolumeId;
 use sha2::{Digest, Sha256};
 use shared_api::backups::{InstanceBackup, VolumeBackup};
 use shared_api::paths;
@@ -27,7 +28,7 @@ pub(in crate::app) struct Holder<'a> {
 
 impl Holder<'_> {
     /// Stores the backups on this host as those of the instance or volume with this id.
-    pub(in crate::app) async fn fetch(&self, ctx: &Context, id: i64) -> Result<()> {
+    pub(in crate::app) async fn fetch(&self, ctx: &Context, id: VolumeId) -> Result<()> {
         for backup in self.list().await? {
             let write = async |new: &Path| self.download(&backup, &new.join("backup")).await;
             let stored = keep(ctx, id, &backup, write).await;
@@ -75,7 +76,7 @@ impl Holder<'_> {
 }
 
 /// Gives the backups of a volume of this host to another one as well.
-pub(in crate::app) async fn link(ctx: &Context, from: i64, to: i64) -> Result<()> {
+pub(in crate::app) async fn link(ctx: &Context, from: VolumeId, to: VolumeId) -> Result<()> {
     for backup in backups::list(ctx, from)? {
         let file = directory(ctx, from).entry(&backup.name).join("backup");
         let write =
@@ -86,7 +87,7 @@ pub(in crate::app) async fn link(ctx: &Context, from: i64, to: i64) -> Result<()
 }
 
 /// Returns an error if an instance or volume has backups, which the receiver of its move would not fetch.
-pub(super) fn require_none(ctx: &Context, id: i64, receiver: &OtherMember) -> Result<()> {
+pub(super) fn require_none(ctx: &Context, id: VolumeId, receiver: &OtherMember) -> Result<()> {
     let Some(backup) = backups::list(ctx, id)?.pop() else { return Ok(()) };
     Err(Error::conflict(format_args!(
         "Member \"{}\" runs an older release, which would lose the backup \"{}\"; upgrade the member or delete the backup",
@@ -96,7 +97,7 @@ pub(super) fn require_none(ctx: &Context, id: i64, receiver: &OtherMember) -> Re
 
 async fn keep(
     ctx: &Context,
-    id: i64,
+    id: VolumeId,
     backup: &InstanceBackup,
     write: impl AsyncFnOnce(&Path) -> Result<()>,
 ) -> Result<()> {

@@ -5,6 +5,7 @@ use crate::context::Context;
 use crate::error::Result;
 use crate::host::instance::{self, Container};
 use crate::jobs::{Job, Undo};
+use base::id::InstanceId;
 use serde::{Deserialize, Serialize};
 
 /// Runs a step of a job while the processes of instances are paused. Files that change while they are copied would be
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub(in crate::app) async fn during<T>(
     ctx: &Context,
     job: &mut Job,
-    ids: &[i64],
+    ids: &[InstanceId],
     step: impl Future<Output = Result<T>>,
 ) -> Result<T> {
     let mut paused = Vec::new();
@@ -33,7 +34,7 @@ pub(in crate::app) async fn during<T>(
 
 /// Continues the processes of an instance after a crash.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Unpause(i64);
+pub struct Unpause(InstanceId);
 
 impl Undo for Unpause {
     const NAME: &'static str = "continue instance";

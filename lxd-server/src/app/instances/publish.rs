@@ -8,11 +8,11 @@ use crate::app::images::{self, Alias, Upload};
 use crate::app::profiles::Place;
 use crate::clock;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::{config, snapshots};
 use crate::error::{Error, Result};
 use crate::host::{image, instance};
 use crate::operations::Task;
+use base::id::TemporaryId;
 use shared_api::backups::Compression;
 use shared_api::config::server;
 use shared_api::images::{ImageMetadata, ImagePut, ImagesPost};
@@ -101,15 +101,16 @@ async fn pack(
     }
     let (pool, parts) = (available_pool(ctx, found).await?, [snapshot]);
     let source = Source::instance(found.row.id, &found.row.project, &found.row.name);
-    let packed = read_volumes(ctx, &source, &pool, (&parts, new_id()), async |volumes| {
-        for volume in &volumes.directories() {
-            let metadata = image::metadata(volume).map_err(|error| host_error(&error))?;
-            let metadata = describe(metadata, request);
-            let packed = image::pack(volume, &metadata, compression, file).await;
-            packed.map_err(|error| host_error(&error))?;
-        }
-        Ok(())
-    });
+    let packed =
+        read_volumes(ctx, &source, &pool, (&parts, TemporaryId::random()), async |volumes| {
+            for volume in &volumes.directories() {
+                let metadata = image::metadata(volume).map_err(|error| host_error(&error))?;
+                let metadata = describe(metadata, request);
+                let packed = image::pack(volume, &metadata, compression, file).await;
+                packed.map_err(|error| host_error(&error))?;
+            }
+            Ok(())
+        });
     Box::pin(packed).await
 }
 

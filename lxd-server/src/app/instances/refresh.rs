@@ -37,38 +37,39 @@ async fn replace(
 ) -> Result<()> {
     let id = copy.id;
     let mut original = wanted.find(ctx, id, progress).await?;
-    let replaced = ctx.jobs.run(ctx, "Refreshing instance", [data_lock(id)], async |job| {
-        let read = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, table::of_instance(tx, id)?)));
-        let (found, present) = read.await?;
-        require_name(&found.row, copy)?;
-        if found.row.node != ctx.node.id() {
-            return Err(Error::not_found("Instance not found"));
-        }
-        if instance::container(&ctx.dir, id).running().is_some() {
-            let text = "Failed getting exclusive access to instance: Instance is running";
-            return Err(Error::invalid(text));
-        }
-        let mut outdated = compare(&mut original.snapshots, &present);
-        outdated.retain(|_| wanted.has_snapshots);
-        let (project, name) = (copy.project.as_str(), copy.name.as_str());
-        ctx.db
-            .read_local(|tx| {
-                admission::check_snapshots(tx, who, (project, name), &original.snapshots)
-            })
-            .await?;
-        let (pool, volume) =
-            (available_pool(ctx, &found).await?, volume(&copy.project, &copy.name));
-        let size = root_size(&found.devices);
-        let new = Replacement::new(&pool, (&volume, size), &original.snapshots, &outdated)?;
-        let claim = new.claim(job, &pool).await?;
-        original.copy(ctx, &pool, (&claim, &new.names())).await?;
-        // The helpers of the instance would still use the old files.
-        ctx.files.close(id).await;
-        new.activate(job, &pool).await?;
-        for old in outdated {
-            announce_deletion(ctx, who, copy, &old.name);
-        }
-        Ok(())
-    });
+    let replaced =
+        ctx.jobs.run(ctx, "Refreshing instance", [data_lock(id.volume())], async |job| {
+            let read = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, table::of_instance(tx, id)?)));
+            let (found, present) = read.await?;
+            require_name(&found.row, copy)?;
+            if found.row.node != ctx.node.id() {
+                return Err(Error::not_found("Instance not found"));
+            }
+            if instance::container(&ctx.dir, id).running().is_some() {
+                let text = "Failed getting exclusive access to instance: Instance is running";
+                return Err(Error::invalid(text));
+            }
+            let mut outdated = compare(&mut original.snapshots, &present);
+            outdated.retain(|_| wanted.has_snapshots);
+            let (project, name) = (copy.project.as_str(), copy.name.as_str());
+            ctx.db
+                .read_local(|tx| {
+                    admission::check_snapshots(tx, who, (project, name), &original.snapshots)
+                })
+                .await?;
+            let (pool, volume) =
+                (available_pool(ctx, &found).await?, volume(&copy.project, &copy.name));
+            let size = root_size(&found.devices);
+            let new = Replacement::new(&pool, (&volume, size), &original.snapshots, &outdated)?;
+            let claim = new.claim(job, &pool).await?;
+            original.copy(ctx, &pool, (&claim, &new.names())).await?;
+            // The helpers of the instance would still use the old files.
+            ctx.files.close(id).await;
+            new.activate(job, &pool).await?;
+            for old in outdated {
+                announce_deletion(ctx, who, copy, &old.name);
+            }
+            Ok(())
+        });
     replaced.await
 }

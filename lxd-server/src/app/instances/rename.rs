@@ -14,6 +14,7 @@ use crate::failpoint::reached;
 use crate::host::instance;
 use crate::host::storage::volumes::{self, Claim};
 use crate::jobs::{Finish, Outcome};
+use base::id::InstanceId;
 use serde::{Deserialize, Serialize};
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
@@ -40,7 +41,9 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
                 return Err(Error::invalid("Renaming of running container not allowed"));
             }
             // An unfinished job refers to the volume by its present name.
-            ctx.jobs.run(&ctx, "Renaming instance", [data_lock(id)], async |_| Ok(())).await?;
+            ctx.jobs
+                .run(&ctx, "Renaming instance", [data_lock(id.volume())], async |_| Ok(()))
+                .await?;
             let (pool, new) = (available_pool(&ctx, &present).await?, new.as_str().to_owned());
             Claim::volume(&pool, &volume(project, &new)).map_err(claims::error)?;
             job.must_finish(RenameInstance { id, old: present.row.name, new }).await
@@ -56,7 +59,7 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
 /// Renames an instance in the database and then its volume. Jobs that create volumes wait until both are done.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RenameInstance {
-    id: i64,
+    id: InstanceId,
     old: String,
     new: String,
 }

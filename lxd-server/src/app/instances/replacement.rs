@@ -6,13 +6,13 @@ use super::claims::{self, User, error};
 use super::snapshots::Contents;
 use super::{mounted_pool, no_pool};
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::snapshots::{self as table, Snapshot};
 use crate::error::{ErrorContext, Result};
 use crate::failpoint::reached;
 use crate::host::storage::Pool;
 use crate::host::storage::volumes::{self, Claim, Volume, temporary};
 use crate::jobs::{Finish, Job, Outcome};
+use base::id::SnapshotId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -54,7 +54,7 @@ impl Replacement {
             Contents { id, pool, volume, name }
         };
         let new = serde_json::to_value(new).and_then(serde_json::from_value);
-        let id = new_id();
+        let id = SnapshotId::random();
         Ok(Self {
             files: contents(id, temporary(id)),
             size,
@@ -94,7 +94,12 @@ impl Finish for Replacement {
         let volume = &files.volume;
         // A temporary snapshot only exists until its step is done.
         if volumes::has_snapshot(&pool, volume, &files.name) {
-            let restore = volumes::restore_snapshot(&pool, volume, &files.name, (*size, files.id));
+            let restore = volumes::restore_snapshot(
+                &pool,
+                volume,
+                &files.name,
+                (*size, files.id.temporary()),
+            );
             if let Err(failed) = restore.await {
                 return Ok(Outcome::Impossible(error(failed)));
             }

@@ -10,6 +10,7 @@ use crate::db::tables::instances::{self, State};
 use crate::db::tables::members;
 use crate::error::{Error, ErrorContext, Result};
 use crate::host::{instance, network};
+use base::id::InstanceId;
 use futures::StreamExt;
 use futures::stream;
 use shared_api::config::{device, is_true};
@@ -218,11 +219,11 @@ async fn stop_one(ctx: &Context, one: &Expanded) -> Result<()> {
 }
 
 /// Deletes the records of a stopped container. Without them it counts as running when the host went down.
-fn delete_records(ctx: &Context, id: i64) -> Result<()> {
+fn delete_records(ctx: &Context, id: InstanceId) -> Result<()> {
     fs::remove_dir_all(records(ctx, id)).context("delete the records of a container")
 }
 
-fn records(ctx: &Context, id: i64) -> PathBuf {
+fn records(ctx: &Context, id: InstanceId) -> PathBuf {
     ctx.dir.join("run").join(id.to_string())
 }
 

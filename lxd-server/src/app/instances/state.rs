@@ -14,6 +14,7 @@ use crate::db::tables::instances;
 use crate::error::{Error, Kind, Result};
 use crate::host::instance::{self, Container, Running, end_of, host_names};
 use crate::operations::Task;
+use base::id::InstanceId;
 use shared_api::instances::InstanceStatePut;
 use shared_api::operations::Operation;
 use std::io;
@@ -195,7 +196,7 @@ pub(super) const ALREADY_RUNNING: &str = "The instance is already running";
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns whether an instance is running, or was when the host went down.
-pub(super) async fn is_active(ctx: &Context, id: i64) -> Result<bool> {
+pub(super) async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
     let container = instance::container(&ctx.dir, id);
     match container.running() {
         Some(_) => Ok(true),
@@ -205,7 +206,7 @@ pub(super) async fn is_active(ctx: &Context, id: i64) -> Result<bool> {
 }
 
 /// Starts an instance that the caller has locked, with its present configuration.
-pub(super) async fn start(ctx: &Context, id: i64) -> Result<()> {
+pub(super) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     if instance::container(&ctx.dir, id).running().is_some() {
         return Err(Error::invalid(ALREADY_RUNNING));
     }
@@ -250,7 +251,7 @@ pub(super) async fn start(ctx: &Context, id: i64) -> Result<()> {
 }
 
 /// Stops an instance that the caller has locked, and waits until all its processes have ended.
-pub(super) async fn stop(ctx: &Context, id: i64, how: Stop) -> Result<()> {
+pub(super) async fn stop(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
     let container = instance::container(&ctx.dir, id);
     let found = running(&container, "The instance is already stopped")?;
     ctx.local.set_running(id, false).await?;
@@ -263,7 +264,7 @@ pub(super) async fn stop(ctx: &Context, id: i64, how: Stop) -> Result<()> {
 }
 
 /// Stops an instance that the caller has locked, if it runs, because it has to leave this host. It is killed if it does not stop in time.
-pub(super) async fn stop_in_time(ctx: &Context, id: i64) -> Result<()> {
+pub(super) async fn stop_in_time(ctx: &Context, id: InstanceId) -> Result<()> {
     if stop(ctx, id, Stop::Clean(Some(STOP_TIMEOUT))).await.is_ok() {
         return Ok(());
     }

@@ -5,7 +5,6 @@ use super::{data_lock, lock, mounted_pool, moved_backups, no_pool, pause, volume
 use crate::app::everywhere::host_error;
 use crate::app::volumes as custom;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::moves;
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::snapshots::{self, Snapshot};
@@ -19,6 +18,7 @@ use crate::operations::{Metadata, Progress};
 use crate::peers::bandwidth::{self, Data};
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::streams;
+use base::id::{InstanceId, MoveId, TemporaryId, VolumeId};
 use serde::{Deserialize, Serialize};
 use shared_api::config::pool;
 use shared_api::paths;
@@ -38,7 +38,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DataRequest {
     /// A new id for the stream, and for temporary copies at both ends.
-    pub(super) id: i64,
+    pub(super) id: TemporaryId,
     /// The node id of the member that receives the data.
     receiver: u64,
     /// The names of snapshots, and `None` for the volume.
@@ -58,15 +58,15 @@ pub(in crate::app) enum Purpose {
     /// Whether the processes of a running instance would have to be copied, too.
     Copy { live: bool },
     /// The id of the move, during which the owner keeps the volume locked.
-    Move(i64),
+    Move(MoveId),
     /// A round in the move of a running instance, which stops before the last one.
-    Precopy { id: i64, is_last: bool },
+    Precopy { id: MoveId, is_last: bool },
 }
 
 /// The data that a new volume receives.
 pub(in crate::app) struct Fetch<'a> {
     /// The id of the volume with the data.
-    pub volume: i64,
+    pub volume: VolumeId,
     /// The pool of that volume.
     pub pool: &'a str,
     /// The owner, or `None` if that is this member. Then the caller has locked the volume.
@@ -81,10 +81,10 @@ pub(in crate::app) struct Fetch<'a> {
 
 /// A volume of this member whose files are read.
 pub(in crate::app) struct Source {
-    id: i64,
+    id: VolumeId,
     pub(super) volume: Volume,
     /// The instances whose processes can change its files.
-    users: Vec<i64>,
+    users: Vec<InstanceId>,
 }
 
 impl Fetch<'_> {
@@ -106,7 +106,7 @@ impl Fetch<'_> {
             };
         }
         let host = |error: storage::Error| host_error(&error);
-        let (id, exists) = (new_id(), claim.volume_name().path(&pool.path()).exists());
+        let (id, exists) = (TemporaryId::random(), claim.volume_name().path(&pool.path()).exists());
         let format = match self.format(ctx, pool).await? {
             Format::Clones => Format::Clones,
             Format::Tar | Format::Subvolumes if self.parts.len() > 1 => Format::Patches,
@@ -140,9 +140,11 @@ impl Fetch<'_> {
         let has_nested = match self.owner {
             None => has_subvolumes(ctx, self.volume).await?,
             // Earlier releases do not answer this, and do not send such volumes.
-            Some(owner) => {
-                owner.remote.get(&paths::internal_instance_data(self.volume)).await.unwrap_or(false)
-            }
+            Some(owner) => owner
+                .remote
+                .get(&paths::internal_instance_data(self.volume.get()))
+                .await
+                .unwrap_or(false),
         };
         Ok(if has_nested { Format::Tar } else { format })
     }
@@ -151,7 +153,7 @@ impl Fetch<'_> {
     pub(super) async fn open(
         &self,
         ctx: &Context,
-        id: i64,
+        id: TemporaryId,
         format: Format,
         base: Checksums,
     ) -> Result<Data> {
@@ -175,7 +177,10 @@ impl Fetch<'_> {
                 if format == Format::Patches {
                     streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode()));
                 }
-                owner.remote.work(&paths::internal_instance_data(self.volume), &request).await?;
+                owner
+                    .remote
+                    .work(&paths::internal_instance_data(self.volume.get()), &request)
+                    .await?;
                 Box::new(streams::receive(ctx, owner, id))
             }
         };
@@ -192,14 +197,14 @@ impl Fetch<'_> {
 
 impl Source {
     /// Returns the volume of an instance.
-    pub(super) fn instance(id: i64, project: &str, name: &str) -> Self {
-        Self { id, volume: volume(project, name), users: vec![id] }
+    pub(super) fn instance(id: InstanceId, project: &str, name: &str) -> Self {
+        Self { id: id.volume(), volume: volume(project, name), users: vec![id] }
     }
 
     /// Returns a volume that the caller has locked, and its pool.
     pub(in crate::app) async fn find(
         ctx: &Context,
-        id: i64,
+        id: VolumeId,
         parts: &[Option<String>],
     ) -> Result<(Self, Pool)> {
         let read = ctx.db.read(|tx| {
@@ -214,7 +219,7 @@ impl Source {
         };
         let pool = mounted_pool(ctx, &found.pool).await?.ok_or_else(no_pool)?;
         let users = match found.kind {
-            Kind::Container => vec![id],
+            Kind::Container => vec![id.instance()],
             Kind::Custom => users.into_iter().filter_map(|user| user.instance).collect(),
         };
         Ok((Self { id, volume: found.on_host(), users }, pool))
@@ -222,7 +227,7 @@ impl Source {
 
     /// Returns whether running instances can change one of these parts.
     fn may_change(&self, ctx: &Context, parts: &[Option<String>]) -> bool {
-        let is_running = |id: &i64| instance::container(&ctx.dir, *id).running().is_some();
+        let is_running = |id: &InstanceId| instance::container(&ctx.dir, *id).running().is_some();
         parts.contains(&None) && self.users.iter().any(is_running)
     }
 
@@ -241,7 +246,7 @@ impl Source {
                 Some(snapshot) => Origin::Snapshot(&self.volume, snapshot),
                 None => Origin::Volume(&self.volume),
             };
-            let id = new_id();
+            let id = TemporaryId::random();
             let copy = async {
                 match name {
                     Some(name) => volumes::copy_snapshot(pool, origin, claim, name, id).await,
@@ -268,7 +273,7 @@ pub(in crate::app) fn parts<C>(snapshots: &[Snapshot<C>]) -> Vec<Option<String>>
 }
 
 /// Offers the data of a volume of this member to another one. The volume is locked until everything is sent.
-pub async fn send_data(ctx: &Context, id: i64, request: DataRequest) -> Result<()> {
+pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Result<()> {
     let (receiver, stream) = (lookup::existing(ctx, request.receiver).await?, request.id);
     if !request.fetches_backups && !matches!(request.purpose, Purpose::Copy { .. }) {
         moved_backups::require_none(ctx, id, &receiver)?;
@@ -285,8 +290,8 @@ pub async fn send_data(ctx: &Context, id: i64, request: DataRequest) -> Result<(
     };
     let locked = match request.purpose {
         Purpose::Copy { live } => {
-            let locked = ctx.jobs.lock([lock(id), custom::lock(id)]).await;
-            if live && instance::container(&ctx.dir, id).running().is_some() {
+            let locked = ctx.jobs.lock([lock(id.instance()), custom::lock(id)]).await;
+            if live && instance::container(&ctx.dir, id.instance()).running().is_some() {
                 return Err(no_live_migration());
             }
             Some(locked)
@@ -302,7 +307,7 @@ pub async fn send_data(ctx: &Context, id: i64, request: DataRequest) -> Result<(
 }
 
 /// Returns whether a volume of this member or one of its snapshots contains btrfs subvolumes.
-pub async fn has_subvolumes(ctx: &Context, id: i64) -> Result<bool> {
+pub async fn has_subvolumes(ctx: &Context, id: VolumeId) -> Result<bool> {
     let names = ctx.db.read(|tx| snapshots::names(tx, id)).await?;
     let parts = Vec::from_iter(names.into_iter().map(Some).chain([None]));
     Ok(find_subvolume(ctx, id, &parts).await?.is_some())
@@ -310,7 +315,7 @@ pub async fn has_subvolumes(ctx: &Context, id: i64) -> Result<bool> {
 
 async fn find_subvolume(
     ctx: &Context,
-    id: i64,
+    id: VolumeId,
     parts: &[Option<String>],
 ) -> Result<Option<PathBuf>> {
     let (source, pool) = Source::find(ctx, id, parts).await?;
@@ -325,7 +330,11 @@ pub(super) fn no_live_migration() -> Error {
 }
 
 /// Reads the checksums that the receiver of a stream offers with the same id.
-async fn receive_checksums(ctx: &Context, receiver: &OtherMember, id: i64) -> Result<Checksums> {
+async fn receive_checksums(
+    ctx: &Context,
+    receiver: &OtherMember,
+    id: TemporaryId,
+) -> Result<Checksums> {
     let mut bytes = Vec::new();
     let received = streams::receive(ctx, receiver, id).read_to_end(&mut bytes).await;
     received.context("receive the checksums of the copy")?;
@@ -334,7 +343,7 @@ async fn receive_checksums(ctx: &Context, receiver: &OtherMember, id: i64) -> Re
 
 async fn open(
     ctx: &Context,
-    id: i64,
+    id: VolumeId,
     request: DataRequest,
     base: Checksums,
     locked: Option<Locked>,
@@ -395,7 +404,7 @@ pub(in crate::app) async fn read_volumes(
     ctx: &Context,
     source: &Source,
     pool: &Pool,
-    (parts, id): (&[Option<String>], i64),
+    (parts, id): (&[Option<String>], TemporaryId),
     read: impl AsyncFnOnce(&volumes::Outgoing) -> Result<()>,
 ) -> Result<()> {
     let Source { users, volume, .. } = source;

@@ -1,5 +1,7 @@
 //! Notices the end of containers, whoever caused it.
 
+use base::id::InstanceId;
+
 use super::{apply, ephemeral, lock, state, url};
 use crate::caller::Caller;
 use crate::context::Context;
@@ -8,7 +10,7 @@ use crate::error::Result;
 use crate::host::instance::{self, Running, Target, end_of};
 
 /// Watches a running container in the background. Dropping the runtime ends that, and the next daemon watches it again.
-pub(super) fn watch(ctx: &Context, id: i64, running: Running) {
+pub(super) fn watch(ctx: &Context, id: InstanceId, running: Running) {
     let ctx = ctx.clone();
     tokio::spawn(async move {
         let ended = match end_of(&running) {
@@ -17,17 +19,17 @@ pub(super) fn watch(ctx: &Context, id: i64, running: Running) {
         };
         if let Err(error) = ended {
             // It has ended before it could be watched.
-            tracing::debug!(id, %error, "A container could not be watched");
+            tracing::debug!(%id, %error, "A container could not be watched");
         }
         if let Err(error) = clean_up(&ctx, id).await {
-            tracing::warn!(id, "Cleaning up after an instance failed: {}", error.chain());
+            tracing::warn!(%id, "Cleaning up after an instance failed: {}", error.chain());
         }
     });
 }
 
 /// Records that an instance has stopped without a request, and deletes it if it is ephemeral. Starts it again if it has
 /// asked for that.
-pub(super) async fn clean_up(ctx: &Context, id: i64) -> Result<()> {
+pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     // A job that stops, restarts or deletes the instance ends first.
     let _locked = ctx.jobs.lock([lock(id)]).await;
     let container = instance::container(&ctx.dir, id);

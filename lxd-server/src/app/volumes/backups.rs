@@ -11,7 +11,6 @@ use crate::app::instances::snapshots::{check_name, stored};
 use crate::app::instances::{Source, Upload, read_volumes};
 use crate::app::projects;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::snapshots::{self as table, SavedVolume, Snapshot};
 use crate::db::tables::volumes::Volume;
 use crate::error::{Error, Result};
@@ -19,6 +18,7 @@ use crate::host::backup::{self, CUSTOM, Contents};
 use crate::host::path::Directory;
 use crate::host::storage::volumes::Part;
 use crate::operations::Metadata;
+use base::id::{SnapshotId, TemporaryId};
 use serde_json::Value;
 use shared_api::backups::{
     Config, Index, InstanceBackup, InstanceBackupsPost, VolumeBackup, VolumeBackupsPost,
@@ -87,11 +87,17 @@ pub async fn create_backup(
             let parts = Vec::from_iter(names.chain([None]));
             let (source, pool) = Source::find(&ctx, volume.id, &parts).await?;
             let index = index(&volume, taken, &pool.driver);
-            let written = read_volumes(&ctx, &source, &pool, (&parts, new_id()), async |volumes| {
-                let contents = Contents { index, volumes: volumes.directories() };
-                let written = backup::write(&contents, &compression, new).await;
-                written.map_err(|error| host_error(&error))
-            });
+            let written = read_volumes(
+                &ctx,
+                &source,
+                &pool,
+                (&parts, TemporaryId::random()),
+                async |volumes| {
+                    let contents = Contents { index, volumes: volumes.directories() };
+                    let written = backup::write(&contents, &compression, new).await;
+                    written.map_err(|error| host_error(&error))
+                },
+            );
             // It is too large for the stack of a task.
             Box::pin(written).await
         })
@@ -164,7 +170,7 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, upload: Upload) -> Res
         let first_id = forget_storage(&mut taken.config);
         parts.push(Part { snapshot: Some(taken.name.clone()), first_id, block_bytes });
         snapshots.push(Snapshot {
-            id: new_id(),
+            id: SnapshotId::random(),
             volume: draft.id,
             name: taken.name,
             created: taken.created_at.to_string(),

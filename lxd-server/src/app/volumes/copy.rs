@@ -6,15 +6,16 @@ use super::{Subject, given_or, lock, one, task};
 use crate::app::instances::moved_backups::{self, Holder};
 use crate::app::instances::{Fetch, Purpose, parts};
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self as table, Volume};
-use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::host::storage::{self, volumes};
 use crate::jobs::Locked;
 use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
+use base::id::{MoveId, SnapshotId, VolumeId};
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 use shared_api::volumes::{CUSTOM, VolumeSource};
@@ -24,7 +25,7 @@ use shared_api::volumes::{CUSTOM, VolumeSource};
 pub struct VolumeCopy {
     pub(super) draft: Draft,
     /// The id of the original.
-    pub(super) source: i64,
+    pub(super) source: VolumeId,
     /// The snapshot whose contents the copy gets, or `None` for those of the volume.
     pub(super) snapshot: Option<String>,
     pub(super) has_snapshots: bool,
@@ -39,7 +40,7 @@ pub(super) struct Original {
     /// The snapshots to copy, as those of the copy.
     pub(super) snapshots: Vec<Snapshot<SavedVolume>>,
     /// The id of the copy, if it replaces the original.
-    moves_to: Option<i64>,
+    moves_to: Option<VolumeId>,
     /// Its member, or `None` if that is this one. Other members lock it themselves while they send its data.
     owner: Option<OtherMember>,
     progress: Progress,
@@ -139,8 +140,8 @@ impl Original {
     /// Returns a volume that the caller has locked, with its snapshots as those of the volume with the id `copy`.
     pub(super) async fn read(
         ctx: &Context,
-        source: i64,
-        copy: i64,
+        source: VolumeId,
+        copy: VolumeId,
         progress: Progress,
     ) -> Result<Self> {
         let read = ctx.db.read(|tx| {
@@ -150,7 +151,7 @@ impl Original {
         let (row, mut snapshots) = read.await?;
         let row = row.ok_or_else(gone)?;
         for snapshot in &mut snapshots {
-            (snapshot.id, snapshot.volume) = (new_id(), copy);
+            (snapshot.id, snapshot.volume) = (SnapshotId::random(), copy);
         }
         let owner = match row.node == ctx.node.id() {
             true => None,
@@ -191,7 +192,10 @@ impl Original {
             owner: self.owner.as_ref(),
             parts,
             names,
-            purpose: self.moves_to.map_or(Purpose::Copy { live: false }, Purpose::Move),
+            purpose: self
+                .moves_to
+                .map(MoveId::to)
+                .map_or(Purpose::Copy { live: false }, Purpose::Move),
             progress: &self.progress,
         };
         data.into_volume(ctx, pool, claim).await

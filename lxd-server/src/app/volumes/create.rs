@@ -11,16 +11,17 @@ use crate::app::instances::{self, Upload, name_lock, parts};
 use crate::app::projects::Policy;
 use crate::caller::Caller;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::projects;
 use crate::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self as table, Kind, Volume};
-use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::failpoint::reached;
 use crate::host::storage::volumes::{self, Claim, Origin as HostOrigin, Part};
 use crate::host::storage::{self, Pool};
 use crate::operations::Metadata;
+use base::id::VolumeId;
 use serde::{Deserialize, Serialize};
 use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::config::{Map, volume};
@@ -32,7 +33,7 @@ use shared_api::volumes::{BLOCK, CUSTOM, FILESYSTEM, VolumesPost};
 /// A volume that is to be created on this member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Draft {
-    pub(super) id: i64,
+    pub(super) id: VolumeId,
     pub(super) pool: String,
     pub(super) project: String,
     pub(super) name: String,
@@ -102,7 +103,8 @@ impl Draft {
         defaults.retain(|key, _| !(is_block && key.starts_with("volume.security.")));
         volume::add_defaults(&mut config, &defaults);
         let [pool, name] = [subject.pool, subject.name].map(str::to_owned);
-        let draft = Self { id: new_id(), pool, project, name, description, config, is_block };
+        let draft =
+            Self { id: VolumeId::random(), pool, project, name, description, config, is_block };
         check(&draft.row(node)).map(|()| draft)
     }
 
@@ -211,7 +213,9 @@ impl Origin {
         let host = |error: storage::Error| host_error(&error);
         match self {
             Self::Empty => {
-                let created = volumes::create_volume(pool, claim, HostOrigin::Empty, row.id).await;
+                let created =
+                    volumes::create_volume(pool, claim, HostOrigin::Empty, row.id.temporary())
+                        .await;
                 created.map_err(host)?;
                 resize(ctx, row).await
             }
@@ -224,7 +228,8 @@ impl Origin {
                 let quota =
                     ctx.db.read(|tx| instances::quota(tx, &row.project, quota(row))).await?;
                 let (quota, file) = (quota.of_backup(), upload.path());
-                let restored = volumes::restore_backup(pool, claim, &file, parts, (quota, row.id));
+                let restored =
+                    volumes::restore_backup(pool, claim, &file, parts, (quota, row.id.temporary()));
                 Box::pin(restored).await.map_err(host)?;
                 quota.tolerate(limit(ctx, row).await?).map_err(host)
             }
@@ -232,7 +237,7 @@ impl Origin {
     }
 
     /// Makes the volume available, unless its creation was cancelled.
-    fn complete(&self, tx: &mut Tx<'_>, id: i64) -> Result<()> {
+    fn complete(&self, tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
         let is_open = table::by_id(tx, id)?.is_some_and(|row| row.state == State::Creating);
         if !is_open {
             return Err(Error::conflict("The volume was deleted in the meantime"));

@@ -11,13 +11,14 @@ use crate::failpoint::reached;
 use crate::host::storage;
 use crate::host::storage::volumes::{self, Volume, block};
 use crate::jobs::{Finish, Job, Outcome, Undo};
+use base::id::VolumeId;
 use serde::{Deserialize, Serialize};
 use shared_api::config::device;
 use shared_api::size::Size;
 
 /// Deletes the row of a volume that is not ready, and none of its data.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ReleaseVolume(pub(super) i64);
+pub struct ReleaseVolume(pub(super) VolumeId);
 
 impl Undo for ReleaseVolume {
     const NAME: &'static str = "roll back storage volume";
@@ -33,7 +34,7 @@ impl Undo for ReleaseVolume {
 
 /// The data of a volume that a client deletes or has moved. Its row keeps the name in use until all data is deleted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct VolumeData(pub(super) i64);
+pub struct VolumeData(pub(super) VolumeId);
 
 /// A hidden volume is deleted even if the job ends before its point of no return.
 impl Undo for VolumeData {
@@ -85,7 +86,7 @@ pub async fn resume(ctx: &Context) {
 
 /// Limits the size of a volume to that in the database.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ResizeVolume(i64);
+pub struct ResizeVolume(VolumeId);
 
 impl Undo for ResizeVolume {
     const NAME: &'static str = "restore size of storage volume";
@@ -105,7 +106,7 @@ impl Undo for ResizeVolume {
 /// Restores the former size of a block volume, unless the new one is in the database.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GrowVolume {
-    id: i64,
+    id: VolumeId,
     former_bytes: u64,
     new_bytes: Option<u64>,
 }
@@ -177,7 +178,7 @@ fn size(volume: &table::Volume) -> Option<u64> {
 /// Renames a volume without users, in the database and then on the host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RenameVolume {
-    pub(super) id: i64,
+    pub(super) id: VolumeId,
     pub(super) old: String,
     pub(super) new: String,
 }

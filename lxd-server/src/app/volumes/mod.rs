@@ -40,6 +40,7 @@ use crate::error::{Error, Result};
 use crate::host::storage::{Pool, volumes};
 use crate::jobs;
 use crate::operations::Task;
+use base::id::VolumeId;
 use shared_api::config::project::VOLUMES;
 use shared_api::config::{Map, restrictions, usable};
 pub use shared_api::volumes::CUSTOM;
@@ -164,12 +165,12 @@ async fn check_values(ctx: &Context, subject: Subject<'_>, keys: &Map) -> Result
 }
 
 /// Returns what is locked during work on a volume. Its users can be locked before it, but not while it is locked.
-pub fn lock(id: i64) -> jobs::Object {
+pub fn lock(id: VolumeId) -> jobs::Object {
     jobs::Object::named("storage volume", &id.to_string())
 }
 
 /// Returns a volume that the caller has locked as it is now.
-async fn reload(ctx: &Context, id: i64) -> Result<Volume> {
+async fn reload(ctx: &Context, id: VolumeId) -> Result<Volume> {
     let found = ctx.db.read(|tx| table::by_id(tx, id)).await?;
     let found = found.filter(|found| found.node == ctx.node.id());
     found.ok_or_else(|| Error::not_found("Storage pool volume not found"))

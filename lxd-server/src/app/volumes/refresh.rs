@@ -12,6 +12,7 @@ use crate::db::tables::snapshots;
 use crate::db::tables::volumes::Volume;
 use crate::error::{Error, Result};
 use crate::operations::Progress;
+use base::id::VolumeId;
 use shared_api::operations::Operation;
 use shared_api::volumes::VolumeSource;
 
@@ -59,7 +60,7 @@ pub(super) async fn refresh(
 async fn replace(
     ctx: &Context,
     who: &Caller,
-    (named, original): (&Volume, i64),
+    (named, original): (&Volume, VolumeId),
     source: &VolumeSource,
     progress: Progress,
 ) -> Result<()> {

@@ -12,7 +12,6 @@ use super::users::require_unused;
 use super::{RENAMED, Subject, given_or, lock, reload, task};
 use crate::app::instances::claims;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::instances::State;
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::Result;
@@ -21,6 +20,7 @@ use crate::jobs::Undo;
 use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::reconnect::delegate;
+use base::id::VolumeId;
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 use shared_api::paths;
@@ -46,7 +46,8 @@ pub async fn relocate(
     let project = ctx.db.read(|tx| Draft::place(tx, new, node)).await?;
     let is_renamed = member.is_none() && pool == row.pool && project == row.project;
     let Volume { description, config, is_block, .. } = row.clone();
-    let draft = Draft { id: new_id(), pool, project, name, description, config, is_block };
+    let draft =
+        Draft { id: VolumeId::random(), pool, project, name, description, config, is_block };
     let mut task = task("Moving storage volume", subject.project);
     task.may_cancel = true;
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
@@ -101,8 +102,8 @@ async fn transfer(
 /// Ends a move: deletes the original if the copy has replaced it, and cancels the copy otherwise.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct EndMove {
-    source: i64,
-    copy: i64,
+    source: VolumeId,
+    copy: VolumeId,
 }
 
 impl Undo for EndMove {

@@ -15,7 +15,6 @@ use crate::app::projects;
 use crate::caller::Caller;
 use crate::clock;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::instances::State;
 use crate::db::tables::snapshots::{self as table, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self, Volume};
@@ -23,6 +22,7 @@ use crate::error::{Error, Result};
 use crate::failpoint::reached;
 use crate::host::storage::volumes as host;
 use crate::operations::Metadata;
+use base::id::{SnapshotId, TemporaryId};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use shared_api::operations::Operation;
@@ -162,7 +162,7 @@ pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> 
         let (pool, on_host) = (pool(ctx, &volume.pool).await?, volume.on_host());
         let checked = host::check_snapshot_size(&pool, &on_host, &taken.name, quota(&volume)).await;
         checked.map_err(|error| host_error(&error))?;
-        let new = (quota(&volume), new_id());
+        let new = (quota(&volume), TemporaryId::random());
         let restored = host::restore_snapshot(&pool, &on_host, &taken.name, new).await;
         restored.map_err(|error| host_error(&error))?;
         restore_size(ctx, &volume).await?;
@@ -234,11 +234,11 @@ async fn take(
         }
         let description = volume.description.clone();
         let (created, saved) = (now.to_string(), SavedVolume { description, config });
-        let new = Snapshot { id: new_id(), volume: id, name, created, expires, saved };
+        let new = Snapshot { id: SnapshotId::random(), volume: id, name, created, expires, saved };
         let names = (&on_host, vec![new.name.clone()]);
         let claim = claims::snapshots(job, &pool, names, User::Snapshot(new.id)).await?;
         let copy = async {
-            let created = host::create_snapshot(&pool, &claim, &new.name, new.id).await;
+            let created = host::create_snapshot(&pool, &claim, &new.name, new.id.temporary()).await;
             created.map_err(|error| host_error(&error))
         };
         let users = Vec::from_iter(users.iter().filter_map(|user| user.instance));

@@ -11,6 +11,7 @@ use crate::db::tables::{profiles, projects as project_table};
 use crate::error::{Error, Result};
 use crate::host::instance;
 use crate::jobs::Locked;
+use base::id::{InstanceId, VolumeId};
 use shared_api::config::project::{VOLUMES, has};
 use shared_api::config::{Devices, device, is_true};
 use shared_api::paths;
@@ -25,18 +26,18 @@ pub struct User {
     pub url: String,
     pub project: String,
     /// The id of an instance, or `None` for a profile.
-    pub instance: Option<i64>,
+    pub instance: Option<InstanceId>,
 }
 
 /// Returns the users of the custom volumes among these, by the ids of the volumes.
-pub(super) fn users(tx: &mut Tx<'_>, volumes: &[Volume]) -> Result<HashMap<i64, Vec<User>>> {
+pub(super) fn users(tx: &mut Tx<'_>, volumes: &[Volume]) -> Result<HashMap<VolumeId, Vec<User>>> {
     let volumes = volumes.iter().filter(|volume| volume.kind == Kind::Custom);
     let mut by_name: HashMap<_, Vec<&Volume>> = HashMap::new();
     for volume in volumes {
         let name = (volume.project.as_str(), volume.pool.as_str(), volume.name.as_str());
         by_name.entry(name).or_default().push(volume);
     }
-    let mut users: HashMap<i64, Vec<User>> = HashMap::new();
+    let mut users: HashMap<VolumeId, Vec<User>> = HashMap::new();
     if by_name.is_empty() {
         return Ok(users);
     }
@@ -74,13 +75,13 @@ pub(super) fn users(tx: &mut Tx<'_>, volumes: &[Volume]) -> Result<HashMap<i64, 
 }
 
 /// Returns the users of a custom volume.
-pub fn users_of(tx: &mut Tx<'_>, id: i64) -> Result<Vec<User>> {
+pub fn users_of(tx: &mut Tx<'_>, id: VolumeId) -> Result<Vec<User>> {
     let volume = table::by_id(tx, id)?.filter(|volume| volume.state == State::Ready);
     Ok(users(tx, volume.as_slice())?.remove(&id).unwrap_or_default())
 }
 
 /// Returns an error if a volume has users.
-pub(super) fn require_unused(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+pub(super) fn require_unused(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
     let users = users_of(tx, id)?;
     if users.is_empty() {
         return Ok(());
@@ -98,12 +99,12 @@ pub(super) fn require_unused(tx: &mut Tx<'_>, id: i64) -> Result<()> {
 }
 
 /// Returns an error if running instances use a volume. They would keep the files that `action` replaces.
-pub(super) async fn require_stopped_users(ctx: &Context, id: i64, action: &str) -> Result<()> {
+pub(super) async fn require_stopped_users(ctx: &Context, id: VolumeId, action: &str) -> Result<()> {
     let users = ctx.db.read(|tx| users_of(tx, id)).await?;
     for user in &users {
         let Some(instance) = user.instance else { continue };
         // This member neither knows whether it runs nor can prevent its start.
-        let root = ctx.db.read_local(|tx| table::by_id(tx, instance)).await?;
+        let root = ctx.db.read_local(|tx| table::by_id(tx, instance.volume())).await?;
         if root.is_some_and(|root| root.node != ctx.node.id()) {
             let volume = ctx.db.read_local(|tx| table::by_id(tx, id)).await?;
             let is_own = volume.is_some_and(|volume| volume.project == user.project);

@@ -2,6 +2,7 @@
 
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
+use base::id::InstanceId;
 use shared_api::instances::identity::Kind;
 use sqlx::{AssertSqlSafe, Row};
 use std::collections::HashSet;
@@ -13,14 +14,14 @@ pub const MEMBER_KEY: &str = "volatile.network.ipv4.address";
 /// An instance or a member that has addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    Instance(i64),
+    Instance(InstanceId),
     Member(u64),
 }
 
 /// Returns all addresses of a family (`ipv4` or `ipv6`) that are assigned automatically or fixed, except those of `owner`.
 pub fn used(tx: &mut Tx<'_>, family: &'static str, owner: Owner) -> Result<HashSet<IpAddr>> {
     let (instance, member) = match owner {
-        Owner::Instance(id) => (id, 0),
+        Owner::Instance(id) => (id.get(), 0),
         Owner::Member(id) => (0, id.cast_signed()),
     };
     // SQLite only uses the index of the addresses if the pattern is a literal.
@@ -45,7 +46,12 @@ pub fn delete_of_members(tx: &mut Tx<'_>) -> Result<()> {
 }
 
 /// Returns whether another instance has an address on the same network.
-pub fn is_used(tx: &mut Tx<'_>, instance: i64, address: &str, network: &str) -> Result<bool> {
+pub fn is_used(
+    tx: &mut Tx<'_>,
+    instance: InstanceId,
+    address: &str,
+    network: &str,
+) -> Result<bool> {
     let select = sqlx::query(
         "SELECT 1 FROM instances_config
             WHERE key GLOB 'volatile.*.ipv4.address' AND value = ?2 AND instance_id <> ?1
@@ -62,7 +68,12 @@ pub fn is_used(tx: &mut Tx<'_>, instance: i64, address: &str, network: &str) -> 
 }
 
 /// Returns the ids of the other instances that have an identity in a volatile key, in a device or in a profile.
-pub fn holders(tx: &mut Tx<'_>, instance: i64, kind: Kind, value: &str) -> Result<Vec<i64>> {
+pub fn holders(
+    tx: &mut Tx<'_>,
+    instance: InstanceId,
+    kind: Kind,
+    value: &str,
+) -> Result<Vec<InstanceId>> {
     let devices = |key: &str| {
         format!(
             "SELECT instance_id FROM instances_config

@@ -3,6 +3,7 @@
 use crate::db::Tx;
 use crate::db::tables::{insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
+use base::id::ProjectId;
 use replicated_sqlite::SqliteRow;
 use serde::Deserialize;
 use shared_api::config::Map;
@@ -65,14 +66,14 @@ SELECT id, fingerprint, filename, size, public, cached, auto_update, architectur
 FROM images";
 
 /// Returns the images of a project, sorted by fingerprint.
-pub fn list(tx: &mut Tx<'_>, project: i64) -> Result<Vec<Image>> {
+pub fn list(tx: &mut Tx<'_>, project: ProjectId) -> Result<Vec<Image>> {
     let query = format!("{SELECT} WHERE project_id = ? ORDER BY fingerprint");
     let rows = tx.fetch_all(sqlx::query(AssertSqlSafe(query)).bind(project));
     rows.context("read the images")?.iter().map(image).collect()
 }
 
 /// Returns the images of a project whose fingerprints begin with `prefix`, but no more than two.
-pub fn by_prefix(tx: &mut Tx<'_>, project: i64, prefix: &str) -> Result<Vec<Image>> {
+pub fn by_prefix(tx: &mut Tx<'_>, project: ProjectId, prefix: &str) -> Result<Vec<Image>> {
     let query = format!(
         "{SELECT} WHERE project_id = ? AND substr(fingerprint, 1, length(?2)) = ?2 LIMIT 2"
     );
@@ -83,7 +84,7 @@ pub fn by_prefix(tx: &mut Tx<'_>, project: i64, prefix: &str) -> Result<Vec<Imag
 /// Returns the fingerprint of the newest image that was downloaded from a server by this alias.
 pub fn by_source(
     tx: &mut Tx<'_>,
-    project: i64,
+    project: ProjectId,
     server: &str,
     alias: &str,
 ) -> Result<Option<String>> {
@@ -97,7 +98,7 @@ pub fn by_source(
 ///
 /// # Errors
 /// The project has the image, or one of the aliases.
-pub fn insert(tx: &mut Tx<'_>, project: i64, new: &Image) -> Result<()> {
+pub fn insert(tx: &mut Tx<'_>, project: ProjectId, new: &Image) -> Result<()> {
     let insert = "INSERT INTO images (id, project_id, fingerprint, filename, size, public, cached, auto_update,
             architecture, creation_date, expiry_date, upload_date, last_use_date)
         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (project_id, fingerprint) DO NOTHING";
@@ -150,7 +151,7 @@ pub fn update(tx: &mut Tx<'_>, changed: &Image) -> Result<()> {
 }
 
 /// Gives the aliases and settings of an image to a newer one, which replaces it.
-pub fn replace(tx: &mut Tx<'_>, project: i64, old: &Image, new: &str) -> Result<()> {
+pub fn replace(tx: &mut Tx<'_>, project: ProjectId, old: &Image, new: &str) -> Result<()> {
     let update = "UPDATE images SET public = ?, cached = ?, auto_update = ?
         WHERE project_id = ? AND fingerprint = ?";
     let update = sqlx::query(update).bind(old.public).bind(old.cached).bind(old.auto_update);
@@ -249,7 +250,7 @@ pub fn forget_downloads(tx: &mut Tx<'_>, node: u64, fingerprint: Option<&str>) -
 }
 
 /// Returns the aliases of a project, sorted by name.
-pub fn aliases(tx: &mut Tx<'_>, project: i64) -> Result<Vec<Alias>> {
+pub fn aliases(tx: &mut Tx<'_>, project: ProjectId) -> Result<Vec<Alias>> {
     let query = "SELECT images_aliases.name, images_aliases.description, fingerprint
         FROM images_aliases JOIN images ON images.id = image_id
         WHERE images_aliases.project_id = ? ORDER BY images_aliases.name";
@@ -260,7 +261,7 @@ pub fn aliases(tx: &mut Tx<'_>, project: i64) -> Result<Vec<Alias>> {
 }
 
 /// Returns an alias.
-pub fn alias(tx: &mut Tx<'_>, project: i64, name: &str) -> Result<Option<Alias>> {
+pub fn alias(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<Option<Alias>> {
     Ok(aliases(tx, project)?.into_iter().find(|alias| alias.name == name))
 }
 
@@ -270,7 +271,7 @@ pub fn alias(tx: &mut Tx<'_>, project: i64, name: &str) -> Result<Option<Alias>>
 /// The project has the alias.
 pub fn insert_alias(
     tx: &mut Tx<'_>,
-    project: i64,
+    project: ProjectId,
     id: i64,
     image: i64,
     alias: &Alias,
@@ -289,7 +290,7 @@ pub fn insert_alias(
 ///
 /// # Errors
 /// Not found if the alias does not exist.
-pub fn delete_alias(tx: &mut Tx<'_>, project: i64, name: &str) -> Result<()> {
+pub fn delete_alias(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<()> {
     let delete = sqlx::query("DELETE FROM images_aliases WHERE project_id = ? AND name = ?");
     let delete = tx.execute(delete.bind(project).bind(name)).context("delete the alias")?;
     if delete.rows_affected() == 0 {

@@ -3,6 +3,7 @@
 use crate::db::Tx;
 use crate::db::tables::{devices, insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
+use base::id::{InstanceId, ProjectId};
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::{Devices, Map};
 use sqlx::{AssertSqlSafe, Row};
@@ -32,7 +33,7 @@ impl State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
     /// The id, which does not change when the instance is renamed.
-    pub id: i64,
+    pub id: InstanceId,
     /// The name of its project.
     pub project: String,
     /// The name, unique in its project.
@@ -62,9 +63,9 @@ pub struct Instance {
 /// An instance to be inserted in state `Creating`.
 #[derive(Clone, Debug)]
 pub struct New<'a> {
-    /// A new id; see [`crate::db::new_id`]. Its devices get the following ids.
-    pub id: i64,
-    pub project: i64,
+    /// A new id. Its devices get the following ids.
+    pub id: InstanceId,
+    pub project: ProjectId,
     pub name: &'a str,
     pub node: u64,
     pub architecture: i64,
@@ -118,7 +119,7 @@ pub fn by_name(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Option<Inst
 }
 
 /// Returns the instance with this id, in every state.
-pub fn by_id(tx: &mut Tx<'_>, id: i64) -> Result<Option<Instance>> {
+pub fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Option<Instance>> {
     Ok(all(tx, sqlx::query(AssertSqlSafe(select("instances.id = ?"))).bind(id))?.pop())
 }
 
@@ -162,14 +163,14 @@ pub fn insert(tx: &mut Tx<'_>, new: &New<'_>) -> Result<()> {
         ));
     }
     insert_profiles(tx, new.id, new.profiles)?;
-    devices::INSTANCES.insert(tx, new.id, new.id, new.config, new.devices)
+    devices::INSTANCES.insert(tx, new.id.get(), new.id.get(), new.config, new.devices)
 }
 
 /// Changes the state of an instance.
 ///
 /// # Errors
 /// Not found if the row no longer exists.
-pub fn set_state(tx: &mut Tx<'_>, id: i64, state: State) -> Result<()> {
+pub fn set_state(tx: &mut Tx<'_>, id: InstanceId, state: State) -> Result<()> {
     let update = sqlx::query("UPDATE instances SET state = ? WHERE id = ?");
     let update = tx.execute(update.bind(state as i64).bind(id));
     if update.context("change the state of the instance")?.rows_affected() == 0 {
@@ -187,12 +188,13 @@ pub fn update(tx: &mut Tx<'_>, device_id: i64, changed: &Instance, profiles: &[i
     let delete = sqlx::query("DELETE FROM instances_profiles WHERE instance_id = ?");
     tx.execute(delete.bind(changed.id)).context("delete the old profiles")?;
     insert_profiles(tx, changed.id, profiles)?;
-    devices::INSTANCES.replace(tx, changed.id, device_id, &changed.config, &changed.devices)
+    devices::INSTANCES.replace(tx, changed.id.get(), device_id, &changed.config, &changed.devices)
 }
 
 /// Adds configuration keys to an instance that does not have them.
-pub fn add_keys(tx: &mut Tx<'_>, id: i64, keys: &Map) -> Result<()> {
-    let rows: Vec<_> = keys.iter().map(|(key, value)| (id, key.as_str(), value.as_str())).collect();
+pub fn add_keys(tx: &mut Tx<'_>, id: InstanceId, keys: &Map) -> Result<()> {
+    let rows: Vec<_> =
+        keys.iter().map(|(key, value)| (id.get(), key.as_str(), value.as_str())).collect();
     insert_keys(tx, "instances_config (instance_id, key, value)", &rows)
 }
 
@@ -205,7 +207,7 @@ pub fn rename_origin(tx: &mut Tx<'_>, old: &str, new: &str) -> Result<()> {
 }
 
 /// Deletes a configuration key of an instance.
-pub fn delete_key(tx: &mut Tx<'_>, id: i64, key: &str) -> Result<()> {
+pub fn delete_key(tx: &mut Tx<'_>, id: InstanceId, key: &str) -> Result<()> {
     let delete = sqlx::query("DELETE FROM instances_config WHERE instance_id = ? AND key = ?");
     tx.execute(delete.bind(id).bind(key)).map(drop).context("delete a key of an instance")
 }
@@ -217,14 +219,14 @@ pub fn set_devices(
     instance: &Instance,
     devices: &Devices,
 ) -> Result<()> {
-    devices::INSTANCES.replace(tx, instance.id, device_id, &instance.config, devices)
+    devices::INSTANCES.replace(tx, instance.id.get(), device_id, &instance.config, devices)
 }
 
 /// Renames an instance.
 ///
 /// # Errors
 /// The new name is in use.
-pub fn rename(tx: &mut Tx<'_>, id: i64, new: &str) -> Result<()> {
+pub fn rename(tx: &mut Tx<'_>, id: InstanceId, new: &str) -> Result<()> {
     let update = sqlx::query("UPDATE OR IGNORE instances SET name = ? WHERE id = ?");
     if tx.execute(update.bind(new).bind(id)).context("rename the instance")?.rows_affected() == 0 {
         return Err(Error::conflict(format_args!("Name \"{new}\" already in use")));
@@ -244,7 +246,7 @@ pub fn delete_on_member(tx: &mut Tx<'_>, node: u64) -> Result<()> {
 }
 
 /// Deletes the rows of an instance, its volume and its snapshots. Missing rows are ignored.
-pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+pub fn delete(tx: &mut Tx<'_>, id: InstanceId) -> Result<()> {
     tx.execute(sqlx::query("DELETE FROM storage_volumes WHERE id = ?").bind(id))
         .context("delete the volume")?;
     tx.execute(sqlx::query("DELETE FROM instances WHERE id = ?").bind(id))
@@ -252,7 +254,7 @@ pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
         .map(drop)
 }
 
-fn insert_profiles(tx: &mut Tx<'_>, instance: i64, profiles: &[i64]) -> Result<()> {
+fn insert_profiles(tx: &mut Tx<'_>, instance: InstanceId, profiles: &[i64]) -> Result<()> {
     for (position, profile) in (1i64..).zip(profiles) {
         let insert = "INSERT INTO instances_profiles (instance_id, apply_order, profile_id) VALUES (?, ?, ?)";
         tx.execute(sqlx::query(insert).bind(instance).bind(position).bind(*profile))

@@ -1,6 +1,8 @@
 //! Moves of instances to other members and pools. Until a move is complete, the volume at the new place has a row of
 //! `storage_volumes` with its own id. Without that row, the move can no longer be completed.
 
+use base::id::{InstanceId, MoveId};
+
 use crate::db::Tx;
 use crate::db::tables::instances;
 use crate::error::{Error, ErrorContext, Result};
@@ -20,7 +22,7 @@ pub struct Place<'a> {
 ///
 /// # Errors
 /// Another volume is there.
-pub fn begin(tx: &mut Tx<'_>, id: i64, to: &Place<'_>) -> Result<()> {
+pub fn begin(tx: &mut Tx<'_>, id: MoveId, to: &Place<'_>) -> Result<()> {
     if is_open(tx, id)? {
         return Ok(());
     }
@@ -38,7 +40,7 @@ pub fn begin(tx: &mut Tx<'_>, id: i64, to: &Place<'_>) -> Result<()> {
 }
 
 /// Returns whether a move can still be completed.
-pub fn is_open(tx: &mut Tx<'_>, id: i64) -> Result<bool> {
+pub fn is_open(tx: &mut Tx<'_>, id: MoveId) -> Result<bool> {
     let query = sqlx::query_scalar("SELECT count(*) FROM storage_volumes WHERE id = ?").bind(id);
     let count: i64 = tx.fetch_one(query).context("read the move")?;
     Ok(count > 0)
@@ -48,7 +50,7 @@ pub fn is_open(tx: &mut Tx<'_>, id: i64) -> Result<bool> {
 ///
 /// # Errors
 /// Conflict: the move was cancelled.
-pub fn complete(tx: &mut Tx<'_>, id: i64, instance: i64, to: &Place<'_>) -> Result<()> {
+pub fn complete(tx: &mut Tx<'_>, id: MoveId, instance: InstanceId, to: &Place<'_>) -> Result<()> {
     let node = i64::try_from(to.node).context("write a node id")?;
     let delete = sqlx::query("DELETE FROM storage_volumes WHERE id = ?").bind(id);
     if tx.execute(delete).context("end the move")?.rows_affected() == 0 {
@@ -68,7 +70,7 @@ pub fn complete(tx: &mut Tx<'_>, id: i64, instance: i64, to: &Place<'_>) -> Resu
 }
 
 /// Cancels a move, unless it is complete.
-pub fn cancel(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+pub fn cancel(tx: &mut Tx<'_>, id: MoveId) -> Result<()> {
     let delete = sqlx::query("DELETE FROM storage_volumes WHERE id = ?").bind(id);
     tx.execute(delete).context("cancel the move").map(drop)
 }

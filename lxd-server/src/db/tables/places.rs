@@ -4,13 +4,14 @@ use crate::db::Tx;
 use crate::db::tables::json;
 use crate::db::tables::volumes::Kind;
 use crate::error::{ErrorContext, Result};
+use base::id::{InstanceId, VolumeId};
 use replicated_sqlite::SqliteRow;
 use sqlx::Row;
 
 /// The place of an instance's volume, of a custom volume, or of an instance that moves there.
 #[derive(Clone, Debug)]
 pub struct Place {
-    pub id: i64,
+    pub id: VolumeId,
     pub kind: Kind,
     pub pool: String,
     pub project: String,
@@ -39,13 +40,13 @@ pub fn on_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Place>> {
 }
 
 /// Returns whether a volume of any member has this id.
-pub fn is_id_used(tx: &mut Tx<'_>, id: i64) -> Result<bool> {
+pub fn is_id_used(tx: &mut Tx<'_>, id: VolumeId) -> Result<bool> {
     let query = sqlx::query_scalar("SELECT EXISTS (SELECT 1 FROM storage_volumes WHERE id = ?)");
     tx.fetch_one(query.bind(id)).context("look for the volume")
 }
 
 /// Returns the id of the instance with this name, in every state.
-pub fn instance_id(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Option<i64>> {
+pub fn instance_id(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Option<InstanceId>> {
     let query = "SELECT instances.id FROM instances JOIN projects ON projects.id = project_id
         WHERE projects.name = ? AND instances.name = ?";
     let query = sqlx::query_scalar(query).bind(project).bind(name);

@@ -3,6 +3,7 @@
 use crate::db::Tx;
 use crate::db::tables::devices;
 use crate::error::{Error, ErrorContext, Result};
+use base::id::ProjectId;
 use replicated_sqlite::SqliteRow;
 use shared_api::config::{Devices, Map};
 use sqlx::{AssertSqlSafe, Row};
@@ -27,19 +28,19 @@ fn select() -> String {
 }
 
 /// Returns the profiles of a project, sorted by name.
-pub fn list(tx: &mut Tx<'_>, project: i64) -> Result<Vec<Profile>> {
+pub fn list(tx: &mut Tx<'_>, project: ProjectId) -> Result<Vec<Profile>> {
     let query = sqlx::query(AssertSqlSafe(format!("{} ORDER BY name", select()))).bind(project);
     tx.fetch_all(query).context("read the profiles")?.iter().map(profile).collect()
 }
 
 /// Returns the names of a project's profiles, sorted.
-pub fn names(tx: &mut Tx<'_>, project: i64) -> Result<Vec<String>> {
+pub fn names(tx: &mut Tx<'_>, project: ProjectId) -> Result<Vec<String>> {
     let query = sqlx::query_scalar("SELECT name FROM profiles WHERE project_id = ? ORDER BY name");
     tx.fetch_all(query.bind(project)).context("read the names of the profiles")
 }
 
 /// Returns the profile with this name.
-pub fn by_name(tx: &mut Tx<'_>, project: i64, name: &str) -> Result<Option<Profile>> {
+pub fn by_name(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<Option<Profile>> {
     let query = sqlx::query(AssertSqlSafe(format!("{} AND name = ?", select())));
     tx.fetch_optional(query.bind(project).bind(name))
         .context("read the profile")?
@@ -49,13 +50,13 @@ pub fn by_name(tx: &mut Tx<'_>, project: i64, name: &str) -> Result<Option<Profi
 }
 
 /// Returns the id of the profile with this name.
-pub fn id(tx: &mut Tx<'_>, project: i64, name: &str) -> Result<Option<i64>> {
+pub fn id(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<Option<i64>> {
     let query = sqlx::query_scalar("SELECT id FROM profiles WHERE project_id = ? AND name = ?");
     tx.fetch_optional(query.bind(project).bind(name)).context("find the profile")
 }
 
 /// Stores a new profile. Fails if the name is in use. Device ids are allocated from `id`.
-pub fn insert(tx: &mut Tx<'_>, project: i64, id: i64, profile: &Profile) -> Result<()> {
+pub fn insert(tx: &mut Tx<'_>, project: ProjectId, id: i64, profile: &Profile) -> Result<()> {
     let insert = "INSERT INTO profiles (id, project_id, name, description) VALUES (?, ?, ?, ?)
         ON CONFLICT (project_id, name) DO NOTHING";
     let insert =
@@ -68,7 +69,12 @@ pub fn insert(tx: &mut Tx<'_>, project: i64, id: i64, profile: &Profile) -> Resu
 }
 
 /// Replaces the whole content of a profile. Device ids are allocated from `device_id`.
-pub fn update(tx: &mut Tx<'_>, project: i64, device_id: i64, profile: &Profile) -> Result<()> {
+pub fn update(
+    tx: &mut Tx<'_>,
+    project: ProjectId,
+    device_id: i64,
+    profile: &Profile,
+) -> Result<()> {
     let update =
         "UPDATE profiles SET description = ? WHERE project_id = ? AND name = ? RETURNING id";
     let update =
@@ -79,7 +85,7 @@ pub fn update(tx: &mut Tx<'_>, project: i64, device_id: i64, profile: &Profile) 
 }
 
 /// Renames a profile. Fails if the new name is in use.
-pub fn rename(tx: &mut Tx<'_>, project: i64, old: &str, new: &str) -> Result<()> {
+pub fn rename(tx: &mut Tx<'_>, project: ProjectId, old: &str, new: &str) -> Result<()> {
     if by_name(tx, project, new)?.is_some() {
         return Err(Error::conflict(format_args!("Name \"{new}\" already in use")));
     }
@@ -92,7 +98,7 @@ pub fn rename(tx: &mut Tx<'_>, project: i64, old: &str, new: &str) -> Result<()>
 }
 
 /// Deletes a profile.
-pub fn delete(tx: &mut Tx<'_>, project: i64, name: &str) -> Result<()> {
+pub fn delete(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<()> {
     let delete = sqlx::query("DELETE FROM profiles WHERE project_id = ? AND name = ?");
     let delete = tx.execute(delete.bind(project).bind(name));
     if delete.context("delete the profile")?.rows_affected() == 0 {

@@ -3,18 +3,19 @@
 use crate::db::Tx;
 use crate::db::tables::{insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
+use base::id::ProjectId;
 use replicated_sqlite::SqliteRow;
 use shared_api::config::Map;
 use sqlx::{AssertSqlSafe, Row};
 
 /// The id of the project `default`, which always exists.
-pub const DEFAULT: i64 = 1;
+pub const DEFAULT: ProjectId = ProjectId::new(1);
 
 /// A project.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Project {
     /// The id, which does not change when the project is renamed.
-    pub id: i64,
+    pub id: ProjectId,
     /// The unique name.
     pub name: String,
     /// Free text.
@@ -42,7 +43,7 @@ pub fn by_name(tx: &mut Tx<'_>, name: &str) -> Result<Option<Project>> {
 }
 
 /// Returns the id of the project with this name.
-pub fn id(tx: &mut Tx<'_>, name: &str) -> Result<Option<i64>> {
+pub fn id(tx: &mut Tx<'_>, name: &str) -> Result<Option<ProjectId>> {
     let query = sqlx::query_scalar("SELECT id FROM projects WHERE name = ?").bind(name);
     tx.fetch_optional(query).context("find the project")
 }
@@ -73,13 +74,13 @@ pub fn update(tx: &mut Tx<'_>, changed: &Project) -> Result<()> {
 }
 
 /// Renames a project. The new name must not be in use.
-pub fn rename(tx: &mut Tx<'_>, id: i64, new: &str) -> Result<()> {
+pub fn rename(tx: &mut Tx<'_>, id: ProjectId, new: &str) -> Result<()> {
     let update = sqlx::query("UPDATE projects SET name = ? WHERE id = ?").bind(new).bind(id);
     tx.execute(update).context("rename the project").map(drop)
 }
 
 /// Returns whether a project has instances, images or custom volumes.
-pub fn has_data(tx: &mut Tx<'_>, id: i64) -> Result<bool> {
+pub fn has_data(tx: &mut Tx<'_>, id: ProjectId) -> Result<bool> {
     let query = "SELECT EXISTS (SELECT 1 FROM instances WHERE project_id = ?1)
         OR EXISTS (SELECT 1 FROM images WHERE project_id = ?1)
         OR EXISTS (SELECT 1 FROM storage_volumes WHERE project_id = ?1)";
@@ -87,15 +88,15 @@ pub fn has_data(tx: &mut Tx<'_>, id: i64) -> Result<bool> {
 }
 
 /// Deletes a project with its profiles, and removes it from certificates and tokens.
-pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+pub fn delete(tx: &mut Tx<'_>, id: ProjectId) -> Result<()> {
     tx.execute(sqlx::query("DELETE FROM projects WHERE id = ?").bind(id))
         .context("delete the project")
         .map(drop)
 }
 
-fn insert_config(tx: &mut Tx<'_>, id: i64, config: &Map) -> Result<()> {
+fn insert_config(tx: &mut Tx<'_>, id: ProjectId, config: &Map) -> Result<()> {
     let rows: Vec<_> =
-        config.iter().map(|(key, value)| (id, key.as_str(), value.as_str())).collect();
+        config.iter().map(|(key, value)| (id.get(), key.as_str(), value.as_str())).collect();
     insert_keys(tx, "projects_config (project_id, key, value)", &rows)
 }
 

@@ -2,6 +2,7 @@
 
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
+use base::id::ProjectId;
 use sqlx::AssertSqlSafe;
 
 /// The kind of an object that uses another one.
@@ -53,7 +54,7 @@ pub fn networks(tx: &mut Tx<'_>) -> Result<Vec<Reference>> {
 }
 
 /// Returns the references to the profiles of a project, also from instances of other projects.
-pub fn profiles(tx: &mut Tx<'_>, project: i64) -> Result<Vec<Reference>> {
+pub fn profiles(tx: &mut Tx<'_>, project: ProjectId) -> Result<Vec<Reference>> {
     let query = format!(
         "SELECT profiles.name, 1, instances.name, projects.name, projects.id, ''
         FROM instances_profiles

@@ -3,6 +3,7 @@
 
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
+use base::id::{InstanceId, SnapshotId, VolumeId};
 use replicated_sqlite::{Select, SqliteRow};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -12,9 +13,9 @@ use sqlx::{AssertSqlSafe, Row};
 /// A complete snapshot of an instance or, with [`SavedVolume`], of a custom volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot<Configuration = Saved> {
-    pub id: i64,
+    pub id: SnapshotId,
     /// The id of the instance or custom volume.
-    pub volume: i64,
+    pub volume: VolumeId,
     /// The name, unique among the snapshots of the volume.
     pub name: String,
     /// RFC 3339.
@@ -44,7 +45,7 @@ pub struct SavedVolume {
 }
 
 /// Stores the volume of a new instance.
-pub fn insert_volume(tx: &mut Tx<'_>, instance: i64, pool: &str) -> Result<()> {
+pub fn insert_volume(tx: &mut Tx<'_>, instance: InstanceId, pool: &str) -> Result<()> {
     let insert =
         "INSERT INTO storage_volumes (id, storage_pool_id, node_id, project_id, type, name)
         SELECT instances.id, storage_pools.id, node_id, project_id, 0, instances.name
@@ -53,17 +54,17 @@ pub fn insert_volume(tx: &mut Tx<'_>, instance: i64, pool: &str) -> Result<()> {
 }
 
 /// Returns the snapshots of an instance in the order in which they were taken.
-pub fn of_instance(tx: &mut Tx<'_>, instance: i64) -> Result<Vec<Snapshot>> {
+pub fn of_instance(tx: &mut Tx<'_>, instance: InstanceId) -> Result<Vec<Snapshot>> {
     all(tx, sqlx::query(AssertSqlSafe(select("storage_volume_id = ?"))).bind(instance))
 }
 
 /// Returns the snapshots of a custom volume in the order in which they were taken.
-pub fn of_volume(tx: &mut Tx<'_>, volume: i64) -> Result<Vec<Snapshot<SavedVolume>>> {
+pub fn of_volume(tx: &mut Tx<'_>, volume: VolumeId) -> Result<Vec<Snapshot<SavedVolume>>> {
     all(tx, sqlx::query(AssertSqlSafe(select("storage_volume_id = ?"))).bind(volume))
 }
 
 /// Returns the names of the snapshots of an instance or custom volume.
-pub fn names(tx: &mut Tx<'_>, volume: i64) -> Result<Vec<String>> {
+pub fn names(tx: &mut Tx<'_>, volume: VolumeId) -> Result<Vec<String>> {
     let query = "SELECT name FROM storage_volumes_snapshots WHERE storage_volume_id = ?";
     tx.fetch_all(sqlx::query_scalar(query).bind(volume)).context("read the snapshots")
 }
@@ -79,18 +80,18 @@ pub fn list_of_volumes(tx: &mut Tx<'_>) -> Result<Vec<Snapshot<SavedVolume>>> {
 }
 
 /// Returns the snapshot of an instance with this name.
-pub fn by_name(tx: &mut Tx<'_>, instance: i64, name: &str) -> Result<Option<Snapshot>> {
+pub fn by_name(tx: &mut Tx<'_>, instance: InstanceId, name: &str) -> Result<Option<Snapshot>> {
     let query = select("storage_volume_id = ? AND name = ?");
     Ok(all(tx, sqlx::query(AssertSqlSafe(query)).bind(instance).bind(name))?.pop())
 }
 
 /// Returns the snapshot with this id.
-pub fn by_id(tx: &mut Tx<'_>, id: i64) -> Result<Option<Snapshot>> {
+pub fn by_id(tx: &mut Tx<'_>, id: SnapshotId) -> Result<Option<Snapshot>> {
     Ok(all(tx, sqlx::query(AssertSqlSafe(select("id = ?"))).bind(id))?.pop())
 }
 
 /// Returns whether a snapshot is complete.
-pub fn exists(tx: &mut Tx<'_>, id: i64) -> Result<bool> {
+pub fn exists(tx: &mut Tx<'_>, id: SnapshotId) -> Result<bool> {
     let query = "SELECT EXISTS (SELECT 1 FROM storage_volumes_snapshots WHERE id = ?)";
     tx.fetch_one(sqlx::query_scalar(query).bind(id)).context("look for the snapshot")
 }
@@ -111,26 +112,26 @@ pub fn insert<C: Serialize>(tx: &mut Tx<'_>, new: &Snapshot<C>) -> Result<()> {
 }
 
 /// Renames a snapshot. A missing row is ignored.
-pub fn rename(tx: &mut Tx<'_>, id: i64, name: &str) -> Result<()> {
+pub fn rename(tx: &mut Tx<'_>, id: SnapshotId, name: &str) -> Result<()> {
     let update = sqlx::query("UPDATE storage_volumes_snapshots SET name = ? WHERE id = ?");
     tx.execute(update.bind(name).bind(id)).context("rename the snapshot").map(drop)
 }
 
 /// Changes the expiry date of a snapshot (RFC 3339, or empty for never). A missing row is ignored.
-pub fn set_expiry(tx: &mut Tx<'_>, id: i64, expires: &str) -> Result<()> {
+pub fn set_expiry(tx: &mut Tx<'_>, id: SnapshotId, expires: &str) -> Result<()> {
     let update = sqlx::query("UPDATE storage_volumes_snapshots SET expiry_date = ? WHERE id = ?");
     tx.execute(update.bind(expires).bind(id)).context("update the snapshot").map(drop)
 }
 
 /// Replaces the configuration of a snapshot.
-pub fn set_saved(tx: &mut Tx<'_>, id: i64, saved: &impl Serialize) -> Result<()> {
+pub fn set_saved(tx: &mut Tx<'_>, id: SnapshotId, saved: &impl Serialize) -> Result<()> {
     let update = sqlx::query("UPDATE storage_volumes_snapshots SET instance = ? WHERE id = ?");
     let saved = serde_json::to_string(saved).context("write a snapshot")?;
     tx.execute(update.bind(saved).bind(id)).context("update the snapshot").map(drop)
 }
 
 /// Deletes the row of a snapshot. A missing row is ignored.
-pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+pub fn delete(tx: &mut Tx<'_>, id: SnapshotId) -> Result<()> {
     let delete = sqlx::query("DELETE FROM storage_volumes_snapshots WHERE id = ?").bind(id);
     tx.execute(delete).context("delete the snapshot").map(drop)
 }

@@ -5,6 +5,7 @@ use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::{insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
+use base::id::VolumeId;
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::Map;
 use shared_api::config::pool::CEPHFS_DRIVER;
@@ -26,7 +27,7 @@ pub enum Kind {
 /// A storage volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Volume {
-    pub id: i64,
+    pub id: VolumeId,
     pub kind: Kind,
     /// The name of its pool.
     pub pool: String,
@@ -110,7 +111,7 @@ pub fn by_name(
 }
 
 /// Returns the volume with this id, in every state.
-pub fn by_id(tx: &mut Tx<'_>, id: i64) -> Result<Option<Volume>> {
+pub fn by_id(tx: &mut Tx<'_>, id: VolumeId) -> Result<Option<Volume>> {
     Ok(all(tx, sqlx::query(AssertSqlSafe(select("storage_volumes.id = ?"))).bind(id))?.pop())
 }
 
@@ -137,7 +138,7 @@ pub fn insert(tx: &mut Tx<'_>, new: &Volume) -> Result<()> {
 }
 
 /// Replaces the description and the keys of a custom volume.
-pub fn update(tx: &mut Tx<'_>, id: i64, description: &str, config: &Map) -> Result<()> {
+pub fn update(tx: &mut Tx<'_>, id: VolumeId, description: &str, config: &Map) -> Result<()> {
     let update = sqlx::query("UPDATE storage_volumes SET description = ? WHERE id = ?");
     tx.execute(update.bind(description).bind(id)).context("update the volume")?;
     let delete =
@@ -150,7 +151,7 @@ pub fn update(tx: &mut Tx<'_>, id: i64, description: &str, config: &Map) -> Resu
 ///
 /// # Errors
 /// The new name is in use on its member.
-pub fn rename(tx: &mut Tx<'_>, id: i64, new: &str) -> Result<()> {
+pub fn rename(tx: &mut Tx<'_>, id: VolumeId, new: &str) -> Result<()> {
     let update = sqlx::query("UPDATE OR IGNORE storage_volumes SET name = ? WHERE id = ?");
     match tx.execute(update.bind(new).bind(id)).context("rename the volume")?.rows_affected() {
         0 => Err(exists()),
@@ -159,14 +160,14 @@ pub fn rename(tx: &mut Tx<'_>, id: i64, new: &str) -> Result<()> {
 }
 
 /// Changes the state of a custom volume. A missing row is ignored.
-pub fn set_state(tx: &mut Tx<'_>, id: i64, state: State) -> Result<()> {
+pub fn set_state(tx: &mut Tx<'_>, id: VolumeId, state: State) -> Result<()> {
     let update = sqlx::query("UPDATE storage_volumes SET state = ? WHERE id = ?");
     tx.execute(update.bind(state as i64).bind(id)).context("change the state of the volume")?;
     Ok(())
 }
 
 /// Deletes the rows of a custom volume and its snapshots. Missing rows are ignored.
-pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+pub fn delete(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
     let delete = sqlx::query("DELETE FROM storage_volumes WHERE id = ?").bind(id);
     tx.execute(delete).context("delete the volume").map(drop)
 }
@@ -180,7 +181,7 @@ pub fn hand_over_shared(tx: &mut Tx<'_>, from: u64, to: u64) -> Result<()> {
 }
 
 /// Returns an error if a shared volume has the name of one that another member manages.
-fn require_unique(tx: &mut Tx<'_>, id: i64) -> Result<()> {
+fn require_unique(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
     let others = "SELECT 1 FROM storage_volumes AS own
             JOIN storage_volumes AS other USING (storage_pool_id, project_id, type, name)
             JOIN storage_pools ON storage_pools.id = own.storage_pool_id
@@ -193,8 +194,8 @@ fn exists() -> Error {
     Error::conflict("Volume by that name already exists")
 }
 
-fn insert_config(tx: &mut Tx<'_>, id: i64, config: &Map) -> Result<()> {
-    let keys = config.iter().map(|(key, value)| (id, key.as_str(), value.as_str()));
+fn insert_config(tx: &mut Tx<'_>, id: VolumeId, config: &Map) -> Result<()> {
+    let keys = config.iter().map(|(key, value)| (id.get(), key.as_str(), value.as_str()));
     let keys = Vec::from_iter(keys);
     insert_keys(tx, "storage_volumes_config (storage_volume_id, key, value)", &keys)
 }

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use base::id::TemporaryId;
+
 use super::receive::place;
 use super::{Claim, Quota, Volume, block, close, flush, quota, unfinished};
 use crate::backup::{Layout, Parts};
@@ -27,7 +29,7 @@ pub async fn restore_backup(
     claim: &Claim,
     file: &Path,
     parts: &[Part],
-    (quota, id): (Quota, i64),
+    (quota, id): (Quota, TemporaryId),
 ) -> Result<(), Error> {
     let (driver, new) = (driver::of(pool)?, unfinished(pool, &id));
     let layout = match claim.volume_name() {

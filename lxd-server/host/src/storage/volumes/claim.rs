@@ -4,6 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use base::id::{SnapshotId, TemporaryId};
 use serde::{Deserialize, Serialize};
 
 use super::{Volume, delete_snapshot, delete_snapshots, delete_volume, snapshot_path};
@@ -55,7 +56,7 @@ impl Claim {
     }
 
     /// Deletes the data that was created with the claim. Can be repeated after a crash.
-    pub async fn discard(&self, pool: &Pool, id: i64) -> Result<(), Error> {
+    pub async fn discard(&self, pool: &Pool, id: TemporaryId) -> Result<(), Error> {
         let Some(snapshots) = &self.snapshots else {
             delete_snapshots(pool, &self.volume, id).await?;
             return delete_volume(pool, &self.volume, id).await;
@@ -96,13 +97,13 @@ pub fn snapshot_names(pool: &Pool, volume: &Volume) -> Result<Vec<String>, Error
 }
 
 /// Returns the name of a snapshot that only exists while a job runs.
-pub fn temporary(id: i64) -> String {
+pub fn temporary(id: SnapshotId) -> String {
     format!("{TEMPORARY}{id}")
 }
 
 /// Returns whether a name is one of [`temporary`].
 pub fn is_temporary(name: &str) -> bool {
-    name.strip_prefix(TEMPORARY).is_some_and(|id| id.parse::<i64>().is_ok())
+    name.strip_prefix(TEMPORARY).is_some_and(|id| id.parse::<SnapshotId>().is_ok())
 }
 
 fn require_vacant(path: &Path) -> Result<(), Error> {

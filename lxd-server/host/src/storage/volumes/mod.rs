@@ -32,6 +32,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
+use base::id::TemporaryId;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
@@ -113,7 +114,7 @@ pub async fn unpack_image(
     pool: &Pool,
     image: &image::Files,
     fingerprint: &str,
-    (quota, id): (Quota, i64),
+    (quota, id): (Quota, TemporaryId),
 ) -> Result<(), Error> {
     let target = image_path(pool, fingerprint);
     if target.exists() {
@@ -153,7 +154,7 @@ pub async fn create_volume(
     pool: &Pool,
     claim: &Claim,
     origin: Origin<'_>,
-    id: i64,
+    id: TemporaryId,
 ) -> Result<PathBuf, Error> {
     let path = claim.path(pool, None)?;
     create(pool, &path, origin.path(pool).as_deref(), id).await?;
@@ -165,7 +166,7 @@ pub async fn create_volume(
 }
 
 /// Deletes a volume, if it exists. Its snapshots remain.
-pub async fn delete_volume(pool: &Pool, volume: &Volume, id: i64) -> Result<(), Error> {
+pub async fn delete_volume(pool: &Pool, volume: &Volume, id: TemporaryId) -> Result<(), Error> {
     discard(pool, &volume.path(&pool.path()), &id).await
 }
 
@@ -191,7 +192,7 @@ pub async fn create_snapshot(
     pool: &Pool,
     claim: &Claim,
     snapshot: &str,
-    id: i64,
+    id: TemporaryId,
 ) -> Result<(), Error> {
     copy_snapshot(pool, Origin::Volume(claim.volume_name()), claim, snapshot, id).await
 }
@@ -202,7 +203,7 @@ pub async fn copy_snapshot(
     from: Origin<'_>,
     claim: &Claim,
     snapshot: &str,
-    id: i64,
+    id: TemporaryId,
 ) -> Result<(), Error> {
     let path = claim.path(pool, Some(snapshot))?;
     super::dir::make(&claim.volume_name().snapshots_path(&pool.path()), 0o700)?;
@@ -215,7 +216,7 @@ pub async fn delete_snapshot(
     pool: &Pool,
     volume: &Volume,
     snapshot: &str,
-    id: i64,
+    id: TemporaryId,
 ) -> Result<(), Error> {
     let path = snapshot_path(pool, volume, snapshot);
     if path.exists() {
@@ -229,7 +230,7 @@ pub async fn delete_snapshot(
 }
 
 /// Deletes all snapshots of a volume.
-pub async fn delete_snapshots(pool: &Pool, volume: &Volume, id: i64) -> Result<(), Error> {
+pub async fn delete_snapshots(pool: &Pool, volume: &Volume, id: TemporaryId) -> Result<(), Error> {
     for snapshot in snapshot_names(pool, volume)? {
         delete_snapshot(pool, volume, &snapshot, id).await?;
     }
@@ -253,7 +254,7 @@ pub async fn restore_snapshot(
     pool: &Pool,
     volume: &Volume,
     snapshot: &str,
-    (size, id): (Option<u64>, i64),
+    (size, id): (Option<u64>, TemporaryId),
 ) -> Result<(), Error> {
     let driver = driver::of(pool)?;
     let (path, new) = (volume.path(&pool.path()), unfinished(pool, &id));
@@ -329,7 +330,12 @@ pub async fn clean(pool: &Pool) -> Result<(), Error> {
 }
 
 /// Creates a volume or snapshot, empty or as a copy of another.
-async fn create(pool: &Pool, path: &Path, source: Option<&Path>, id: i64) -> Result<(), Error> {
+async fn create(
+    pool: &Pool,
+    path: &Path,
+    source: Option<&Path>,
+    id: TemporaryId,
+) -> Result<(), Error> {
     let driver = driver::of(pool)?;
     if let Some(source) = source.filter(|_| driver.copies_at_once()) {
         // The copy would become a part of an existing directory.

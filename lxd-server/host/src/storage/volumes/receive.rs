@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use base::id::TemporaryId;
 use tokio::io::{AsyncRead, AsyncWriteExt};
 use tokio::process::ChildStdin;
 
@@ -33,7 +34,7 @@ impl<'a> Incoming<'a> {
 
     /// Makes the present files of the volume the base of [`Format::Patches`], and returns their checksums for the sender.
     /// The volume itself does not change.
-    pub async fn reuse(&mut self, id: i64) -> Result<Checksums, Error> {
+    pub async fn reuse(&mut self, id: TemporaryId) -> Result<Checksums, Error> {
         let path = unfinished(self.pool, &format_args!("{id}-0"));
         self.copies.push(path.clone());
         self.driver.copy_volume(&self.claim.volume_name().path(&self.pool.path()), &path).await?;
@@ -51,7 +52,7 @@ impl<'a> Incoming<'a> {
     pub async fn receive(
         &mut self,
         parts: &[Option<String>],
-        id: i64,
+        id: TemporaryId,
         from: impl AsyncRead + Unpin,
     ) -> Result<(), Error> {
         let pool = self.pool;
@@ -97,7 +98,11 @@ impl<'a> Incoming<'a> {
     }
 
     /// Receives the changes of the volume since the previous round.
-    pub async fn update(&mut self, id: i64, from: impl AsyncRead + Unpin) -> Result<(), Error> {
+    pub async fn update(
+        &mut self,
+        id: TemporaryId,
+        from: impl AsyncRead + Unpin,
+    ) -> Result<(), Error> {
         let path = self.claim.path(self.pool, None)?;
         if self.format != Format::Tar {
             self.driver.delete_volume(&path).await?;
@@ -156,7 +161,7 @@ pub(super) async fn place(
     }
     if driver.copies_at_once() {
         // The next volume may contain only the changes since this one.
-        create(pool, &path, Some(received), 0).await?;
+        create(pool, &path, Some(received), TemporaryId::new(0)).await?;
     } else {
         rename(received, &path).await?;
     }

@@ -5,6 +5,7 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use base::id::TemporaryId;
 use futures::StreamExt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -104,7 +105,7 @@ pub async fn prepare(
     pool: &Pool,
     volume: &Volume,
     parts: &[Option<String>],
-    id: i64,
+    id: TemporaryId,
 ) -> Result<Outgoing, Error> {
     let driver = driver::of(pool)?;
     let is_copy = driver.copies_consistently();

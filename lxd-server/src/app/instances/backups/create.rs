@@ -9,12 +9,12 @@ use crate::app::projects;
 use crate::caller::Caller;
 use crate::clock;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::{config, profiles};
 use crate::error::{Error, ErrorContext, Result};
 use crate::host::backup::{self, Contents};
 use crate::host::instance;
 use crate::host::path::Directory;
+use base::id::{TemporaryId, VolumeId};
 use shared_api::backups::{Compression, Config, Index, InstanceBackup, InstanceBackupsPost};
 use shared_api::config::{Map, server};
 use shared_api::instances::NEVER;
@@ -43,7 +43,7 @@ pub async fn create_backup(
         check_name(&request.name)?;
     }
     let compression = compression(ctx, &request.compression_algorithm).await?;
-    let backup = reserve(ctx, id, name, &request)?;
+    let backup = reserve(ctx, id.volume(), name, &request)?;
     let mut task = task("Backing up instance", project, name);
     task.may_cancel = true;
     // LXD's client reads the name from this URL, although there is nothing at it.
@@ -52,7 +52,7 @@ pub async fn create_backup(
     let (project, name) = (project.to_owned(), name.to_owned());
     let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
     operations.spawn(task, move |progress| async move {
-        store(&ctx, id, &backup, async |new| {
+        store(&ctx, id.volume(), &backup, async |new| {
             let (_locked, found) = progress.unless_cancelled(lock_here(&ctx, id)).await??;
             write(&ctx, &found, &backup, &compression, new).await
         })
@@ -74,7 +74,7 @@ pub(in crate::app) async fn compression(ctx: &Context, requested: &str) -> Resul
 /// Stores a backup whose name is reserved. `write` creates its file in an empty directory.
 pub(in crate::app) async fn store(
     ctx: &Context,
-    id: i64,
+    id: VolumeId,
     backup: &InstanceBackup,
     write: impl AsyncFnOnce(&Path) -> Result<()>,
 ) -> Result<()> {
@@ -94,7 +94,7 @@ pub(in crate::app) async fn store(
 /// Reserves the name of a backup by an empty directory. `owner` is the name of the instance or volume.
 pub(in crate::app) fn reserve(
     ctx: &Context,
-    id: i64,
+    id: VolumeId,
     owner: &str,
     request: &InstanceBackupsPost,
 ) -> Result<InstanceBackup> {
@@ -141,11 +141,12 @@ async fn write(
     let index = index(ctx, found, &pool.driver, backup.instance_only).await?;
     let parts = Vec::from_iter(index.snapshots.iter().cloned().map(Some).chain([None]));
     let source = Source::instance(found.row.id, &found.row.project, &found.row.name);
-    let written = read_volumes(ctx, &source, &pool, (&parts, new_id()), async |volumes| {
-        let contents = Contents { index: index.clone(), volumes: volumes.directories() };
-        let written = backup::write(&contents, compression, new).await;
-        written.map_err(|error| host_error(&error))
-    });
+    let written =
+        read_volumes(ctx, &source, &pool, (&parts, TemporaryId::random()), async |volumes| {
+            let contents = Contents { index: index.clone(), volumes: volumes.directories() };
+            let written = backup::write(&contents, compression, new).await;
+            written.map_err(|error| host_error(&error))
+        });
     Box::pin(written).await
 }
 

@@ -18,6 +18,7 @@ use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
 use crate::host::path::Directory;
 use crate::operations::Metadata;
+use base::id::VolumeId;
 use jiff::Timestamp;
 use shared_api::backups::InstanceBackup;
 use shared_api::instances::NEVER;
@@ -40,7 +41,7 @@ pub async fn list_backups(
     instance: &str,
 ) -> Result<Vec<InstanceBackup>> {
     let id = ctx.db.read_local(|tx| expand::find(tx, project, instance)).await?.row.id;
-    list(ctx, id)
+    list(ctx, id.volume())
 }
 
 /// Returns a backup and its file.
@@ -50,7 +51,7 @@ pub async fn get_backup(
     instance: &str,
     name: &str,
 ) -> Result<(InstanceBackup, PathBuf)> {
-    let id = ctx.db.read_local(|tx| expand::find(tx, project, instance)).await?.row.id;
+    let id = ctx.db.read_local(|tx| expand::find(tx, project, instance)).await?.row.id.volume();
     let found = list(ctx, id)?.into_iter().find(|backup| backup.name == name);
     let found = found
         .ok_or_else(|| Error::not_found("Load backup from database: Instance backup not found"))?;
@@ -72,7 +73,7 @@ pub async fn rename_backup(
     let (ctx, who) = (ctx.clone(), who.clone());
     operations.clone().spawn(task, move |_| async move {
         let _locked = lock_here(&ctx, id).await?;
-        rename(&ctx, id, &instance, (backup, &new))?;
+        rename(&ctx, id.volume(), &instance, (backup, &new))?;
         let old = Metadata::from_iter([("old_name".to_owned(), old.into())]);
         let source = backup_url(&project, &instance, &new);
         let event = "instance-backup-renamed";
@@ -84,7 +85,7 @@ pub async fn rename_backup(
 /// Gives a backup another name. `owner` is the name of the instance or volume.
 pub(in crate::app) fn rename(
     ctx: &Context,
-    id: i64,
+    id: VolumeId,
     owner: &str,
     (mut backup, new): (InstanceBackup, &str),
 ) -> Result<()> {
@@ -133,7 +134,7 @@ pub(super) fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> {
 }
 
 /// Deletes all backups of an instance or volume.
-pub(in crate::app) fn delete_all(ctx: &Context, id: i64) -> Result<()> {
+pub(in crate::app) fn delete_all(ctx: &Context, id: VolumeId) -> Result<()> {
     delete(ctx, &directory(ctx, id))
 }
 
@@ -150,7 +151,7 @@ pub fn clean_backups(ctx: &Context) {
 }
 
 /// Returns the backups of an instance or volume of this host, sorted by name.
-pub(in crate::app) fn list(ctx: &Context, id: i64) -> Result<Vec<InstanceBackup>> {
+pub(in crate::app) fn list(ctx: &Context, id: VolumeId) -> Result<Vec<InstanceBackup>> {
     let found = match fs::read_dir(directory(ctx, id)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         found => found.context("read the backups")?,
@@ -167,7 +168,7 @@ pub(in crate::app) fn list(ctx: &Context, id: i64) -> Result<Vec<InstanceBackup>
 }
 
 /// Returns the directory with the backups of an instance or volume.
-pub(in crate::app) fn directory(ctx: &Context, id: i64) -> PathBuf {
+pub(in crate::app) fn directory(ctx: &Context, id: VolumeId) -> PathBuf {
     ctx.dir.join("backups/instances").join(id.to_string())
 }
 

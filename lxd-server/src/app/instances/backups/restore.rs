@@ -7,11 +7,11 @@ use crate::app::instances::{expand, identities, snapshots, task, url};
 use crate::app::profiles::Place;
 use crate::app::projects;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::profiles;
 use crate::db::tables::snapshots::{Saved, Snapshot};
 use crate::error::{Error, Result};
 use crate::host::{backup, facts};
+use base::id::SnapshotId;
 use shared_api::backups::Index;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::{Devices, Map, device};
@@ -154,8 +154,8 @@ fn saved(draft: &Draft, index: &Index) -> Result<Vec<Snapshot>> {
             false => time.to_string(),
         };
         Ok(Snapshot {
-            id: new_id(),
-            volume: draft.id,
+            id: SnapshotId::random(),
+            volume: draft.id.volume(),
             name: snapshot.name.clone(),
             created: snapshot.created_at.to_string(),
             expires: date(snapshot.expires_at),

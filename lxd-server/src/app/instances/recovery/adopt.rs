@@ -8,15 +8,16 @@ use crate::app::instances::{apply, lock, url, watch};
 use crate::caller::Caller;
 use crate::clock;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self, Kind, Volume};
 use crate::db::tables::{places, projects};
-use crate::db::{Tx, new_id};
 use crate::error::{self, Error, Result};
 use crate::host::instance::container;
 use crate::host::storage::found;
 use crate::host::storage::volumes::block;
+use base::id::{InstanceId, SnapshotId, VolumeId};
 use serde::Serialize;
 use shared_api::config::project::{VOLUMES, has};
 use shared_api::volumes::BLOCK;
@@ -25,7 +26,7 @@ use shared_api::volumes::BLOCK;
 pub(super) struct Chosen {
     pub(super) node: u64,
     /// The id of the volume unless it keeps its former one.
-    pub(super) id: i64,
+    pub(super) id: VolumeId,
     /// RFC 3339.
     pub(super) now: String,
     /// The snapshots on the disk, as they are stored if the description does not have them.
@@ -126,10 +127,10 @@ fn missing(tx: &mut Tx<'_>, node: u64, survey: &Survey, one: &Unknown) -> Result
 }
 
 /// Stores a volume and its snapshots. Returns the id of a new instance.
-async fn insert(ctx: &Context, survey: &Survey, one: &Unknown) -> Result<Option<i64>> {
+async fn insert(ctx: &Context, survey: &Survey, one: &Unknown) -> Result<Option<InstanceId>> {
     let snapshot = |name: &String| Snapshot {
-        id: new_id(),
-        volume: 0,
+        id: SnapshotId::random(),
+        volume: VolumeId::new(0),
         name: name.clone(),
         created: clock::now().to_string(),
         expires: String::new(),
@@ -137,7 +138,7 @@ async fn insert(ctx: &Context, survey: &Survey, one: &Unknown) -> Result<Option<
     };
     let snapshots = one.found.snapshots.iter().map(snapshot).collect();
     let (node, now) = (ctx.node.id(), clock::now().to_string());
-    let chosen = &Chosen { node, id: new_id(), now, snapshots };
+    let chosen = &Chosen { node, id: VolumeId::random(), now, snapshots };
     let custom = match one.kind {
         Kind::Custom => Some(custom_row(one, chosen).await?),
         Kind::Container => None,
@@ -223,7 +224,7 @@ fn insert_custom(tx: &mut Tx<'_>, one: &Unknown, row: &Volume, chosen: &Chosen) 
 /// known, and its configuration.
 pub(super) fn insert_snapshots<C: Serialize>(
     tx: &mut Tx<'_>,
-    volume: i64,
+    volume: VolumeId,
     chosen: &Chosen,
     describe: impl Fn(&str) -> (Option<(String, String)>, C),
 ) -> Result<()> {

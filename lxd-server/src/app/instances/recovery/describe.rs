@@ -11,6 +11,7 @@ use crate::db::tables::volumes::{self, Kind};
 use crate::db::tables::{profiles, snapshots as snapshot_table};
 use crate::error::Result;
 use crate::host::storage::volumes::Volume;
+use base::id::VolumeId;
 use shared_api::backups::Config;
 use shared_api::instances::InstanceSnapshot;
 use shared_api::operations::StatusCode;
@@ -21,7 +22,7 @@ use std::collections::HashMap;
 
 /// A volume with the description that it should have.
 pub(super) struct Described {
-    pub(super) id: i64,
+    pub(super) id: VolumeId,
     pub(super) pool: String,
     pub(super) volume: Volume,
     pub(super) config: Config,
@@ -34,8 +35,8 @@ pub(super) fn all(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Described>> {
 }
 
 /// Describes an instance or custom volume, if it is ready on this member.
-pub(super) fn one(tx: &mut Tx<'_>, node: u64, id: i64) -> Result<Option<Described>> {
-    let instance = instances::by_id(tx, id)?;
+pub(super) fn one(tx: &mut Tx<'_>, node: u64, id: VolumeId) -> Result<Option<Described>> {
+    let instance = instances::by_id(tx, id.instance())?;
     let volume = volumes::by_id(tx, id)?.filter(|volume| volume.kind == Kind::Custom);
     Ok(describe(tx, node, (Vec::from_iter(instance), Vec::from_iter(volume)))?.pop())
 }
@@ -110,7 +111,7 @@ fn instance(
         }),
         ..Config::default()
     };
-    Ok(Described { id, pool, volume, config })
+    Ok(Described { id: id.volume(), pool, volume, config })
 }
 
 fn custom(tx: &mut Tx<'_>, row: volumes::Volume) -> Result<Described> {

@@ -12,6 +12,7 @@ use crate::db::tables::snapshots::{self, Saved};
 use crate::db::tables::{places, profiles, projects as project_table};
 use crate::error::{Error, Result};
 use crate::host::facts;
+use base::id::{InstanceId, VolumeId};
 use shared_api::config::instance::{self as keys, EVACUATED_FROM};
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances as api;
@@ -49,9 +50,9 @@ pub(super) fn insert(
     survey: &Survey,
     one: &Unknown,
     chosen: &Chosen,
-) -> Result<i64> {
+) -> Result<InstanceId> {
     let id = match one.owner {
-        Some(id) => id,
+        Some(volume) => volume.instance(),
         None => insert_instance(tx, survey, one, chosen)?,
     };
     let present = expand::by_id(tx, id)?;
@@ -60,7 +61,7 @@ pub(super) fn insert(
         Saved { architecture, ephemeral, profiles, config, devices, last_used: String::new() };
     let described = one.description.as_ref().map(|it| &it.config.snapshots[..]).unwrap_or_default();
     let root = device::root(&default.devices).ok();
-    insert_snapshots(tx, id, chosen, |name| {
+    insert_snapshots(tx, id.volume(), chosen, |name| {
         let Some(taken) = described.iter().find(|taken| taken.name == name).cloned() else {
             return (None, default.clone());
         };
@@ -86,13 +87,13 @@ fn insert_instance(
     survey: &Survey,
     one: &Unknown,
     chosen: &Chosen,
-) -> Result<i64> {
+) -> Result<InstanceId> {
     for id in predecessors(tx, chosen.node, survey, one)? {
         instances::delete(tx, id)?;
     }
     let id = match former_id(one) {
-        Some(former) if !places::is_id_used(tx, former)? => former,
-        _ => chosen.id,
+        Some(former) if !places::is_id_used(tx, former.volume())? => former,
+        _ => chosen.id.instance(),
     };
     let described = described(one);
     let names = described.map_or(vec![projects::DEFAULT.to_owned()], |it| it.profiles.clone());
@@ -174,8 +175,8 @@ fn described(one: &Unknown) -> Option<&api::Instance> {
 }
 
 /// Returns the id under which the records and the stored backups of an instance are found.
-fn former_id(one: &Unknown) -> Option<i64> {
-    one.running.or_else(|| one.own_description()?.id)
+fn former_id(one: &Unknown) -> Option<InstanceId> {
+    one.running.or_else(|| one.own_description()?.id.map(VolumeId::instance))
 }
 
 /// Returns the ids of the rows that an instance replaces. An older database can have it under its former name or in its
@@ -183,7 +184,12 @@ fn former_id(one: &Unknown) -> Option<i64> {
 ///
 /// # Errors
 /// Conflict: such a row is on another member, or has data in another pool.
-fn predecessors(tx: &mut Tx<'_>, node: u64, survey: &Survey, one: &Unknown) -> Result<Vec<i64>> {
+fn predecessors(
+    tx: &mut Tx<'_>,
+    node: u64,
+    survey: &Survey,
+    one: &Unknown,
+) -> Result<Vec<InstanceId>> {
     let mut replaced = Vec::new();
     let namesake = places::instance_id(tx, &one.project, &one.name)?;
     for id in [namesake, former_id(one)].into_iter().flatten() {

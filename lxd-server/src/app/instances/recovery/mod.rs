@@ -26,6 +26,7 @@ use crate::host::storage::Pool;
 use crate::host::storage::descriptions::{self, Description};
 use crate::host::storage::volumes::Volume;
 use crate::jobs::Object;
+use base::id::VolumeId;
 use serde::{Deserialize, Serialize};
 use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::storage::PoolsPost;
@@ -104,7 +105,7 @@ pub(super) async fn require_no_successor(ctx: &Context, row: &Instance) -> Resul
     let Some(pool) = pool.filter(|pool| pools::problem(ctx, pool).is_none()) else { return Ok(()) };
     let volume = super::volume(&row.project, &row.name);
     let Ok(Some(description)) = descriptions::read(&pool, &volume).await else { return Ok(()) };
-    if has_successor(ctx, row.id, &volume.path(&pool.path()), &description) {
+    if has_successor(ctx, row.id.volume(), &volume.path(&pool.path()), &description) {
         return Err(Error::conflict(
             "A container that the database does not list runs from the volume of this instance; run \"lxd recover\" \
              on this member to adopt it",
@@ -114,9 +115,11 @@ pub(super) async fn require_no_successor(ctx: &Context, row: &Instance) -> Resul
 }
 
 /// Returns whether the description in the volume of an instance is that of another one, which runs from it.
-fn has_successor(ctx: &Context, id: i64, volume: &Path, description: &Description) -> bool {
+fn has_successor(ctx: &Context, id: VolumeId, volume: &Path, description: &Description) -> bool {
     description.id.filter(|other| *other != id).is_some_and(|other| {
-        running_containers(&ctx.dir, |id| id == other).iter().any(|one| one.volume == volume)
+        running_containers(&ctx.dir, |id| id == other.instance())
+            .iter()
+            .any(|one| one.volume == volume)
     })
 }
 
@@ -134,15 +137,15 @@ fn on_host(kind: Kind, project: &str, name: &str) -> Volume {
 }
 
 /// Returns the lock of an instance or custom volume.
-fn lock_of(volume: &Volume, id: i64) -> Object {
+fn lock_of(volume: &Volume, id: VolumeId) -> Object {
     match volume {
-        Volume::Instance(_) => lock(id),
+        Volume::Instance(_) => lock(id.instance()),
         Volume::Custom { .. } => volumes::lock(id),
     }
 }
 
 /// Returns whether a job works on a volume that can have these ids. Its directories can then differ from the database.
-fn is_busy(ctx: &Context, volume: &Volume, ids: &[i64]) -> bool {
+fn is_busy(ctx: &Context, volume: &Volume, ids: &[VolumeId]) -> bool {
     let objects = ids.iter().flat_map(|id| [lock_of(volume, *id), data_lock(*id)]);
     let mut objects = objects.chain([name_lock(volume)]);
     objects.any(|object| ctx.jobs.is_locked(&object) || ctx.jobs.is_unfinished(&object))

@@ -14,6 +14,7 @@ use crate::host::storage::descriptions::{self, Description};
 use crate::host::storage::found::{self, Found};
 use crate::host::storage::volumes::Volume;
 use crate::jobs::Locked;
+use base::id::{InstanceId, VolumeId};
 use shared_api::name::{InstanceName, ProjectName, VolumeName};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -28,7 +29,7 @@ pub(super) struct Survey {
     /// The running containers whose ids are unknown.
     pub(super) containers: Vec<RunningContainer>,
     /// The instances of this member that are stopped and whose volumes are missing.
-    pub(super) without_data: HashSet<i64>,
+    pub(super) without_data: HashSet<InstanceId>,
     /// The reasons why pools were not scanned, by their names.
     pub(super) unscanned: BTreeMap<String, String>,
     locked: Option<Locked>,
@@ -44,12 +45,12 @@ pub(super) struct Unknown {
     /// The data, with only the unknown snapshots.
     pub(super) found: Found,
     /// The id of the volume if only its snapshots are unknown.
-    pub(super) owner: Option<i64>,
+    pub(super) owner: Option<VolumeId>,
     /// The id of the container that runs from it.
-    pub(super) running: Option<i64>,
+    pub(super) running: Option<InstanceId>,
     pub(super) description: Option<Description>,
     /// The ids under which a job can work on it.
-    ids: Vec<i64>,
+    ids: Vec<VolumeId>,
 }
 
 /// Compares pools with the database, and locks the unknown volumes. The caller has locked [`super::RECOVERY`].
@@ -79,8 +80,8 @@ pub(super) async fn take(ctx: &Context, pools: &[Pool]) -> Result<Survey> {
 async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
     let node = ctx.node.id();
     let places = ctx.db.read_local(|tx| places::on_member(tx, node)).await?;
-    let ids = HashSet::<i64>::from_iter(places.iter().map(|place| place.id));
-    let containers = instance::running_containers(&ctx.dir, |id| !ids.contains(&id));
+    let ids = HashSet::<VolumeId>::from_iter(places.iter().map(|place| place.id));
+    let containers = instance::running_containers(&ctx.dir, |id| !ids.contains(&id.volume()));
     let mut survey = Survey { containers, ..Survey::default() };
     for pool in all {
         let found = match pools::problem(ctx, pool) {
@@ -106,7 +107,8 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
         let namesake = ctx.db.read_local(|tx| places::instance_id(tx, &one.project, &one.name));
         let namesake = namesake.await?.filter(|_| one.kind == Kind::Container);
         let described = one.own_description().and_then(|description| description.id);
-        one.ids = [one.owner, one.running, namesake, described].into_iter().flatten().collect();
+        let [running, namesake] = [one.running, namesake].map(|id| id.map(InstanceId::volume));
+        one.ids = [one.owner, running, namesake, described].into_iter().flatten().collect();
     }
     Ok(survey)
 }
@@ -145,8 +147,9 @@ impl Survey {
                 Unknown { pool, kind, project, name, found, owner, running, description, ids };
             self.unknown.push(unknown);
         }
-        let is_stopped = |id: &i64| instance::container(&ctx.dir, *id).running().is_none();
-        self.without_data.extend(places.values().map(|place| place.id).filter(is_stopped));
+        let is_stopped = |id: &InstanceId| instance::container(&ctx.dir, *id).running().is_none();
+        self.without_data
+            .extend(places.values().map(|place| place.id.instance()).filter(is_stopped));
     }
 }
 

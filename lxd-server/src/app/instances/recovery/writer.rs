@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::error::{ErrorContext, Result};
 use crate::host::storage::descriptions::{self, Description, Version};
 use crate::host::storage::{self, Pool, volumes};
+use base::id::VolumeId;
 use shared_api::backups::Config;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -21,7 +22,7 @@ const PAUSE_FACTOR: u32 = 20;
 const INTERVAL: Duration = Duration::from_secs(30);
 
 /// The last attempt to write each description, by the id of its volume.
-type Attempts = HashMap<i64, Attempt>;
+type Attempts = HashMap<VolumeId, Attempt>;
 
 #[derive(Clone, Copy)]
 struct Attempt {

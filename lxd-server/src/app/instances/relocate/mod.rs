@@ -21,9 +21,9 @@ use crate::app::projects::Policy;
 use crate::app::volumes::check_attached;
 use crate::caller::Caller;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::moves::{self, Place};
-use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
 use crate::failpoint::reached;
 use crate::host::instance;
@@ -34,6 +34,7 @@ use crate::operations::{Progress, Task};
 use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::reconnect::{delegate, perform};
+use base::id::{InstanceId, MoveId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use shared_api::config::Devices;
@@ -48,9 +49,9 @@ use tokio_util::sync::CancellationToken;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Move {
     /// The id of the reserved volume.
-    id: i64,
+    id: MoveId,
     /// The id with which the former place is reserved until the instance runs at the new one.
-    return_id: i64,
+    return_id: MoveId,
     /// Whether the instance runs, and has to run at its new place.
     is_active: bool,
     /// The node id of the owner.
@@ -68,8 +69,9 @@ impl Move {
     /// Returns the move of an instance of this member to another one, with its name, pool and snapshots.
     pub(super) async fn to_member(ctx: &Context, row: &Instance) -> Result<Self> {
         let last_used = ctx.local.last_used().await?.remove(&row.id).unwrap_or_default();
-        let (id, owner, pool, name) = (new_id(), ctx.node.id(), row.pool.clone(), row.name.clone());
-        let (return_id, is_active) = (new_id(), false);
+        let (id, owner, pool, name) =
+            (MoveId::random(), ctx.node.id(), row.pool.clone(), row.name.clone());
+        let (return_id, is_active) = (MoveId::random(), false);
         Ok(Self { id, return_id, is_active, owner, pool, name, has_snapshots: true, last_used })
     }
 }
@@ -137,7 +139,7 @@ pub async fn relocate(
 pub(super) async fn transfer(
     ctx: &Context,
     who: &Caller,
-    id: i64,
+    id: InstanceId,
     member: Option<&OtherMember>,
     (mut new, progress): (Move, &Progress),
 ) -> Result<()> {
@@ -157,7 +159,7 @@ pub(super) async fn transfer(
 
 /// Starts an instance that was stopped for a move, after a failure or a crash.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct StartMoved(i64);
+pub struct StartMoved(InstanceId);
 
 impl Undo for StartMoved {
     const NAME: &'static str = "start moved instance";
@@ -175,7 +177,7 @@ impl Undo for StartMoved {
             }
             Err(error) => {
                 let id = self.0;
-                tracing::warn!(id, "A moved instance was not started: {}", error.chain());
+                tracing::warn!(%id, "A moved instance was not started: {}", error.chain());
                 Ok(())
             }
             Ok(()) => Ok(()),
@@ -184,7 +186,7 @@ impl Undo for StartMoved {
 }
 
 /// Starts an instance that has moved or not, unless it is running.
-async fn start_moved(ctx: &Context, id: i64) -> Result<()> {
+async fn start_moved(ctx: &Context, id: InstanceId) -> Result<()> {
     // An unfinished move ends first.
     let started = ctx.jobs.run(ctx, "Starting instance", [place_lock(id)], async |_| {
         let Some(row) = ctx.db.read(|tx| instances::by_id(tx, id)).await? else { return Ok(()) };
@@ -206,7 +208,7 @@ async fn start_moved(ctx: &Context, id: i64) -> Result<()> {
 }
 
 /// Returns what is locked until it is certain where an instance is. It must not be started in the meantime.
-pub(super) fn place_lock(id: i64) -> Object {
+pub(super) fn place_lock(id: InstanceId) -> Object {
     Object::named("place of instance", &id.to_string())
 }
 
@@ -215,7 +217,7 @@ pub(super) fn place_lock(id: i64) -> Object {
 async fn run(
     ctx: &Context,
     who: &Caller,
-    id: i64,
+    id: InstanceId,
     member: Option<&OtherMember>,
     (new, progress): (&Move, &Progress),
     stopped: &CancellationToken,
@@ -224,11 +226,11 @@ async fn run(
     let moved = ctx.jobs.run(
         ctx,
         "Moving data of instance",
-        [data_lock(id), place_lock(id)],
+        [data_lock(id.volume()), place_lock(id)],
         async |job| {
             let row = ctx.db.read(|tx| check(tx, who, id, (node, &new.pool))).await?;
             if new.has_snapshots {
-                claims::require_known(ctx, id).await?;
+                claims::require_known(ctx, id.volume()).await?;
             }
             let old = MovingData::new(new, &row, &row.pool, &row.name);
             job.undo(&old).await?;
@@ -236,7 +238,7 @@ async fn run(
             ctx.db.write_idempotent(|tx| moves::begin(tx, new.id, &to)).await?;
             reached("move: begun");
             ctx.files.close(id).await;
-            let path = paths::internal_instance_move(id);
+            let path = paths::internal_instance_move(id.get());
             let received = match member {
                 None => receive::receive(ctx, job, id, new, progress).await,
                 Some(member) => {
@@ -264,7 +266,12 @@ async fn run(
 }
 
 /// Checks the instance at its new place, and returns it as it is.
-fn check(tx: &mut Tx<'_>, who: &Caller, id: i64, (node, pool): (u64, &str)) -> Result<Instance> {
+fn check(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    id: InstanceId,
+    (node, pool): (u64, &str),
+) -> Result<Instance> {
     let mut found = expand::by_id(tx, id)?;
     check_attached(tx, node, &found.row.project, &found.devices)?;
     if node != found.row.node {
@@ -287,11 +294,11 @@ fn with_pool(instance: &Expanded, pool: &str) -> Option<Devices> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MovingData {
     /// The id of the move.
-    id: i64,
+    id: MoveId,
     /// The id of the move that returns the instance if it does not start.
     #[serde(default)]
-    return_id: i64,
-    instance: i64,
+    return_id: MoveId,
+    instance: InstanceId,
     project: String,
     pool: String,
     name: String,
@@ -334,7 +341,7 @@ impl MovingData {
         let is_here = self.end(ctx).await?;
         if !is_here {
             let volume = volume(&self.project, &self.name);
-            delete_volumes(ctx, &self.pool, &volume, self.instance).await?;
+            delete_volumes(ctx, &self.pool, &volume, self.instance.volume()).await?;
         }
         Ok(is_here)
     }

@@ -7,13 +7,13 @@ use crate::app::everywhere::host_error;
 use crate::app::instances::transfer::{DataRequest, Fetch, Purpose, Source};
 use crate::app::instances::{pause, state};
 use crate::context::Context;
-use crate::db::new_id;
 use crate::error::{Error, Result};
 use crate::failpoint::reached;
 use crate::host::storage::volumes::{self, Checksums, Claim, Format, Incoming, Round, Sent};
 use crate::host::storage::{self, Pool};
 use crate::jobs::Job;
 use crate::limits;
+use base::id::{InstanceId, MoveId, TemporaryId};
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -26,16 +26,16 @@ type Request = (DataRequest, DuplexStream);
 
 /// The running instances that are leaving their place on this member, by the id of the move.
 #[derive(Default)]
-pub struct Precopies(Mutex<HashMap<i64, mpsc::Sender<Request>>>);
+pub struct Precopies(Mutex<HashMap<MoveId, mpsc::Sender<Request>>>);
 
 impl Precopies {
     /// Passes a request to the job of a move.
-    pub(in crate::app::instances) fn request(&self, id: i64, request: Request) -> Result<()> {
+    pub(in crate::app::instances) fn request(&self, id: MoveId, request: Request) -> Result<()> {
         let passed = self.lock().get(&id).and_then(|job| job.try_send(request).ok());
         passed.ok_or_else(|| Error::conflict("The move was cancelled"))
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<i64, mpsc::Sender<Request>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<MoveId, mpsc::Sender<Request>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -44,7 +44,7 @@ impl Precopies {
 pub(super) struct Sender<'a> {
     pub(super) ctx: &'a Context,
     pub(super) job: &'a mut Job,
-    pub(super) instance: i64,
+    pub(super) instance: InstanceId,
     /// Cancelled when the instance stops for the last round.
     pub(super) stopped: &'a CancellationToken,
 }
@@ -53,7 +53,7 @@ impl Sender<'_> {
     /// Serves the requests for the move with this id until `moved` has ended, and returns its result.
     pub(super) async fn serve(
         mut self,
-        id: i64,
+        id: MoveId,
         moved: impl Future<Output = Result<()>>,
     ) -> Result<()> {
         let (ctx, ended) = (self.ctx, CancellationToken::new());
@@ -86,7 +86,7 @@ impl Sender<'_> {
         ended: &CancellationToken,
     ) -> Result<()> {
         let (ctx, id) = (self.ctx, self.instance);
-        let (source, pool) = Source::find(ctx, id, &request.parts).await?;
+        let (source, pool) = Source::find(ctx, id.volume(), &request.parts).await?;
         let round = match request.purpose {
             Purpose::Precopy { is_last: true, .. } => {
                 reached("move: copied");
@@ -115,7 +115,7 @@ impl Sender<'_> {
 /// Creates a volume with the data of a running instance, which its owner stops for the last round of the move `id`.
 pub(super) async fn fetch(
     ctx: &Context,
-    id: i64,
+    id: MoveId,
     mut data: Fetch<'_>,
     (pool, claim): (&Pool, &Claim),
 ) -> Result<()> {
@@ -137,7 +137,7 @@ pub(super) async fn fetch(
         for round in 1..=limits::PRECOPY_ROUNDS_MAX {
             is_last |= round == limits::PRECOPY_ROUNDS_MAX;
             data.purpose = Purpose::Precopy { id, is_last };
-            let (started, stream) = (Instant::now(), new_id());
+            let (started, stream) = (Instant::now(), TemporaryId::random());
             let from = data.open(ctx, stream, format, Checksums::default()).await?;
             match round {
                 1 => incoming.receive(data.names, stream, from).await.map_err(host)?,

@@ -22,17 +22,18 @@ use crate::host::storage::volumes::{self, Claim};
 use crate::jobs::Job;
 use crate::operations::{Progress, Task};
 use crate::peers::lookup;
+use base::id::InstanceId;
 use shared_api::operations::Operation;
 
 /// Receives an instance that moves to this member.
-pub fn receive_instance(ctx: &Context, id: i64, new: Move) -> Result<Operation> {
+pub fn receive_instance(ctx: &Context, id: InstanceId, new: Move) -> Result<Operation> {
     const DESCRIPTION: &str = "Receiving instance";
     let task = Task { description: DESCRIPTION.to_owned(), may_cancel: true, ..Task::default() };
     let own = ctx.clone();
     ctx.operations.spawn(task, move |progress| async move {
         // The same order as in a move away from this member, which may still be ending.
         let _locked = own.jobs.lock([lock(id)]).await;
-        let objects = [data_lock(id), place_lock(id)];
+        let objects = [data_lock(id.volume()), place_lock(id)];
         let steps = async |job: &mut Job| receive(&own, job, id, &new, &progress).await;
         own.jobs.run(&own, DESCRIPTION, objects, steps).await
     })
@@ -42,7 +43,7 @@ pub fn receive_instance(ctx: &Context, id: i64, new: Move) -> Result<Operation> 
 pub(super) async fn receive(
     ctx: &Context,
     job: &mut Job,
-    id: i64,
+    id: InstanceId,
     new: &Move,
     progress: &Progress,
 ) -> Result<()> {
@@ -64,11 +65,11 @@ pub(super) async fn receive(
     };
     if let Some(member) = &owner {
         let Instance { project, name, .. } = &found.row;
-        Holder { member, project, pool: None, name }.fetch(ctx, id).await?;
+        Holder { member, project, pool: None, name }.fetch(ctx, id.volume()).await?;
     }
     let parts = parts(&snapshots);
     let data = Fetch {
-        volume: id,
+        volume: id.volume(),
         pool: &found.row.pool,
         owner: owner.as_ref(),
         names: &parts.clone(),
@@ -106,7 +107,7 @@ async fn start_or_return(ctx: &Context, former: &Instance, new: &Move) -> Result
 }
 
 /// Makes this member the owner, and adapts the root disks of the instance and its snapshots to the new pool.
-fn complete(tx: &mut Tx<'_>, (id, new): (i64, &Move), node: u64, device: i64) -> Result<()> {
+fn complete(tx: &mut Tx<'_>, (id, new): (InstanceId, &Move), node: u64, device: i64) -> Result<()> {
     let found = expand::by_id(tx, id)?;
     let (project, pool) = (&found.row.project, new.pool.as_str());
     check_attached(tx, node, project, &found.devices)?;

@@ -36,15 +36,16 @@ pub async fn rename_snapshot(
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
         let (_locked, found) = lock_named(&ctx, &named).await?;
-        let renamed = ctx.jobs.run(&ctx, "Renaming snapshot", [data_lock(id)], async |job| {
-            // Others may have changed them in the meantime.
-            let taken = ctx.db.read(|tx| table::by_name(tx, id, &new)).await?;
-            if taken.is_some() {
-                return Err(Error::conflict(used));
-            }
-            let snapshot = by_name(&ctx, &found, &old).await?;
-            Contents::new(&found, &snapshot).rename(&ctx, job, &new).await
-        });
+        let renamed =
+            ctx.jobs.run(&ctx, "Renaming snapshot", [data_lock(id.volume())], async |job| {
+                // Others may have changed them in the meantime.
+                let taken = ctx.db.read(|tx| table::by_name(tx, id, &new)).await?;
+                if taken.is_some() {
+                    return Err(Error::conflict(used));
+                }
+                let snapshot = by_name(&ctx, &found, &old).await?;
+                Contents::new(&found, &snapshot).rename(&ctx, job, &new).await
+            });
         renamed.await?;
         let (project, name) = (&found.row.project, &found.row.name);
         let context = Metadata::from_iter([("old_name".to_owned(), old.into())]);
@@ -104,7 +105,8 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
             return Ok(Vec::new());
         }
         let all = instances::on_member(tx, node)?;
-        let instance = |snapshot: &Snapshot| all.iter().find(|row| row.id == snapshot.volume);
+        let instance =
+            |snapshot: &Snapshot| all.iter().find(|row| row.id.volume() == snapshot.volume);
         Ok(Vec::from_iter(
             snapshots.into_iter().filter_map(|one| Some((instance(&one)?.clone(), one.name))),
         ))
@@ -138,14 +140,15 @@ async fn delete(
     condition: impl Fn(&Snapshot) -> bool,
 ) -> Result<()> {
     let (_locked, found) = lock_named(ctx, named).await?;
-    let deleted = ctx.jobs.run(ctx, "Deleting snapshot", [data_lock(named.id)], async |job| {
-        let snapshot = by_name(ctx, &found, name).await?;
-        if condition(&snapshot) {
-            job.must_finish(DeleteSnapshot(Contents::new(&found, &snapshot))).await?;
-            announce_deletion(ctx, who, named, name);
-        }
-        Ok(())
-    });
+    let deleted =
+        ctx.jobs.run(ctx, "Deleting snapshot", [data_lock(named.id.volume())], async |job| {
+            let snapshot = by_name(ctx, &found, name).await?;
+            if condition(&snapshot) {
+                job.must_finish(DeleteSnapshot(Contents::new(&found, &snapshot))).await?;
+                announce_deletion(ctx, who, named, name);
+            }
+            Ok(())
+        });
     deleted.await
 }
 

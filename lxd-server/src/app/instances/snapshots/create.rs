@@ -9,12 +9,12 @@ use crate::app::projects;
 use crate::caller::Caller;
 use crate::clock;
 use crate::context::Context;
-use crate::db::new_id;
 use crate::db::tables::snapshots::{self as table, Saved, Snapshot};
 use crate::error::{Error, Result};
 use crate::failpoint::reached;
 use crate::host::storage::Pool;
 use crate::host::storage::volumes::{self, Volume};
+use base::id::{InstanceId, SnapshotId};
 use jiff::Timestamp;
 use shared_api::config::Map;
 use shared_api::expiry::Expiry;
@@ -53,13 +53,13 @@ pub async fn create_snapshot(
 /// Takes a snapshot and returns its name. After a crash, it is complete or does not exist.
 pub(super) async fn take(
     ctx: &Context,
-    id: i64,
+    id: InstanceId,
     request: &InstanceSnapshotsPost,
 ) -> Result<String> {
     let _locked = lock_here(ctx, id).await?;
     let last_used = ctx.local.last_used().await?.remove(&id).unwrap_or_default();
-    let taken = ctx.jobs.run(ctx, "Snapshotting instance", [data_lock(id)], async |job| {
-        let known = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, table::names(tx, id)?)));
+    let taken = ctx.jobs.run(ctx, "Snapshotting instance", [data_lock(id.volume())], async |job| {
+        let known = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, table::names(tx, id.volume())?)));
         let (found, known) = known.await?;
         let pool = available_pool(ctx, &found).await?;
         let volume = volume(&found.row.project, &found.row.name);
@@ -68,7 +68,7 @@ pub(super) async fn take(
         let names = (&volume, vec![new.name.clone()]);
         let claim = claims::snapshots(job, &pool, names, User::Snapshot(new.id)).await?;
         let copy = async {
-            let created = volumes::create_snapshot(&pool, &claim, &new.name, new.id);
+            let created = volumes::create_snapshot(&pool, &claim, &new.name, new.id.temporary());
             created.await.map_err(|error| host_error(&error))?;
             reached("snapshot: copied");
             Ok(())
@@ -98,8 +98,8 @@ fn describe(
     }
     let row = &found.row;
     Ok(Snapshot {
-        id: new_id(),
-        volume: row.id,
+        id: SnapshotId::random(),
+        volume: row.id.volume(),
         name,
         created: now.to_string(),
         expires,

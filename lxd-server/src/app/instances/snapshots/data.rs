@@ -9,13 +9,14 @@ use crate::error::Result;
 use crate::failpoint::reached;
 use crate::host::storage::volumes::{self, Claim, Volume};
 use crate::jobs::{Finish, Job, Outcome, Undo};
+use base::id::SnapshotId;
 use serde::{Deserialize, Serialize};
 
 /// The contents of a snapshot of an instance or custom volume.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::app) struct Contents {
     /// The id of the snapshot.
-    pub(in crate::app) id: i64,
+    pub(in crate::app) id: SnapshotId,
     pub(in crate::app) pool: String,
     pub(in crate::app) volume: Volume,
     pub(in crate::app) name: String,
@@ -43,7 +44,8 @@ impl Contents {
 
     pub(in crate::app::instances) async fn delete(&self, ctx: &Context) -> Result<()> {
         let Some(pool) = mounted_pool(ctx, &self.pool).await? else { return Ok(()) };
-        let deleted = volumes::delete_snapshot(&pool, &self.volume, &self.name, self.id).await;
+        let deleted =
+            volumes::delete_snapshot(&pool, &self.volume, &self.name, self.id.temporary()).await;
         deleted.map_err(|error| host_error(&error))
     }
 }

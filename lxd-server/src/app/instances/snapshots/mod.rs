@@ -29,6 +29,7 @@ use crate::db::tables::instances::Instance;
 use crate::db::tables::snapshots::{self as table, Saved, Snapshot};
 use crate::error::{Error, Result};
 use crate::host::facts;
+use base::id::InstanceId;
 use shared_api::instances::InstanceSnapshot;
 use shared_api::paths;
 use std::collections::HashMap;
@@ -68,22 +69,22 @@ pub async fn get_snapshot(
 pub(super) fn of_instances(
     tx: &mut Tx<'_>,
     rows: &[Instance],
-) -> Result<HashMap<i64, Vec<InstanceSnapshot>>> {
+) -> Result<HashMap<InstanceId, Vec<InstanceSnapshot>>> {
     let all = match rows {
         [one] => table::of_instance(tx, one.id)?,
         _ => table::list(tx)?,
     };
-    let rows: HashMap<i64, &Instance> = rows.iter().map(|row| (row.id, row)).collect();
+    let rows: HashMap<InstanceId, &Instance> = rows.iter().map(|row| (row.id, row)).collect();
     let (mut saved, mut snapshots) = (Vec::new(), Vec::new());
     for snapshot in all {
-        if let Some(row) = rows.get(&snapshot.volume) {
+        if let Some(row) = rows.get(&snapshot.volume.instance()) {
             saved.push(restored(row, &snapshot));
             snapshots.push(snapshot);
         }
     }
     let mut shown: HashMap<_, Vec<_>> = HashMap::new();
     for (instance, snapshot) in expand_saved(tx, saved)?.into_iter().zip(snapshots) {
-        shown.entry(snapshot.volume).or_default().push(show(instance, snapshot));
+        shown.entry(snapshot.volume.instance()).or_default().push(show(instance, snapshot));
     }
     Ok(shown)
 }

@@ -16,6 +16,7 @@ use crate::failpoint::reached;
 use crate::host::instance;
 use crate::host::storage::volumes;
 use crate::jobs::{Finish, Outcome};
+use base::id::{InstanceId, SnapshotId};
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 
@@ -52,9 +53,10 @@ pub(in crate::app::instances) async fn restore(
         if is_running {
             state::stop(&ctx, id, Stop::Forced).await?;
         }
-        let restored = ctx.jobs.run(&ctx, "Restoring snapshot", [data_lock(id)], async |job| {
-            job.must_finish(RestoreSnapshot { instance: id, snapshot, device: new_id() }).await
-        });
+        let restored =
+            ctx.jobs.run(&ctx, "Restoring snapshot", [data_lock(id.volume())], async |job| {
+                job.must_finish(RestoreSnapshot { instance: id, snapshot, device: new_id() }).await
+            });
         let restored = restored.await;
         if is_running {
             state::start(&ctx, id).await?;
@@ -68,8 +70,8 @@ pub(in crate::app::instances) async fn restore(
 /// Replaces the files of a stopped instance, then its configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RestoreSnapshot {
-    instance: i64,
-    snapshot: i64,
+    instance: InstanceId,
+    snapshot: SnapshotId,
     /// The id of the first restored device.
     device: i64,
 }
@@ -89,7 +91,7 @@ impl Finish for RestoreSnapshot {
         // Its helpers would still use the old files.
         ctx.files.close(self.instance).await;
         let volume = volume(&found.row.project, &found.row.name);
-        let new = (root_size(&found.devices), self.snapshot);
+        let new = (root_size(&found.devices), self.snapshot.temporary());
         let replaced = volumes::restore_snapshot(&pool, &volume, &snapshot.name, new).await;
         if let Err(error) = replaced {
             return Ok(Outcome::Impossible(host_error(&error)));

@@ -1,0 +1,124 @@
+//! Ids of objects. Each is stored, sent and displayed as a plain number.
+
+use std::fmt;
+use std::num::ParseIntError;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use sqlx_core::database::Database;
+use sqlx_core::decode::Decode;
+use sqlx_core::encode::{Encode, IsNull};
+use sqlx_core::error::BoxDynError;
+use sqlx_core::types::Type;
+
+/// Returns a random number for a new id. It is below 2^53, so that JavaScript clients can represent it exactly.
+pub fn random() -> i64 {
+    rand::random_range(1..1 << 53)
+}
+
+macro_rules! ids {
+    ($($(#[$attribute:meta])* $name:ident;)+) => {$(
+        $(#[$attribute])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[serde(transparent)]
+        pub struct $name(i64);
+
+        impl $name {
+            /// Returns the id with this number.
+            pub const fn new(number: i64) -> Self {
+                Self(number)
+            }
+
+            /// Returns an unused id.
+            pub fn random() -> Self {
+                Self(random())
+            }
+
+            /// Returns the number.
+            pub const fn get(self) -> i64 {
+                self.0
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                self.0.fmt(f)
+            }
+        }
+
+        impl FromStr for $name {
+            type Err = ParseIntError;
+
+            fn from_str(text: &str) -> Result<Self, ParseIntError> {
+                text.parse().map(Self)
+            }
+        }
+
+        impl<D: Database> Type<D> for $name where i64: Type<D> {
+            fn type_info() -> D::TypeInfo {
+                <i64 as Type<D>>::type_info()
+            }
+        }
+
+        impl<'q, D: Database> Encode<'q, D> for $name where i64: Encode<'q, D> {
+            fn encode_by_ref(&self, buffer: &mut D::ArgumentBuffer) -> Result<IsNull, BoxDynError> {
+                <i64 as Encode<'q, D>>::encode_by_ref(&self.0, buffer)
+            }
+        }
+
+        impl<'r, D: Database> Decode<'r, D> for $name where i64: Decode<'r, D> {
+            fn decode(value: D::ValueRef<'r>) -> Result<Self, BoxDynError> {
+                <i64 as Decode<'r, D>>::decode(value).map(Self)
+            }
+        }
+    )+};
+}
+
+ids! {
+    /// The id of an instance, which stays the same when the instance is renamed or moved.
+    InstanceId;
+    /// The id of a custom volume or of the root volume of an instance.
+    VolumeId;
+    /// The id of a snapshot of either kind of volume.
+    SnapshotId;
+    /// The id of a move. No move has the default.
+    #[derive(Default)]
+    MoveId;
+    /// The id of a project.
+    ProjectId;
+    /// The name of temporary data in a pool, and of the stream that carries such data to another member.
+    TemporaryId;
+}
+
+impl InstanceId {
+    /// Returns the id of the root volume, which has the number of its instance.
+    pub const fn volume(self) -> VolumeId {
+        VolumeId(self.0)
+    }
+}
+
+impl VolumeId {
+    /// Returns the id of the instance whose root volume this is. For a custom volume, no instance has that id.
+    pub const fn instance(self) -> InstanceId {
+        InstanceId(self.0)
+    }
+
+    /// Returns the id under which this volume is kept while it is created, replaced or deleted.
+    pub const fn temporary(self) -> TemporaryId {
+        TemporaryId(self.0)
+    }
+}
+
+impl SnapshotId {
+    /// Returns the id under which this snapshot is kept while it is created, restored or deleted.
+    pub const fn temporary(self) -> TemporaryId {
+        TemporaryId(self.0)
+    }
+}
+
+impl MoveId {
+    /// Returns the id of the move whose new place is reserved by this volume.
+    pub const fn to(reserved: VolumeId) -> Self {
+        Self(reserved.0)
+    }
+}
