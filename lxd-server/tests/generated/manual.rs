@@ -9,11 +9,20 @@ use roff::{Inline, Roff, bold, italic, line_break, roman};
 use crate::configuration;
 
 /// The pages of `man/guide` that operators need on a host without a network, and their man pages.
-const PAGES: [(&str, &str); 7] = [
+const PAGES: [(&str, &str); 16] = [
     ("getting-started.md", "lxd-getting-started"),
     ("forming-a-cluster.md", "lxd-clustering"),
+    ("instances.md", "lxd-instances"),
+    ("images.md", "lxd-images"),
+    ("storage.md", "lxd-storage"),
+    ("networks.md", "lxd-networks"),
+    ("projects.md", "lxd-projects"),
+    ("export-and-import.md", "lxd-export-and-import"),
     ("operating.md", "lxd-operating"),
+    ("monitoring.md", "lxd-monitoring"),
     ("troubleshooting.md", "lxd-troubleshooting"),
+    ("remote-clients.md", "lxd-remote-clients"),
+    ("rest-api.md", "lxd-rest-api"),
     (configuration::PAGE, "lxd-configuration"),
     ("security.md", "lxd-security"),
     ("differences-from-lxd.md", "lxd-differences"),
