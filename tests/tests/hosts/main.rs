@@ -43,6 +43,7 @@ mod joins;
 mod key_rotation;
 mod kills;
 mod lost_data;
+mod manual;
 mod moves;
 mod network_traffic;
 mod network_tunnels;
