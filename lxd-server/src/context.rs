@@ -1,8 +1,5 @@
 //! The parts of the daemon, shared by all use cases.
 
-use crate::app::cluster_events::SharedStreams;
-use crate::app::instances::Precopies;
-use crate::app::trust::credentials::Attempts;
 use crate::app::trust::unknown_certificates::UnknownCertificates;
 use crate::app::warnings::Problems;
 use crate::db::{Database, Local};
@@ -10,25 +7,25 @@ use crate::events::Events;
 use crate::host::dns;
 use crate::host::instance::{Consoles, Files};
 use crate::host::network::Networks;
-use crate::http::listen::Listeners;
 use crate::http::shared_lists::SharedLists;
 use crate::idempotency::runs::RunningRequests;
 use crate::jobs::Jobs;
+use crate::listen::Listeners;
 use crate::metrics::requests::Requests;
 use crate::operations::Operations;
 use crate::peers::Node;
-use crate::peers::streams::Streams;
 use crate::tls;
+use std::any::Any;
 use std::ops::Deref;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// A handle to the daemon's parts. Clones refer to the same parts.
 #[derive(Clone)]
-pub struct Context(Arc<Parts>);
+pub struct Context(Arc<(Parts, Slots)>);
 
 /// The parts of the daemon.
 pub struct Parts {
@@ -50,14 +47,10 @@ pub struct Parts {
     pub operations: Operations,
     /// The event stream and its listeners.
     pub events: Events,
-    /// Streams of events from the other members.
-    pub event_streams: SharedStreams,
     /// The HTTPS and unix sockets.
     pub listeners: Listeners,
     /// Requests with an `Idempotency-Key` that this member is processing.
     pub running_requests: RunningRequests,
-    /// Attempts to authenticate with the trust password or a token.
-    pub trust: Attempts,
     /// Concurrent requests for the same list, which share one response.
     pub shared_lists: SharedLists,
     /// Certificates that are not in the trust list.
@@ -70,10 +63,6 @@ pub struct Parts {
     pub files: Files,
     /// Sessions on the consoles of instances.
     pub consoles: Consoles,
-    /// Data that this member sends to others.
-    pub streams: Streams,
-    /// Moves of running instances that this member owns.
-    pub precopies: Precopies,
     /// Objects of this host that are not as they should be.
     pub problems: Problems,
     /// Statistics of API requests.
@@ -91,7 +80,13 @@ pub struct Parts {
 impl Context {
     /// Creates the context of the daemon.
     pub fn new(parts: Parts) -> Self {
-        Self(Arc::new(parts))
+        Self(Arc::new((parts, Slots::default())))
+    }
+
+    /// Returns the state that the use cases of one feature share, which is created on first use. The feature defines
+    /// the type and keeps it as private as it can.
+    pub fn state<T: Default + Send + Sync + 'static>(&self) -> &T {
+        self.0.1.get()
     }
 }
 
@@ -99,6 +94,31 @@ impl Deref for Context {
     type Target = Parts;
 
     fn deref(&self) -> &Parts {
-        &self.0
+        &self.0.0
+    }
+}
+
+/// A list with one value of each type. The list only grows, so references to its values need no lock.
+#[derive(Default)]
+struct Slots(OnceLock<(Box<dyn Any + Send + Sync>, Box<Self>)>);
+
+impl Slots {
+    fn get<T: Default + Send + Sync + 'static>(&self) -> &T {
+        let (value, rest) = self.0.get_or_init(|| (Box::new(T::default()), Box::default()));
+        value.downcast_ref().unwrap_or_else(|| rest.get())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_type_has_one_slot() {
+        let slots = Slots::default();
+        slots.get::<OnceLock<u8>>().set(1).unwrap();
+        slots.get::<OnceLock<i8>>().set(-1).unwrap();
+        assert_eq!(slots.get::<OnceLock<u8>>().get(), Some(&1));
+        assert_eq!(slots.get::<OnceLock<i8>>().get(), Some(&-1));
     }
 }

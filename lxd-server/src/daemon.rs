@@ -2,11 +2,9 @@
 
 use crate::api;
 use crate::app::cluster::leader::handover;
-use crate::app::cluster_events::SharedStreams;
 use crate::app::everywhere::{self, Networks, Pools, pools};
 use crate::app::instances::Guests;
 use crate::app::trust::certificates;
-use crate::app::trust::credentials::Attempts;
 use crate::app::trust::unknown_certificates::UnknownCertificates;
 use crate::app::warnings::{self, Problems};
 use crate::app::{actions, cluster, images, instances, server_config, volumes};
@@ -23,11 +21,11 @@ use crate::host::dns;
 use crate::host::facts;
 use crate::host::instance::{Consoles, Files, GUEST_API};
 use crate::host::network;
-use crate::http::listen::{Listeners, Services, bind_guests, bind_unix};
 use crate::http::shared_lists::SharedLists;
 use crate::idempotency::runs::{self, RunningRequests};
 use crate::jobs::Jobs;
 use crate::limits;
+use crate::listen::{Listeners, Services, bind_guests, bind_unix};
 use crate::logging;
 use crate::metrics::requests::Requests;
 use crate::operations::Operations;
@@ -168,18 +166,14 @@ async fn open(dir: &Path, events: Events) -> Result<Context> {
         jobs,
         operations: Operations::new(events.clone()),
         events,
-        event_streams: SharedStreams::default(),
         listeners: Listeners::default(),
         running_requests: RunningRequests::default(),
-        trust: Attempts::default(),
         shared_lists: SharedLists::default(),
         unknown_certificates: UnknownCertificates::default(),
         networks: network::Networks::default(),
         dns: dns::Server::default(),
         files: Files::default(),
         consoles: Consoles::default(),
-        streams: Default::default(),
-        precopies: Default::default(),
         problems: Problems::default(),
         requests: Requests::default(),
         started: Instant::now(),

@@ -15,6 +15,7 @@ pub mod history;
 pub mod http;
 pub mod idempotency;
 pub mod jobs;
+pub mod listen;
 pub mod logging;
 pub mod metrics;
 pub mod operations;

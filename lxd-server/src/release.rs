@@ -3,10 +3,30 @@
 //! For tests of upgrades, a debug build can act as the next release, which adds a schema step and an extension.
 
 use crate::args::is_next_release;
-use crate::db::SCHEMA;
 use shared_api::extensions;
 use shared_api::upgrades::Release;
 use std::sync::LazyLock;
+
+/// Schema changes of the cluster database, in order. Each is replicated once, as one log entry.
+pub const SCHEMA: &[&str] = &[
+    include_str!("../migrations/0001_cluster.sql"),
+    include_str!("../migrations/0002_requests.sql"),
+    include_str!("../migrations/0003_tokens.sql"),
+    include_str!("../migrations/0004_client_tokens.sql"),
+    include_str!("../migrations/0005_removals.sql"),
+    include_str!("../migrations/0006_certificate.sql"),
+    include_str!("../migrations/0007_instances.sql"),
+    include_str!("../migrations/0008_snapshots.sql"),
+    include_str!("../migrations/0009_addresses.sql"),
+    include_str!("../migrations/0010_volumes.sql"),
+    include_str!("../migrations/0011_network_rules.sql"),
+    include_str!("../migrations/0012_warnings.sql"),
+    include_str!("../migrations/0013_deletions.sql"),
+    include_str!("../migrations/0014_load_balancers.sql"),
+    include_str!("../migrations/0015_zones.sql"),
+    include_str!("../migrations/0016_evacuations.sql"),
+    include_str!("../migrations/0017_key_rotation.sql"),
+];
 
 static IS_NEXT: LazyLock<bool> = LazyLock::new(is_next_release);
 

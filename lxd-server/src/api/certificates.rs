@@ -12,9 +12,9 @@ use crate::error::{ErrorContext, Result};
 use crate::http::authentication::{Admin, Anyone, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
-use crate::http::listen::Peer;
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, get};
+use crate::listen::Peer;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

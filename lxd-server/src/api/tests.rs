@@ -29,7 +29,7 @@ use crate::app::cluster;
 use crate::context::Context;
 use crate::daemon;
 use crate::events::{Events, Filter};
-use crate::http::listen::{Certificate, Peer};
+use crate::listen::{Certificate, Peer};
 use crate::tls::KeyPair;
 
 const NO_BODY: &str =
@@ -403,7 +403,7 @@ async fn revoking_a_token_cancels_its_join_and_events_hide_its_secret() {
 #[tokio::test(flavor = "multi_thread")]
 async fn operations_are_listed_by_status() {
     let server = server().await;
-    let task = crate::operations::Task { description: "Wait".into(), ..Default::default() };
+    let task = crate::operations::NewOperation { description: "Wait".into(), ..Default::default() };
     let (end, ended) = tokio::sync::oneshot::channel::<()>();
     let running = server.ctx.operations.spawn(task, |_| async move {
         let _ = ended.await;

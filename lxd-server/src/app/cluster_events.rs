@@ -42,7 +42,7 @@ pub struct SharedStreams(Mutex<Weak<Streams>>);
 /// events of a member that has not confirmed within [`limits::EVENT_CONFIRMATION`] are included later.
 pub async fn listen(ctx: &Context, filter: Filter) -> Listener {
     let subscription = ctx.events.subscribe(filter);
-    let streams = ctx.event_streams.get_or_open(ctx);
+    let streams = ctx.state::<SharedStreams>().get_or_open(ctx);
     let answering = lookup::answering(ctx).await.unwrap_or_default();
     let answering: BTreeSet<_> = answering.into_iter().map(|member| member.id).collect();
     let mut open = streams.open.clone();

@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::db::tables::{objects, profiles, projects};
 use crate::db::{Database, Tx, new_id};
 use crate::error::{Error, Result};
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use base::id::ProjectId;
 use shared_api::config::Map;
 use shared_api::config::project::{FEATURES, INITIAL, PROFILES, has, is_restricted, validate};
@@ -148,7 +148,8 @@ pub async fn rename(ctx: &Context, old: &str, new: &str) -> Result<Operation> {
         projects::rename(tx, id, name)
     });
     renamed.await?;
-    let task = Task { description: "Renaming project".to_owned(), ..Task::default() };
+    let task =
+        NewOperation { description: "Renaming project".to_owned(), ..NewOperation::default() };
     ctx.operations.spawn(task, |_| async { Ok(()) })
 }
 

@@ -13,6 +13,7 @@ pub use addresses::{
 
 use crate::app::cluster;
 use crate::app::trust::credentials;
+use crate::app::trust::credentials::Attempts;
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::db::tables::{config, members};
@@ -171,7 +172,7 @@ fn go_type(value: &Value) -> &'static str {
 pub async fn is_trust_password(ctx: &Context, password: &str) -> Result<bool> {
     let stored = ctx.db.read(|tx| config::get(tx, TRUST_PASSWORD)).await?;
     match stored {
-        Some(hash) => ctx.trust.verify(&hash, password, None).await,
+        Some(hash) => ctx.state::<Attempts>().verify(&hash, password, None).await,
         None => Ok(false),
     }
 }

@@ -5,6 +5,7 @@ pub mod backup;
 pub mod inventory;
 mod local;
 mod outage;
+pub mod request_log;
 pub mod sql;
 pub mod staleness;
 pub mod tables;
@@ -15,37 +16,16 @@ pub use local::Local;
 pub use replicated_sqlite::Tx;
 
 use crate::error::{Error, Kind, Result};
-use crate::idempotency::request_log::RequestScope;
 use crate::release;
 use outage::Action;
 use replicated_sqlite::{Db, ExpectedSchema, MissingStep, Options, Table};
+use request_log::RequestScope;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::Any;
 use std::error::Error as StdError;
 use std::sync::LazyLock;
 use tokio::sync::watch;
-
-/// Schema changes of the cluster database, in order. Each is replicated once, as one log entry.
-pub const SCHEMA: &[&str] = &[
-    include_str!("../../migrations/0001_cluster.sql"),
-    include_str!("../../migrations/0002_requests.sql"),
-    include_str!("../../migrations/0003_tokens.sql"),
-    include_str!("../../migrations/0004_client_tokens.sql"),
-    include_str!("../../migrations/0005_removals.sql"),
-    include_str!("../../migrations/0006_certificate.sql"),
-    include_str!("../../migrations/0007_instances.sql"),
-    include_str!("../../migrations/0008_snapshots.sql"),
-    include_str!("../../migrations/0009_addresses.sql"),
-    include_str!("../../migrations/0010_volumes.sql"),
-    include_str!("../../migrations/0011_network_rules.sql"),
-    include_str!("../../migrations/0012_warnings.sql"),
-    include_str!("../../migrations/0013_deletions.sql"),
-    include_str!("../../migrations/0014_load_balancers.sql"),
-    include_str!("../../migrations/0015_zones.sql"),
-    include_str!("../../migrations/0016_evacuations.sql"),
-    include_str!("../../migrations/0017_key_rotation.sql"),
-];
 
 /// The schema that all queries are written for. During an upgrade, the tables that the database lacks are empty.
 static EXPECTED: LazyLock<ExpectedSchema> =

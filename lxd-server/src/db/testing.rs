@@ -1,6 +1,7 @@
 //! A cluster database with one member, for tests.
 
-use super::{Database, SCHEMA};
+use super::Database;
+use crate::release::SCHEMA;
 use replicated_sqlite::{Db, MemberIdentity, Network, NodeId, Options};
 use std::io;
 use std::ops::Deref;

@@ -18,7 +18,6 @@ use shared_api::paths;
 use shared_api::projects::DEFAULT;
 
 use super::extract::{Path, Query};
-use super::listen::{Admission, Peer};
 use crate::app::cluster;
 use crate::app::projects::Policy;
 use crate::caller::{Caller, ClientCaller, MemberCaller};
@@ -28,6 +27,7 @@ use crate::db::tables::certificates::{self, Certificate, Kind};
 use crate::db::tables::tokens;
 use crate::error::{self, Error, Result};
 use crate::limits;
+use crate::listen::{Admission, Peer};
 
 /// The `User-Agent` of requests that only concern the receiving member's part of an object.
 pub(crate) const NOTIFIER: &str = "lxd-cluster-notifier";

@@ -10,9 +10,9 @@ use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use uuid::Uuid;
 
-use super::listen::Peer;
 use super::respond::error_response;
 use crate::error::{Error, Kind};
+use crate::listen::Peer;
 
 impl Kind {
     pub(crate) fn status(self) -> StatusCode {

@@ -1,4 +1,4 @@
-//! The HTTP server without the handlers: listeners, authentication, extractors, responses and middleware.
+//! The HTTP server without the handlers: authentication, extractors, responses and middleware.
 
 pub(crate) mod authentication;
 pub(crate) mod cors;
@@ -10,7 +10,6 @@ pub(crate) mod fairness;
 pub(crate) mod filter;
 pub(crate) mod forward;
 pub(crate) mod json;
-pub mod listen;
 pub(crate) mod request_metrics;
 pub mod respond;
 pub mod routing;

@@ -1,5 +1,4 @@
 //! Requests with an `Idempotency-Key`. Clients can repeat them at any member, and they take effect once.
 
 pub(crate) mod middleware;
-pub mod request_log;
 pub mod runs;

@@ -4,9 +4,9 @@
 use crate::app::cluster::leader::upgrade;
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::request_log::RequestScope;
 use crate::db::tables::requests::{self, Runner, Stored};
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::idempotency::request_log::RequestScope;
 use crate::limits;
 use crate::peers::{Method, Remote, lookup};
 use serde::{Deserialize, Serialize};

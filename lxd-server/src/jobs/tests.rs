@@ -4,7 +4,7 @@ use super::*;
 use crate::daemon;
 use crate::error::Error;
 use crate::events::Events;
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use serde::{Deserialize, Serialize};
 use shared_api::operations::StatusCode;
 use std::fs;
@@ -280,7 +280,7 @@ async fn cancelling_takes_effect_between_steps_and_rolls_back() {
     let fixture = Fixture::new().await;
     let (ctx, jobs) = (fixture.ctx.clone(), fixture.jobs.clone());
     let (started_sender, started) = oneshot::channel();
-    let task = Task { may_cancel: true, ..Task::default() };
+    let task = NewOperation { may_cancel: true, ..NewOperation::default() };
     let operation = fixture.ctx.operations.spawn(task, |progress| async move {
         let job = jobs.run(&ctx, "Creating files", [file("a")], async |job| {
             job.follow(&progress)?;

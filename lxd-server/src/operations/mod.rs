@@ -27,7 +27,7 @@ use crate::limits;
 
 /// The description of an operation.
 #[derive(Clone, Debug, Default)]
-pub struct Task {
+pub struct NewOperation {
     /// The description, such as `Creating bootstrap node`.
     pub description: String,
     /// URLs of the affected objects, by kind.
@@ -72,7 +72,7 @@ impl Operations {
     ///
     /// # Errors
     /// Busy if there are [`limits::OPERATIONS_MAX`] operations.
-    pub fn spawn<W, F>(&self, task: Task, work: W) -> Result<Operation>
+    pub fn spawn<W, F>(&self, task: NewOperation, work: W) -> Result<Operation>
     where
         W: FnOnce(Progress) -> F,
         F: Future<Output = Result<()>> + Send + 'static,
@@ -85,7 +85,7 @@ impl Operations {
     /// in the order in which the work gets the sockets.
     pub fn spawn_with_sockets<W, F>(
         &self,
-        task: Task,
+        task: NewOperation,
         count: usize,
         metadata: impl FnOnce(Vec<String>) -> Metadata,
         work: W,
@@ -200,7 +200,7 @@ impl Operations {
     /// Adds a pending operation.
     fn insert(
         &self,
-        task: Task,
+        task: NewOperation,
         class: Class,
         metadata: Option<Metadata>,
         sockets: Expected,

@@ -10,8 +10,12 @@ fn registry() -> Operations {
     Operations::new(Events::default())
 }
 
-fn task(description: &str) -> Task {
-    Task { description: description.to_owned(), may_cancel: true, ..Task::default() }
+fn task(description: &str) -> NewOperation {
+    NewOperation {
+        description: description.to_owned(),
+        may_cancel: true,
+        ..NewOperation::default()
+    }
 }
 
 #[tokio::test]
@@ -97,7 +101,7 @@ async fn results_of_completed_operations_are_kept_for_slow_clients() {
 async fn lists_contain_the_operations_of_one_project() {
     let operations = registry();
     for project in [None, Some("default"), Some("blue")] {
-        let task = Task { project: project.map(str::to_owned), ..task("a") };
+        let task = NewOperation { project: project.map(str::to_owned), ..task("a") };
         operations.spawn(task, |_| async { Ok(()) }).unwrap();
     }
     assert_eq!(operations.list(None).len(), 3);

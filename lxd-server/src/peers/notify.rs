@@ -11,7 +11,7 @@ use futures::future::join_all;
 
 /// The change to make to an object on each host.
 #[derive(Clone, Copy, Debug)]
-pub enum Task {
+pub enum Notice {
     /// Create or update it to match the database.
     Apply,
     /// Remove it from the host.
@@ -23,21 +23,26 @@ pub enum Task {
 /// Notifies all other online members except witnesses, and waits until they have made the change. The error has the
 /// reasons of all members that failed.
 ///
-/// `path` is the internal URL of the object. An unreachable member is only an error for [`Task::Remove`]. Changes that
+/// `path` is the internal URL of the object. An unreachable member is only an error for [`Notice::Remove`]. Changes that
 /// it missed are made when it is online again. Members that are already known to be disconnected are skipped, because
 /// waiting for their timeout could take long.
-pub async fn members(ctx: &Context, task: Task, path: &str) -> Result<()> {
+pub async fn members(ctx: &Context, notice: Notice, path: &str) -> Result<()> {
     let lookup::Online { answering, silent } = lookup::online(ctx, without_witnesses).await?;
-    if matches!(task, Task::Remove) {
+    if matches!(notice, Notice::Remove) {
         require_none(&silent)?;
     }
-    each(ctx, &answering, task, path).await
+    each(ctx, &answering, notice, path).await
 }
 
 /// Notifies these members at once, see [`members`].
-pub async fn each(ctx: &Context, members: &[OtherMember], task: Task, path: &str) -> Result<()> {
+pub async fn each(
+    ctx: &Context,
+    members: &[OtherMember],
+    notice: Notice,
+    path: &str,
+) -> Result<()> {
     let result =
-        join_all(members.iter().map(|member| notify_member(ctx, member, task, path))).await;
+        join_all(members.iter().map(|member| notify_member(ctx, member, notice, path))).await;
     let failure = result.into_iter().filter_map(Result::err).reduce(|mut all, next| {
         all.message += &format!("; {}", next.message);
         all
@@ -60,29 +65,34 @@ fn failed(address: &str, reason: impl std::fmt::Display) -> Error {
     Error::unavailable(format_args!("failed to notify peer {address}: {reason}"))
 }
 
-async fn notify_member(ctx: &Context, member: &OtherMember, task: Task, path: &str) -> Result<()> {
+async fn notify_member(
+    ctx: &Context,
+    member: &OtherMember,
+    notice: Notice,
+    path: &str,
+) -> Result<()> {
     let OtherMember { id, remote, .. } = member;
-    let method = match task {
-        Task::Apply => Method::PUT,
-        Task::Remove => Method::DELETE,
-        Task::Check => Method::GET,
+    let method = match notice {
+        Notice::Apply => Method::PUT,
+        Notice::Remove => Method::DELETE,
+        Notice::Check => Method::GET,
     };
     let result = tokio::select! {
         result = remote.notify(method, path, None) => result,
         // If its host has lost power, the replicas notice it long before the request times out.
         () = lookup::lost(ctx, *id) => Err(remote.lost()),
     };
-    match (result, task) {
+    match (result, notice) {
         (Ok(_), _) => Ok(()),
         // A member that was suspended may not have reconnected to the majority yet.
-        (Err(error), Task::Apply)
+        (Err(error), Notice::Apply)
             if matches!(error.kind, Kind::Unreachable | Kind::Unavailable) =>
         {
             tracing::warn!(member = remote.address, "{}", error.message);
             Ok(())
         }
         // Only a conflict is a finding. Members of older releases have no check.
-        (Err(error), Task::Check) if error.kind != Kind::Conflict => Ok(()),
+        (Err(error), Notice::Check) if error.kind != Kind::Conflict => Ok(()),
         (Err(error), _) => {
             Err(error.prefix(format_args!("failed to notify peer {}", remote.address)))
         }

@@ -66,7 +66,7 @@ pub fn offer(
     data: impl AsyncRead + Send + Unpin + 'static,
 ) {
     let (sender, mut connections) = mpsc::channel(1);
-    ctx.streams.lock().insert(id, sender);
+    ctx.state::<Streams>().lock().insert(id, sender);
     let ctx = ctx.clone();
     tokio::spawn(async move {
         let (mut window, mut connection) = (Window::new(data, TRANSFER_WINDOW_BYTES), None);
@@ -86,7 +86,7 @@ pub fn offer(
                 () = abandoned => {}
             }
             if connection.is_none() {
-                return ctx.streams.close(id);
+                return ctx.state::<Streams>().close(id);
             }
         }
     });

@@ -35,6 +35,7 @@ const CRATES: &[(&str, &[&str])] = &[
         &[
             "lxd-server/src/api/",
             "lxd-server/src/http/",
+            "lxd-server/src/listen/",
             "lxd-server/src/idempotency/middleware.rs",
         ],
     ),

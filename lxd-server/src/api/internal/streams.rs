@@ -10,6 +10,7 @@ use crate::error::Result;
 use crate::http::authentication::Member;
 use crate::http::extract::{Body, Path};
 use crate::http::respond::Empty;
+use crate::peers::streams::Streams;
 use crate::peers::streams::{CHUNK_BYTES, Position};
 
 /// Sends the bytes that the other member does not have yet.
@@ -19,7 +20,7 @@ pub(super) async fn connect(
     Path(id): Path<TemporaryId>,
     Body(position): Body<Position>,
 ) -> Result<HttpBody> {
-    let data = ctx.streams.connect(id, position.offset).await?;
+    let data = ctx.state::<Streams>().connect(id, position.offset).await?;
     Ok(HttpBody::from_stream(ReaderStream::with_capacity(data, CHUNK_BYTES)))
 }
 
@@ -28,6 +29,6 @@ pub(super) async fn close(
     State(ctx): State<Context>,
     Path(id): Path<TemporaryId>,
 ) -> Empty {
-    ctx.streams.close(id);
+    ctx.state::<Streams>().close(id);
     Empty
 }

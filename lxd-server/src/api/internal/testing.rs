@@ -17,7 +17,7 @@ use crate::http::authentication::{Admin, Trusted};
 use crate::http::extract::Query;
 use crate::http::respond::{Accepted, Empty, Sync};
 use crate::http::routing::{Router, get, post};
-use crate::operations::{Progress, Task};
+use crate::operations::{NewOperation, Progress};
 
 /// The number of requests that are waiting at this member.
 static WAITING: AtomicUsize = AtomicUsize::new(0);
@@ -66,11 +66,11 @@ async fn minute(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Em
 
 /// Starts an operation in `?project=` that runs until it is cancelled.
 async fn operation(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Accepted> {
-    let task = Task {
+    let task = NewOperation {
         description: "Waiting".to_owned(),
         project: Some(query.project().to_owned()),
         may_cancel: true,
-        ..Task::default()
+        ..NewOperation::default()
     };
     let wait = async |progress: Progress| {
         progress.cancelled().await;

@@ -322,7 +322,7 @@ async fn restricted_certificates_cannot_see_operations_of_other_projects() {
     let callers = callers(&server).await;
     let (_, restricted) = &callers[2];
     for (project, visible) in [(Some("secret"), false), (Some("default"), true), (None, false)] {
-        let task = crate::operations::Task {
+        let task = crate::operations::NewOperation {
             project: project.map(str::to_owned),
             may_cancel: true,
             ..Default::default()

@@ -9,9 +9,9 @@ use super::{SOCKET, Server, TestResponse, loopback, remote, server};
 use crate::app::{cluster, server_config};
 use crate::db::sql;
 use crate::events::Filter;
-use crate::http::listen::Peer;
 use crate::idempotency::runs;
 use crate::limits;
+use crate::listen::Peer;
 use crate::tls::KeyPair;
 
 /// Sends a request such as `POST /1.0/profiles {"name":"p1"}` with a key, and with `If-Match` unless `tag` is empty.

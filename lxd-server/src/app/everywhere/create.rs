@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::failpoint::reached;
 use crate::jobs::Undo;
 use crate::peers::lookup;
-use crate::peers::notify::{self, Task};
+use crate::peers::notify::{self, Notice};
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
 use std::marker::PhantomData;
@@ -82,7 +82,10 @@ async fn create_everywhere<K: ObjectKind>(
     let (created, is_new) = match apply_to_host::<K>(ctx, &requested.name).await {
         Ok(()) => {
             reached("object: applied");
-            (notify::members(ctx, Task::Apply, &(rules.internal_url)(&requested.name)).await, false)
+            (
+                notify::members(ctx, Notice::Apply, &(rules.internal_url)(&requested.name)).await,
+                false,
+            )
         }
         Err(error) => (Err(error), before == Before::Nothing),
     };
@@ -114,7 +117,7 @@ impl<K: ObjectKind> Undo for EndCreation<K> {
         // In this state, members wipe no devices, and report and repeat their failures.
         ctx.db.write_idempotent(|tx| tables.end_creation(tx, id, State::Errored)).await?;
         if apply_to_host::<K>(ctx, name).await.is_ok()
-            && notify::members(ctx, Task::Apply, &(K::RULES.internal_url)(name)).await.is_ok()
+            && notify::members(ctx, Notice::Apply, &(K::RULES.internal_url)(name)).await.is_ok()
         {
             ctx.db.write_idempotent(|tx| tables.end_creation(tx, id, State::Created)).await?;
         }

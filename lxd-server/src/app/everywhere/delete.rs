@@ -9,7 +9,7 @@ use crate::db::tables::objects::{Object, State};
 use crate::error::{ErrorContext, Result};
 use crate::failpoint::reached;
 use crate::jobs::{StoredAction, Undo};
-use crate::peers::notify::{self, Task};
+use crate::peers::notify::{self, Notice};
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::marker::PhantomData;
@@ -27,7 +27,7 @@ pub async fn delete<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
     if K::HOLDS_DATA {
         // The data can only be adopted as long as the deletion has not begun.
         require_empty::<K>(ctx, name).await?;
-        notify::members(ctx, Task::Check, &(K::RULES.internal_url)(name)).await?;
+        notify::members(ctx, Notice::Check, &(K::RULES.internal_url)(name)).await?;
     }
     let begin = ctx.db.write("delete", |tx| {
         let users = K::RULES.users(tx)?;
@@ -71,7 +71,7 @@ pub(super) async fn resume<K: ObjectKind>(ctx: &Context, object: &Object) -> Res
 async fn complete<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<()> {
     let path = paths::with_query(&(K::RULES.internal_url)(name), &[("id", &id.to_string())]);
     let (others, own) =
-        (notify::members(ctx, Task::Remove, &path), remove::<K>(ctx, name, Some(id)));
+        (notify::members(ctx, Notice::Remove, &path), remove::<K>(ctx, name, Some(id)));
     if K::SHARES {
         others.await?;
         own.await?;

@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::db::tables::members;
 use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
-use crate::peers::notify::{self, Task};
+use crate::peers::notify::{self, Notice};
 use futures::{StreamExt, stream};
 use shared_api::config::pool::WIPE;
 use std::collections::BTreeMap;
@@ -71,7 +71,7 @@ pub async fn apply_everywhere<K: ObjectKind>(ctx: &Context, name: &str) -> Resul
         return Ok(());
     }
     apply_to_host::<K>(ctx, name).await?;
-    notify::members(ctx, Task::Apply, &(K::RULES.internal_url)(name)).await
+    notify::members(ctx, Notice::Apply, &(K::RULES.internal_url)(name)).await
 }
 
 /// Starts all objects of this host, concurrently because each may wait for a timeout. Failures are reported as warnings.

@@ -10,7 +10,7 @@ use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
 use crate::failpoint::reached;
 use crate::peers::lookup;
-use crate::peers::notify::{self, Task};
+use crate::peers::notify::{self, Notice};
 use serde::{Deserialize, Serialize};
 use shared_api::config::{self, Map};
 
@@ -114,7 +114,7 @@ async fn apply<K: ObjectKind>(ctx: &Context, name: &str, members: &[u64]) -> Res
     }
     let mut others = lookup::online(ctx, without_witnesses).await?.answering;
     others.retain(|other| members.contains(&other.id));
-    notify::each(ctx, &others, Task::Apply, &(K::RULES.internal_url)(name)).await
+    notify::each(ctx, &others, Notice::Apply, &(K::RULES.internal_url)(name)).await
 }
 
 /// Stores an update of the keys in `view`. A standalone server shows all keys together.

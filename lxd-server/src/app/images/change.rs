@@ -8,7 +8,7 @@ use crate::db::tables::images::{self, Image as Row};
 use crate::error::{Error, ErrorContext, Result};
 use crate::host::path::Directory;
 use crate::host::storage::volumes;
-use crate::peers::notify::{self, Task as Notice};
+use crate::peers::notify::{self, Notice};
 use jiff::Timestamp;
 use serde::Deserialize;
 use shared_api::config::{self, Map};

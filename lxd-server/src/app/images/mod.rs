@@ -36,7 +36,7 @@ use crate::db::{Database, Tx};
 use crate::error::Result;
 use crate::host::path::Directory;
 use crate::jobs::Object;
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use shared_api::config::project::IMAGES;
 use shared_api::paths;
 use std::path::PathBuf;
@@ -74,9 +74,9 @@ pub fn url(fingerprint: &str, project: &str) -> String {
 }
 
 /// Describes an operation on an image, whose fingerprint is not known before a download.
-fn task(description: &str, project: &str, fingerprint: Option<&str>) -> Task {
+fn task(description: &str, project: &str, fingerprint: Option<&str>) -> NewOperation {
     let url = fingerprint.map(|fingerprint| vec![url(fingerprint, project)]);
-    Task {
+    NewOperation {
         description: description.to_owned(),
         resources: url.into_iter().map(|urls| ("images".to_owned(), urls)).collect(),
         project: Some(project.to_owned()),

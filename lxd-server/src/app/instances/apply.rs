@@ -20,7 +20,7 @@ use crate::host::instance::host_names;
 use crate::host::network::InstanceRules;
 use crate::host::storage::volumes;
 use crate::host::{self, instance, network};
-use crate::peers::notify::{self, Task};
+use crate::peers::notify::{self, Notice};
 use base::id::InstanceId;
 use shared_api::config::Devices;
 use shared_api::config::nic::bridge;
@@ -115,7 +115,7 @@ async fn apply_profile_everywhere(
     let (keys, devices) = (changes.keys.join(","), changes.devices.join(","));
     let query = [("project", project), ("keys", &keys), ("devices", &devices)];
     let path = paths::with_query(&paths::internal_profile(name), &query);
-    notify::members(ctx, Task::Apply, &path).await
+    notify::members(ctx, Notice::Apply, &path).await
 }
 
 /// Applies a changed network to the running instances of this member that use it: they need other addresses if its subnet

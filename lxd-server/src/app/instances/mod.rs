@@ -97,7 +97,7 @@ use crate::host::path::Directory;
 use crate::host::storage::volumes::Volume;
 use crate::host::{self, facts, storage};
 use crate::jobs;
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use base::id::{InstanceId, VolumeId};
 use jiff::Timestamp;
 use shared_api::config::{Devices, device};
@@ -223,9 +223,9 @@ fn on_host(ctx: &Context, instance: &Expanded) -> Result<host::instance::Instanc
 }
 
 /// Describes an operation on an instance.
-fn task(description: &str, project: &str, name: &str) -> Task {
+fn task(description: &str, project: &str, name: &str) -> NewOperation {
     let urls = vec![url(project, name)];
-    Task {
+    NewOperation {
         description: description.to_owned(),
         resources: BTreeMap::from([("instances".to_owned(), urls)]),
         project: Some(project.to_owned()),

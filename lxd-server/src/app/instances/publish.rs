@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::db::tables::{config, snapshots};
 use crate::error::{Error, Result};
 use crate::host::{image, instance};
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use base::id::TemporaryId;
 use shared_api::backups::Compression;
 use shared_api::config::server;
@@ -48,11 +48,11 @@ pub async fn publish(ctx: &Context, place: Place<'_>, request: ImagesPost) -> Re
         compression => compression,
     };
     let compression: Compression = compression.parse().map_err(Error::invalid)?;
-    let task = Task {
+    let task = NewOperation {
         description: "Downloading image".to_owned(),
         project: Some(place.project.to_owned()),
         may_cancel: true,
-        ..Task::default()
+        ..NewOperation::default()
     };
     let (ctx, who, project) = (ctx.clone(), place.who.clone(), place.project.to_owned());
     let operations = ctx.operations.clone();

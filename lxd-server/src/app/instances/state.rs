@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::{Error, Kind, Result};
 use crate::host::instance::{self, Container, Running, end_of, host_names};
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use base::id::InstanceId;
 use shared_api::instances::InstanceStatePut;
 use shared_api::operations::Operation;
@@ -52,7 +52,7 @@ pub async fn change_all(
     });
     let found = found.await?;
     let urls = found.iter().map(|one| url(&one.row.project, &one.row.name)).collect();
-    let task = Task {
+    let task = NewOperation {
         description: action.description().to_owned(),
         resources: [("instances".to_owned(), urls)].into(),
         project: Some(project.to_owned()),

@@ -3,6 +3,7 @@
 
 use super::{data_lock, lock, mounted_pool, moved_backups, no_pool, pause, volume};
 use crate::app::everywhere::host_error;
+use crate::app::instances::Precopies;
 use crate::app::volumes as custom;
 use crate::context::Context;
 use crate::db::tables::moves;
@@ -352,7 +353,7 @@ async fn open(
     let from: Data = Box::new(from);
     let from = if request.is_compressed { bandwidth::compress(from) } else { from };
     if let Purpose::Precopy { id, .. } = request.purpose {
-        return ctx.precopies.request(id, (request, to)).map(|()| from);
+        return ctx.state::<Precopies>().request(id, (request, to)).map(|()| from);
     }
     let (source, pool) = Source::find(ctx, id, &request.parts).await?;
     let ctx = ctx.clone();

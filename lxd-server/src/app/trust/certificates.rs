@@ -4,6 +4,7 @@ pub use crate::db::tables::certificates::Certificate as Entry;
 
 use crate::app::cluster::{self, Credential};
 use crate::app::trust::client_tokens;
+use crate::app::trust::credentials::Attempts;
 use crate::caller::{Caller, ClientCaller};
 use crate::context::Context;
 use crate::db::tables::certificates::{self, Certificate, Kind};
@@ -257,7 +258,7 @@ async fn credential(
     let hash = ctx.db.read_local(|tx| config::get(tx, TRUST_PASSWORD)).await?;
     let hash = hash.ok_or_else(not_authorized)?;
     let source = caller.address().map(|address| address.ip());
-    match ctx.trust.verify(&hash, &request.password, source).await? {
+    match ctx.state::<Attempts>().verify(&hash, &request.password, source).await? {
         true => Ok(Presented::Join(Credential::Password)),
         false => Err(not_authorized()),
     }

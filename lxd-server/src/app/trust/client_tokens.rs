@@ -2,6 +2,7 @@
 
 use crate::app::cluster::leader::upgrade;
 use crate::app::environment::environment;
+use crate::app::trust::credentials::Attempts;
 use crate::app::trust::tokens;
 use crate::app::{cluster, projects};
 use crate::caller::Caller;
@@ -88,7 +89,7 @@ pub async fn redeem(
 ) -> Result<()> {
     upgrade::require_step(&ctx.db, upgrade::CLIENT_TOKENS)?;
     let source = caller.address().map(|address| address.ip());
-    ctx.trust.delay(source).await?;
+    ctx.state::<Attempts>().delay(source).await?;
     let (row, now) = (crate::db::new_id(), clock::now());
     let write = ctx.db.write("redeem", |tx| {
         let token = find(tx, presented, now)?;
@@ -100,14 +101,14 @@ pub async fn redeem(
     });
     match write.await {
         Ok(id) => {
-            ctx.trust.succeeded(source);
+            ctx.state::<Attempts>().succeeded(source);
             let used = Operation { may_cancel: false, ..tokens::operation(ctx, id, now, &()) };
             tokens::publish_end(ctx, used, StatusCode::Success);
             Ok(())
         }
         Err(error) => {
             if error.kind == crate::error::Kind::Forbidden {
-                ctx.trust.failed(source, "client token");
+                ctx.state::<Attempts>().failed(source, "client token");
             }
             Err(error)
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::{Error, Kind, Result};
+use crate::listen::network;
 
 /// Limit of addresses for which events are counted.
 const ADDRESSES_MAX: usize = 1024;
@@ -101,15 +102,6 @@ impl Throttle {
 
     fn sources(&self) -> MutexGuard<'_, HashMap<IpAddr, Source>> {
         self.sources.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Returns the address or network for which events are counted together: an IPv4 address, or an IPv6 network of 64
-/// bits.
-pub fn network(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
-        address => address,
     }
 }
 

@@ -39,7 +39,7 @@ use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::error::{Error, Result};
 use crate::host::storage::{Pool, volumes};
 use crate::jobs;
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use base::id::VolumeId;
 use shared_api::config::project::VOLUMES;
 use shared_api::config::{Map, restrictions, usable};
@@ -189,7 +189,7 @@ async fn pool(ctx: &Context, name: &str) -> Result<Pool> {
 }
 
 /// Describes an operation on a volume.
-fn task(description: &str, project: &str) -> Task {
+fn task(description: &str, project: &str) -> NewOperation {
     let description = description.to_owned();
-    Task { description, project: Some(project.to_owned()), ..Task::default() }
+    NewOperation { description, project: Some(project.to_owned()), ..NewOperation::default() }
 }

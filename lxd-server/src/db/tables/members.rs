@@ -393,7 +393,7 @@ fn key(id: u64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::db::SCHEMA;
+    use crate::release::SCHEMA;
 
     #[test]
     fn a_new_id_applies_to_all_tables() {

@@ -61,8 +61,9 @@ pub fn require_step(db: &Database, step: u64) -> Result<()> {
 mod tests {
     use super::*;
     use crate::db::tables::members::Joiner;
-    use crate::db::{SCHEMA, testing};
+    use crate::db::testing;
     use crate::error::Kind;
+    use crate::release::SCHEMA;
 
     const NEW: &str = "SELECT * FROM requests";
 

@@ -12,7 +12,7 @@ use crate::db::tables::{client_tokens, cluster_certificate, tokens};
 use crate::error::{Error, ErrorContext, Result};
 use crate::failpoint::reached;
 use crate::peers::lookup;
-use crate::peers::notify::{self, Task};
+use crate::peers::notify::{self, Notice};
 use crate::tls::{self, KeyPair};
 use shared_api::cluster::{ClusterCertificatePut, VoidTokens};
 use shared_api::paths;
@@ -45,7 +45,7 @@ pub async fn replace_certificate(
     // This member authenticates the others by the previous certificate until it presents the new one itself.
     let others = lookup::answering(ctx).await?;
     if let Err(error) =
-        notify::each(ctx, &others, Task::Apply, paths::INTERNAL_CLUSTER_CERTIFICATE).await
+        notify::each(ctx, &others, Notice::Apply, paths::INTERNAL_CLUSTER_CERTIFICATE).await
     {
         tracing::warn!(
             "A member still presents the previous cluster certificate: {}",

@@ -4,6 +4,7 @@ use super::edit::check_failure_domain;
 use super::{accept, groups};
 use crate::app::cluster::leader::upgrade;
 use crate::app::everywhere::{Networks, ObjectKind, Pools};
+use crate::app::trust::credentials::Attempts;
 use crate::app::{self, cluster};
 use crate::caller::Caller;
 use crate::clock;
@@ -157,7 +158,7 @@ pub async fn admit(
     upgrade::require_done(&ctx.db)?;
     let source = caller.address().map(|address| address.ip());
     if matches!(credential, Credential::Token(_)) {
-        ctx.trust.delay(source).await?;
+        ctx.state::<Attempts>().delay(source).await?;
     }
     let now = clock::now();
     let expires_at = accept::expiry(now)?;
@@ -181,10 +182,10 @@ pub async fn admit(
         let rejection = admitted.as_ref().err();
         report_token_use(ctx, &presented.server_name, rejection, caller);
         match rejection {
-            None => ctx.trust.succeeded(source),
+            None => ctx.state::<Attempts>().succeeded(source),
             // Only secrets that never belonged to a token count as guesses.
             Some(rejection) if rejection.message == UNKNOWN => {
-                ctx.trust.failed(source, "join token");
+                ctx.state::<Attempts>().failed(source, "join token");
             }
             Some(_) => {}
         }

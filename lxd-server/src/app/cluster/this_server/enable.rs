@@ -7,7 +7,7 @@ use crate::app::cluster::wire::JoinAs;
 use crate::app::{cluster, server_config};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use shared_api::cluster::ClusterPut;
 use shared_api::name::MemberName;
 use shared_api::operations::Operation;
@@ -29,7 +29,7 @@ pub async fn enable(ctx: &Context, request: ClusterPut) -> Result<Operation> {
     }
     let description = if joins { "Joining cluster" } else { "Creating bootstrap node" };
     let (description, may_cancel) = (description.to_owned(), joins);
-    let task = Task { description, may_cancel, ..Task::default() };
+    let task = NewOperation { description, may_cancel, ..NewOperation::default() };
     if joins {
         let own = ctx.clone();
         let join =
@@ -46,7 +46,8 @@ async fn disable_clustering(ctx: &Context) -> Result<Operation> {
     if !cluster::is_clustered(ctx) {
         return Err(Error::invalid("This server is not clustered"));
     }
-    let task = Task { description: "Disabling clustering".to_owned(), ..Task::default() };
+    let task =
+        NewOperation { description: "Disabling clustering".to_owned(), ..NewOperation::default() };
     let own = ctx.clone();
     if let Some(removal) = leave::removal(ctx).await? {
         return ctx.operations.spawn(task, |_| async move { leave::leave(&own, removal).await });

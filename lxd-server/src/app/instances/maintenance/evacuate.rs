@@ -13,7 +13,7 @@ use crate::db::tables::evacuations;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::members::{self, State};
 use crate::error::{Error, Kind, Result};
-use crate::operations::{Progress, Task};
+use crate::operations::{NewOperation, Progress};
 use crate::peers::lookup;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::operations::Operation;
@@ -58,7 +58,10 @@ pub async fn resume_evacuation(ctx: &Context) {
 }
 
 fn start(ctx: &Context, mode: String) -> Result<Operation> {
-    let task = Task { description: "Evacuating cluster member".to_owned(), ..Task::default() };
+    let task = NewOperation {
+        description: "Evacuating cluster member".to_owned(),
+        ..NewOperation::default()
+    };
     let own = ctx.clone();
     ctx.operations.spawn(task, |progress| async move {
         let _only = own.jobs.lock([MAINTENANCE]).await;

@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::db::tables::members::State;
 use crate::error::{Error, Result};
 use crate::host::power;
-use crate::operations::Task;
+use crate::operations::NewOperation;
 use shared_api::operations::Operation;
 
 /// Reboots the host of this member, which must have been evacuated.
@@ -16,7 +16,10 @@ pub async fn reboot(ctx: &Context) -> Result<Operation> {
     if cluster::own(ctx).await?.state != State::Evacuated {
         return Err(Error::invalid("Cluster member is not evacuated"));
     }
-    let task = Task { description: "Rebooting cluster member".to_owned(), ..Task::default() };
+    let task = NewOperation {
+        description: "Rebooting cluster member".to_owned(),
+        ..NewOperation::default()
+    };
     let own = ctx.clone();
     ctx.operations.spawn(task, |_| async move {
         let _only = own.jobs.lock([MAINTENANCE]).await;

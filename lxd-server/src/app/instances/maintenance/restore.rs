@@ -8,7 +8,7 @@ use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::members::{self, State};
 use crate::error::Result;
 use crate::host::instance;
-use crate::operations::{Progress, Task};
+use crate::operations::{NewOperation, Progress};
 use crate::peers::reconnect::perform;
 use crate::peers::{Method, lookup};
 use serde_json::json;
@@ -21,7 +21,10 @@ pub async fn restore(ctx: &Context) -> Result<Operation> {
     cluster::require_clustered(ctx)?;
     let node = ctx.node.id();
     ctx.db.write_idempotent(|tx| members::set_state(tx, node, State::Member)).await?;
-    let task = Task { description: "Restoring cluster member".to_owned(), ..Task::default() };
+    let task = NewOperation {
+        description: "Restoring cluster member".to_owned(),
+        ..NewOperation::default()
+    };
     let own = ctx.clone();
     ctx.operations.spawn(task, |progress| async move {
         // Fails if the daemon stops, which ends this task, too.

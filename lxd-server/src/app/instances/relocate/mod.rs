@@ -30,7 +30,7 @@ use crate::host::instance;
 use crate::host::storage::volumes::Claim;
 use crate::jobs::{Object, Undo};
 use crate::limits;
-use crate::operations::{Progress, Task};
+use crate::operations::{NewOperation, Progress};
 use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::reconnect::{delegate, perform};
@@ -117,7 +117,8 @@ pub async fn relocate(
     let has_snapshots = !request.instance_only && !request.container_only;
     let unchanged = Move::to_member(ctx, &row).await?;
     let new = Move { pool, name: new.to_owned(), has_snapshots, ..unchanged };
-    let task = Task { may_cancel: true, ..task("Migrating instance", who.project, &row.name) };
+    let task =
+        NewOperation { may_cancel: true, ..task("Migrating instance", who.project, &row.name) };
     let (ctx, who) = (ctx.clone(), who.who.clone());
     ctx.operations.clone().spawn(task, move |progress| async move {
         if is_there {

@@ -58,7 +58,7 @@ impl Sender<'_> {
     ) -> Result<()> {
         let (ctx, ended) = (self.ctx, CancellationToken::new());
         let (sender, mut requests) = mpsc::channel(1);
-        ctx.precopies.lock().insert(id, sender);
+        ctx.state::<Precopies>().lock().insert(id, sender);
         let moved = async {
             let _ended = ended.drop_guard_ref();
             moved.await
@@ -74,7 +74,7 @@ impl Sender<'_> {
             served.and(sent.delete().await.map_err(host))
         };
         let (moved, served) = tokio::join!(moved, served);
-        ctx.precopies.lock().remove(&id);
+        ctx.state::<Precopies>().lock().remove(&id);
         // The receiver does not know why data is missing.
         moved.map_err(|error| served.err().unwrap_or(error))
     }

@@ -20,7 +20,7 @@ use crate::failpoint::reached;
 use crate::host::instance;
 use crate::host::storage::volumes::{self, Claim};
 use crate::jobs::Job;
-use crate::operations::{Progress, Task};
+use crate::operations::{NewOperation, Progress};
 use crate::peers::lookup;
 use base::id::InstanceId;
 use shared_api::operations::Operation;
@@ -28,7 +28,11 @@ use shared_api::operations::Operation;
 /// Receives an instance that moves to this member.
 pub fn receive_instance(ctx: &Context, id: InstanceId, new: Move) -> Result<Operation> {
     const DESCRIPTION: &str = "Receiving instance";
-    let task = Task { description: DESCRIPTION.to_owned(), may_cancel: true, ..Task::default() };
+    let task = NewOperation {
+        description: DESCRIPTION.to_owned(),
+        may_cancel: true,
+        ..NewOperation::default()
+    };
     let own = ctx.clone();
     ctx.operations.spawn(task, move |progress| async move {
         // The same order as in a move away from this member, which may still be ending.

@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub(crate) use capacity::Admission;
+pub use capacity::network;
 pub use unix::{bind as bind_unix, bind_guests};
 
 use capacity::Capacity;

@@ -10,7 +10,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::app::trust::throttle::network;
 use crate::limits;
 
 /// The open HTTPS connections on all ports. Clones share them.
@@ -165,6 +164,15 @@ impl Drop for Admission {
 impl Drop for RequestGuard<'_> {
     fn drop(&mut self) {
         self.0.count(|requests| requests - 1);
+    }
+}
+
+/// Returns the address or network for which events are counted together: an IPv4 address, or an IPv6 network of 64
+/// bits.
+pub fn network(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
+        address => address,
     }
 }
 
