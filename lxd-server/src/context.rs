@@ -1,12 +1,9 @@
 //! The parts of the daemon, shared by all use cases.
 
-use crate::app::trust::unknown_certificates::UnknownCertificates;
-use crate::app::warnings::Problems;
+use crate::app::cluster::trust::unknown_certificates::UnknownCertificates;
+use crate::app::model::problems::Problems;
 use crate::db::{Database, Local};
 use crate::events::Events;
-use crate::host::dns;
-use crate::host::instance::{Consoles, Files};
-use crate::host::network::Networks;
 use crate::http::shared_lists::SharedLists;
 use crate::idempotency::runs::RunningRequests;
 use crate::jobs::Jobs;
@@ -15,6 +12,9 @@ use crate::metrics::requests::Requests;
 use crate::operations::Operations;
 use crate::peers::Node;
 use crate::tls;
+use host::dns;
+use host::instance::{Consoles, Files};
+use host::network::Networks;
 use std::any::Any;
 use std::ops::Deref;
 use std::path::PathBuf;

@@ -2,12 +2,18 @@
 
 use crate::api;
 use crate::app::cluster::leader::handover;
-use crate::app::everywhere::{self, Networks, Pools, pools};
+use crate::app::cluster::trust::certificates;
+use crate::app::cluster::trust::unknown_certificates::UnknownCertificates;
+use crate::app::cluster::{self, server_config};
+use crate::app::data::backups;
 use crate::app::instances::Guests;
-use crate::app::trust::certificates;
-use crate::app::trust::unknown_certificates::UnknownCertificates;
-use crate::app::warnings::{self, Problems};
-use crate::app::{actions, cluster, images, instances, server_config, volumes};
+use crate::app::maintenance::evacuate;
+use crate::app::model::member;
+use crate::app::model::problems::Problems;
+use crate::app::networks::Networks;
+use crate::app::networks::dns::publish_names;
+use crate::app::pools::{self, Pools};
+use crate::app::{actions, everywhere, images, instances, volumes, warnings};
 use crate::args::{self, Global, Witness};
 use crate::commands;
 use crate::context::{Context, Parts};
@@ -15,22 +21,20 @@ use crate::data_directory;
 use crate::db::{Database, Local};
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::events::Events;
-#[cfg(debug_assertions)]
-use crate::failpoint;
-use crate::host::dns;
-use crate::host::facts;
-use crate::host::instance::{Consoles, Files, GUEST_API};
-use crate::host::network;
 use crate::http::shared_lists::SharedLists;
 use crate::idempotency::runs::{self, RunningRequests};
 use crate::jobs::Jobs;
-use crate::limits;
 use crate::listen::{Listeners, Services, bind_guests, bind_unix};
 use crate::logging;
 use crate::metrics::requests::Requests;
 use crate::operations::Operations;
 use crate::peers::{self, Node, Replica};
 use crate::tls;
+#[cfg(debug_assertions)]
+use base::failpoint;
+use base::limits;
+use host::instance::{Consoles, Files, GUEST_API};
+use host::{dns, facts, network};
 use replicated_sqlite::Options;
 use std::path::Path;
 use std::sync::Arc;
@@ -103,7 +107,7 @@ async fn start_witness(
 /// Serves the API and starts all background work.
 async fn serve(ctx: Context, group: Option<&str>) -> Result<Context> {
     let dir = &ctx.dir;
-    if let Ok(own) = cluster::own(&ctx).await {
+    if let Ok(own) = member::own(&ctx).await {
         ctx.events.set_location(own.id, &own.name);
     }
     let own = ctx.clone();
@@ -247,7 +251,7 @@ fn no_other_copy(database: &Path, error: &Error) -> Error {
 /// that, the daemon is ready.
 async fn restore(ctx: Context) {
     ctx.db.wait_until_supported().await;
-    instances::clean_backups(&ctx);
+    backups::clean_backups(&ctx);
     recover_jobs(&ctx).await;
     let replica = ctx.node.replica();
     if replica.is_placeholder() {
@@ -270,13 +274,13 @@ async fn restore(ctx: Context) {
             () = own.stop.cancelled() => {}
         }
     });
-    tokio::spawn(instances::publish_names(ctx.clone()));
+    tokio::spawn(publish_names(ctx.clone()));
     tokio::spawn(instances::follow_schedules(ctx.clone()));
     tokio::spawn(images::maintain(ctx.clone()));
     tokio::spawn(images::replicate(ctx.clone()));
     tokio::spawn(warnings::record(ctx.clone()));
     ctx.ready.send_replace(true);
-    instances::resume_evacuation(&ctx).await;
+    evacuate::resume_evacuation(&ctx).await;
 }
 
 /// Completes or rolls back the jobs of an earlier run. If that takes long, for example because other members do not

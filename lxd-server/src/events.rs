@@ -10,10 +10,9 @@ use tokio::sync::broadcast;
 use tracing::field::{Field, Visit};
 use tracing_subscriber::layer;
 
-use crate::caller::Caller;
-use crate::clock;
+use crate::access::Caller;
 use crate::history::{self, History};
-use crate::limits;
+use base::{clock, limits};
 
 /// The events of this server, and those relayed from other members. Clones share the stream.
 #[derive(Clone)]

@@ -1,6 +1,6 @@
 //! The changes that this member has made, in a file with a line of JSON for each. Requests only add them to a queue.
 
-use crate::limits;
+use base::limits;
 use shared_api::events::Change;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

@@ -1,9 +1,9 @@
 //! The LXD daemon: HTTP API, cluster membership and database, and the storage and networks of its host.
 
+pub mod access;
 pub mod api;
 pub mod app;
 pub mod args;
-pub mod caller;
 pub mod commands;
 pub mod context;
 pub mod daemon;
@@ -22,6 +22,3 @@ pub mod operations;
 pub mod peers;
 pub mod release;
 pub mod tls;
-
-use ::host;
-use base::{clock, failpoint, limits};

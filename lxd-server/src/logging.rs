@@ -63,6 +63,7 @@ fn shown(global: &Global) -> Targets {
         .with_default(libraries)
         // Without the events of the cluster, an outage cannot be understood afterwards.
         .with_target("lxd_server::app::cluster", level.max(LevelFilter::INFO))
+        .with_target("lxd_server::app::cluster::server_config", level)
         .with_target("replicated_sqlite", level)
 }
 

@@ -6,7 +6,8 @@ use serde::Deserialize;
 use shared_api::certificates::{Certificate, CertificatesPost};
 use shared_api::paths;
 
-use crate::app::trust::certificates::{self, Added, Change, Entry, kind_name};
+use crate::app::cluster::trust::certificates::Entry;
+use crate::app::cluster::trust::certificates::{self, Added, Change, kind_name};
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
 use crate::http::authentication::{Admin, Anyone, Trusted};

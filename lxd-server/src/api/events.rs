@@ -12,8 +12,8 @@ use shared_api::paths;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::app::cluster_events::{self, Listener};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::events::{self, Listener};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::events::Filter;
@@ -21,7 +21,7 @@ use crate::http::authentication::Trusted;
 use crate::http::extract::Query;
 use crate::http::json;
 use crate::http::routing::{Router, get};
-use crate::limits;
+use base::limits;
 
 /// The longest message that a listener may send. Its messages are ignored.
 const MESSAGE_BYTES_MAX: usize = 4096;
@@ -41,7 +41,7 @@ async fn listen(
     let Ok(upgrade) = upgrade else { return Ok(no_upgrade()) };
     let upgrade = upgrade.max_message_size(MESSAGE_BYTES_MAX).max_frame_size(MESSAGE_BYTES_MAX);
     // Subscribe before responding, so that the client does not miss the events of its next request.
-    let (events, stop) = (cluster_events::listen(&ctx, filter).await, ctx.stop.clone());
+    let (events, stop) = (events::listen(&ctx, filter).await, ctx.stop.clone());
     Ok(upgrade.on_upgrade(|socket| serve(socket, caller, events, stop)))
 }
 

@@ -8,7 +8,6 @@ use axum::extract::{Extension, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::stream::unfold;
-use serde_json::{Value, json};
 
 use super::images;
 use crate::app::instances::{Changes, Guest};
@@ -17,6 +16,7 @@ use crate::error::Error;
 use crate::http::extract::{Path, Query};
 use crate::http::json;
 use crate::http::routing::{Router, get};
+use serde_json::{Value, json};
 
 type Result<T> = std::result::Result<T, PlainError>;
 

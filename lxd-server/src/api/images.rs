@@ -15,11 +15,10 @@ use std::path::Path as FilePath;
 use tokio::io::AsyncWriteExt;
 use tokio_util::io::{ReaderStream, StreamReader};
 
+use crate::access::Caller;
 use crate::app::images::{self, Alias, Files, Upload};
 use crate::app::instances;
-use crate::app::profiles::Place;
-use crate::app::projects;
-use crate::caller::Caller;
+use crate::app::model::projects::{self, Place};
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
 use crate::http::authentication::{Anyone, Member, Trusted};

@@ -18,9 +18,11 @@ use shared_api::instances::{
 };
 use shared_api::paths;
 
-use crate::app::instances::{self, DataRequest, HostState, Move, Patch};
-use crate::app::profiles::Place;
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::data::transfer::{self, DataRequest};
+use crate::app::instances::{self, HostState, Move, Patch};
+use crate::app::model::names;
+use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::authentication::{Member, Trusted};
@@ -68,7 +70,7 @@ async fn list(Trusted(who): Trusted, State(ctx): State<Context>, query: Query) -
     Ok(match depth {
         0 => {
             let url =
-                |one: &InstanceFull| instances::url(&one.instance.project, &one.instance.name);
+                |one: &InstanceFull| names::instance_url(&one.instance.project, &one.instance.name);
             Sync(found.iter().map(url).collect::<Vec<_>>()).into_response()
         }
         1 => Sync(found.into_iter().map(|one| one.instance).collect::<Vec<_>>()).into_response(),
@@ -243,7 +245,7 @@ async fn has_subvolumes(
     State(ctx): State<Context>,
     Path(id): Path<VolumeId>,
 ) -> Result<Sync<bool>> {
-    instances::has_subvolumes(&ctx, id).await.map(Sync)
+    transfer::has_subvolumes(&ctx, id).await.map(Sync)
 }
 
 /// Offers the data of a volume to another member.
@@ -253,7 +255,7 @@ async fn send_data(
     Path(id): Path<VolumeId>,
     Body(request): Body<DataRequest>,
 ) -> Result<Empty> {
-    instances::send_data(&ctx, id, request).await.map(|()| Empty)
+    transfer::send_data(&ctx, id, request).await.map(|()| Empty)
 }
 
 /// Receives an instance that moves to this member.

@@ -7,8 +7,8 @@ use shared_api::load_balancers::{
 };
 use shared_api::paths;
 
-use crate::app::load_balancers::{self, Patch};
-use crate::app::projects;
+use crate::app::model::projects;
+use crate::app::networks::load_balancers::{self, Patch};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::{Admin, Trusted};

@@ -6,8 +6,9 @@ use serde_json::Map;
 use shared_api::networks::{NetworkAcl, NetworkAclPost, NetworkAclPut, NetworkAclsPost};
 use shared_api::paths;
 
-use crate::app::network_acls::{self, Patch};
-use crate::app::projects::{self, Policy};
+use crate::app::model::policy::Policy;
+use crate::app::model::projects;
+use crate::app::networks::acls::{self, Patch};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::{Admin, Trusted};
@@ -25,7 +26,7 @@ pub(super) fn routes() -> Router {
 async fn list(Trusted(who): Trusted, State(ctx): State<Context>, query: Query) -> Result<Response> {
     projects::check(&ctx.db, query.project()).await?;
     let policy = Policy::for_networks(&ctx.db, &who, query.project()).await?;
-    let mut acls = network_acls::list(&ctx).await?;
+    let mut acls = acls::list(&ctx).await?;
     acls.iter_mut().for_each(|acl| policy.hide_networks(&mut acl.used_by));
     if query.recursive() {
         return Ok(Sync(acls).into_response());
@@ -42,7 +43,7 @@ async fn post(
 ) -> Result<Created> {
     projects::check(&ctx.db, query.project()).await?;
     let location = paths::network_acl(&request.name);
-    network_acls::create(&ctx, request).await?;
+    acls::create(&ctx, request).await?;
     ctx.events.lifecycle("network-acl-created", &location, &caller, None);
     Ok(Created { location })
 }
@@ -55,7 +56,7 @@ async fn show(
 ) -> Result<Tagged<NetworkAcl>> {
     projects::check(&ctx.db, query.project()).await?;
     let policy = Policy::for_networks(&ctx.db, &who, query.project()).await?;
-    let mut acl = network_acls::get(&ctx, &name).await?;
+    let mut acl = acls::get(&ctx, &name).await?;
     policy.hide_networks(&mut acl.used_by);
     let tag = tag(&acl);
     Ok(Tagged(acl, tag))
@@ -71,7 +72,7 @@ async fn put(
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
     let unchanged = |acl: &NetworkAcl| condition.check(&tag(acl));
-    network_acls::replace(&ctx, &name, unchanged, request).await?;
+    acls::replace(&ctx, &name, unchanged, request).await?;
     ctx.events.lifecycle("network-acl-updated", paths::network_acl(&name), &caller, None);
     Ok(Empty)
 }
@@ -86,7 +87,7 @@ async fn patch(
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
     let unchanged = |acl: &NetworkAcl| condition.check(&tag(acl));
-    network_acls::patch(&ctx, &name, unchanged, request).await?;
+    acls::patch(&ctx, &name, unchanged, request).await?;
     ctx.events.lifecycle("network-acl-updated", paths::network_acl(&name), &caller, None);
     Ok(Empty)
 }
@@ -99,7 +100,7 @@ async fn rename(
     Body(request): Body<NetworkAclPost>,
 ) -> Result<Created> {
     projects::check(&ctx.db, query.project()).await?;
-    network_acls::rename(&ctx, &name, &request.name).await?;
+    acls::rename(&ctx, &name, &request.name).await?;
     let location = paths::network_acl(&request.name);
     let context = Map::from_iter([("old_name".to_owned(), name.into())]);
     ctx.events.lifecycle("network-acl-renamed", &location, &caller, Some(context));
@@ -113,7 +114,7 @@ async fn delete(
     query: Query,
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
-    network_acls::delete(&ctx, &name).await?;
+    acls::delete(&ctx, &name).await?;
     ctx.events.lifecycle("network-acl-deleted", paths::network_acl(&name), &caller, None);
     Ok(Empty)
 }

@@ -5,8 +5,8 @@ use axum::response::{IntoResponse, Response};
 use shared_api::networks::{NetworkForward, NetworkForwardPut, NetworkForwardsPost};
 use shared_api::paths;
 
-use crate::app::network_forwards::{self, Patch, Place};
-use crate::app::projects;
+use crate::app::model::projects;
+use crate::app::networks::forwards::{self, Patch, Place};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::{Admin, Trusted};
@@ -29,7 +29,7 @@ async fn list(
     query: Query,
 ) -> Result<Response> {
     projects::check(&ctx.db, query.project()).await?;
-    let forwards = network_forwards::list(&ctx, &network).await?;
+    let forwards = forwards::list(&ctx, &network).await?;
     if query.recursive() {
         return Ok(Sync(forwards).into_response());
     }
@@ -46,7 +46,7 @@ async fn post(
 ) -> Result<Created> {
     projects::check(&ctx.db, query.project()).await?;
     let location = paths::network_forward(&network, &request.listen_address);
-    network_forwards::create(&ctx, &network, query.target(), request).await?;
+    forwards::create(&ctx, &network, query.target(), request).await?;
     ctx.events.lifecycle("network-forward-created", &location, &caller, None);
     Ok(Created { location })
 }
@@ -58,7 +58,7 @@ async fn show(
     query: Query,
 ) -> Result<Tagged<NetworkForward>> {
     projects::check(&ctx.db, query.project()).await?;
-    let forward = network_forwards::get(&ctx, place(&path, &query)).await?;
+    let forward = forwards::get(&ctx, place(&path, &query)).await?;
     let tag = tag(&forward);
     Ok(Tagged(forward, tag))
 }
@@ -73,7 +73,7 @@ async fn put(
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
     let unchanged = |forward: &NetworkForward| condition.check(&tag(forward));
-    network_forwards::replace(&ctx, place(&path, &query), unchanged, request).await?;
+    forwards::replace(&ctx, place(&path, &query), unchanged, request).await?;
     ctx.events.lifecycle("network-forward-updated", url(&path), &caller, None);
     Ok(Empty)
 }
@@ -88,7 +88,7 @@ async fn patch(
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
     let unchanged = |forward: &NetworkForward| condition.check(&tag(forward));
-    network_forwards::patch(&ctx, place(&path, &query), unchanged, request).await?;
+    forwards::patch(&ctx, place(&path, &query), unchanged, request).await?;
     ctx.events.lifecycle("network-forward-updated", url(&path), &caller, None);
     Ok(Empty)
 }
@@ -100,7 +100,7 @@ async fn delete(
     query: Query,
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
-    network_forwards::delete(&ctx, place(&path, &query)).await?;
+    forwards::delete(&ctx, place(&path, &query)).await?;
     ctx.events.lifecycle("network-forward-deleted", url(&path), &caller, None);
     Ok(Empty)
 }

@@ -8,10 +8,11 @@ use shared_api::networks::{
 };
 use shared_api::paths;
 
-use crate::app::everywhere::{self, Networks, Patch, Update};
-use crate::app::network_state;
-use crate::app::projects::{self, Policy};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::everywhere::{self, Patch, Update};
+use crate::app::model::policy::Policy;
+use crate::app::model::projects;
+use crate::app::networks::{Networks, rename, state};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::authentication::{Admin, Member, Trusted, users_seen_by};
@@ -126,7 +127,7 @@ async fn rename(
     Body(request): Body<NetworkPost>,
 ) -> Result<Created> {
     require_allowed(&ctx, &caller, &query, &request.name).await?;
-    everywhere::rename_network(&ctx, &name, &request.name).await?;
+    rename::rename_network(&ctx, &name, &request.name).await?;
     let location = paths::network(&request.name);
     let context = Map::from_iter([("old_name".to_owned(), name.into())]);
     ctx.events.lifecycle("network-renamed", &location, &caller, Some(context));
@@ -139,7 +140,7 @@ async fn leases(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Sync<Vec<NetworkLease>>> {
-    network_state::leases(&ctx, query.project(), &name).await.map(Sync)
+    state::leases(&ctx, query.project(), &name).await.map(Sync)
 }
 
 async fn state(
@@ -148,7 +149,7 @@ async fn state(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Sync<NetworkState>> {
-    network_state::state(&ctx, query.project(), &name).await.map(Sync)
+    state::state(&ctx, query.project(), &name).await.map(Sync)
 }
 
 async fn delete(

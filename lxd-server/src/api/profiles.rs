@@ -7,9 +7,10 @@ use shared_api::config::usable::Changes;
 use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilePost, ProfilePut, ProfilesPost};
 
-use crate::app::profiles::{self, Changed, Place};
-use crate::app::{instances, projects};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::instances;
+use crate::app::model::projects::{self, Place};
+use crate::app::profiles::{self, Changed};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::authentication::{Member, Trusted, users_seen_by};
@@ -97,7 +98,7 @@ async fn patch(
 
 /// Applies a changed profile to the instances that use it.
 async fn updated(ctx: &Context, caller: &Caller, name: &str, changed: &Changed) -> Result<Empty> {
-    instances::apply_profile(ctx, name, changed).await?;
+    profiles::apply_profile(ctx, name, changed).await?;
     let project = &changed.project;
     ctx.events.lifecycle_in(project, "profile-updated", url(name, project), caller, None);
     Ok(Empty)

@@ -6,9 +6,9 @@ use serde_json::Map;
 use shared_api::paths;
 use shared_api::projects::{Project, ProjectPost, ProjectPut, ProjectState, ProjectsPost};
 
+use crate::access::Caller;
 use crate::app::everywhere::Patch;
 use crate::app::projects;
-use crate::caller::Caller;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::authentication::{Admin, Trusted};

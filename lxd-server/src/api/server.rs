@@ -6,9 +6,9 @@ use shared_api::config::Values;
 use shared_api::paths;
 use shared_api::server::{Server, ServerPut, ServerUntrusted};
 
+use crate::access::Caller;
+use crate::app::cluster::server_config::{self, OmittedKeys};
 use crate::app::environment::environment;
-use crate::app::server_config::{self, OmittedKeys};
-use crate::caller::Caller;
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::{Admin, Anyone};

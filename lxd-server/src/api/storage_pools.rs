@@ -5,8 +5,9 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::storage::{Pool, PoolPut, PoolResources, PoolsPost};
 
-use crate::app::everywhere::{self, Patch, Pools, Update, pools};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::everywhere::{self, Patch, Update};
+use crate::app::pools::{self, Pools};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::{Admin, Member, Trusted, users_seen_by};

@@ -10,8 +10,8 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::volumes::{Volume, VolumePost, VolumePut, VolumeState, VolumesPost};
 
+use crate::access::Caller;
 use crate::app::volumes::{self, Patch, Subject, VolumeCopy};
-use crate::caller::Caller;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::authentication::{Member, Trusted, users_seen_by};

@@ -7,8 +7,9 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::zones::{NetworkZone, NetworkZonePut, NetworkZonesPost};
 
-use crate::app::projects::{self, Policy};
-use crate::app::zones::{self, Patch};
+use crate::app::model::policy::Policy;
+use crate::app::model::projects;
+use crate::app::networks::zones::{self, Patch};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::{Admin, Trusted};

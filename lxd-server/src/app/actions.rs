@@ -1,14 +1,19 @@
 //! The table of actions that jobs record, in which they are looked up after a crash.
 
+use crate::app::cluster::server_config::RestoreAddresses;
 use crate::app::cluster::{AbandonJoin, ActivateMember, LeaveCluster, RemoveReplica};
-use crate::app::everywhere::networks::RestoreNetwork;
-use crate::app::everywhere::{Delete, EndCreation, Networks, Pools, RenameNetwork};
+use crate::app::data::claims::DiscardData;
+use crate::app::data::pause::Unpause;
+use crate::app::data::replacement::Replacement;
+use crate::app::data::snapshots::{DeleteSnapshot, RemoveSnapshot, RenameSnapshot};
+use crate::app::everywhere::{Delete, EndCreation};
 use crate::app::instances::{
-    ArrivingData, DeleteSnapshot, DiscardData, InstanceData, MovingData, ReleaseInstance,
-    RemoveSnapshot, RenameInstance, RenameSnapshot, Replacement, RestoreSnapshot, StartMoved,
-    Unpause,
+    ArrivingData, InstanceData, MovingData, ReleaseInstance, RenameInstance, RestoreSnapshot,
+    StartMoved,
 };
-use crate::app::server_config::RestoreAddresses;
+use crate::app::networks::rename::RenameNetwork;
+use crate::app::networks::{Networks, RestoreNetwork};
+use crate::app::pools::Pools;
 use crate::app::volumes::{
     EndMove, GrowVolume, ReleaseVolume, RenameVolume, ResizeVolume, VolumeData,
 };

@@ -1,12 +1,12 @@
 //! Information about the server and its host, which is available without a quorum: the `environment` of `GET /1.0`, and
 //! the hardware.
 
-use crate::app::cluster;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::objects;
 use crate::error::{ErrorContext, Result};
-use crate::host::{facts, network, resources, storage};
 use crate::release;
+use host::{facts, network, resources, storage};
 use shared_api::resources::Resources;
 use shared_api::server::{Environment, StorageDriver};
 use std::net::SocketAddr;
@@ -44,7 +44,7 @@ pub async fn environment(ctx: &Context, project: &str) -> Result<Environment> {
         os_version,
         project: project.to_owned(),
         server: "lxd".to_owned(),
-        server_clustered: cluster::is_clustered(ctx),
+        server_clustered: member::is_clustered(ctx),
         server_event_mode: "full-mesh".to_owned(),
         server_name: name(ctx),
         server_pid: std::process::id(),
@@ -58,7 +58,7 @@ pub async fn environment(ctx: &Context, project: &str) -> Result<Environment> {
 
 /// Returns the name of the member, or the host name of a standalone server.
 fn name(ctx: &Context) -> String {
-    if cluster::is_clustered(ctx) { ctx.events.location() } else { ctx.host.clone() }
+    if member::is_clustered(ctx) { ctx.events.location() } else { ctx.host.clone() }
 }
 
 /// Returns the addresses at which clients can reach the API, as `host:port`. A wildcard address stands for all global

@@ -1,25 +1,22 @@
 //! Use cases, with one file for each. They check permissions on objects, order the steps and undo them on failure. They
-//! do not depend on HTTP.
+//! do not depend on HTTP. ARCHITECTURE.md shows the order of the modules: each only imports those below it.
 
 pub mod actions;
-pub mod addresses;
 pub mod cluster;
-pub mod cluster_events;
+pub mod data;
 pub mod environment;
+pub mod events;
 pub mod everywhere;
 pub mod images;
 pub mod instances;
-pub mod load_balancers;
+pub mod maintenance;
 pub mod metrics;
-pub mod network_acls;
-pub mod network_forwards;
-pub mod network_state;
+pub mod model;
+pub mod networks;
 pub mod operations;
 pub mod owned;
+pub mod pools;
 pub mod profiles;
 pub mod projects;
-pub mod server_config;
-pub mod trust;
 pub mod volumes;
 pub mod warnings;
-pub mod zones;

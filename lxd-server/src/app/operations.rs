@@ -1,14 +1,15 @@
 //! Operations in the API: those of this member, and the tokens of the cluster. Requests for an operation of another
 //! member are forwarded to it, see [`owned`].
 
-use crate::app::trust::client_tokens;
-use crate::app::{self, cluster, owned};
-use crate::caller::Caller;
-use crate::clock;
+use crate::access::Caller;
+use crate::app::cluster::trust::client_tokens;
+use crate::app::model::tokens::publish_end;
+use crate::app::{cluster, owned};
 use crate::context::Context;
 use crate::db::tables;
 use crate::error::{Error, Kind, Result};
 use crate::peers::{Method, lookup};
+use base::clock;
 use futures::future::join_all;
 use shared_api::operations::{ByStatus, Operation, StatusCode};
 use shared_api::paths;
@@ -106,7 +107,7 @@ async fn revoke(ctx: &Context, token: Operation) -> Result<()> {
         if existed { Ok(()) } else { Err(not_found()) }
     });
     end.await?;
-    app::trust::tokens::publish_end(ctx, token, StatusCode::Cancelled);
+    publish_end(ctx, token, StatusCode::Cancelled);
     Ok(())
 }
 
@@ -117,10 +118,8 @@ enum Found {
 
 /// Finds an operation that the caller may see.
 async fn find(ctx: &Context, id: Uuid, caller: &Caller) -> Result<Found> {
-    let project = ctx.operations.project(id);
-    if let Ok(operation) = ctx.operations.get(id) {
-        let is_visible = project.map_or(caller.is_admin(), |project| caller.may_use(&project));
-        return if is_visible { Ok(Found::Task(operation)) } else { Err(not_found()) };
+    if let Some(operation) = owned::visible_operation(ctx, id, caller) {
+        return Ok(Found::Task(operation));
     }
     let token = tokens(ctx, caller).await?.into_iter().find(|token| token.id == id);
     token.map(Found::Token).ok_or_else(not_found)

@@ -1,12 +1,13 @@
 //! Profiles. Each change is checked and made in the same transaction.
 
-use crate::app::projects::Policy;
-use crate::app::{instances, projects, volumes};
-use crate::args;
-use crate::caller::Caller;
-use crate::db::tables::objects::{NETWORKS, State};
-use crate::db::tables::references::{self, Reference, User};
-use crate::db::tables::{self, profiles};
+use crate::access::Caller;
+use crate::app::instances;
+use crate::app::instances::values::{check_networks, check_values};
+use crate::app::model::policy::Policy;
+use crate::app::model::projects::{self, Place};
+use crate::app::model::users::{check_unused, users};
+use crate::context::Context;
+use crate::db::tables::{profiles, references};
 use crate::db::{Database, Tx, new_id};
 use crate::error::{Error, Kind, Result};
 use base::id::ProjectId;
@@ -15,9 +16,7 @@ use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::{self, Changes};
 use shared_api::config::{self, Devices, Map, device, instance};
 use shared_api::name::ProfileName;
-use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilePut, ProfilesPost};
-use std::collections::HashMap;
 
 /// The profile that always exists.
 const DEFAULT: &str = "default";
@@ -32,25 +31,6 @@ pub struct Patch {
     pub description: Option<String>,
     #[serde(deserialize_with = "config::lenient_devices")]
     pub devices: Devices,
-}
-
-/// The project of a request that changes profiles, and its sender.
-#[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
-    pub project: &'a str,
-    pub who: &'a Caller,
-}
-
-impl Place<'_> {
-    /// Returns the project that owns the profiles. A restricted client needs access to it, too.
-    fn home(&self, tx: &mut Tx<'_>) -> Result<tables::projects::Project> {
-        let home = projects::home(tx, self.project)?;
-        if self.who.may_use(&home.name) {
-            Ok(home)
-        } else {
-            Err(Error::forbidden("not authorized"))
-        }
-    }
 }
 
 /// A profile before and after a change.
@@ -205,38 +185,6 @@ pub async fn delete(db: &Database, place: Place<'_>, name: &str) -> Result<Strin
     .await
 }
 
-/// Maximum number of users that an error names.
-const NAMED_USERS_MAX: usize = 3;
-
-/// URLs of profiles and instances, by the name of a pool, network or profile that they use.
-pub type Users = HashMap<String, Vec<String>>;
-
-/// Groups users by the objects that they use.
-pub fn users(references: Vec<Reference>) -> Users {
-    let mut users = Users::new();
-    for Reference { target, user, name, project } in references {
-        let url = match user {
-            User::Profile => projects::url(paths::profile(name), &project),
-            User::Instance => projects::url(paths::instance(name), &project),
-            User::Volume(member) => volumes::located(
-                paths::storage_volume(&target, volumes::CUSTOM, &name),
-                &project,
-                &member,
-            ),
-        };
-        users.entry(target).or_default().push(url);
-    }
-    users
-}
-
-/// Rejects the deletion or renaming of an object that has users. `noun` begins the error.
-pub fn check_unused(noun: &str, name: &str, users: &Users) -> Result<()> {
-    let Some(users) = users.get(name) else { return Ok(()) };
-    let named: Vec<&str> = users.iter().take(NAMED_USERS_MAX).map(String::as_str).collect();
-    let more = if users.len() > named.len() { ", …" } else { "" };
-    Err(Error::invalid(format_args!("{noun} is currently in use by {}{more}", named.join(", "))))
-}
-
 async fn change(
     db: &Database,
     place: Place<'_>,
@@ -337,41 +285,6 @@ fn validate(tx: &mut Tx<'_>, profile: &profiles::Profile) -> Result<()> {
     check_networks(tx, &profile.devices)
 }
 
-/// Checks the keys and devices that a request sets in a profile or an instance, but not their relations.
-pub fn check_values(keys: &Map, devices: &Devices) -> Result<()> {
-    usable::check_keys(keys).map_err(Error::invalid)?;
-    usable::check_devices(devices).map_err(Error::invalid)?;
-    check_privileges(keys)
-}
-
-/// Rejects keys for privileged containers if the daemon runs with `LXD_UNPRIVILEGED_ONLY`.
-pub fn check_privileges(keys: &Map) -> Result<()> {
-    match args::is_unprivileged_only() {
-        true => instance::require_unprivileged(keys).map_err(Error::invalid),
-        false => Ok(()),
-    }
-}
-
-/// Checks that the networks of devices exist, and that fixed addresses belong to them.
-pub fn check_networks(tx: &mut Tx<'_>, devices: &Devices) -> Result<()> {
-    let named: Vec<(&str, &str)> = device::networks(devices).collect();
-    for (name, network) in named {
-        let Some(found) = NETWORKS.by_name(tx, network)? else {
-            let reason = format!(
-                "Failed loading device \"{name}\": Failed to load network \"{network}\" for project \"default\": Network not found"
-            );
-            return Err(Error::invalid(device::failed(name, &reason)));
-        };
-        if found.state != State::Created {
-            let reason = "Specified network is not fully created";
-            return Err(Error::invalid(device::failed(name, reason)));
-        }
-        device::validate_on_network(name, &devices[name], &found.kind, &found.config)
-            .map_err(Error::invalid)?;
-    }
-    Ok(())
-}
-
 fn find(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<profiles::Profile> {
     let profile = profiles::by_name(tx, project, name)?;
     profile.ok_or_else(|| Error::not_found("Profile not found"))
@@ -390,6 +303,22 @@ fn set(mut config: Map) -> Map {
 fn show(profile: profiles::Profile) -> Profile {
     let profiles::Profile { name, description, config, devices } = profile;
     Profile { config, description, devices, name, used_by: Vec::new() }
+}
+
+/// Applies a changed profile to the running instances that use it, on all members. A member that is offline does so when
+/// it starts. If an instance cannot apply it, the former profile is restored.
+pub async fn apply_profile(ctx: &Context, name: &str, changed: &Changed) -> Result<()> {
+    if let Some(ended) = ctx.db.finished_result() {
+        return ended;
+    }
+    let Err(error) =
+        instances::apply_profile_everywhere(ctx, &changed.project, name, &changed.changes()).await
+    else {
+        return Ok(());
+    };
+    let restored = restore(&ctx.db, changed, error).await;
+    instances::apply_profile_everywhere(ctx, &changed.project, name, &Changes::default()).await?;
+    restored
 }
 
 #[cfg(test)]

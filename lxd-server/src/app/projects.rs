@@ -1,11 +1,8 @@
 //! Projects. Each has its own profiles or uses those of `default`.
 
-mod policy;
-
-pub use policy::Policy;
-
 use crate::app::everywhere::Patch;
-use crate::app::instances;
+use crate::app::model::projects::{find, id, url};
+use crate::app::model::{policy, project_limits};
 use crate::context::Context;
 use crate::db::tables::{objects, profiles, projects};
 use crate::db::{Database, Tx, new_id};
@@ -13,12 +10,13 @@ use crate::error::{Error, Result};
 use crate::operations::NewOperation;
 use base::id::ProjectId;
 use shared_api::config::Map;
-use shared_api::config::project::{FEATURES, INITIAL, PROFILES, has, is_restricted, validate};
+use shared_api::config::project::{FEATURES, INITIAL, PROFILES, has, validate};
 use shared_api::name::ProjectName;
 use shared_api::operations::Operation;
 use shared_api::paths;
-pub use shared_api::projects::DEFAULT;
-use shared_api::projects::{Project, ProjectPut, ProjectState, ProjectStateResource, ProjectsPost};
+use shared_api::projects::{
+    DEFAULT, Project, ProjectPut, ProjectState, ProjectStateResource, ProjectsPost,
+};
 
 /// The limit of resources without one.
 const UNLIMITED: i64 = -1;
@@ -53,7 +51,7 @@ pub async fn state(db: &Database, name: &str) -> Result<ProjectState> {
             projects::DEFAULT => objects::NETWORKS.list(tx)?.len() as u64,
             _ => 0,
         };
-        let mut resources = instances::resources(tx, &project)?;
+        let mut resources = project_limits::resources(tx, &project)?;
         let limit = project.config.get("limits.networks").and_then(|limit| limit.parse().ok());
         resources.insert("networks", (limit, networks));
         Ok(resources)
@@ -171,49 +169,6 @@ pub async fn delete(db: &Database, name: &str) -> Result<()> {
     .await
 }
 
-/// Returns the project whose profiles a project uses: itself or `default`.
-pub fn home(tx: &mut Tx<'_>, name: &str) -> Result<projects::Project> {
-    owner(tx, name, PROFILES)
-}
-
-/// Returns the project whose objects of a kind a project uses: itself, if it has this feature, or `default`.
-pub fn owner(tx: &mut Tx<'_>, name: &str, feature: &str) -> Result<projects::Project> {
-    let named = find(tx, name).map_err(|error| loading(error, name))?;
-    if named.id == projects::DEFAULT || has(&named.config, feature) {
-        return Ok(named);
-    }
-    find(tx, DEFAULT)
-}
-
-/// Checks that a project exists.
-pub async fn check(db: &Database, name: &str) -> Result<()> {
-    if name != DEFAULT {
-        db.read(|tx| id(tx, name)).await?;
-    }
-    Ok(())
-}
-
-/// Returns an error if the restrictions of a project forbid new objects of a kind: `snapshot` or `backup`.
-pub async fn require_allowed(db: &Database, name: &str, kind: &str) -> Result<()> {
-    let found = db.read_local(|tx| projects::by_name(tx, name)).await?;
-    let is_forbidden = |project: &projects::Project| {
-        let value = project.config.get(&format!("restricted.{kind}s"));
-        is_restricted(&project.config) && value.is_none_or(|value| value != "allow")
-    };
-    match found.filter(is_forbidden) {
-        Some(_) => {
-            let text = format_args!("Project \"{name}\" doesn't allow for {kind} creation");
-            Err(Error::forbidden(text))
-        }
-        None => Ok(()),
-    }
-}
-
-/// Returns the URL of an object in a project.
-pub fn url(path: String, project: &str) -> String {
-    if project == DEFAULT { path } else { paths::with_query(&path, &[("project", project)]) }
-}
-
 async fn change(
     db: &Database,
     name: &str,
@@ -232,7 +187,7 @@ async fn change(
         let new = projects::Project { id, name, description, config };
         switch_features(tx, &old.config, &new, profile)?;
         policy::check_contents(tx, &present, &new)?;
-        instances::check_limits(tx, &old.config, &new)?;
+        project_limits::check_change(tx, &old.config, &new)?;
         projects::update(tx, &new)
     })
     .await
@@ -290,22 +245,6 @@ fn create_default_profile(tx: &mut Tx<'_>, project: &projects::Project, id: i64)
 fn is_empty(tx: &mut Tx<'_>, project: ProjectId) -> Result<bool> {
     let names = profiles::names(tx, project)?;
     Ok(names.iter().all(|name| name == DEFAULT) && !projects::has_data(tx, project)?)
-}
-
-fn id(tx: &mut Tx<'_>, name: &str) -> Result<ProjectId> {
-    projects::id(tx, name)?.ok_or_else(|| loading(not_found(), name))
-}
-
-fn find(tx: &mut Tx<'_>, name: &str) -> Result<projects::Project> {
-    projects::by_name(tx, name)?.ok_or_else(not_found)
-}
-
-fn not_found() -> Error {
-    Error::not_found("Project not found")
-}
-
-fn loading(error: Error, name: &str) -> Error {
-    error.prefix(format_args!("Failed loading project \"{name}\""))
 }
 
 fn show(tx: &mut Tx<'_>, project: projects::Project) -> Result<Project> {

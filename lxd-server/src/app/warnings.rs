@@ -2,21 +2,20 @@
 
 mod ignored_keys;
 
-use super::everywhere::pools;
-use super::{cluster, projects};
-use crate::clock;
+use super::cluster;
+use crate::app::model::problems::unavailable;
+use crate::app::model::{member, projects};
+use crate::app::pools;
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
 use crate::db::tables::warnings::{self, Condition};
 use crate::db::tables::{images, instances};
 use crate::error::{self, Error, Result};
-use crate::host::instance;
-use base::id::InstanceId;
+use base::clock;
+use host::instance;
 use jiff::ToSpan;
 use shared_api::warnings::{Severity, Status, Warning};
 use shared_api::{health, paths};
-use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -33,41 +32,6 @@ const LEADER: [&str; 5] =
     [OFFLINE, NO_FILES, ignored_keys::IGNORED_KEYS, health::CERTIFICATE, health::CLOCK];
 const OFFLINE: &str = "Offline cluster member";
 const NO_FILES: &str = "Image unavailable";
-
-/// The objects of this host that are not as they should be.
-#[derive(Default)]
-pub struct Problems(Mutex<Found>);
-
-#[derive(Default)]
-struct Found {
-    /// The problems of pools and networks, by the URL of their collection. Each has the URL of the object and a message.
-    objects: BTreeMap<&'static str, Vec<(String, String)>>,
-    /// The reasons why instances did not start with the host, by their ids.
-    starts: BTreeMap<InstanceId, String>,
-}
-
-impl Problems {
-    /// Replaces the problems of all objects of a collection.
-    pub fn set_objects(&self, collection: &'static str, problems: Vec<(String, String)>) {
-        self.found().objects.insert(collection, problems);
-    }
-
-    /// Returns the reason why the pool or network with this URL could not be started.
-    pub fn of_object(&self, url: &str) -> Option<String> {
-        let found = self.found();
-        let problem = found.objects.values().flatten().find(|(other, _)| other == url);
-        problem.map(|(_, reason)| reason.clone())
-    }
-
-    /// Records that an instance did not start with the host.
-    pub fn add_start(&self, instance: InstanceId, reason: String) {
-        self.found().starts.insert(instance, reason);
-    }
-
-    fn found(&self) -> MutexGuard<'_, Found> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Returns all warnings, latest first.
 pub async fn list(ctx: &Context) -> Result<Vec<Warning>> {
@@ -151,7 +115,7 @@ pub async fn record(ctx: Context) {
 
 async fn conditions(ctx: &Context) -> Vec<Condition> {
     let mut all = objects(ctx);
-    let has_instances = !cluster::is_witness(ctx).await;
+    let has_instances = !member::is_witness(ctx).await;
     all.extend(instance::no_apparmor().filter(|_| has_instances).map(|reason| Condition {
         kind: "AppArmor support has been disabled",
         severity: Severity::Low,
@@ -171,21 +135,11 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
     all
 }
 
-/// Returns the type of the warnings about objects of a collection that could not be started.
-pub fn unavailable(collection: &str) -> &'static str {
-    match collection {
-        paths::NETWORKS => "Network unavailable",
-        _ => "Storage pool unavailable",
-    }
-}
-
 /// Returns the storage pools and networks that could not be started.
 fn objects(ctx: &Context) -> Vec<Condition> {
-    let found = ctx.problems.found();
-    let all = found
-        .objects
-        .iter()
-        .flat_map(|(collection, all)| all.iter().map(move |one| (collection, one)));
+    let found = ctx.problems.objects();
+    let all =
+        found.iter().flat_map(|(collection, all)| all.iter().map(move |one| (collection, one)));
     let condition = |(collection, (url, message)): (&&str, &(String, String))| Condition {
         kind: unavailable(collection),
         severity: Severity::High,
@@ -258,7 +212,7 @@ async fn full_pools(ctx: &Context) -> Vec<Condition> {
 
 /// Returns the instances that did not start with the host and are still stopped.
 async fn failed_starts(ctx: &Context) -> Vec<Condition> {
-    let failed = ctx.problems.found().starts.clone();
+    let failed = ctx.problems.starts();
     if failed.is_empty() {
         return Vec::new();
     }

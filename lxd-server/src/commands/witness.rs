@@ -2,6 +2,7 @@
 
 use super::print_notice;
 use crate::app::cluster;
+use crate::app::model::member;
 use crate::args::Witness;
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
@@ -10,11 +11,11 @@ use std::io::{self, IsTerminal};
 
 /// Reads a token and joins its cluster, unless this server is already a member.
 pub(crate) async fn join_at_first_start(ctx: &Context, arguments: &Witness) -> Result<()> {
-    if !cluster::is_clustered(ctx) {
+    if !member::is_clustered(ctx) {
         // The daemon first completes or rolls back an interrupted join.
         ctx.ready.subscribe().wait_for(|ready| *ready).await.context("wait for the daemon")?;
     }
-    if cluster::is_clustered(ctx) {
+    if member::is_clustered(ctx) {
         return Ok(());
     }
     // This blocks the main thread, which has no other work.

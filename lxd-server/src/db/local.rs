@@ -1,9 +1,9 @@
 //! Database of this host, `database/local.db`: member-specific server configuration, the replica in use, the addresses
 //! of the members and the undo log. Writes are durable when they return.
 
-use crate::clock;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::jobs::FormerJoin;
+use base::clock;
 use base::id::InstanceId;
 use replicated_sqlite::{Connection, OpenOptions, Tx};
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Error messages for users when the cluster database is unavailable: the reason, the members concerned and a remedy.
 
 use super::tables::members;
-use crate::clock;
 use crate::error::{Error, Kind};
+use base::clock;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use replicated_sqlite::{Db, NodeId, Reason, Status};

@@ -18,16 +18,16 @@ use shared_api::paths;
 use shared_api::projects::DEFAULT;
 
 use super::extract::{Path, Query};
-use crate::app::cluster;
-use crate::app::projects::Policy;
-use crate::caller::{Caller, ClientCaller, MemberCaller};
+use crate::access::{Caller, ClientCaller, MemberCaller};
+use crate::app::model::member;
+use crate::app::model::policy::Policy;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::certificates::{self, Certificate, Kind};
 use crate::db::tables::tokens;
 use crate::error::{self, Error, Result};
-use crate::limits;
 use crate::listen::{Admission, Peer};
+use base::limits;
 
 /// The `User-Agent` of requests that only concern the receiving member's part of an object.
 pub(crate) const NOTIFIER: &str = "lxd-cluster-notifier";
@@ -317,7 +317,7 @@ async fn find_unknown(
 /// Returns the time since the local trust list was known to be complete. After a restart without contact to the other
 /// members it counts from the start of the daemon.
 fn trust_list_age(ctx: &Context) -> Duration {
-    if !cluster::is_clustered(ctx) {
+    if !member::is_clustered(ctx) {
         return Duration::ZERO;
     }
     ctx.db.replica().current().unwrap_or(ctx.started).elapsed()

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use serde_json::Value;
 use shared_api::config::Values;
 
-use crate::app::server_config;
+use crate::app::cluster::server_config;
 use crate::context::Context;
 use crate::error::Error;
 

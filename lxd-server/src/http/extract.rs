@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::error::{Error, Result};
-use crate::limits;
+use base::limits;
 
 /// A JSON body. Unknown fields are ignored, as in Go. Data after the document is rejected.
 pub struct Body<T>(pub T);

@@ -18,9 +18,9 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::caller::{Caller, ClientCaller};
+use crate::access::{Caller, ClientCaller};
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::limits;
+use base::limits;
 
 /// Size from which a response counts as unread, in bytes. Smaller ones are always sent.
 const LARGE_BYTES: u64 = 16 << 10;

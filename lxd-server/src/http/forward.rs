@@ -21,10 +21,11 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::authentication::{FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_USERNAME};
 use super::extract::{self, Path, Query};
-use crate::app::profiles::Place;
+use crate::access::Caller;
+use crate::app::model::member;
+use crate::app::model::projects::Place;
 use crate::app::volumes::Subject;
-use crate::app::{cluster, metrics, owned};
-use crate::caller::Caller;
+use crate::app::{metrics, owned, volumes};
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::peers::lookup::{self, OtherMember};
@@ -69,7 +70,7 @@ pub(crate) async fn reject_on_witness(
 ) -> Response {
     let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
     let is_change = !request.method().is_safe() && path.is_some_and(is_hosted);
-    if is_change && let Err(error) = cluster::reject_witness(&ctx).await {
+    if is_change && let Err(error) = member::reject_witness(&ctx).await {
         return error.into_response();
     }
     next.run(request).await
@@ -86,7 +87,7 @@ async fn destination(
         // A member is removed by one that remains.
         paths::CLUSTER_MEMBER if parts.method == Method::DELETE => {
             let Path(name) = Path::<String>::from_request_parts(parts, &()).await?;
-            let own = cluster::is_clustered(ctx) && cluster::own(ctx).await?.name == name;
+            let own = member::is_clustered(ctx) && member::own(ctx).await?.name == name;
             if own { lookup::any(ctx).await } else { Ok(None) }
         }
         path if is_for_member(path, &parts.method) => {
@@ -164,7 +165,7 @@ async fn forwardable_path(ctx: &Context, parts: &Parts) -> Option<MatchedPath> {
 /// Returns the other member that has to create an instance: the owner of the source, or the one that is chosen.
 async fn creator(ctx: &Context, parts: &mut Parts, body: &mut Body) -> Result<Option<OtherMember>> {
     let Ok(query) = Query::from_request_parts(parts, &()).await;
-    let request = match cluster::is_clustered(ctx) {
+    let request = match member::is_clustered(ctx) {
         true => peek::<InstancesPost>(parts, body).await?,
         false => None,
     };
@@ -211,12 +212,12 @@ async fn volume_member(
     let location = Some(moving.source.location).filter(|location| !location.is_empty());
     match (location.as_deref().or(query.target()), &names[..]) {
         // Clients send the location of the source, which is this on a standalone server.
-        (Some("none"), _) if !cluster::is_clustered(ctx) => Ok(None),
+        (Some("none"), _) if !member::is_clustered(ctx) => Ok(None),
         (Some(member), [_, _, _, ..]) => lookup::by_target(ctx, member).await,
         (Some(member), _) if is_change => lookup::by_target(ctx, member).await,
         (None, [pool, kind, name, ..]) => {
             let subject = Subject { who: &who, project: query.project(), pool, kind, name };
-            owned::volume_owner(ctx, subject).await
+            volumes::volume_owner(ctx, subject).await
         }
         _ => Ok(None),
     }

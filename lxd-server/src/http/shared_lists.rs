@@ -17,7 +17,7 @@ use shared_api::paths;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use super::stale_reads::AcceptsStale;
-use crate::caller::{Caller, ClientCaller};
+use crate::access::{Caller, ClientCaller};
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
 
@@ -187,7 +187,7 @@ mod tests {
     use axum::http::StatusCode;
 
     use super::*;
-    use crate::caller::MemberCaller;
+    use crate::access::MemberCaller;
 
     fn profiles() -> Key {
         Key { url: paths::PROFILES.to_owned(), scope: Scope::Administrator }

@@ -10,14 +10,14 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use sha2::{Digest, Sha256};
 
+use crate::access::Caller;
 use crate::app::operations;
-use crate::caller::Caller;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::http::extract;
 use crate::http::respond::Accepted;
 use crate::idempotency::runs::{self, RecordedResponse, Start};
-use crate::limits;
+use base::limits;
 
 /// The name of the header.
 pub(crate) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");

@@ -1,14 +1,14 @@
 //! Runs of requests with an `Idempotency-Key`. A request can be new, complete, or in progress here or at another
 //! member. If the member that processed it has failed, it continues after the last recorded write.
 
-use crate::app::cluster::leader::upgrade;
+use crate::app::model::schema;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::request_log::RequestScope;
 use crate::db::tables::requests::{self, Runner, Stored};
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::limits;
 use crate::peers::{Method, Remote, lookup};
+use base::limits;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shared_api::paths;
@@ -79,7 +79,7 @@ impl Default for RunningRequests {
 /// Mismatch if the key was used for another request. Busy if too many requests are recorded for this caller.
 /// Conflict if the request is still in progress. Unavailable while the members are being upgraded.
 pub async fn begin(ctx: &Context, request: &Request) -> Result<Start> {
-    upgrade::require_step(&ctx.db, upgrade::REQUESTS)?;
+    schema::require_step(&ctx.db, schema::REQUESTS)?;
     let deadline = Instant::now() + limits::JOIN_REQUEST_TIMEOUT;
     let guard = ctx.running_requests.register(request, deadline).await?;
     let mut failed = None;

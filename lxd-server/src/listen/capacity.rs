@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::limits;
+use base::limits;
 
 /// The open HTTPS connections on all ports. Clones share them.
 #[derive(Clone, Default)]

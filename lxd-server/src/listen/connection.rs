@@ -19,7 +19,7 @@ use tower::ServiceExt;
 
 use super::{Admission, unread_body};
 use crate::error::{Error, Result};
-use crate::limits;
+use base::limits;
 
 /// The protocol chosen by ALPN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

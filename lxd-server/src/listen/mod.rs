@@ -28,8 +28,8 @@ pub use unix::{bind as bind_unix, bind_guests};
 use capacity::Capacity;
 
 use crate::error::{Error, ErrorContext, Result};
-use crate::limits;
 pub use crate::tls::{Acceptors, ReplicaHandler};
+use base::limits;
 
 /// The client of a connection, which is an extension of each of its requests.
 #[derive(Clone, Debug)]

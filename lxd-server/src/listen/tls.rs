@@ -18,8 +18,8 @@ use tokio_util::task::TaskTracker;
 use super::capacity::{Admission, Capacity};
 use super::connection::{self, Protocol};
 use super::{Certificate, Peer, Services};
-use crate::limits;
 use crate::tls::{REPLICA_PROTOCOL, fingerprint};
+use base::limits;
 
 /// The parts that all connections of a port share.
 #[derive(Clone)]

@@ -11,7 +11,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
 use tokio::time::timeout;
 
-use crate::limits;
+use base::limits;
 
 type Slot = Arc<Mutex<Option<Incoming>>>;
 

@@ -19,11 +19,10 @@ use uuid::Uuid;
 use sockets::{Expected, Socket, Sockets};
 pub use work::Progress;
 
-use crate::clock;
 use crate::error::{Error, Kind, Result};
 use crate::events::Events;
-use crate::host::programs::cancellable;
-use crate::limits;
+use base::{clock, limits};
+use host::programs::cancellable;
 
 /// The description of an operation.
 #[derive(Clone, Debug, Default)]

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::error::{Error, Result};
-use crate::limits;
+use base::limits;
 
 /// A message of a WebSocket.
 #[derive(Clone, Debug, PartialEq, Eq)]

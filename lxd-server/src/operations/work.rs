@@ -7,9 +7,9 @@ use serde_json::Value;
 use shared_api::operations::StatusCode;
 
 use super::{Entry, Metadata};
-use crate::clock;
 use crate::error::{Error, Result};
 use crate::events::Events;
+use base::clock;
 
 /// A handle with which the work reports its progress and notices its cancellation.
 #[derive(Clone)]

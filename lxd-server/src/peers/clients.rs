@@ -2,8 +2,8 @@
 
 use super::Remote;
 use crate::error::Result;
-use crate::limits;
 use crate::tls::KeyPair;
+use base::limits;
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 

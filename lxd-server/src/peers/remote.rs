@@ -2,8 +2,8 @@
 
 use super::ConnectError;
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::limits;
 use crate::tls::{self, KeyPair};
+use base::limits;
 use futures::{Stream, StreamExt, TryStreamExt};
 use reqwest::header::HeaderMap;
 use reqwest::redirect::Policy;

@@ -2,8 +2,8 @@
 
 use super::{ConnectError, Remote};
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::limits;
 use crate::tls::KeyPair;
+use base::limits;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use reqwest::Method;

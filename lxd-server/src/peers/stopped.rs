@@ -1,7 +1,6 @@
 //! The replica of a stopped daemon, for the recovery of a cluster from one of its members or from a backup.
 
 use super::{Accepted, MovedMembers, NewAddress, Remote, Replica, directory_name};
-use crate::clock;
 use crate::db::backup::Backup;
 use crate::db::inventory::{self, Object, Schema};
 use crate::db::replica_options;
@@ -9,6 +8,7 @@ use crate::db::tables::cluster_certificate;
 use crate::db::tables::members::{self, Member};
 use crate::error::{Error, ErrorContext, Result};
 use crate::tls::{self, Authority, KeyPair, Membership, NewFile, ReplicaKeys, write_files};
+use base::clock;
 use replicated_sqlite::{Db, LogEnd, MemberIdentity, Network, NodeId, Options};
 use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
 use shared_api::paths;

@@ -3,8 +3,8 @@
 use super::MovedMembers;
 use super::revocable::Revocable;
 use crate::error::{ErrorContext, Result};
-use crate::limits;
 use crate::tls::{Membership, ReplicaKeys};
+use base::limits;
 use replicated_sqlite::{Network, NodeId};
 use rustix::net::sockopt::set_tcp_thin_linear_timeouts;
 use rustls::pki_types::ServerName;

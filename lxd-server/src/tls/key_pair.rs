@@ -1,8 +1,8 @@
 //! Certificates with their private keys.
 
 use super::{NewFile, read_file, write_files};
-use crate::clock;
 use crate::error::{ErrorContext, Result};
+use base::clock;
 use jiff::Timestamp;
 use rcgen::{
     CertificateParams, DnType, ExtendedKeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,

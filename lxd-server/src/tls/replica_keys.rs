@@ -7,7 +7,7 @@ use super::settings::{member_verifier, replica_client, replica_server};
 use super::verify::MemberClient;
 use super::{Authority, KeyPair, Membership, NewFile, fingerprint, write_files};
 use crate::error::{ErrorContext, Result};
-use crate::failpoint::reached;
+use base::failpoint::reached;
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, ServerConfig};
 use std::collections::BTreeSet;

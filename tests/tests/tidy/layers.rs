@@ -4,21 +4,18 @@ use crate::{files::File, imports::paths};
 
 /// Folders of lxd-server, and the paths that they must not import. Tests may import them.
 const AREAS: &[(&str, &[&str])] = &[
-    ("api/", &["crate::db", "crate::host", "sqlx", "replicated_sqlite"]),
-    ("http/", &["crate::api", "crate::db", "crate::host", "sqlx", "replicated_sqlite"]),
-    ("idempotency/", &["crate::api", "crate::host", "sqlx", "replicated_sqlite"]),
+    ("api/", &["crate::db", "host", "sqlx", "replicated_sqlite"]),
+    ("http/", &["crate::api", "crate::db", "host", "sqlx", "replicated_sqlite"]),
+    ("idempotency/", &["crate::api", "host", "sqlx", "replicated_sqlite"]),
     ("app/", &["crate::api", "crate::http", "axum", "http", "hyper", "reqwest", "sqlx"]),
-    ("db/", &["crate::api", "crate::http", "crate::app", "crate::host", "axum"]),
-    ("peers/", &["crate::api", "crate::http", "crate::app", "crate::host"]),
+    ("db/", &["crate::api", "crate::http", "crate::app", "host", "axum"]),
+    ("peers/", &["crate::api", "crate::http", "crate::app", "host"]),
     ("metrics/", &["crate::api", "crate::http", "crate::app", "crate::db"]),
-    ("jobs/", &["crate::api", "crate::http", "crate::app", "crate::host"]),
+    ("jobs/", &["crate::api", "crate::http", "crate::app", "host"]),
     ("operations/", &["crate::api", "crate::http", "crate::app"]),
     ("events", &["crate::api", "crate::http", "crate::app"]),
     ("tls/", &["crate::api", "crate::http", "crate::app", "crate::db"]),
 ];
-
-/// The folders of replicated-sqlite, from the upper layers to the lower ones. None may import one before it.
-const DATABASE: &[&str] = &["db", "transaction", "group", "transport", "state", "log", "sqlite"];
 
 /// Exceptions for code without a use case: requests are authenticated and may allow stale reads before a use case runs,
 /// and the SQL of an operator needs none.
@@ -69,14 +66,10 @@ const CALLS: &[(&str, &[&str], &str)] = &[
         ],
         "programs are started in host/programs.rs, in containers by enter.rs, proxies by proxies.rs, a user's editor in editor.rs, commands for members in maintain.rs, and sshfs in mount.rs",
     ),
-    (
-        "volumes::delete_volume(",
-        &["app/instances/delete.rs"],
-        "a rollback deletes data with its Claim",
-    ),
+    ("volumes::delete_volume(", &["app/data/delete.rs"], "a rollback deletes data with its Claim"),
     (
         "volumes::delete_snapshot",
-        &["/src/api/", "app/instances/delete.rs", "app/instances/snapshots/data.rs"],
+        &["/src/api/", "app/data/delete.rs", "app/data/snapshots.rs"],
         "a rollback deletes data with its Claim",
     ),
     ("SystemTime::now(", &["clock.rs"], "the clock is read in clock.rs"),
@@ -102,24 +95,6 @@ pub(crate) fn areas(files: &[File]) -> Vec<String> {
                 if let Some(name) = banned.iter().find(bad) {
                     violations.push(format!("{}:{line}: {area} must not know {name}", file.path));
                 }
-            }
-        }
-    }
-    violations
-}
-
-/// Rejects imports of an upper layer of replicated-sqlite in a lower one.
-pub(crate) fn database(files: &[File]) -> Vec<String> {
-    let mut violations = Vec::new();
-    for file in product(files) {
-        let inside = file.path.strip_prefix("lxd-server/replicated-sqlite/src/");
-        let folder = inside.and_then(|inside| inside.split_once('/')).map(|(folder, _)| folder);
-        let Some(own) = DATABASE.iter().position(|layer| Some(*layer) == folder) else { continue };
-        for (line, path) in paths(file.product()) {
-            let upper = |layer: &&&str| is_in(&path, &format!("crate::{layer}"));
-            if let Some(layer) = DATABASE[..own].iter().find(upper) {
-                violations
-                    .push(format!("{}:{line}: {} is below {layer}", file.path, DATABASE[own]));
             }
         }
     }
@@ -157,16 +132,18 @@ pub(crate) fn calls(files: &[File]) -> Vec<String> {
     violations
 }
 
-fn product(files: &[File]) -> impl Iterator<Item = &File> {
+/// Returns the sources that are not tests.
+pub(crate) fn product(files: &[File]) -> impl Iterator<Item = &File> {
     files.iter().filter(|file| file.is_rust() && !file.is_test())
 }
 
-fn is_in(path: &str, name: &str) -> bool {
+/// Returns whether a path is a module or lies in it.
+pub(crate) fn is_in(path: &str, name: &str) -> bool {
     path.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
 /// Returns an absolute path, such as `crate::db` for `super::db` in `api/x.rs`. `inside` is the file's path below src.
-fn resolve(inside: &str, path: &str) -> String {
+pub(crate) fn resolve(inside: &str, path: &str) -> String {
     let module = inside.trim_end_matches(".rs").trim_end_matches("/mod");
     let mut parents: Vec<_> = module.split('/').collect();
     let mut rest = path;
@@ -189,8 +166,6 @@ fn forbidden_imports_and_calls_are_rejected() {
     check(areas, "lxd-server/src/app/x.rs", "fn a() -> axum::Json<u8> {}\n", 1);
     check(areas, "lxd-server/src/api/cluster/x.rs", "use super::super::super::db;\n", 1);
     check(areas, "lxd-server/src/api/cluster/x.rs", "use super::groups;\n", 0);
-    check(database, "lxd-server/replicated-sqlite/src/log/x.rs", "use crate::state::store;\n", 1);
-    check(database, "lxd-server/replicated-sqlite/src/log/x.rs", "use crate::sqlite::tx;\n", 0);
     check(areas, "lxd-server/src/api/x.rs", "#[cfg(test)]\nmod t { use crate::db::X; }\n", 0);
     check(crates, "lxd-server/src/app/x.rs", "use openraft::Raft;\n", 1);
     check(crates, "lxd-server/src/daemon.rs", "use axum::Router;\n", 1);

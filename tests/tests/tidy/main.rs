@@ -2,6 +2,7 @@
 //! returns the violations in a list of files, with a test next to it.
 
 mod files;
+mod floors;
 mod imports;
 mod jargon;
 mod language;
@@ -23,12 +24,12 @@ type Rule = fn(&[File]) -> Vec<String>;
 fn the_repository_is_tidy() {
     let files = files::all();
     assert!(files.iter().any(|file| file.path == "lxd-server/src/main.rs"), "sources are found");
-    let rules: [Rule; 19] = [
+    let rules: &[Rule] = &[
+        floors::floors,
         jargon::jargon,
         language::language,
         layers::areas,
         layers::crates,
-        layers::database,
         layers::calls,
         layout::top_level,
         layout::dependencies,

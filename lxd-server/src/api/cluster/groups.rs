@@ -1,7 +1,7 @@
 //! `/1.0/cluster/groups`: cluster groups.
 
+use crate::access::Caller;
 use crate::app::cluster::{self, GroupPatch};
-use crate::caller::Caller;
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::{Admin, Trusted};

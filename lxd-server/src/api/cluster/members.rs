@@ -1,7 +1,7 @@
 //! `/1.0/cluster/members`: the members of the cluster, and join tokens for new ones.
 
 use crate::app::cluster::{self, MemberPatch};
-use crate::app::instances;
+use crate::app::maintenance::{evacuate, plan, reboot, restore};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::authentication::{Admin, Trusted};
@@ -128,7 +128,7 @@ async fn plan_evacuation(
     query: Query,
 ) -> Result<Sync<Vec<EvacuationStep>>> {
     let mode = query.get("mode").unwrap_or_default();
-    instances::plan_evacuation(&ctx, mode).await.map(Sync)
+    plan::plan_evacuation(&ctx, mode).await.map(Sync)
 }
 
 /// Evacuates, reboots or restores this member, to which the request was forwarded.
@@ -139,9 +139,9 @@ async fn change_state(
     Body(request): Body<MemberStatePost>,
 ) -> Result<Accepted> {
     let started = match request.action.as_str() {
-        "evacuate" => instances::evacuate(&ctx, &request.mode).await,
-        "reboot" => instances::reboot(&ctx).await,
-        "restore" => instances::restore(&ctx).await,
+        "evacuate" => evacuate::evacuate(&ctx, &request.mode).await,
+        "reboot" => reboot::reboot(&ctx).await,
+        "restore" => restore::restore(&ctx).await,
         action => Err(Error::invalid(format_args!("Unknown action \"{action}\""))),
     }?;
     let action = format!("cluster-member-{}-requested", request.action);

@@ -12,8 +12,9 @@ use tokio_util::io::ReaderStream;
 
 use super::allowed;
 use crate::api::images::save;
-use crate::app::instances::{self, Upload};
-use crate::app::profiles::Place;
+use crate::app::data::backups::Upload;
+use crate::app::instances;
+use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
 use crate::http::authentication::Trusted;

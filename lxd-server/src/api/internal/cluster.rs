@@ -2,10 +2,10 @@
 //!
 //! A joiner is authenticated by the certificate that it presented with a token or the trust password. It may only join.
 
+use crate::access::Caller;
 use crate::app::cluster::{
     self, Accept, Accepted, Preflight, PreflightReport, Reach, Rejoin, Removal,
 };
-use crate::caller::Caller;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::authentication::{Anyone, Joiner, Member};

@@ -3,8 +3,8 @@
 use axum::extract::State;
 use shared_api::cluster::ClusterPut;
 
+use crate::app::cluster::server_config;
 use crate::app::cluster::{self, ClusterPreview};
-use crate::app::server_config;
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::Local;

@@ -10,7 +10,7 @@ use shared_api::volumes::VolumePartPost;
 use super::Target;
 use crate::api::images::save;
 use crate::api::instances::send_backup;
-use crate::app::instances::Upload;
+use crate::app::data::backups::Upload;
 use crate::app::volumes::{self, Subject};
 use crate::context::Context;
 use crate::error::Result;

@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 use shared_api::events::Kind;
 
 use super::{SOCKET, Server, TestResponse, loopback, remote, server};
-use crate::app::{cluster, server_config};
+use crate::app::cluster::{self, server_config};
 use crate::db::sql;
 use crate::events::Filter;
 use crate::idempotency::runs;
-use crate::limits;
 use crate::listen::Peer;
 use crate::tls::KeyPair;
+use base::limits;
 
 /// Sends a request such as `POST /1.0/profiles {"name":"p1"}` with a key, and with `If-Match` unless `tag` is empty.
 async fn keyed(server: &Server, peer: &Peer, key: &str, request: &str, tag: &str) -> TestResponse {
@@ -203,7 +203,7 @@ async fn repeated_request_joins_the_running_one() {
     for response in [first, second] {
         assert_eq!(response.await.unwrap().unwrap().status(), 200);
     }
-    server.ctx.events.lifecycle("last", "/1.0", &crate::caller::Caller::Socket { uid: 0 }, None);
+    server.ctx.events.lifecycle("last", "/1.0", &crate::access::Caller::Socket { uid: 0 }, None);
     let mut answers = Vec::new();
     while answers.last().is_none_or(|action: &String| action != "last") {
         let event = serde_json::to_value(&*events.next().await.unwrap()).unwrap();

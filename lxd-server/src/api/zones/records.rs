@@ -5,8 +5,8 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::zones::{NetworkZoneRecord, NetworkZoneRecordPut, NetworkZoneRecordsPost};
 
-use crate::app::projects;
-use crate::app::zones::records::{self, Patch};
+use crate::app::model::projects;
+use crate::app::networks::zones::records::{self, Patch};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::authentication::{Admin, Trusted};

@@ -1,13 +1,13 @@
 //! Backups of the cluster: for clients, and daily copies on each member. They contain private keys, so only root can read
 //! the files.
 
-use crate::caller::Caller;
-use crate::clock;
+use crate::access::Caller;
 use crate::context::Context;
 use crate::db::backup::{self, Manifest};
 use crate::error::{ErrorContext, Kind, Result};
-use crate::host::path::Directory;
 use crate::release;
+use base::clock;
+use host::path::Directory;
 use jiff::tz::TimeZone;
 use shared_api::paths;
 use std::fs::{self, File};
@@ -25,7 +25,7 @@ const RETRY: Duration = Duration::from_secs(60);
 
 /// Returns a new backup. Its file has no name, so nothing is left when it is closed.
 pub async fn back_up(ctx: &Context, caller: &Caller) -> Result<File> {
-    super::require_clustered(ctx)?;
+    crate::app::model::member::require_clustered(ctx)?;
     // The daemon empties this directory when it starts.
     let directory = ctx.dir.join("backups/.new");
     fs::create_dir_all(&directory).context("create a directory for the backup")?;
@@ -65,7 +65,7 @@ pub(super) fn delete_daily_backups(ctx: &Context) {
 }
 
 async fn back_up_today(ctx: &Context) -> Result<()> {
-    if !super::is_clustered(ctx) {
+    if !crate::app::model::member::is_clustered(ctx) {
         return Ok(());
     }
     let directory = daily(ctx);

@@ -2,9 +2,9 @@
 //! it observes, so the logs of any member explain an outage.
 
 use super::listing;
-use crate::clock;
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
+use base::clock;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ pub async fn log_changes(ctx: Context) {
 
 async fn observe(ctx: &Context) -> View {
     let mut view = View::default();
-    if !super::is_clustered(ctx) {
+    if !crate::app::model::member::is_clustered(ctx) {
         return view;
     }
     let members = ctx.db.read_local(members::list).await.unwrap_or_default();

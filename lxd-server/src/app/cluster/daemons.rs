@@ -4,7 +4,8 @@ use crate::context::Context;
 use crate::db::tables::members::{self, Member};
 use crate::error::Result;
 use crate::peers::lookup;
-use crate::{clock, release};
+use crate::release;
+use base::clock;
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -49,7 +50,7 @@ pub async fn is_upgrade_due(ctx: &Context) -> Result<bool> {
 
 /// Returns the release of each member, and whether it has to be upgraded.
 pub async fn upgrade_status(ctx: &Context) -> Result<Upgrade> {
-    super::require_clustered(ctx)?;
+    crate::app::model::member::require_clustered(ctx)?;
     compare(ctx, ctx.db.read(|tx| Ok((members::list(tx)?, members::schemas(tx)?))).await?).await
 }
 

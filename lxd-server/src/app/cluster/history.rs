@@ -26,7 +26,7 @@ pub struct Selection<'a> {
 
 /// Returns the changes of all members that respond. It needs no quorum.
 pub async fn of_cluster(ctx: &Context, selection: Selection<'_>) -> Result<History> {
-    super::require_clustered(ctx)?;
+    crate::app::model::member::require_clustered(ctx)?;
     let mut changes = own(ctx, selection).await?;
     let mut missing = ctx.db.read_local(members::list).await?;
     missing.retain(|member| member.id != ctx.node.id() && member.state != State::Joining);

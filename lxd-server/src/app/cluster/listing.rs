@@ -1,14 +1,16 @@
 //! Lists the members of the cluster and the configuration keys that a joining server has to choose.
 
-use crate::app::everywhere::{Networks, ObjectKind, Pools};
-use crate::clock;
+use crate::app::everywhere::ObjectKind;
+use crate::app::networks::Networks;
+use crate::app::pools::Pools;
 use crate::context::Context;
 use crate::db::sql::RaftNode;
 use crate::db::tables::deletions;
 use crate::db::tables::members::{self, State};
 use crate::db::tables::objects::{NETWORKS, POOLS};
 use crate::error::{Error, Result};
-use crate::host::facts;
+use base::clock;
+use host::facts;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use replicated_sqlite::Status;
@@ -23,10 +25,10 @@ const OPERATIONAL: &str = "Fully operational";
 
 /// Returns this member's view of the cluster. On a standalone server, `enabled` is false.
 pub async fn overview(ctx: &Context) -> Result<Cluster> {
-    if !super::is_clustered(ctx) {
+    if !crate::app::model::member::is_clustered(ctx) {
         return Ok(Cluster::default());
     }
-    let server_name = super::own(ctx).await?.name;
+    let server_name = crate::app::model::member::own(ctx).await?.name;
     let keys = ctx.db.read(|tx| {
         let mut keys = Pools::RULES.member_config(tx)?;
         keys.extend(Networks::RULES.member_config(tx)?);
@@ -37,7 +39,7 @@ pub async fn overview(ctx: &Context) -> Result<Cluster> {
 
 /// Returns all members, sorted by name.
 pub async fn members(ctx: &Context) -> Result<Vec<Member>> {
-    super::require_clustered(ctx)?;
+    crate::app::model::member::require_clustered(ctx)?;
     let read = ctx.db.read(|tx| {
         let missed =
             [deletions::members(tx)?, POOLS.missing_parts(tx)?, NETWORKS.missing_parts(tx)?];
@@ -66,7 +68,7 @@ pub async fn member(ctx: &Context, name: &str) -> Result<Member> {
 /// Returns the members of the replicated database, sorted by ID. As in LXD, a standalone server has
 /// none.
 pub async fn raft_nodes(ctx: &Context) -> Result<Vec<RaftNode>> {
-    if !super::is_clustered(ctx) {
+    if !crate::app::model::member::is_clustered(ctx) {
         return Ok(Vec::new());
     }
     let members = ctx.db.read_local(members::list).await?;

@@ -7,8 +7,10 @@ pub mod history;
 pub mod leader;
 mod listing;
 mod membership;
+pub mod server_config;
 mod state;
 mod this_server;
+pub mod trust;
 mod wire;
 
 pub use backup::{back_up, keep_daily_backups};
@@ -44,33 +46,14 @@ pub use this_server::leave::{LeaveCluster, leave_now, watch_for_removal};
 pub use this_server::recovery::recover_stopped_replica;
 pub use this_server::rejoin::{readmit, rejoin};
 pub use this_server::replica::{RemoveReplica, remove_unused_replicas};
-pub use this_server::witness::{check_witness, is_witness, join_as_witness, reject_witness};
+pub use this_server::witness::{check_witness, join_as_witness};
 pub use wire::{
     Accept, Accepted, MemberAddress, Preflight, PreflightReport, Reach, Rejoin, Removal,
 };
 
 use crate::context::Context;
-use crate::db::tables::members;
-use crate::error::{Error, Result};
-
-/// Returns this server's row in the member table. Its name is `none` if the server is standalone.
-pub async fn own(ctx: &Context) -> Result<members::Member> {
-    let id = ctx.node.id();
-    let own = ctx.db.read_local(|tx| members::get(tx, id)).await?;
-    own.ok_or_else(|| Error::internal("This server is no longer a member of its cluster"))
-}
 
 /// Returns the age of this server's data, which is compared before a recovery.
 pub fn log_end(ctx: &Context) -> LogEnd {
     ctx.db.replica().log_end()
-}
-
-/// Returns whether this server is a member of a cluster.
-pub fn is_clustered(ctx: &Context) -> bool {
-    ctx.node.is_clustered()
-}
-
-/// Returns an error if this server is standalone.
-pub fn require_clustered(ctx: &Context) -> Result<()> {
-    if is_clustered(ctx) { Ok(()) } else { Err(Error::invalid("Server is not clustered")) }
 }

@@ -1,14 +1,13 @@
 //! The state of this member and its host, for operators and for `lxc cluster doctor`.
 
 use super::this_server::replica::database_dir;
-use crate::app::environment;
-use crate::app::everywhere::pools;
-use crate::clock;
+use crate::app::{environment, pools};
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
 use crate::error::{ErrorContext, Result};
-use crate::host::{disk, facts};
 use crate::release;
+use base::clock;
+use host::{disk, facts};
 use shared_api::cluster::{Health, MemberState};
 use shared_api::resources::Memory;
 use shared_api::storage::Usage;
@@ -16,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// Returns the state of this member, which needs no quorum.
 pub async fn state(ctx: &Context) -> Result<MemberState> {
-    super::require_clustered(ctx)?;
+    crate::app::model::member::require_clustered(ctx)?;
     let mut storage_pools = BTreeMap::new();
     for pool in pools::all_on_host(ctx).await? {
         // A pool that is not available is reported by a warning.

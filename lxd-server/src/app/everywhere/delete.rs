@@ -1,15 +1,15 @@
 //! Deletion of objects, first on all hosts and then in the database.
 
 use super::kind::{HostObject, ObjectKind, Rules, exists_on};
-use crate::app::profiles::{self, Users};
+use crate::app::model::users::{self, Users};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::deletions;
 use crate::db::tables::objects::{Object, State};
 use crate::error::{ErrorContext, Result};
-use crate::failpoint::reached;
 use crate::jobs::{StoredAction, Undo};
 use crate::peers::notify::{self, Notice};
+use base::failpoint::reached;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::marker::PhantomData;
@@ -185,7 +185,7 @@ impl<K: ObjectKind> Undo for Delete<K> {
 /// Checks that an object can be deleted, and prevents further use of it.
 fn begin(tx: &mut Tx<'_>, rules: &Rules, name: &str, users: &Users) -> Result<Object> {
     let object = rules.find(tx, name)?;
-    profiles::check_unused(&format!("The {}", rules.noun), name, users)?;
+    users::check_unused(&format!("The {}", rules.noun), name, users)?;
     rules.tables.set_state(tx, object.id, State::Deleting)?;
     Ok(object)
 }
@@ -207,7 +207,8 @@ pub(super) fn end<K: ObjectKind>(tx: &mut Tx<'_>, id: i64) -> Result<()> {
 mod tests {
     use super::*;
     use crate::app::everywhere::tests::{RULES, stored};
-    use crate::app::everywhere::{Networks, Pools};
+    use crate::app::networks::Networks;
+    use crate::app::pools::Pools;
     use serde_json::json;
     use shared_api::config::Map;
 

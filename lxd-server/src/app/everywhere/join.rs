@@ -242,7 +242,7 @@ impl Rules {
     }
 
     /// Returns the error for an object that cannot be created on a joining server.
-    pub(super) fn not_created(&self, name: &str, error: Error) -> Error {
+    pub(in crate::app) fn not_created(&self, name: &str, error: Error) -> Error {
         error.prefix(format_args!("Failed to create {} \"{name}\"", self.noun))
     }
 

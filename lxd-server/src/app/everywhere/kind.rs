@@ -3,7 +3,7 @@
 use super::create::Requested;
 use super::update::Update;
 use super::view::View;
-use crate::app::profiles::{self, Users};
+use crate::app::model::users::{self, Users};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::{Object, State, Tables};
@@ -139,7 +139,7 @@ impl HostObject {
     }
 }
 
-pub(super) fn is_bridge(kind: &str) -> bool {
+pub(in crate::app) fn is_bridge(kind: &str) -> bool {
     kind == "bridge"
 }
 
@@ -180,7 +180,7 @@ impl Rules {
 
     /// Returns the URLs of the users of each object.
     pub fn users(&self, tx: &mut Tx<'_>) -> Result<Users> {
-        Ok(profiles::users((self.references)(tx)?))
+        Ok(users::users((self.references)(tx)?))
     }
 
     /// Returns the URL by which warnings refer to an object.
@@ -224,20 +224,6 @@ impl Rules {
 }
 
 /// Returns whether an object exists on a member.
-pub(super) fn exists_on(object: &Object, node: u64) -> bool {
+pub(in crate::app) fn exists_on(object: &Object, node: u64) -> bool {
     object.part(node).is_some_and(|part| part.state == State::Created)
-}
-
-/// Converts an error of the host, with all causes in its text as in LXD. An error without a cause is a conflict with
-/// the host's state, such as a device that is in use.
-pub fn host_error(error: &dyn std::error::Error) -> Error {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    let kind = if error.source().is_some() { Kind::Internal } else { Kind::Invalid };
-    Error::new(kind, text)
 }

@@ -3,27 +3,19 @@
 //! The database is changed before the hosts. After a crash, the members therefore complete a change. After a failed
 //! creation or deletion, the object is errored, and can be created again or deleted.
 
-mod create;
+pub mod create;
 mod delete;
 mod join;
-mod kind;
-pub mod networks;
-pub mod pools;
-mod reconcile;
-mod rename;
-mod traffic;
-mod tunnel;
-mod update;
-mod view;
+pub mod kind;
+pub mod reconcile;
+pub mod update;
+pub mod view;
 
 pub use create::{EndCreation, check, create, define};
 pub use delete::{Delete, delete, delete_actions, remove, require_empty};
 pub use join::{conflicts, deleted_by_join, prepare_join};
-pub use kind::{ObjectKind, host_error};
-pub use networks::Networks;
-pub use pools::Pools;
+pub use kind::ObjectKind;
 pub use reconcile::{apply_everywhere, apply_to_host, reconcile_loop, start_all};
-pub use rename::{RenameNetwork, rename_network};
 pub use update::{Patch, Update, update};
 pub use view::{get, list};
 

@@ -179,7 +179,7 @@ async fn delete_recorded<K: ObjectKind>(ctx: &Context) -> Result<()> {
 
 /// Reads the objects from this member's replica, which needs no quorum. Returns none if this server is a witness
 /// or was removed from its cluster.
-pub(super) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> {
+pub(in crate::app) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> {
     let node = ctx.node.id();
     let read = ctx.db.read_local(|tx| match members::get(tx, node)? {
         Some(own) if !own.witness => K::RULES.tables.list(tx),

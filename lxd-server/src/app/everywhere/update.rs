@@ -8,9 +8,9 @@ use crate::db::Tx;
 use crate::db::tables::members::without_witnesses;
 use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
 use crate::peers::lookup;
 use crate::peers::notify::{self, Notice};
+use base::failpoint::reached;
 use serde::{Deserialize, Serialize};
 use shared_api::config::{self, Map};
 

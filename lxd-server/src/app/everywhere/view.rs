@@ -1,8 +1,8 @@
 //! Objects as clients see them.
 
 use super::kind::{ObjectKind, Rules};
-use crate::app::cluster;
-use crate::app::warnings::unavailable;
+use crate::app::model::member;
+use crate::app::model::problems::unavailable;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::{Object, State};
@@ -81,7 +81,7 @@ pub enum View {
 impl View {
     /// Returns the view for requests without `target`. On a standalone server, it is the view of its only member.
     pub fn of(ctx: &Context) -> Self {
-        if cluster::is_clustered(ctx) { Self::Cluster } else { Self::Member(ctx.node.id()) }
+        if member::is_clustered(ctx) { Self::Cluster } else { Self::Member(ctx.node.id()) }
     }
 
     /// Returns the view of the member that a request names, or this one by default.

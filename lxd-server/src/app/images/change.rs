@@ -1,14 +1,15 @@
 //! Changing and deleting images.
 
 use super::{directory, find, home, lock, task, url};
-use crate::app::everywhere::{host_error, pools};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::model::errors::host_error;
+use crate::app::pools;
 use crate::context::Context;
 use crate::db::tables::images::{self, Image as Row};
 use crate::error::{Error, ErrorContext, Result};
-use crate::host::path::Directory;
-use crate::host::storage::volumes;
 use crate::peers::notify::{self, Notice};
+use host::path::Directory;
+use host::storage::volumes;
 use jiff::Timestamp;
 use serde::Deserialize;
 use shared_api::config::{self, Map};

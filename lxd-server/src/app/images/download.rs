@@ -3,14 +3,14 @@
 use super::import::{Upload, import};
 use super::remote::{Server, from_server};
 use super::{Alias, Files, find, home, new_files, task, url};
-use crate::app::everywhere::host_error;
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::model::errors::host_error;
 use crate::context::Context;
 use crate::db::new_id;
 use crate::db::tables::images;
 use crate::error::{Error, Result};
-use crate::host::image::download::{Client, Progress as Download};
 use crate::operations::{Metadata, Progress};
+use host::image::download::{Client, Progress as Download};
 use sha2::Sha256;
 use shared_api::images::{ImagePut, ImagesPost};
 use shared_api::operations::Operation;

@@ -4,17 +4,17 @@
 //! has delivered the same data.
 
 use super::{directory, files, home, lock};
-use crate::app::cluster;
-use crate::app::everywhere::host_error;
+use crate::app::model::errors::host_error;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::images::{self, Image};
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::host::image::download::{self, Client, Progress};
-use crate::host::image::{Files, simplestreams};
-use crate::host::path::Directory;
 use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
+use host::image::download::{self, Client, Progress};
+use host::image::{Files, simplestreams};
+use host::path::Directory;
 use sha2::{Digest, Sha256};
 use shared_api::paths;
 use std::collections::BTreeSet;
@@ -56,7 +56,7 @@ pub async fn fetch(
     offer: Option<&Offer<'_>>,
     mut progress: impl FnMut(Progress) + Send,
 ) -> Result<()> {
-    cluster::reject_witness(ctx).await?;
+    member::reject_witness(ctx).await?;
     let mut locked = ctx.jobs.lock([lock(fingerprint)]).await;
     let (node, mut unverified) = (ctx.node.id(), offer);
     loop {

@@ -1,15 +1,15 @@
 //! Images that clients upload.
 
 use super::{fetch, home, lock, task, url, view};
-use crate::app::everywhere::host_error;
-use crate::caller::Caller;
-use crate::clock;
+use crate::access::Caller;
+use crate::app::model::errors::host_error;
 use crate::context::Context;
 use crate::db::new_id;
 use crate::db::tables::images::{self, Alias, Image};
 use crate::error::{Error, Result};
-use crate::host::image::{self, Files};
 use crate::operations::{Metadata, Progress};
+use base::clock;
+use host::image::{self, Files};
 use jiff::Timestamp;
 use shared_api::config::Map;
 use shared_api::operations::Operation;

@@ -3,13 +3,13 @@
 use super::change::{discard, is_older};
 use super::remote::{Server, newest};
 use super::{find, home, task};
-use crate::caller::Caller;
-use crate::clock;
+use crate::access::Caller;
 use crate::context::Context;
 use crate::db::tables::images::{self, Image};
 use crate::db::tables::{config, projects};
 use crate::error::{Error, Result};
 use crate::operations::Progress;
+use base::clock;
 use jiff::{Timestamp, ToSpan};
 use shared_api::config::{Map, is_true, server};
 use shared_api::operations::Operation;

@@ -27,16 +27,16 @@ pub use replicate::replicate;
 pub use view::{get, list};
 
 pub use crate::db::tables::images::Alias;
-pub use crate::host::image::{Files, extension};
+pub use host::image::{Files, extension};
 
-use crate::app::projects;
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::tables;
 use crate::db::{Database, Tx};
 use crate::error::Result;
-use crate::host::path::Directory;
 use crate::jobs::Object;
 use crate::operations::NewOperation;
+use host::path::Directory;
 use shared_api::config::project::IMAGES;
 use shared_api::paths;
 use std::path::PathBuf;

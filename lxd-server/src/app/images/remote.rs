@@ -2,15 +2,15 @@
 
 use super::fetch::Offer;
 use super::{fetch, home, view};
-use crate::app::everywhere::host_error;
-use crate::clock;
+use crate::app::model::errors::host_error;
 use crate::context::Context;
 use crate::db::new_id;
 use crate::db::tables::images::{self, Image, Source};
 use crate::error::{Error, Kind, Result};
-use crate::host::facts;
-use crate::host::image::download::{Client, Progress};
-use crate::host::image::simplestreams;
+use base::clock;
+use host::facts;
+use host::image::download::{Client, Progress};
+use host::image::simplestreams;
 
 /// An image of a server.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use super::{find, home};
 use crate::db::tables::images::{self, Image};
 use crate::db::{Database, Tx};
 use crate::error::{Error, Result};
-use crate::host::facts;
+use host::facts;
 use jiff::Timestamp;
 use shared_api::images::{Image as View, ImageAlias, ImageSource};
 use shared_api::instances::NEVER;

@@ -1,15 +1,15 @@
 //! Addresses of the network interfaces of instances.
 
-use super::expand::{self, Expanded};
 use super::{change, identities};
-use crate::app::addresses::choose;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::networks::addresses::choose;
 use crate::context::Context;
 use crate::db::tables::addresses::{self, Owner};
 use crate::db::tables::objects::NETWORKS;
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
-use crate::host::network::address_ranges;
 use base::id::InstanceId;
+use host::network::address_ranges;
 use sha2::{Digest, Sha256};
 use shared_api::config::nic::bridge;
 use shared_api::config::{Devices, Map, device, is_true};

@@ -1,16 +1,16 @@
 //! The checks of values that a request sets in an instance or a profile. Values that are already stored are not checked
 //! again, so they block neither other changes nor their repair.
 
-use super::expand::{self, Expanded};
-use crate::app::profiles::{check_privileges, check_values};
-use crate::app::projects::{self, Policy};
-use crate::caller::Caller;
+use super::values::{check_privileges, check_values};
+use crate::access::Caller;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::policy::Policy;
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::profiles;
 use crate::db::tables::snapshots::{Saved, Snapshot};
 use crate::error::{Error, Result};
-use crate::host;
 use base::id::InstanceId;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::restrictions::Subject;

@@ -1,27 +1,25 @@
 //! Applies configuration and devices to running containers: when an instance or one of its profiles changes, and when the
 //! daemon starts, because it may have been killed during a change.
 
-use super::expand::{self, Expanded};
-use super::{
-    addresses, admission, available_pool, create, lock, on_host, parents, root_size, volume,
-};
-use crate::app::everywhere::host_error;
-use crate::app::profiles::{self, Changed};
-use crate::app::projects;
+use super::{addresses, admission, available_pool, create, on_host, parents};
+use crate::access::Caller;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, Expanded, root_size};
+use crate::app::model::locks::instance_lock;
+use crate::app::model::names::instance_volume;
+use crate::app::model::projects;
 use crate::app::volumes::attach;
-use crate::caller::Caller;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::objects::NETWORKS;
 use crate::db::tables::references;
 use crate::error::{Error, Result};
-use crate::host::instance::host_names;
-use crate::host::network::InstanceRules;
-use crate::host::storage::volumes;
-use crate::host::{self, instance, network};
 use crate::peers::notify::{self, Notice};
 use base::id::InstanceId;
+use host::instance::{self, host_names};
+use host::network::{self, InstanceRules};
+use host::storage::volumes;
 use shared_api::config::Devices;
 use shared_api::config::nic::bridge;
 use shared_api::config::usable::{self, Changes};
@@ -38,7 +36,7 @@ pub(super) async fn apply(ctx: &Context, id: InstanceId, former: Option<&Expande
     let size = root_size(&found.devices);
     if former.is_none_or(|former| root_size(&former.devices) != size) {
         let pool = available_pool(ctx, &found).await?;
-        let volume = volume(&found.row.project, &found.row.name);
+        let volume = instance_volume(&found.row.project, &found.row.name);
         let resized = volumes::set_volume_size(&pool, &volume, size).await;
         resized.map_err(|error| host_error(&error))?;
     }
@@ -85,23 +83,8 @@ pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     Ok(())
 }
 
-/// Applies a changed profile to the running instances that use it, on all members. A member that is offline does so when
-/// it starts. If an instance cannot apply it, the former profile is restored.
-pub async fn apply_profile(ctx: &Context, name: &str, changed: &Changed) -> Result<()> {
-    if let Some(ended) = ctx.db.finished_result() {
-        return ended;
-    }
-    let Err(error) =
-        apply_profile_everywhere(ctx, &changed.project, name, &changed.changes()).await
-    else {
-        return Ok(());
-    };
-    let restored = profiles::restore(&ctx.db, changed, error).await;
-    apply_profile_everywhere(ctx, &changed.project, name, &Changes::default()).await?;
-    restored
-}
-
-async fn apply_profile_everywhere(
+/// Applies the changes of a profile to the running instances of all members that use it.
+pub async fn apply_profile_everywhere(
     ctx: &Context,
     project: &str,
     name: &str,
@@ -128,7 +111,7 @@ pub async fn apply_network(ctx: &Context, name: &str) {
     let found = used.await.unwrap_or_default();
     let is_on = |found: &Expanded| found.devices.values().any(|nic| bridge(nic) == Some(name));
     for Expanded { row, .. } in found.into_iter().filter(is_on) {
-        let _locked = ctx.jobs.lock([lock(row.id)]).await;
+        let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
         if let Err(error) = apply(ctx, row.id, None).await {
             let (instance, reason) = (row.name, error.chain());
             tracing::warn!(
@@ -152,7 +135,7 @@ pub async fn apply_profile_here(
 
 async fn apply_here(ctx: &Context, users: &[Instance], changes: &Changes) -> Result<()> {
     for row in users.iter().filter(|row| row.node == ctx.node.id()) {
-        let _locked = ctx.jobs.lock([lock(row.id)]).await;
+        let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
         let applied = async {
             admission::check_inherited(ctx, row.id, changes).await?;
             apply(ctx, row.id, None).await

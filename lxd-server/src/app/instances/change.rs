@@ -1,16 +1,17 @@
 //! Changing instances.
 
-use super::expand::{self, Expanded};
 use super::list::{show, writable};
-use super::{addresses, admission, apply, identities, lock_here, snapshots, task, url};
-use crate::app::profiles::Place;
-use crate::app::projects::{self, Policy};
-use crate::caller::Caller;
+use super::{addresses, admission, apply, identities, lock_here, snapshots, task};
+use crate::access::Caller;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::names::instance_url;
+use crate::app::model::policy::Policy;
+use crate::app::model::projects::{self, Place};
 use crate::context::Context;
 use crate::db::tables::{instances, profiles};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
+use base::failpoint::reached;
 use serde::Deserialize;
 use shared_api::config::usable::{self, Changes};
 use shared_api::config::{self, Devices, Map};
@@ -96,7 +97,7 @@ async fn change(
         apply::apply(ctx, former.row.id, None).await?;
         return restored;
     }
-    let source = url(place.project, name);
+    let source = instance_url(place.project, name);
     ctx.events.lifecycle_in(place.project, "instance-updated", source, place.who, None);
     Ok(())
 }

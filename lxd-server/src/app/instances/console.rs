@@ -1,13 +1,14 @@
 //! Consoles of instances.
 
 use super::streams::{self, obey, receive, send};
-use super::{expand, task};
+use super::task;
+use crate::app::model::expand;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
-use crate::host::instance::{self, Container, Streams};
 use crate::operations::Metadata;
 use crate::operations::sockets::Socket;
 use base::id::InstanceId;
+use host::instance::{self, Container, Streams};
 use serde_json::Value;
 use shared_api::instances::InstanceConsolePost;
 use shared_api::operations::Operation;

@@ -1,18 +1,18 @@
 //! Copies of instances and snapshots, also of those of other members and in other pools.
 
-use super::expand::{self, Expanded};
-use super::transfer::{Fetch, Purpose};
-use super::{lock, parts};
-use crate::app::profiles::Place;
+use crate::app::data::transfer::{Fetch, Purpose, parts};
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::locks::instance_lock;
+use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::db::tables::snapshots::{self as table, Snapshot};
 use crate::error::{Error, Result};
-use crate::host::storage::Pool;
-use crate::host::storage::volumes::Claim;
 use crate::jobs::Locked;
 use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
 use base::id::{InstanceId, SnapshotId};
+use host::storage::Pool;
+use host::storage::volumes::Claim;
 use shared_api::instances::InstanceSource;
 
 /// The instance or snapshot that a client wants to copy.
@@ -85,7 +85,8 @@ impl Wanted {
             true => None,
             false => lookup::by_id(ctx, found.row.node).await?,
         };
-        let both = [owner.is_none().then(|| lock(id)), self.refresh.then(|| lock(copy))];
+        let both =
+            [owner.is_none().then(|| instance_lock(id)), self.refresh.then(|| instance_lock(copy))];
         let locked = ctx.jobs.lock(both.into_iter().flatten()).await;
         let read = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, table::of_instance(tx, id)?)));
         let (instance, mut snapshots) = read.await?;

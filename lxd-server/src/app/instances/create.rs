@@ -1,19 +1,21 @@
 //! Creating instances.
 
 use super::backups::Restored;
-use super::claims::{self, User};
 use super::delete::ReleaseInstance;
-use super::{
-    addresses, admission, copy, expand, identities, lock, mounted_pool, name_lock, no_pool, parts,
-    project_limits, refresh, root_size, task, url, volume,
-};
-use crate::app::everywhere::{host_error, pools};
+use super::{addresses, admission, copy, identities, refresh, task, values};
+use crate::access::Caller;
+use crate::app::data::claims::{self, User};
+use crate::app::data::transfer::parts;
 use crate::app::images::{self, Selector, Server};
-use crate::app::profiles::{self, Place};
-use crate::app::projects::{self, Policy};
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, root_size};
+use crate::app::model::locks::{instance_lock, name_lock};
+use crate::app::model::names::{instance_url, instance_volume};
+use crate::app::model::policy::Policy;
+use crate::app::model::project_limits;
+use crate::app::model::projects::{self, Place};
+use crate::app::pools::{self, mounted_pool, no_pool};
 use crate::app::volumes::check_attached;
-use crate::caller::Caller;
-use crate::clock;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self as table, New, State};
@@ -22,15 +24,16 @@ use crate::db::tables::{
     images as image_table, profiles as profile_table, projects as project_table, snapshots,
 };
 use crate::error::{Error, ErrorContext, Result};
-use crate::failpoint::reached;
-use crate::host::facts;
-use crate::host::image::download;
-use crate::host::instance::defer_templates;
-use crate::host::storage::volumes::{self, Claim, Part, Quota};
-use crate::host::storage::{self, Pool};
 use crate::jobs::Object;
 use crate::operations::Progress;
+use base::clock;
+use base::failpoint::reached;
 use base::id::{InstanceId, TemporaryId};
+use host::facts;
+use host::image::download;
+use host::instance::defer_templates;
+use host::storage::volumes::{self, Claim, Part, Quota};
+use host::storage::{self, Pool};
 use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map, device, effect, instance};
@@ -112,7 +115,7 @@ pub async fn create(
     operations.spawn(task, move |progress| async move {
         let origin = source.resolve(&ctx, &draft, &progress).await?;
         build(&ctx, &draft, &origin).await?;
-        let source = url(&draft.project, &draft.name);
+        let source = instance_url(&draft.project, &draft.name);
         ctx.events.lifecycle_in(&draft.project, "instance-created", source, &draft.who, None);
         Ok(())
     })
@@ -126,8 +129,8 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
     };
     let node = ctx.node.id();
     let failed = |error: Error| error.prefix("Failed creating instance record");
-    let volume = volume(&draft.project, &draft.name);
-    let objects = [lock(draft.id), name_lock(&volume)];
+    let volume = instance_volume(&draft.project, &draft.name);
+    let objects = [instance_lock(draft.id), name_lock(&volume)];
     let created = ctx.jobs.run(ctx, "Creating instance", objects, async |job| {
         // Checks the request before anything is recorded, and finds the pool.
         let checked = ctx.db.read(|tx| {
@@ -150,7 +153,7 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         let claim = claims::volume(job, &pool, &volume, User::Instance(draft.id)).await?;
         origin.create_volume(ctx, &pool, &claim, (quota, draft.id.volume().temporary())).await?;
         reached("instance: volume created");
-        let path = super::volume_path(ctx, pool.name.as_str(), &volume);
+        let path = pools::volume_path(ctx, pool.name.as_str(), &volume);
         let event = match origin {
             Origin::Copy(_) => Some("copy"),
             // Its templates were applied, unless it was never started.
@@ -331,7 +334,7 @@ impl Draft {
             admission::check_snapshots(tx, who, (project, name), origin.snapshots())?;
             let own = self.own(tx, None)?;
             let expanded = self.expand(tx, &own)?;
-            profiles::check_privileges(&expanded.0)?;
+            values::check_privileges(&expanded.0)?;
             if !is_backup {
                 admission::check_new(&Policy::of(tx, who, project)?, name, &own, &expanded)?;
             }
@@ -431,7 +434,7 @@ fn check_expanded(
 ) -> Result<Stored> {
     device::validate(devices)
         .map_err(|error| Error::invalid(format_args!("Invalid devices: {error}")))?;
-    profiles::check_networks(tx, devices)?;
+    values::check_networks(tx, devices)?;
     let initialising = |error: Error| error.prefix("Failed initialising instance");
     let (_, root) = device::root(devices)
         .map_err(|error| initialising(Error::invalid(error).prefix("Failed getting root disk")))?;

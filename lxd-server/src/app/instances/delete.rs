@@ -1,18 +1,22 @@
 //! Deleting instances.
 
-use super::{apply, backups, expand};
-use super::{data_lock, lock, lock_named, mounted_pool, task, url, volume};
-use crate::app::everywhere::host_error;
-use crate::caller::Caller;
+use super::{apply, lock_named, task};
+use crate::access::Caller;
+use crate::app::data::backups;
+use crate::app::data::delete::delete_volumes;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand;
+use crate::app::model::locks::{data_lock, instance_lock};
+use crate::app::model::names::{instance_url, instance_volume};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance, State};
 use crate::error::{Error, ErrorContext, Result};
-use crate::failpoint::reached;
-use crate::host::storage::volumes::{self, Volume};
-use crate::host::{instance, network};
 use crate::jobs::{Finish, Job, Outcome, Undo};
-use base::id::{InstanceId, VolumeId};
+use base::failpoint::reached;
+use base::id::InstanceId;
+use host::storage::volumes::Volume;
+use host::{instance, network};
 use serde::{Deserialize, Serialize};
 use shared_api::config::is_true;
 use shared_api::operations::Operation;
@@ -38,7 +42,13 @@ pub async fn delete(ctx: &Context, who: &Caller, project: &str, name: &str) -> R
         }
         delete_locked(&ctx, &found.row).await?;
         let Instance { project, name, .. } = &found.row;
-        ctx.events.lifecycle_in(project, "instance-deleted", url(project, name), &who, None);
+        ctx.events.lifecycle_in(
+            project,
+            "instance-deleted",
+            instance_url(project, name),
+            &who,
+            None,
+        );
         Ok(())
     })
 }
@@ -65,7 +75,7 @@ pub(super) async fn delete_locked(ctx: &Context, row: &Instance) -> Result<()> {
 pub(super) async fn complete(ctx: &Context, row: &Instance) -> Result<()> {
     let release = async |_: &mut Job| ReleaseInstance { id: row.id }.undo(ctx).await;
     ctx.jobs
-        .run(ctx, "Removing instance", [lock(row.id), data_lock(row.id.volume())], release)
+        .run(ctx, "Removing instance", [instance_lock(row.id), data_lock(row.id.volume())], release)
         .await
 }
 
@@ -115,7 +125,7 @@ impl Finish for InstanceData {
 
 impl InstanceData {
     fn of(row: &Instance) -> Self {
-        let volume = volume(&row.project, &row.name);
+        let volume = instance_volume(&row.project, &row.name);
         Self { id: row.id, pool: row.pool.clone(), volume }
     }
 
@@ -144,20 +154,4 @@ pub(super) async fn forget(ctx: &Context, id: InstanceId) -> Result<()> {
     backups::delete_all(ctx, id.volume())?;
     ctx.local.forget_instance(id).await?;
     network::remove_leases(&ctx.dir, id).map_err(|error| host_error(&error))
-}
-
-/// Deletes a volume and its snapshots. The pool may have been deleted with its contents.
-pub(in crate::app) async fn delete_volumes(
-    ctx: &Context,
-    pool: &str,
-    volume: &Volume,
-    id: VolumeId,
-) -> Result<()> {
-    ctx.files.close(id.instance()).await;
-    let Some(pool) = mounted_pool(ctx, pool).await? else { return Ok(()) };
-    let deleted = async {
-        volumes::delete_snapshots(&pool, volume, id.temporary()).await?;
-        volumes::delete_volume(&pool, volume, id.temporary()).await
-    };
-    deleted.await.map_err(|error| host_error(&error))
 }

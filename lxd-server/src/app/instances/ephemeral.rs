@@ -3,13 +3,14 @@
 //! Evacuations, moves, restarts, restores and the shutdown of the host also stop containers. They leave no record here, so
 //! the instance is kept even if it does not start again.
 
-use super::expand::{self, Expanded};
-use super::{delete, url};
-use crate::caller::Caller;
+use super::delete;
+use crate::access::Caller;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::names::instance_url;
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
-use crate::host::instance;
 use base::id::InstanceId;
+use host::instance;
 use shared_api::config::is_true;
 use std::fs;
 use std::io::ErrorKind;
@@ -41,7 +42,8 @@ pub(super) async fn delete_ended(ctx: &Context, id: InstanceId) -> Result<()> {
         return keep(ctx, id);
     }
     delete::delete_locked(ctx, &found.row).await?;
-    let (who, source) = (Caller::Socket { uid: 0 }, url(&found.row.project, &found.row.name));
+    let (who, source) =
+        (Caller::Socket { uid: 0 }, instance_url(&found.row.project, &found.row.name));
     ctx.events.lifecycle_in(&found.row.project, "instance-deleted", source, &who, None);
     Ok(())
 }

@@ -1,13 +1,15 @@
 //! Running programs in instances. A client connects a WebSocket to each stream of the program, and one for control.
 
 use super::streams::{obey, receive, send};
-use super::{expand, logs, streams, task, url};
-use crate::caller::Caller;
+use super::{logs, streams, task};
+use crate::access::Caller;
+use crate::app::model::expand;
+use crate::app::model::names::instance_url;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::host::instance::{self, Command, Exec, Exit, Running, Streams};
 use crate::operations::sockets::Socket;
 use crate::operations::{Metadata, Progress};
+use host::instance::{self, Command, Exec, Exit, Running, Streams};
 use serde_json::{Value, json};
 use shared_api::instances::InstanceExecPost;
 use shared_api::operations::Operation;
@@ -48,7 +50,13 @@ pub async fn exec(
     };
     let task = task("Executing command", project, name);
     let context = Metadata::from_iter([("command".to_owned(), json!(request.command))]);
-    ctx.events.lifecycle_in(project, "instance-exec", url(project, name), who, Some(context));
+    ctx.events.lifecycle_in(
+        project,
+        "instance-exec",
+        instance_url(project, name),
+        who,
+        Some(context),
+    );
     if !request.wait_for_websocket {
         let container = instance::container(&ctx.dir, found.row.id);
         let records = request.record_output.then(|| logs::Recording::new(name));

@@ -1,15 +1,17 @@
 //! Files of instances, running or not.
 
+use super::on_host;
 use super::relocate::place_lock;
-use super::{expand, on_host, url};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::model::expand;
+use crate::app::model::names::instance_url;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::host::instance::{self, FileError, FileTree, Session, Sftp};
-pub use crate::host::instance::{FileInfo, FileKind, FileRequest, NewFile};
 use crate::operations::Metadata;
 use base::id::InstanceId;
 use futures::Stream;
+use host::instance::{self, FileError, FileTree, Session, Sftp};
+pub use host::instance::{FileInfo, FileKind, FileRequest, NewFile};
 use std::io;
 use tokio::io::AsyncRead;
 
@@ -84,7 +86,7 @@ async fn find(ctx: &Context, project: &str, name: &str) -> Result<(InstanceId, F
 
 fn publish(ctx: &Context, who: &Caller, event: &str, (project, name): (&str, &str), path: &str) {
     let context = Metadata::from_iter([("path".to_owned(), path.into())]);
-    ctx.events.lifecycle_in(project, event, url(project, name), who, Some(context));
+    ctx.events.lifecycle_in(project, event, instance_url(project, name), who, Some(context));
 }
 
 /// Returns LXD's text for a refused action.

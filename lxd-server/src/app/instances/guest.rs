@@ -1,16 +1,15 @@
 //! The guest API: programs in an instance learn its configuration and devices through `/dev/lxd/sock`.
 
-use super::expand::{self, Expanded};
 use super::identities::cloud_init_id;
-use crate::app::cluster_events::{self, Listener};
+use crate::app::events::{self, Listener};
 use crate::app::images;
-use crate::clock;
+use crate::app::model::expand::{self, Expanded};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::events::Filter;
-use crate::host::instance;
-use crate::limits;
 use base::id::InstanceId;
+use base::{clock, limits};
+use host::instance;
 use serde_json::{Value, json};
 use shared_api::config::device::get;
 use shared_api::config::{Devices, Map, is_true};
@@ -95,7 +94,7 @@ impl Guest {
     /// Returns the changes of the instance from now on: those of the type `config`, of the type `device`, or all.
     pub async fn changes(&self, ctx: &Context, kinds: Option<Vec<String>>) -> Result<Changes> {
         let filter = Filter { kinds: vec![Kind::Lifecycle], project: None };
-        let events = cluster_events::listen(ctx, filter).await;
+        let events = events::listen(ctx, filter).await;
         let known = self.instance(ctx).await?;
         let (ctx, guest, next) = (ctx.clone(), self.clone(), VecDeque::new());
         Ok(Changes { ctx, guest, kinds, events, known, next })

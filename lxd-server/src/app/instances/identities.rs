@@ -1,13 +1,13 @@
 //! The values that tell instances apart: MAC addresses, names of interfaces on the host, the UUID and the id for cloud-init.
 
-use super::expand::{self, Expanded};
+use crate::app::model::expand::{self, Expanded};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::profiles::{self, Profile};
 use crate::db::tables::{addresses, instances, references};
 use crate::error::{Error, Result};
-use crate::host::instance;
 use base::id::{InstanceId, ProjectId};
+use host::instance;
 use sha2::{Digest, Sha256};
 use shared_api::config::Map;
 use shared_api::instances::identity::{self, Identity, Kind};

@@ -1,14 +1,16 @@
 //! Instances as clients see them: rows of the database with the state that their owners report.
 
-use super::expand::{self, Expanded};
-use super::{backups, snapshots, time};
+use super::snapshots;
+use crate::app::data::backups;
+use crate::app::data::dates::time;
+use crate::app::model::expand::{self, Expanded};
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::Result;
-use crate::host::{facts, instance};
 use crate::peers::lookup;
 use base::id::InstanceId;
 use futures::future::join_all;
+use host::{facts, instance};
 use serde::{Deserialize, Serialize};
 use shared_api::backups::InstanceBackup;
 use shared_api::instances::{

@@ -1,10 +1,10 @@
 //! Logs of instances: that of liblxc, its configuration, and the recorded output of programs.
 
-use super::expand;
+use crate::app::model::expand;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
-use crate::host::instance::{self, Container};
-use crate::host::path::Directory;
+use host::instance::{self, Container};
+use host::path::Directory;
 use serde_json::{Value, json};
 use shared_api::paths;
 use std::fs::File;

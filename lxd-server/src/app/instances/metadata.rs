@@ -1,11 +1,13 @@
 //! The metadata and templates of instances.
 
-use super::{expand, on_host, url};
-use crate::caller::Caller;
+use super::on_host;
+use crate::access::Caller;
+use crate::app::model::expand;
+use crate::app::model::names::instance_url;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
-use crate::host::instance::metadata;
 use crate::operations::Metadata;
+use host::instance::metadata;
 use serde::Deserialize;
 use shared_api::config::{self, Map};
 use shared_api::images::{ImageMetadata, ImageMetadataTemplate};
@@ -167,7 +169,7 @@ impl<'a> Subject<'a> {
 
     fn publish(&self, event: &str, path: Option<&str>) {
         let context = path.map(|path| Metadata::from_iter([("path".to_owned(), path.into())]));
-        let source = url(self.project, self.name);
+        let source = instance_url(self.project, self.name);
         self.ctx.events.lifecycle_in(self.project, event, source, self.who, context);
     }
 }

@@ -1,10 +1,10 @@
 //! Network interfaces on managed networks without a bridge.
 
-use super::expand::Expanded;
+use crate::app::model::expand::Expanded;
 use crate::context::Context;
 use crate::db::tables::objects::NETWORKS;
 use crate::error::Result;
-use crate::host::network::Vlan;
+use host::network::Vlan;
 use shared_api::config::device::get;
 use shared_api::config::{Map, device};
 

@@ -1,18 +1,18 @@
 //! Images of instances and snapshots.
 
-use super::expand::{self, Expanded};
-use super::transfer::{Source, read_volumes};
 use super::{available_pool, lock_here, on_host};
-use crate::app::everywhere::host_error;
+use crate::app::data::transfer::{Source, read_volumes};
 use crate::app::images::{self, Alias, Upload};
-use crate::app::profiles::Place;
-use crate::clock;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::db::tables::{config, snapshots};
 use crate::error::{Error, Result};
-use crate::host::{image, instance};
 use crate::operations::NewOperation;
+use base::clock;
 use base::id::TemporaryId;
+use host::{image, instance};
 use shared_api::backups::Compression;
 use shared_api::config::server;
 use shared_api::images::{ImageMetadata, ImagePut, ImagesPost};

@@ -1,17 +1,19 @@
 //! Bringing a copy of an instance up to date: `lxc copy --refresh`.
 
 use super::copy::Wanted;
-use super::expand;
-use super::replacement::{Replacement, compare};
 use super::snapshots::announce_deletion;
-use super::{admission, available_pool, data_lock, require_name, root_size, task, volume};
-use crate::caller::Caller;
+use super::{admission, available_pool, require_name, task};
+use crate::access::Caller;
+use crate::app::data::replacement::{Replacement, compare};
+use crate::app::model::expand::{self, root_size};
+use crate::app::model::locks::data_lock;
+use crate::app::model::names::instance_volume;
 use crate::context::Context;
 use crate::db::tables::instances::Instance;
 use crate::db::tables::snapshots as table;
 use crate::error::{Error, Result};
-use crate::host::instance;
 use crate::operations::Progress;
+use host::instance;
 use shared_api::operations::Operation;
 
 /// Replaces the files of a stopped instance of this member by those of the original. It gets the snapshots that it lacks, and
@@ -58,7 +60,7 @@ async fn replace(
                 })
                 .await?;
             let (pool, volume) =
-                (available_pool(ctx, &found).await?, volume(&copy.project, &copy.name));
+                (available_pool(ctx, &found).await?, instance_volume(&copy.project, &copy.name));
             let size = root_size(&found.devices);
             let new = Replacement::new(&pool, (&volume, size), &original.snapshots, &outdated)?;
             let claim = new.claim(job, &pool).await?;

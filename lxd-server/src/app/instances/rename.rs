@@ -1,20 +1,21 @@
 //! Renaming instances.
 
-use super::expand;
-use super::{
-    available_pool, claims, data_lock, identities, lock_here, mounted_pool, name_lock, no_pool,
-    task, url, volume, volume_path,
-};
-use crate::app::everywhere::host_error;
-use crate::app::profiles::Place;
+use super::{available_pool, identities, lock_here, task};
+use crate::app::data::claims;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand;
+use crate::app::model::locks::{data_lock, name_lock};
+use crate::app::model::names::{instance_url, instance_volume};
+use crate::app::model::projects::Place;
+use crate::app::pools::{mounted_pool, no_pool, volume_path};
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::failpoint::reached;
-use crate::host::instance;
-use crate::host::storage::volumes::{self, Claim};
 use crate::jobs::{Finish, Outcome};
+use base::failpoint::reached;
 use base::id::InstanceId;
+use host::instance;
+use host::storage::volumes::{self, Claim};
 use serde::{Deserialize, Serialize};
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
@@ -31,7 +32,8 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
     let (ctx, who, operations) = (ctx.clone(), place.who.clone(), ctx.operations.clone());
     operations.spawn(task, move |_| async move {
         let (id, project) = (found.id, &found.project);
-        let names = [&*found.name, new.as_str()].map(|name| name_lock(&volume(project, name)));
+        let names =
+            [&*found.name, new.as_str()].map(|name| name_lock(&instance_volume(project, name)));
         let renamed = ctx.jobs.run(&ctx, "Renaming instance", names, async |job| {
             let (_locked, present) = lock_here(&ctx, id).await?;
             if present.row.name != found.name {
@@ -45,12 +47,12 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
                 .run(&ctx, "Renaming instance", [data_lock(id.volume())], async |_| Ok(()))
                 .await?;
             let (pool, new) = (available_pool(&ctx, &present).await?, new.as_str().to_owned());
-            Claim::volume(&pool, &volume(project, &new)).map_err(claims::error)?;
+            Claim::volume(&pool, &instance_volume(project, &new)).map_err(claims::error)?;
             job.must_finish(RenameInstance { id, old: present.row.name, new }).await
         });
         renamed.await?;
         let context = [("old_name".to_owned(), found.name.clone().into())].into_iter().collect();
-        let source = url(project, new.as_str());
+        let source = instance_url(project, new.as_str());
         ctx.events.lifecycle_in(project, "instance-renamed", source, &who, Some(context));
         Ok(())
     })
@@ -83,7 +85,7 @@ impl Finish for RenameInstance {
         };
         reached("instance: renamed");
         let pool = mounted_pool(ctx, &row.pool).await?.ok_or_else(no_pool)?;
-        let [from, to] = [&old, &new].map(|name| volume(&row.project, name));
+        let [from, to] = [&old, &new].map(|name| instance_volume(&row.project, name));
         if let Err(error) = volumes::rename_volume(&pool, &from, &to).await {
             ctx.db.write_idempotent(|tx| instances::rename(tx, id, &old)).await?;
             return Ok(Outcome::Impossible(host_error(&error)));

@@ -1,18 +1,20 @@
 //! Instances when the daemon starts, and when the host shuts down.
 
-use super::expand::{self, Expanded};
 use super::state::{self, Stop};
-use super::{apply, delete, lock, mounted_pool, recovery, watch};
-use crate::app::cluster;
-use crate::app::everywhere::host_error;
+use super::{apply, delete, recovery, watch};
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::locks::instance_lock;
+use crate::app::model::member;
+use crate::app::pools::mounted_pool;
 use crate::context::Context;
 use crate::db::tables::instances::{self, State};
 use crate::db::tables::members;
 use crate::error::{Error, ErrorContext, Result};
-use crate::host::{instance, network};
 use base::id::InstanceId;
 use futures::StreamExt;
 use futures::stream;
+use host::{instance, network};
 use shared_api::config::{device, is_true};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -76,7 +78,7 @@ pub async fn resume(ctx: &Context) {
 }
 
 async fn is_evacuated(ctx: &Context) -> bool {
-    cluster::own(ctx).await.is_ok_and(|own| own.state == members::State::Evacuated)
+    member::own(ctx).await.is_ok_and(|own| own.state == members::State::Evacuated)
 }
 
 /// Returns whether the pools of all disks of an instance are available.
@@ -110,7 +112,7 @@ async fn start_with_pools(ctx: Context, mut waiting: Vec<Expanded>) {
 
 /// Starts an instance that ran when the host went down, and returns whether it has started. Failures are reported as warnings.
 async fn start(ctx: &Context, one: &Expanded) -> bool {
-    let _locked = ctx.jobs.lock([lock(one.row.id)]).await;
+    let _locked = ctx.jobs.lock([instance_lock(one.row.id)]).await;
     let started = state::start(ctx, one.row.id).await;
     if let Err(error) = &started {
         report(one, error);
@@ -127,13 +129,13 @@ async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
     if shutdown.exists() && container.running().is_some() {
         // Its end would otherwise count as a shutdown from inside.
         tracing::warn!(instance = one.row.name, "Completing an interrupted shutdown");
-        let _locked = ctx.jobs.lock([lock(id)]).await;
+        let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         stop_one(ctx, one).await?;
     }
     if let Some(running) = container.running() {
         watch::watch(ctx, id, running);
         // The daemon may have been killed before it had applied a change.
-        let _locked = ctx.jobs.lock([lock(id)]).await;
+        let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         return apply::apply(ctx, id, None).await.and(Ok(false));
     }
     if shutdown.exists() {

@@ -1,23 +1,25 @@
 //! Starting, stopping and pausing instances.
 
-use super::expand::{self, Expanded};
 use super::relocate::place_lock;
 use super::{
     addresses, apply, available_pool, ephemeral, identities, lock_here, on_host, parents, recovery,
-    snapshots, task, url, watch,
+    snapshots, task, watch,
 };
-use crate::app::everywhere::host_error;
+use crate::access::Caller;
+use crate::app::data::dates;
+use crate::app::data::pause::{blocking, control_error};
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::names::instance_url;
 use crate::app::volumes;
-use crate::caller::Caller;
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::{Error, Kind, Result};
-use crate::host::instance::{self, Container, Running, end_of, host_names};
 use crate::operations::NewOperation;
 use base::id::InstanceId;
+use host::instance::{self, Container, Running, end_of, host_names};
 use shared_api::instances::InstanceStatePut;
 use shared_api::operations::Operation;
-use std::io;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -51,7 +53,7 @@ pub async fn change_all(
         expand::expand_all(tx, rows.into_iter().filter(|row| row.node == node).collect())
     });
     let found = found.await?;
-    let urls = found.iter().map(|one| url(&one.row.project, &one.row.name)).collect();
+    let urls = found.iter().map(|one| instance_url(&one.row.project, &one.row.name)).collect();
     let task = NewOperation {
         description: action.description().to_owned(),
         resources: [("instances".to_owned(), urls)].into(),
@@ -125,7 +127,7 @@ impl Action {
 /// Changes the state of an instance. Some have a snapshot taken when they start.
 async fn run(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) -> Result<()> {
     change(ctx, who, found, action).await?;
-    if matches!(action, Action::Start) && snapshots::schedule(&found.config).at_startup {
+    if matches!(action, Action::Start) && dates::schedule(&found.config).at_startup {
         snapshots::take_scheduled(ctx, found).await;
     }
     Ok(())
@@ -186,7 +188,7 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
         }
     };
     let (project, name) = (&found.row.project, &found.row.name);
-    ctx.events.lifecycle_in(project, event, url(project, name), who, None);
+    ctx.events.lifecycle_in(project, event, instance_url(project, name), who, None);
     Ok(())
 }
 
@@ -196,7 +198,7 @@ pub(super) const ALREADY_RUNNING: &str = "The instance is already running";
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns whether an instance is running, or was when the host went down.
-pub(super) async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
+pub(in crate::app) async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
     let container = instance::container(&ctx.dir, id);
     match container.running() {
         Some(_) => Ok(true),
@@ -206,7 +208,7 @@ pub(super) async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
 }
 
 /// Starts an instance that the caller has locked, with its present configuration.
-pub(super) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
+pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     if instance::container(&ctx.dir, id).running().is_some() {
         return Err(Error::invalid(ALREADY_RUNNING));
     }
@@ -264,7 +266,7 @@ pub(super) async fn stop(ctx: &Context, id: InstanceId, how: Stop) -> Result<()>
 }
 
 /// Stops an instance that the caller has locked, if it runs, because it has to leave this host. It is killed if it does not stop in time.
-pub(super) async fn stop_in_time(ctx: &Context, id: InstanceId) -> Result<()> {
+pub(in crate::app) async fn stop_in_time(ctx: &Context, id: InstanceId) -> Result<()> {
     if stop(ctx, id, Stop::Clean(Some(STOP_TIMEOUT))).await.is_ok() {
         return Ok(());
     }
@@ -302,17 +304,4 @@ pub(super) async fn halt(container: Container, running: &Running, how: Stop) -> 
 
 fn running(container: &Container, otherwise: &str) -> Result<Running> {
     container.running().ok_or_else(|| Error::invalid(otherwise))
-}
-
-/// Runs a call that waits for the kernel.
-pub(super) async fn blocking(
-    container: Container,
-    work: impl FnOnce(&Container) -> io::Result<()> + Send + 'static,
-) -> Result<()> {
-    let done = tokio::task::spawn_blocking(move || work(&container)).await;
-    done.map_err(|_| Error::internal("A task panicked"))?.map_err(control_error)
-}
-
-fn control_error(error: io::Error) -> Error {
-    Error::internal("Failed to control the container").caused_by(error)
 }

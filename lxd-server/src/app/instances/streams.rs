@@ -1,10 +1,10 @@
 //! Streams of programs and consoles as WebSockets of a client.
 
 use crate::error::Error;
-use crate::host::instance::Remote;
 use crate::operations::sockets::{Frame, Socket};
 use futures::stream::BoxStream;
 use futures::{Sink, SinkExt, StreamExt};
+use host::instance::Remote;
 use serde::Deserialize;
 use std::pin::Pin;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

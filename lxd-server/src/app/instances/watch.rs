@@ -2,12 +2,14 @@
 
 use base::id::InstanceId;
 
-use super::{apply, ephemeral, lock, state, url};
-use crate::caller::Caller;
+use super::{apply, ephemeral, state};
+use crate::access::Caller;
+use crate::app::model::locks::instance_lock;
+use crate::app::model::names::instance_url;
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::Result;
-use crate::host::instance::{self, Running, Target, end_of};
+use host::instance::{self, Running, Target, end_of};
 
 /// Watches a running container in the background. Dropping the runtime ends that, and the next daemon watches it again.
 pub(super) fn watch(ctx: &Context, id: InstanceId, running: Running) {
@@ -31,7 +33,7 @@ pub(super) fn watch(ctx: &Context, id: InstanceId, running: Running) {
 /// asked for that.
 pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     // A job that stops, restarts or deletes the instance ends first.
-    let _locked = ctx.jobs.lock([lock(id)]).await;
+    let _locked = ctx.jobs.lock([instance_lock(id)]).await;
     let container = instance::container(&ctx.dir, id);
     if ctx.stop.is_cancelled() || container.running().is_some() {
         return Ok(());
@@ -42,7 +44,7 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
     if ctx.local.is_running(id).await? {
         let publish = |event| {
-            let (who, source) = (Caller::Socket { uid: 0 }, url(&row.project, &row.name));
+            let (who, source) = (Caller::Socket { uid: 0 }, instance_url(&row.project, &row.name));
             ctx.events.lifecycle_in(&row.project, event, source, &who, None);
         };
         publish("instance-shutdown");

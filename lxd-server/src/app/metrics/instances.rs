@@ -3,9 +3,9 @@
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
 use crate::error::{Error, Result};
-use crate::host::facts;
-use crate::host::instance::{self, DiskStatistics, Interface, Statistics};
 use crate::metrics::openmetrics::{Label, Text};
+use host::facts;
+use host::instance::{self, DiskStatistics, Interface, Statistics};
 
 /// The kinds of memory. The last column has the names of the kernel, whose values are added up. They depend on the
 /// version of cgroups.

@@ -2,8 +2,8 @@
 
 mod instances;
 
-use crate::app::cluster;
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::config;
 use crate::db::tables::members::{self, Member, State};
@@ -36,7 +36,7 @@ pub async fn text(ctx: &Context, project: Option<&str>) -> Result<String> {
     requests(ctx, &mut text);
     raft(&mut text, &replica.status(), &members);
     database(&mut text, &replica.metrics());
-    if cluster::is_clustered(ctx) {
+    if member::is_clustered(ctx) {
         online(&mut text, &members);
     }
     usage(&mut text)?;

@@ -6,15 +6,16 @@ mod placement;
 
 pub use placement::{Candidate, Candidates, place_instance};
 
-use crate::app::profiles::Place;
-use crate::app::projects::Policy;
-use crate::app::volumes::Subject;
+use crate::access::Caller;
+use crate::app::model::policy::Policy;
+use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances;
 use crate::error::{Kind, Result};
 use crate::operations;
 use crate::peers::lookup::{self, OtherMember};
+use shared_api::operations::Operation;
 use uuid::Uuid;
 
 /// Returns the member that runs an operation, or `None` if it is this one or no longer exists.
@@ -26,6 +27,13 @@ pub async fn operation_owner(ctx: &Context, id: Uuid) -> Result<Option<OtherMemb
         }
         _ => Ok(None),
     }
+}
+
+/// Returns an operation of this member, unless the caller may not see it.
+pub fn visible_operation(ctx: &Context, id: Uuid, caller: &Caller) -> Option<Operation> {
+    let project = ctx.operations.project(id);
+    let is_visible = project.map_or(caller.is_admin(), |project| caller.may_use(&project));
+    ctx.operations.get(id).ok().filter(|_| is_visible)
 }
 
 /// Returns whether there is an instance with this name.
@@ -60,20 +68,7 @@ pub async fn place_copy(
     }
 }
 
-/// Returns the member with a volume, or `None` if it is this one or the volume does not exist.
-///
-/// # Errors
-/// Several members have a volume of this name.
-pub async fn volume_owner(ctx: &Context, volume: Subject<'_>) -> Result<Option<OtherMember>> {
-    let find = |tx: &mut Tx<'_>| match volume.owner(tx) {
-        // The handler reports what is missing.
-        Err(error) if error.kind == Kind::NotFound => Ok(None),
-        found => found,
-    };
-    other_owner(ctx, find).await
-}
-
-async fn other_owner(
+pub(in crate::app) async fn other_owner(
     ctx: &Context,
     find: impl Fn(&mut Tx<'_>) -> Result<Option<u64>> + Send + Sync,
 ) -> Result<Option<OtherMember>> {

@@ -1,7 +1,7 @@
 //! Chooses the members for new instances and for those that leave their member.
 
-use crate::app::profiles::Place;
-use crate::app::projects::Policy;
+use crate::app::model::policy::Policy;
+use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::db::tables::members::{self, Member, State};

@@ -1,7 +1,8 @@
 //! Tests of the use cases for profiles.
 
 use super::*;
-use crate::db::tables::objects::New;
+use crate::app::projects;
+use crate::db::tables::objects::{NETWORKS, New, State};
 use crate::db::testing;
 
 const ROOT: Place<'_> = Place { project: "default", who: &Caller::Socket { uid: 0 } };

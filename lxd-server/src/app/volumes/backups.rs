@@ -2,23 +2,25 @@
 
 use super::create::{Draft, Origin, announce, build};
 use super::data::block_size;
-use super::list::located;
 use super::snapshots::show;
-use super::{Subject, lock, task};
-use crate::app::everywhere::host_error;
-use crate::app::instances::backups as files;
-use crate::app::instances::snapshots::{check_name, stored};
-use crate::app::instances::{Source, Upload, read_volumes};
-use crate::app::projects;
+use super::{Subject, task};
+use crate::app::data::backups::{self, Upload};
+use crate::app::data::dates::stored;
+use crate::app::data::snapshot_names;
+use crate::app::data::transfer::{Source, read_volumes};
+use crate::app::model::errors::host_error;
+use crate::app::model::locks::volume_lock;
+use crate::app::model::names::located;
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::tables::snapshots::{self as table, SavedVolume, Snapshot};
 use crate::db::tables::volumes::Volume;
 use crate::error::{Error, Result};
-use crate::host::backup::{self, CUSTOM, Contents};
-use crate::host::path::Directory;
-use crate::host::storage::volumes::Part;
 use crate::operations::Metadata;
 use base::id::{SnapshotId, TemporaryId};
+use host::backup::{self, CUSTOM, Contents};
+use host::path::Directory;
+use host::storage::volumes::Part;
 use serde_json::Value;
 use shared_api::backups::{
     Config, Index, InstanceBackup, InstanceBackupsPost, VolumeBackup, VolumeBackupsPost,
@@ -39,7 +41,7 @@ pub async fn list_backups(
     subject: Subject<'_>,
 ) -> Result<Vec<(String, VolumeBackup)>> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
-    let all = files::list(ctx, volume.id)?.into_iter();
+    let all = backups::list(ctx, volume.id)?.into_iter();
     Ok(all.map(|backup| (url(&volume, &backup.name), shown(backup))).collect())
 }
 
@@ -50,7 +52,7 @@ pub async fn get_backup(
     name: &str,
 ) -> Result<(VolumeBackup, PathBuf)> {
     let (volume, backup) = find(ctx, subject, name).await?;
-    Ok((shown(backup), files::directory(ctx, volume.id).entry(name).join("backup")))
+    Ok((shown(backup), backups::directory(ctx, volume.id).entry(name).join("backup")))
 }
 
 /// Creates a backup of a volume of this member.
@@ -62,16 +64,16 @@ pub async fn create_backup(
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
     projects::require_allowed(&ctx.db, subject.project, "backup").await?;
     if !request.name.is_empty() {
-        files::check_name(&request.name)?;
+        backups::check_name(&request.name)?;
     }
-    let compression = files::compression(ctx, &request.compression_algorithm).await?;
+    let compression = backups::compression(ctx, &request.compression_algorithm).await?;
     let request = InstanceBackupsPost {
         name: request.name,
         expires_at: request.expires_at,
         instance_only: request.volume_only,
         ..InstanceBackupsPost::default()
     };
-    let backup = files::reserve(ctx, volume.id, &volume.name, &request)?;
+    let backup = backups::reserve(ctx, volume.id, &volume.name, &request)?;
     let mut task = task("Creating custom volume backup", subject.project);
     task.may_cancel = true;
     // LXD's client reads the name from this URL, although there is nothing at it.
@@ -79,8 +81,9 @@ pub async fn create_backup(
     task.resources.insert("backups".to_owned(), vec![place]);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
     operations.spawn(task, move |progress| async move {
-        files::store(&ctx, volume.id, &backup, async |new| {
-            let _locked = progress.unless_cancelled(ctx.jobs.lock([lock(volume.id)])).await?;
+        backups::store(&ctx, volume.id, &backup, async |new| {
+            let _locked =
+                progress.unless_cancelled(ctx.jobs.lock([volume_lock(volume.id)])).await?;
             let mut taken = ctx.db.read(|tx| table::of_volume(tx, volume.id)).await?;
             taken.retain(|_| !backup.instance_only);
             let names = taken.iter().map(|taken| Some(taken.name.clone()));
@@ -120,13 +123,13 @@ pub async fn rename_backup(
     subject: Subject<'_>,
     (old, new): (&str, &str),
 ) -> Result<Operation> {
-    files::check_name(new)?;
+    backups::check_name(new)?;
     let (volume, backup) = find(ctx, subject, old).await?;
     let task = task("Renaming custom volume backup", subject.project);
     let (ctx, who, new) = (ctx.clone(), subject.who.clone(), new.to_owned());
     ctx.operations.clone().spawn(task, move |_| async move {
         let old = Metadata::from_iter([("old_name".to_owned(), backup.name.clone().into())]);
-        files::rename(&ctx, volume.id, &volume.name, (backup, &new))?;
+        backups::rename(&ctx, volume.id, &volume.name, (backup, &new))?;
         let (event, source) = ("storage-volume-backup-renamed", url(&volume, &new));
         ctx.events.lifecycle_in(&volume.project, event, source, &who, Some(old));
         Ok(())
@@ -139,7 +142,7 @@ pub async fn delete_backup(ctx: &Context, subject: Subject<'_>, name: &str) -> R
     let task = task("Deleting custom volume backup", subject.project);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
     operations.spawn(task, move |_| async move {
-        files::delete(&ctx, &files::directory(&ctx, volume.id).entry(&backup.name))?;
+        backups::delete(&ctx, &backups::directory(&ctx, volume.id).entry(&backup.name))?;
         let (event, source) = ("storage-volume-backup-deleted", url(&volume, &backup.name));
         ctx.events.lifecycle_in(&volume.project, event, source, &who, None);
         Ok(())
@@ -166,7 +169,7 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, upload: Upload) -> Res
     let block_bytes = block_size(&draft.row(ctx.node.id()));
     let (mut parts, mut snapshots) = (Vec::new(), Vec::new());
     for mut taken in described.into_iter().filter(|taken| index.snapshots.contains(&taken.name)) {
-        check_name(&taken.name)?;
+        snapshot_names::check(&taken.name)?;
         let first_id = forget_storage(&mut taken.config);
         parts.push(Part { snapshot: Some(taken.name.clone()), first_id, block_bytes });
         snapshots.push(Snapshot {
@@ -219,7 +222,7 @@ fn index(volume: &Volume, taken: Vec<Snapshot<SavedVolume>>, driver: &str) -> In
 
 async fn find(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<(Volume, InstanceBackup)> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
-    let found = files::list(ctx, volume.id)?.into_iter().find(|backup| backup.name == name);
+    let found = backups::list(ctx, volume.id)?.into_iter().find(|backup| backup.name == name);
     let missing = || Error::not_found("Storage volume backup not found");
     Ok((volume, found.ok_or_else(missing)?))
 }

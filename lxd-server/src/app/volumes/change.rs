@@ -2,17 +2,19 @@
 
 use super::create::{check, check_size};
 use super::data::{RenameVolume, VolumeData, change_size};
-use super::list::{located, show};
+use super::list::show;
 use super::users::require_unused;
-use super::{RENAMED, Subject, check_values, lock, pool, reload, reload_named, snapshots};
-use crate::app::instances::{claims, name_lock};
+use super::{RENAMED, Subject, check_values, pool, reload, reload_named, snapshots};
+use crate::app::data::claims;
+use crate::app::model::locks::{name_lock, volume_lock};
+use crate::app::model::names::located;
 use crate::context::Context;
 use crate::db::tables::instances::State;
 use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
-use crate::host::storage::volumes::{Claim, Volume as HostVolume};
 use crate::operations::Metadata;
+use base::failpoint::reached;
+use host::storage::volumes::{Claim, Volume as HostVolume};
 use serde::Deserialize;
 use shared_api::config::{self, Map, usable};
 use shared_api::name::VolumeName;
@@ -74,7 +76,7 @@ async fn change(
     }
     let text = "Storage volumes of type \"container\" cannot be changed with the storage API";
     let id = subject.custom(ctx, text).await?.id;
-    let changed = ctx.jobs.run(ctx, "Changing storage volume", [lock(id)], async |job| {
+    let changed = ctx.jobs.run(ctx, "Changing storage volume", [volume_lock(id)], async |job| {
         let present = reload(ctx, id).await?;
         unchanged(&show(present.clone(), Vec::new()))?;
         let (mut config, description) = change(&present);
@@ -121,7 +123,7 @@ pub async fn rename_volume(ctx: &Context, subject: Subject<'_>, new: &str) -> Re
 pub(super) async fn rename(ctx: &Context, row: &Volume, new: &str) -> Result<()> {
     let id = row.id;
     let names = [&row.name, new].map(|name| name_lock(&HostVolume::custom(&row.project, name)));
-    let objects = names.into_iter().chain([lock(id)]);
+    let objects = names.into_iter().chain([volume_lock(id)]);
     let renamed = ctx.jobs.run(ctx, "Renaming storage volume", objects, async |job| {
         let old = reload(ctx, id).await?.name;
         if old != row.name {
@@ -144,7 +146,7 @@ pub async fn delete(ctx: &Context, subject: Subject<'_>) -> Result<()> {
     let text = "Storage volumes of type \"container\" cannot be deleted with the storage API";
     let row = subject.custom(ctx, text).await?;
     let id = row.id;
-    let deleted = ctx.jobs.run(ctx, "Deleting storage volume", [lock(id)], async |job| {
+    let deleted = ctx.jobs.run(ctx, "Deleting storage volume", [volume_lock(id)], async |job| {
         reload_named(ctx, &row).await?;
         job.undo(&VolumeData(id)).await?;
         let hide = ctx.db.write_idempotent(|tx| {

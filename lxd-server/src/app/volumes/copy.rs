@@ -2,20 +2,21 @@
 
 use super::create::{Draft, Origin, announce, build};
 use super::users::require_unused;
-use super::{Subject, given_or, lock, one, task};
-use crate::app::instances::moved_backups::{self, Holder};
-use crate::app::instances::{Fetch, Purpose, parts};
+use super::{Subject, given_or, one, task};
+use crate::app::data::moved_backups::{self, Holder};
+use crate::app::data::transfer::{Fetch, Purpose, parts};
+use crate::app::model::locks::volume_lock;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, Result};
-use crate::host::storage::{self, volumes};
 use crate::jobs::Locked;
 use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
 use base::id::{MoveId, SnapshotId, VolumeId};
+use host::storage::{self, volumes};
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 use shared_api::volumes::{CUSTOM, VolumeSource};
@@ -125,7 +126,7 @@ impl Original {
         let VolumeCopy { draft, source, snapshot, has_snapshots, is_move } = copy;
         let locked = match is_move {
             true => None,
-            false => Some(ctx.jobs.lock([lock(source)]).await),
+            false => Some(ctx.jobs.lock([volume_lock(source)]).await),
         };
         let mut found = Self::read(ctx, source, draft.id, progress).await?;
         if let Some(name) = &snapshot

@@ -2,14 +2,17 @@
 
 use super::copy::{self, Original};
 use super::data::{ReleaseVolume, capacity, limit, quota, resize};
-use super::list::located;
-use super::{Subject, home, lock, migration, pool, refresh};
-use crate::app::everywhere::host_error;
-use crate::app::everywhere::pools::require_usable;
-use crate::app::instances::claims::{self, User};
-use crate::app::instances::{self, Upload, name_lock, parts};
-use crate::app::projects::Policy;
-use crate::caller::Caller;
+use super::{Subject, home, migration, pool, refresh};
+use crate::access::Caller;
+use crate::app::data::backups::Upload;
+use crate::app::data::claims::{self, User};
+use crate::app::data::transfer::parts;
+use crate::app::model::errors::host_error;
+use crate::app::model::locks::{name_lock, volume_lock};
+use crate::app::model::names::located;
+use crate::app::model::policy::Policy;
+use crate::app::model::project_limits;
+use crate::app::pools::require_usable;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::State;
@@ -17,11 +20,11 @@ use crate::db::tables::projects;
 use crate::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
-use crate::host::storage::volumes::{self, Claim, Origin as HostOrigin, Part};
-use crate::host::storage::{self, Pool};
 use crate::operations::Metadata;
+use base::failpoint::reached;
 use base::id::VolumeId;
+use host::storage::volumes::{self, Claim, Origin as HostOrigin, Part};
+use host::storage::{self, Pool};
 use serde::{Deserialize, Serialize};
 use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::config::{Map, volume};
@@ -158,7 +161,7 @@ fn is_block(content_type: &str) -> Result<bool> {
 /// Checks the sizes of the volumes in a project after one of them was stored.
 pub(super) fn check_size(tx: &mut Tx<'_>, stored: &Volume) -> Result<()> {
     let project = projects::by_name(tx, &stored.project)?;
-    project.map_or(Ok(()), |project| instances::check_disk(tx, &project))
+    project.map_or(Ok(()), |project| project_limits::check_disk(tx, &project))
 }
 
 /// Creates the row and the files of a volume, or neither.
@@ -169,7 +172,7 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         return Err(Error::invalid("Storage pools of type cephfs do not support block volumes"));
     }
     let pool = pool.with_volume_size(capacity(&row));
-    let objects = [lock(draft.id), name_lock(&row.on_host())];
+    let objects = [volume_lock(draft.id), name_lock(&row.on_host())];
     let created = ctx.jobs.run(ctx, "Creating storage volume", objects, async |job| {
         job.undo(&ReleaseVolume(draft.id)).await?;
         let insert = ctx.db.write_idempotent(|tx| {
@@ -226,7 +229,7 @@ impl Origin {
             }
             Self::Backup { upload, parts, .. } => {
                 let quota =
-                    ctx.db.read(|tx| instances::quota(tx, &row.project, quota(row))).await?;
+                    ctx.db.read(|tx| project_limits::quota(tx, &row.project, quota(row))).await?;
                 let (quota, file) = (quota.of_backup(), upload.path());
                 let restored =
                     volumes::restore_backup(pool, claim, &file, parts, (quota, row.id.temporary()));

@@ -1,17 +1,19 @@
 //! The data of volumes on this host, and the actions of jobs that create, change, rename and delete it.
 
-use super::{lock, pool};
-use crate::app::everywhere::host_error;
-use crate::app::instances::{backups, delete_volumes};
+use super::pool;
+use crate::app::data::backups;
+use crate::app::data::delete::delete_volumes;
+use crate::app::model::errors::host_error;
+use crate::app::model::locks::volume_lock;
 use crate::context::Context;
 use crate::db::tables::instances::State;
 use crate::db::tables::volumes as table;
 use crate::error::{ErrorContext, Kind, Result};
-use crate::failpoint::reached;
-use crate::host::storage;
-use crate::host::storage::volumes::{self, Volume, block};
 use crate::jobs::{Finish, Job, Outcome, Undo};
+use base::failpoint::reached;
 use base::id::VolumeId;
+use host::storage;
+use host::storage::volumes::{self, Volume, block};
 use serde::{Deserialize, Serialize};
 use shared_api::config::device;
 use shared_api::size::Size;
@@ -73,7 +75,7 @@ pub async fn resume(ctx: &Context) {
         let mut deleted = Ok(());
         for volume in all.iter().filter(|volume| volume.state != State::Ready) {
             let release = async |_: &mut Job| ReleaseVolume(volume.id).undo(ctx).await;
-            let released = ctx.jobs.run(ctx, "Removing volume", [lock(volume.id)], release);
+            let released = ctx.jobs.run(ctx, "Removing volume", [volume_lock(volume.id)], release);
             // An unavailable pool must not affect the others.
             deleted = deleted.and(released.await);
         }

@@ -1,23 +1,20 @@
 //! Volumes as clients see them, including those of instances.
 
-use super::users::{User, users, users_of};
 use super::{Subject, home, kind, pool, reload};
-use crate::app::everywhere::host_error;
-use crate::app::projects;
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::model::errors::host_error;
+use crate::app::model::names::located;
+use crate::app::model::volume_users::{User, users, users_of};
 use crate::context::Context;
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self as table, Kind};
 use crate::error::{Error, Result};
-use crate::host::storage::volumes;
+use host::storage::volumes;
 use shared_api::config::device;
 use shared_api::paths;
 use shared_api::size::Size;
 use shared_api::volumes::{CUSTOM, Volume, VolumeState, VolumeStateUsage};
-
-/// The location of objects on a standalone server.
-const STANDALONE: &str = "none";
 
 /// Returns the volumes of a pool and their snapshots, sorted by project, type and name. `project` is `None` for all
 /// projects, and `of_type` for all types.
@@ -89,20 +86,13 @@ pub fn url(pool: &str, volume: &Volume) -> String {
     located(path, &volume.project, &volume.location)
 }
 
-/// Adds the project and the member of a volume to its path.
-pub fn located(path: String, project: &str, member: &str) -> String {
-    let project = Some(("project", project)).filter(|_| project != projects::DEFAULT);
-    let member = Some(("target", member)).filter(|_| member != STANDALONE);
-    paths::with_query(&path, &Vec::from_iter(project.into_iter().chain(member)))
-}
-
 /// Returns a volume as clients see it.
 pub(super) fn show(volume: table::Volume, users: Vec<User>) -> Volume {
     let mut used_by: Vec<String> = users.into_iter().map(|user| user.url).collect();
     let kind = match volume.kind {
         Kind::Custom => CUSTOM,
         Kind::Container => {
-            used_by.push(crate::app::instances::url(&volume.project, &volume.name));
+            used_by.push(crate::app::model::names::instance_url(&volume.project, &volume.name));
             "container"
         }
     };

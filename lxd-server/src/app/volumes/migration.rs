@@ -4,12 +4,13 @@
 //! then connects to the operation. Here the operation only names the volume, and the member makes an ordinary copy.
 
 use super::{Subject, task};
-use crate::app::operations;
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::owned;
 use crate::context::Context;
 use crate::error::{Error, Kind, Result};
 use crate::operations::Metadata;
 use shared_api::operations::Operation;
+use shared_api::paths;
 use shared_api::volumes::{VolumePost, VolumeSource};
 
 const DESCRIPTION: &str = "Migrating storage volume";
@@ -35,7 +36,12 @@ pub(super) async fn resolve(
     source: VolumeSource,
 ) -> Result<VolumeSource> {
     let id = source.operation.rsplit('/').next().and_then(|id| id.parse().ok());
-    let offered = match operations::get_anywhere(ctx, id.ok_or_else(unsupported)?, who).await {
+    let id = id.ok_or_else(unsupported)?;
+    let offered = match owned::operation_owner(ctx, id).await? {
+        Some(owner) => owner.remote.get(&paths::operation(id.to_string())).await,
+        None => owned::visible_operation(ctx, id, who).ok_or_else(unsupported),
+    };
+    let offered = match offered {
         Ok(offered) if offered.description == DESCRIPTION => offered,
         Err(error) if error.kind != Kind::NotFound => return Err(error),
         _ => return Err(unsupported()),

@@ -20,7 +20,7 @@ pub use change::{Patch, delete, patch, rename_volume, replace};
 pub use copy::{VolumeCopy, receive};
 pub use create::create;
 pub use data::{GrowVolume, ReleaseVolume, RenameVolume, ResizeVolume, VolumeData, resume};
-pub use list::{get, list, located, state, url};
+pub use list::{get, list, state, url};
 pub use migration::offer;
 pub use relocate::{EndMove, relocate};
 pub use snapshots::{
@@ -28,19 +28,22 @@ pub use snapshots::{
     rename_snapshot, set_snapshot, snapshot_url,
 };
 pub(in crate::app) use users::attach;
-pub use users::{check_attached, users_of};
+pub use users::check_attached;
 
-use crate::app::{instances, projects};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::model::policy::Policy;
+use crate::app::model::projects;
+use crate::app::owned::other_owner;
+use crate::app::pools;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::volumes::{self as table, Kind, Volume};
-use crate::error::{Error, Result};
-use crate::host::storage::{Pool, volumes};
-use crate::jobs;
+use crate::error::{self, Error, Result};
 use crate::operations::NewOperation;
+use crate::peers::lookup::OtherMember;
 use base::id::VolumeId;
+use host::storage::Pool;
 use shared_api::config::project::VOLUMES;
 use shared_api::config::{Map, restrictions, usable};
 pub use shared_api::volumes::CUSTOM;
@@ -103,20 +106,6 @@ impl Subject<'_> {
     }
 }
 
-impl Volume {
-    /// Returns the volume for its host.
-    pub(in crate::app) fn on_host(&self) -> volumes::Volume {
-        match self.kind {
-            Kind::Container => instances::volume(&self.project, &self.name),
-            // With its name, it could collide with a volume that another member has not finished renaming.
-            Kind::Custom if self.is_shared => {
-                volumes::Volume::custom(&self.project, &self.id.to_string())
-            }
-            Kind::Custom => volumes::Volume::custom(&self.project, &self.name),
-        }
-    }
-}
-
 /// Returns the value of a request, or a default if it is empty.
 fn given_or(value: &str, default: &str) -> String {
     if value.is_empty() { default } else { value }.to_owned()
@@ -158,15 +147,9 @@ async fn check_values(ctx: &Context, subject: Subject<'_>, keys: &Map) -> Result
     let checked = ctx.db.read(|tx| {
         let home = home(tx, subject.who, subject.project)?;
         let volume = restrictions::Subject::Volume(subject.name);
-        projects::Policy::of(tx, subject.who, &home)?
-            .check(|rules| rules.check_schedule(volume, keys))
+        Policy::of(tx, subject.who, &home)?.check(|rules| rules.check_schedule(volume, keys))
     });
     checked.await
-}
-
-/// Returns what is locked during work on a volume. Its users can be locked before it, but not while it is locked.
-pub fn lock(id: VolumeId) -> jobs::Object {
-    jobs::Object::named("storage volume", &id.to_string())
 }
 
 /// Returns a volume that the caller has locked as it is now.
@@ -184,7 +167,7 @@ async fn reload_named(ctx: &Context, named: &Volume) -> Result<Volume> {
 
 /// Returns the pool of a volume of this member.
 async fn pool(ctx: &Context, name: &str) -> Result<Pool> {
-    let pool = instances::mounted_pool(ctx, name).await?;
+    let pool = pools::mounted_pool(ctx, name).await?;
     pool.ok_or_else(|| Error::not_found("Storage pool not found"))
 }
 
@@ -192,4 +175,17 @@ async fn pool(ctx: &Context, name: &str) -> Result<Pool> {
 fn task(description: &str, project: &str) -> NewOperation {
     let description = description.to_owned();
     NewOperation { description, project: Some(project.to_owned()), ..NewOperation::default() }
+}
+
+/// Returns the member with a volume, or `None` if it is this one or the volume does not exist.
+///
+/// # Errors
+/// Several members have a volume of this name.
+pub async fn volume_owner(ctx: &Context, volume: Subject<'_>) -> Result<Option<OtherMember>> {
+    let find = |tx: &mut Tx<'_>| match volume.owner(tx) {
+        // The handler reports what is missing.
+        Err(error) if error.kind == error::Kind::NotFound => Ok(None),
+        found => found,
+    };
+    other_owner(ctx, find).await
 }

@@ -4,9 +4,10 @@ use super::copy::{Original, find_source};
 use super::data::{block_size, quota, restore_size};
 use super::snapshots::announce_deletion;
 use super::users::require_stopped_users;
-use super::{Subject, lock, pool, reload_named, task};
-use crate::app::instances::{Replacement, compare};
-use crate::caller::Caller;
+use super::{Subject, pool, reload_named, task};
+use crate::access::Caller;
+use crate::app::data::replacement::{Replacement, compare};
+use crate::app::model::locks::volume_lock;
 use crate::context::Context;
 use crate::db::tables::snapshots;
 use crate::db::tables::volumes::Volume;
@@ -65,7 +66,7 @@ async fn replace(
     progress: Progress,
 ) -> Result<()> {
     let id = named.id;
-    let objects = [lock(id), lock(original)];
+    let objects = [volume_lock(id), volume_lock(original)];
     let replaced = ctx.jobs.run(ctx, "Refreshing storage volume", objects, async |job| {
         let copy = reload_named(ctx, named).await?;
         require_stopped_users(ctx, id, "refresh").await?;

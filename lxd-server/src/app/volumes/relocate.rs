@@ -7,19 +7,20 @@ use super::change::rename;
 use super::copy::{VolumeCopy, create_copy};
 use super::create::{Draft, announce};
 use super::data::VolumeData;
-use super::list::located;
 use super::users::require_unused;
-use super::{RENAMED, Subject, given_or, lock, reload, task};
-use crate::app::instances::claims;
+use super::{RENAMED, Subject, given_or, reload, task};
+use crate::app::data::claims;
+use crate::app::model::locks::volume_lock;
+use crate::app::model::names::located;
 use crate::context::Context;
 use crate::db::tables::instances::State;
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::Result;
-use crate::failpoint::reached;
 use crate::jobs::Undo;
 use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::reconnect::delegate;
+use base::failpoint::reached;
 use base::id::VolumeId;
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
@@ -75,7 +76,7 @@ async fn transfer(
     progress: Progress,
 ) -> Result<()> {
     let id = copy.source;
-    let moved = ctx.jobs.run(ctx, "Moving storage volume", [lock(id)], async |job| {
+    let moved = ctx.jobs.run(ctx, "Moving storage volume", [volume_lock(id)], async |job| {
         reload(ctx, id).await?;
         ctx.db.read(|tx| require_unused(tx, id)).await?;
         if copy.has_snapshots {

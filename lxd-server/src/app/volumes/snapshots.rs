@@ -2,27 +2,29 @@
 
 use super::change::publish;
 use super::data::{quota, restore_size};
-use super::list::located;
-use super::users::{require_stopped_users, users_of};
-use super::{Subject, lock, pool, reload, reload_named, task};
-use crate::app::everywhere::host_error;
-use crate::app::instances::claims::{self, User};
-use crate::app::instances::snapshots::{
-    Contents, check_name, choose, schedule, stored, used_names,
-};
-use crate::app::instances::{DeleteSnapshot, pause, time};
-use crate::app::projects;
-use crate::caller::Caller;
-use crate::clock;
+use super::users::require_stopped_users;
+use super::{Subject, pool, reload, reload_named, task};
+use crate::access::Caller;
+use crate::app::data::claims::{self, User};
+use crate::app::data::dates::{schedule, stored, time};
+use crate::app::data::pause;
+use crate::app::data::snapshot_names::{self, choose, used_names};
+use crate::app::data::snapshots::{Contents, DeleteSnapshot};
+use crate::app::model::errors::host_error;
+use crate::app::model::locks::volume_lock;
+use crate::app::model::names::located;
+use crate::app::model::projects;
+use crate::app::model::volume_users::users_of;
 use crate::context::Context;
 use crate::db::tables::instances::State;
 use crate::db::tables::snapshots::{self as table, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self, Volume};
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
-use crate::host::storage::volumes as host;
 use crate::operations::Metadata;
+use base::clock;
+use base::failpoint::reached;
 use base::id::{SnapshotId, TemporaryId};
+use host::storage::volumes as in_pool;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use shared_api::operations::Operation;
@@ -97,7 +99,7 @@ pub async fn rename_snapshot(
     let (ctx, who, new) = (ctx.clone(), subject.who.clone(), new.to_owned());
     ctx.operations.clone().spawn(task, move |_| async move {
         let id = volume.id;
-        let renamed = ctx.jobs.run(&ctx, "Renaming snapshot", [lock(id)], async |job| {
+        let renamed = ctx.jobs.run(&ctx, "Renaming snapshot", [volume_lock(id)], async |job| {
             if ctx.db.read(|tx| table::names(tx, id)).await?.contains(&new) {
                 return Err(Error::conflict(format_args!("Snapshot \"{new}\" already in use")));
             }
@@ -153,17 +155,18 @@ pub async fn delete_snapshot(ctx: &Context, subject: Subject<'_>, name: &str) ->
 pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<()> {
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
     let id = volume.id;
-    let restored = ctx.jobs.run(ctx, "Restoring storage volume", [lock(id)], async |_| {
+    let restored = ctx.jobs.run(ctx, "Restoring storage volume", [volume_lock(id)], async |_| {
         let volume = reload_named(ctx, &volume).await?;
         let taken = ctx.db.read(|tx| table::of_volume(tx, id)).await?;
         let taken = taken.into_iter().find(|taken| taken.name == name);
         let taken = taken.ok_or_else(|| Error::not_found("Snapshot not found"))?;
         require_stopped_users(ctx, id, "restore").await?;
         let (pool, on_host) = (pool(ctx, &volume.pool).await?, volume.on_host());
-        let checked = host::check_snapshot_size(&pool, &on_host, &taken.name, quota(&volume)).await;
+        let checked =
+            in_pool::check_snapshot_size(&pool, &on_host, &taken.name, quota(&volume)).await;
         checked.map_err(|error| host_error(&error))?;
         let new = (quota(&volume), TemporaryId::random());
-        let restored = host::restore_snapshot(&pool, &on_host, &taken.name, new).await;
+        let restored = in_pool::restore_snapshot(&pool, &on_host, &taken.name, new).await;
         restored.map_err(|error| host_error(&error))?;
         restore_size(ctx, &volume).await?;
         reached("volume: restored");
@@ -220,7 +223,7 @@ async fn take(
     request: &VolumeSnapshotsPost,
 ) -> Result<()> {
     let id = volume.id;
-    let taken = ctx.jobs.run(ctx, "Creating snapshot", [lock(id)], async |job| {
+    let taken = ctx.jobs.run(ctx, "Creating snapshot", [volume_lock(id)], async |job| {
         let volume = reload(ctx, id).await?;
         let read = ctx.db.read(|tx| Ok((table::names(tx, id)?, users_of(tx, id)?)));
         let (present, users) = read.await?;
@@ -238,7 +241,8 @@ async fn take(
         let names = (&on_host, vec![new.name.clone()]);
         let claim = claims::snapshots(job, &pool, names, User::Snapshot(new.id)).await?;
         let copy = async {
-            let created = host::create_snapshot(&pool, &claim, &new.name, new.id.temporary()).await;
+            let created =
+                in_pool::create_snapshot(&pool, &claim, &new.name, new.id.temporary()).await;
             created.map_err(|error| host_error(&error))
         };
         let users = Vec::from_iter(users.iter().filter_map(|user| user.instance));
@@ -260,7 +264,7 @@ async fn remove(
     (named, name): (&Volume, &str),
     condition: impl Fn(&Taken) -> bool,
 ) -> Result<()> {
-    let removed = ctx.jobs.run(ctx, "Deleting snapshot", [lock(named.id)], async |job| {
+    let removed = ctx.jobs.run(ctx, "Deleting snapshot", [volume_lock(named.id)], async |job| {
         let (volume, taken) = find_locked(ctx, named, name).await?;
         if condition(&taken) {
             job.must_finish(DeleteSnapshot(contents(&volume, &taken))).await?;
@@ -309,7 +313,7 @@ fn check(name: &str) -> Result<()> {
         _ if name.contains(char::is_whitespace) => {
             Err(Error::invalid("Storage name cannot contain white space"))
         }
-        _ => check_name(name),
+        _ => snapshot_names::check(name),
     }
 }
 

@@ -1,84 +1,22 @@
 //! The instances and profiles that use custom volumes as disks.
 
-use super::lock;
-use crate::app::instances::{self, Expanded};
-use crate::app::projects;
+use crate::app::model::expand::Expanded;
+use crate::app::model::locks::volume_lock;
+use crate::app::model::projects;
+use crate::app::model::volume_users::users_of;
+use crate::app::pools;
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::instances::{self as instance_table, State};
 use crate::db::tables::volumes::{self as table, Kind, Volume};
-use crate::db::tables::{profiles, projects as project_table};
 use crate::error::{Error, Result};
-use crate::host::instance;
 use crate::jobs::Locked;
-use base::id::{InstanceId, VolumeId};
-use shared_api::config::project::{VOLUMES, has};
+use base::id::VolumeId;
+use host::instance;
+use shared_api::config::project::VOLUMES;
 use shared_api::config::{Devices, device, is_true};
-use shared_api::paths;
-use std::collections::HashMap;
 
 /// Number of users that an error names.
 const NAMED_USERS_MAX: usize = 3;
-
-/// A user of a volume.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct User {
-    pub url: String,
-    pub project: String,
-    /// The id of an instance, or `None` for a profile.
-    pub instance: Option<InstanceId>,
-}
-
-/// Returns the users of the custom volumes among these, by the ids of the volumes.
-pub(super) fn users(tx: &mut Tx<'_>, volumes: &[Volume]) -> Result<HashMap<VolumeId, Vec<User>>> {
-    let volumes = volumes.iter().filter(|volume| volume.kind == Kind::Custom);
-    let mut by_name: HashMap<_, Vec<&Volume>> = HashMap::new();
-    for volume in volumes {
-        let name = (volume.project.as_str(), volume.pool.as_str(), volume.name.as_str());
-        by_name.entry(name).or_default().push(volume);
-    }
-    let mut users: HashMap<VolumeId, Vec<User>> = HashMap::new();
-    if by_name.is_empty() {
-        return Ok(users);
-    }
-    let mut add = |home: &str, devices: &Devices, node: Option<u64>, user: User| {
-        for (_, pool, source) in device::volumes(devices) {
-            let named = by_name.get(&(home, pool, source)).into_iter().flatten();
-            for volume in
-                named.filter(|volume| node.is_none_or(|node| volume.is_available_on(node)))
-            {
-                users.entry(volume.id).or_default().push(user.clone());
-            }
-        }
-    };
-    for project in project_table::list(tx)? {
-        let is_own = project.id == project_table::DEFAULT || has(&project.config, VOLUMES);
-        let home = if is_own { &project.name } else { projects::DEFAULT };
-        let mut rows = instance_table::in_project(tx, &project.name)?;
-        rows.retain(|row| row.state != State::Deleting);
-        for found in instances::expand_all(tx, rows)? {
-            let url = instances::url(&project.name, &found.row.name);
-            let user = User { url, project: project.name.clone(), instance: Some(found.row.id) };
-            add(home, &found.devices, Some(found.row.node), user);
-        }
-        for profile in profiles::list(tx, project.id)? {
-            let url = projects::url(paths::profile(&profile.name), &project.name);
-            add(
-                home,
-                &profile.devices,
-                None,
-                User { url, project: project.name.clone(), instance: None },
-            );
-        }
-    }
-    Ok(users)
-}
-
-/// Returns the users of a custom volume.
-pub fn users_of(tx: &mut Tx<'_>, id: VolumeId) -> Result<Vec<User>> {
-    let volume = table::by_id(tx, id)?.filter(|volume| volume.state == State::Ready);
-    Ok(users(tx, volume.as_slice())?.remove(&id).unwrap_or_default())
-}
 
 /// Returns an error if a volume has users.
 pub(super) fn require_unused(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
@@ -153,12 +91,12 @@ pub(in crate::app) async fn attach(
         super::pool(ctx, &volume.pool).await?;
         let is_unmapped =
             volume.config.get("security.unmapped").is_some_and(|value| is_true(value));
-        let path = instances::volume_path(ctx, &volume.pool, &volume.on_host());
+        let path = pools::volume_path(ctx, &volume.pool, &volume.on_host());
         let disk = found.devices.entry(name).or_default();
         disk.remove("pool");
         disk.insert("source".to_owned(), path.to_string_lossy().into_owned());
         disk.insert("shift".to_owned(), (!is_unmapped).to_string());
-        locks.push(lock(volume.id));
+        locks.push(volume_lock(volume.id));
     }
     Ok((found, ctx.jobs.lock(locks).await))
 }

@@ -1,6 +1,7 @@
 //! Warnings about configuration keys that are accepted but have no effect.
 
-use crate::app::{projects, volumes};
+use crate::app::model::projects;
+use crate::app::volumes;
 use crate::db::Tx;
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::warnings::Condition;

@@ -5,7 +5,7 @@ use crate::args::{self, Doctor, Format};
 use crate::commands::{Client, print};
 use crate::db::tables::members::Member;
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::host::disk;
+use host::disk;
 use serde_json::Value;
 use shared_api::finding::Finding;
 use shared_api::paths;

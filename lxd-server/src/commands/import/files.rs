@@ -1,14 +1,14 @@
 //! The files of LXD's instances and storage volumes, which the daemon receives as backups.
 
-use crate::app::instances;
-use crate::clock;
+use crate::app::model::names;
 use crate::commands::{Client, objects};
 use crate::db::inventory::{Kind, Object};
 use crate::error::{Error, ErrorContext, Result};
-use crate::host::backup::{self, CUSTOM, Contents};
-use crate::host::lxd_directory::{self, LxdDirectory};
-use crate::host::storage::volumes::Volume;
-use crate::host::{facts, image};
+use base::clock;
+use host::backup::{self, CUSTOM, Contents};
+use host::lxd_directory::{self, LxdDirectory};
+use host::storage::volumes::Volume;
+use host::{facts, image};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use shared_api::backups::Index;
@@ -109,7 +109,7 @@ impl Files {
 /// Returns the volume of an object. The pools of this daemon have the layout of LXD's.
 fn volume(object: &Object) -> Volume {
     match object.kind {
-        Kind::Instance => instances::volume(&object.project, &object.name),
+        Kind::Instance => names::instance_volume(&object.project, &object.name),
         _ => Volume::custom(&object.project, &object.name),
     }
 }

@@ -7,12 +7,13 @@ use super::joiners::Joiners;
 use super::roles::{self, MemberView, Step, View};
 use super::upgrade;
 use crate::app::cluster;
-use crate::clock;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::members::{self, Member, State};
 use crate::db::tables::{config, tokens};
 use crate::error::{Error, Result};
+use base::clock;
 use jiff::Timestamp;
 use replicated_sqlite::{Db, Status};
 use shared_api::cluster::MemberRoles;
@@ -52,7 +53,7 @@ pub async fn run_control_loop(ctx: Context) {
         } else if let Err(error) = upgrade::advance(&ctx.db).await {
             tracing::debug!("Database upgrade postponed: {}", error.chain());
         }
-        let leads = status.leads() && cluster::is_clustered(&ctx);
+        let leads = status.leads() && member::is_clustered(&ctx);
         if leads {
             let since = *led_since.get_or_insert_with(Instant::now);
             match run_step(&ctx, &replica, since, &mut joiners).await {
@@ -232,7 +233,7 @@ pub fn require_dispensable(tx: &mut Tx<'_>, status: &Status) -> Result<()> {
 
 /// Returns the roles of the members with their reasons.
 pub async fn explain_roles(ctx: &Context) -> Result<Vec<MemberRoles>> {
-    cluster::require_clustered(ctx)?;
+    member::require_clustered(ctx)?;
     let stored = ctx.db.read(stored).await?;
     let status = ctx.db.replica().status();
     if !status.quorum || status.leader.is_none() {

@@ -6,7 +6,7 @@
 
 use super::control_loop::{apply, observed, stored, transfer_leadership, view};
 use super::roles;
-use crate::app::cluster;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::error::Result;
 use replicated_sqlite::{Db, Status};
@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(50);
 /// without a limit otherwise.
 pub async fn hand_over(ctx: &Context) {
     let replica = ctx.db.replica();
-    if !cluster::is_clustered(ctx) {
+    if !member::is_clustered(ctx) {
         return;
     }
     replica.set_problem(Some(STOPPING.to_owned()));

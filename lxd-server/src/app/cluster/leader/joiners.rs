@@ -5,7 +5,7 @@ use crate::app::cluster::membership::accept;
 use crate::context::Context;
 use crate::db::tables::tokens::{self, Join};
 use crate::error::Result;
-use crate::limits;
+use base::limits;
 use jiff::Timestamp;
 use std::collections::HashMap;
 use std::time::Instant;

@@ -2,23 +2,10 @@
 //! members support the newest one, the leader applies the missing steps. Steps only add tables and columns, so older
 //! members continue to work in the meantime.
 
+use crate::db::Database;
 use crate::db::tables::members;
-use crate::db::{Database, upgrade_unfinished};
 use crate::error::Result;
 use crate::release;
-
-/// The schema step after which requests with an `Idempotency-Key` can be recorded.
-pub const REQUESTS: u64 = 2;
-/// The schema step that tokens of clients need.
-pub const CLIENT_TOKENS: u64 = 4;
-/// The schema step that stores the cluster certificate.
-pub const CERTIFICATE: u64 = 6;
-/// The schema step from which no member runs the first release.
-pub const AFTER_FIRST_RELEASE: u64 = 7;
-/// The schema step that records evacuations.
-pub const EVACUATIONS: u64 = 16;
-/// The schema step that records key rotations.
-pub const KEY_ROTATION: u64 = 17;
 
 /// Takes the next step of the upgrade, if the schema is older than this version's.
 pub async fn advance(db: &Database) -> Result<()> {
@@ -40,26 +27,10 @@ pub async fn advance(db: &Database) -> Result<()> {
     Ok(())
 }
 
-/// Returns an error if the schema is not up to date, because members are still being upgraded.
-///
-/// # Errors
-/// Unavailable until the upgrade is complete.
-pub fn require_done(db: &Database) -> Result<()> {
-    require_step(db, release::schema_version())
-}
-
-/// Returns an error if the schema step with this number has not been applied.
-///
-/// # Errors
-/// Unavailable until all members support the step.
-pub fn require_step(db: &Database, step: u64) -> Result<()> {
-    let is_applied = u64::from(db.replica().status().schema) >= step;
-    if is_applied { Ok(()) } else { Err(upgrade_unfinished()) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::app::model::schema::require_done;
     use crate::db::tables::members::Joiner;
     use crate::db::testing;
     use crate::error::Kind;

@@ -5,18 +5,19 @@
 
 use super::key_rotation;
 use crate::app::cluster::{self, Accept, Accepted};
-use crate::app::everywhere::{Networks, ObjectKind, Pools};
-use crate::clock;
+use crate::app::everywhere::ObjectKind;
+use crate::app::networks::Networks;
+use crate::app::pools::Pools;
 use crate::context::Context;
 use crate::db::tables::members::{self, Member};
 use crate::db::tables::tokens::{self, End, Join};
 use crate::db::tables::{certificates, groups};
 use crate::db::{self, Tx};
 use crate::error::{Error, ErrorContext, Result};
-use crate::failpoint::reached;
-use crate::limits;
 use crate::release;
 use crate::tls::Membership;
+use base::failpoint::reached;
+use base::{clock, limits};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;

@@ -2,18 +2,17 @@
 //! replica has it, also after a restart or a time offline.
 
 use super::accept;
-use crate::app::cluster;
-use crate::app::cluster::leader::upgrade;
+use crate::access::Caller;
 use crate::app::cluster::this_server::{MEMBERSHIP, replica};
-use crate::caller::Caller;
+use crate::app::model::{member, schema};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::{client_tokens, cluster_certificate, tokens};
 use crate::error::{Error, ErrorContext, Result};
-use crate::failpoint::reached;
 use crate::peers::lookup;
 use crate::peers::notify::{self, Notice};
 use crate::tls::{self, KeyPair};
+use base::failpoint::reached;
 use shared_api::cluster::{ClusterCertificatePut, VoidTokens};
 use shared_api::paths;
 use std::sync::Arc;
@@ -32,8 +31,8 @@ pub async fn replace_certificate(
     request: &ClusterCertificatePut,
     caller: &Caller,
 ) -> Result<VoidTokens> {
-    cluster::require_clustered(ctx)?;
-    upgrade::require_step(&ctx.db, upgrade::CERTIFICATE)?;
+    member::require_clustered(ctx)?;
+    schema::require_step(&ctx.db, schema::CERTIFICATE)?;
     let (certificate, key) = (&request.cluster_certificate, &request.cluster_certificate_key);
     check(certificate, key)?;
     let write = ctx.db.write("replace certificate", |tx| {
@@ -90,7 +89,7 @@ pub(super) fn void_tokens(tx: &mut Tx<'_>) -> Result<VoidTokens> {
 /// Presents new cluster certificates as they reach this member, until the daemon stops.
 pub async fn run_certificate_loop(ctx: Context) {
     loop {
-        if cluster::is_clustered(&ctx)
+        if member::is_clustered(&ctx)
             && let Err(error) = present_certificate(&ctx).await
         {
             tracing::warn!("Could not switch to the new cluster certificate: {}", error.chain());
@@ -111,7 +110,7 @@ pub async fn use_stored_certificate(ctx: &Context) -> Result<()> {
 
 /// Presents the cluster certificate in this member's replica.
 async fn present_certificate(ctx: &Context) -> Result<()> {
-    if !ctx.node.is_clustered() || upgrade::require_step(&ctx.db, upgrade::CERTIFICATE).is_err() {
+    if !ctx.node.is_clustered() || schema::require_step(&ctx.db, schema::CERTIFICATE).is_err() {
         return Ok(());
     }
     // Joining or leaving a cluster changes the certificate, too.

@@ -2,15 +2,14 @@
 //! to a new failure domain.
 
 use super::groups;
-use crate::app::cluster;
 use crate::app::cluster::listing::{self, EVENT_HUB};
-use crate::clock;
+use crate::app::model::member::require_clustered;
 use crate::context::Context;
 use crate::db::tables::groups::set_groups;
 use crate::db::tables::members::{self, State};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
-use crate::limits;
+use base::{clock, limits};
 use serde::Deserialize;
 use shared_api::cluster::{Member, MemberPut, WITNESS};
 use shared_api::config::{self, Map, member};
@@ -81,7 +80,7 @@ async fn change(
     unchanged: &(dyn Fn(&Member) -> Result<()> + Sync),
     change: &(dyn Fn(&Member) -> MemberPut + Sync),
 ) -> Result<()> {
-    cluster::require_clustered(ctx)?;
+    require_clustered(ctx)?;
     let (status, now, domain_id) = (ctx.db.replica().status(), clock::now(), new_id());
     let write = ctx.db.write("change", |tx| {
         let members = members::list(tx)?;

@@ -1,6 +1,6 @@
 //! Cluster groups. Every member is always in at least one group.
 
-use crate::app::cluster;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::groups;
 use crate::db::tables::members::{self, State};
@@ -165,7 +165,7 @@ fn find(tx: &mut Tx<'_>, name: &str) -> Result<groups::Group> {
 }
 
 fn require_clustered(ctx: &Context) -> Result<()> {
-    if cluster::is_clustered(ctx) {
+    if member::is_clustered(ctx) {
         Ok(())
     } else {
         Err(Error::invalid("This server is not clustered"))

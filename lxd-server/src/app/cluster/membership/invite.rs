@@ -2,18 +2,20 @@
 
 use super::edit::check_failure_domain;
 use super::{accept, groups};
-use crate::app::cluster::leader::upgrade;
-use crate::app::everywhere::{Networks, ObjectKind, Pools};
-use crate::app::trust::credentials::Attempts;
-use crate::app::{self, cluster};
-use crate::caller::Caller;
-use crate::clock;
+use crate::access::Caller;
+use crate::app::cluster::trust::credentials::Attempts;
+use crate::app::everywhere::ObjectKind;
+use crate::app::model::tokens as token_view;
+use crate::app::model::{member, schema};
+use crate::app::networks::Networks;
+use crate::app::pools::Pools;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::tokens::{self, End, FAILURE_DOMAIN, Join, Token};
 use crate::db::tables::{config, members};
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
+use base::clock;
+use base::failpoint::reached;
 use jiff::Timestamp;
 use serde_json::Map;
 use shared_api::cluster::{JoinToken, JoinTokenMetadata, MembersPost};
@@ -41,10 +43,10 @@ pub enum Credential {
 
 /// Creates a token that admits one member with this name. It replaces any earlier token for the name.
 pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
-    cluster::require_clustered(ctx)?;
+    member::require_clustered(ctx)?;
     let name: MemberName = request.server_name.parse().map_err(Error::invalid)?;
     let config = token_config(request)?;
-    let (id, secret, now) = (Uuid::new_v4(), app::trust::tokens::secret(), clock::now());
+    let (id, secret, now) = (Uuid::new_v4(), token_view::secret(), clock::now());
     let write = ctx.db.write("invite", |tx| {
         let (name, secret, config) = (name.as_str(), &secret, &config);
         Pools::RULES.check_member_config(tx, &request.member_config)?;
@@ -85,7 +87,7 @@ pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
         })?;
     }
     let operation = operation(ctx, token);
-    app::trust::tokens::publish(ctx, &operation);
+    token_view::publish(ctx, &operation);
     Ok(operation)
 }
 
@@ -154,8 +156,8 @@ pub async fn admit(
     credential: &Credential,
     caller: &Caller,
 ) -> Result<()> {
-    cluster::require_clustered(ctx)?;
-    upgrade::require_done(&ctx.db)?;
+    member::require_clustered(ctx)?;
+    schema::require_done(&ctx.db)?;
     let source = caller.address().map(|address| address.ip());
     if matches!(credential, Credential::Token(_)) {
         ctx.state::<Attempts>().delay(source).await?;
@@ -241,12 +243,12 @@ fn operation(ctx: &Context, token: Token) -> Operation {
     let presented = JoinTokenMetadata {
         addresses: token.addresses,
         expires_at: token.expires_at,
-        fingerprint: app::trust::tokens::fingerprint(ctx),
+        fingerprint: token_view::fingerprint(ctx),
         secret: token.secret,
         server_name: token.name,
     };
     Operation {
         resources: Some(BTreeMap::from([("cluster".to_owned(), None)])),
-        ..app::trust::tokens::operation(ctx, token.id, token.created_at, &presented)
+        ..token_view::operation(ctx, token.id, token.created_at, &presented)
     }
 }

@@ -4,18 +4,18 @@
 //! one. There is no coordinator, so any member can be killed at any time.
 
 use super::certificate::void_tokens;
-use crate::app::cluster::leader::upgrade;
-use crate::app::cluster::{self, MEMBERSHIP};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::cluster::MEMBERSHIP;
+use crate::app::model::{member, schema};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::key_rotation::{self, Rotation};
 use crate::db::tables::members::{self, State};
 use crate::error::{Error, Kind, Result};
-use crate::failpoint::reached;
-use crate::limits;
 use crate::peers::lookup;
 use crate::tls::{Authority, RotationStep};
+use base::failpoint::reached;
+use base::limits;
 use shared_api::cluster::VoidTokens;
 use shared_api::paths;
 use std::time::Duration;
@@ -34,8 +34,8 @@ const RETRY: Duration = Duration::from_secs(2);
 /// Conflict if a member does not respond. Nothing is changed then. Unavailable if the rotation takes too long, in which
 /// case it continues.
 pub async fn rotate_keys(ctx: &Context, caller: &Caller) -> Result<VoidTokens> {
-    cluster::require_clustered(ctx)?;
-    upgrade::require_step(&ctx.db, upgrade::KEY_ROTATION)?;
+    member::require_clustered(ctx)?;
+    schema::require_step(&ctx.db, schema::KEY_ROTATION)?;
     let new = Authority::generate(&ctx.node.replica().membership.cluster)?;
     let others = lookup::answering(ctx).await?;
     let responding = Vec::from_iter(others.iter().map(|other| other.id).chain([ctx.node.id()]));
@@ -102,7 +102,7 @@ fn require_all_members(tx: &mut Tx<'_>, responding: &[u64]) -> Result<()> {
 /// Takes and records this member's next step, if the others are ready for it.
 async fn take_step(ctx: &Context) -> Result<()> {
     let is_possible =
-        cluster::is_clustered(ctx) && upgrade::require_step(&ctx.db, upgrade::KEY_ROTATION).is_ok();
+        member::is_clustered(ctx) && schema::require_step(&ctx.db, schema::KEY_ROTATION).is_ok();
     if !is_possible || ctx.db.read_local(key_rotation::get).await?.is_none() {
         return Ok(());
     }

@@ -1,17 +1,20 @@
 //! Checks a join on both sides and reports all conflicts at once, before anything is changed.
 
 use super::accept;
-use crate::app::cluster::{self, wire};
-use crate::app::everywhere::{self, Networks, Pools};
-use crate::clock;
+use crate::app::cluster::wire;
+use crate::app::everywhere;
+use crate::app::model::member;
+use crate::app::networks::Networks;
+use crate::app::pools::Pools;
 use crate::context::Context;
 use crate::db::tables::{instances, members, tokens, volumes};
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
-use crate::host::facts;
 use crate::peers::{Method, Remote, Remotes, lookup};
 use crate::release;
+use base::clock;
+use base::failpoint::reached;
 use futures::future::join_all;
+use host::facts;
 use jiff::Timestamp;
 use shared_api::cluster::MemberConfigKey;
 use shared_api::paths;
@@ -157,7 +160,7 @@ pub async fn reach(ctx: &Context, joiner: &Reach) -> Result<Option<String>> {
 /// Returns one message for each reachable member that cannot connect to a joiner, or to a new address of a member.
 pub async fn connection_failures(ctx: &Context, joiner: &Reach) -> Result<Vec<String>> {
     let here = reach(ctx, joiner).await?;
-    let own = cluster::own(ctx).await?.address;
+    let own = member::own(ctx).await?.address;
     let body = serde_json::to_value(joiner).map_err(Error::internal)?;
     let others = lookup::answering(ctx).await?.into_iter().map(async |member| {
         let path = paths::INTERNAL_CLUSTER_REACH;

@@ -2,19 +2,22 @@
 //! networks. The leader's control loop then removes its vote and its replica. The member leaves (see `leave`)
 //! immediately or when it returns.
 
-use crate::app::cluster::leader::{control_loop, upgrade};
+use crate::access::Caller;
+use crate::app::cluster::leader::control_loop;
 use crate::app::cluster::{self, Removal};
-use crate::app::everywhere::{self, Networks, Pools};
-use crate::caller::Caller;
-use crate::clock;
+use crate::app::everywhere;
+use crate::app::model::{member, schema};
+use crate::app::networks::Networks;
+use crate::app::pools::Pools;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::members::{self, State};
 use crate::db::tables::{certificates, instances, removals, volumes};
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::failpoint::reached;
 use crate::jobs::{SharedUndo, StoredAction};
 use crate::peers::{Remote, lookup};
+use base::clock;
+use base::failpoint::reached;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
@@ -39,11 +42,11 @@ struct RemovedMember {
 /// Not found if there is no such member, invalid if it is the only one, or unavailable if it does not respond.
 /// Nothing is changed then.
 pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> Result<()> {
-    cluster::require_clustered(ctx)?;
+    member::require_clustered(ctx)?;
     let attended = is_attended(ctx, name, force).await?;
     let history = cluster::history::of_leaving(ctx, name).await;
     let (now, own) = (clock::now(), ctx.node.id());
-    let share = match upgrade::require_step(&ctx.db, upgrade::AFTER_FIRST_RELEASE) {
+    let share = match schema::require_step(&ctx.db, schema::AFTER_FIRST_RELEASE) {
         Ok(()) => SharedUndo::Present,
         Err(_) => SharedUndo::former,
     };

@@ -1,6 +1,6 @@
 //! Renaming of members.
 
-use crate::app::cluster;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::{certificates, instances, members};
 use crate::error::{Error, Result};
@@ -10,7 +10,7 @@ use shared_api::name::MemberName;
 pub async fn rename_member(ctx: &Context, new: &str) -> Result<()> {
     let new: MemberName = new.parse().map_err(Error::invalid)?;
     let new = new.as_str();
-    let own = cluster::own(ctx).await?;
+    let own = member::own(ctx).await?;
     let renamed = ctx.db.write("rename", |tx| {
         if members::by_name(tx, new)?.is_some() {
             return Err(Error::conflict(format_args!("A member called \"{new}\" already exists")));

@@ -2,13 +2,13 @@
 //! because the cluster may have done its part.
 
 use super::replica;
-use crate::app::cluster;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::failpoint::reached;
 use crate::jobs::{Finish, Outcome, StoredAction};
-use crate::limits;
 use crate::peers::{Remote, Replica};
+use base::failpoint::reached;
+use base::limits;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::time::{Duration, Instant};
@@ -112,7 +112,7 @@ impl Finish for ActivateMember {
 
 /// Returns an error if this server is already a member of a cluster.
 pub(super) fn require_standalone(ctx: &Context) -> Result<()> {
-    if !cluster::is_clustered(ctx) {
+    if !member::is_clustered(ctx) {
         return Ok(());
     }
     let status = ctx.db.replica().status();

@@ -1,13 +1,14 @@
 //! New addresses of members, which operators set with `lxc cluster set-address`, or with `lxd cluster edit` while the daemons
 //! are stopped. Each member records its own one in the database, from which the leader passes it on to the replicas.
 
-use crate::app::cluster::{self, Reach, connection_failures};
+use crate::app::cluster::{Reach, connection_failures};
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::certificates::{self, Kind};
 use crate::db::tables::members;
 use crate::error::{Error, ErrorContext, Result};
-use crate::failpoint::reached;
 use crate::peers::{Method, NewAddress, Remote, Replica};
+use base::failpoint::reached;
 use shared_api::paths;
 use std::time::Duration;
 
@@ -65,7 +66,7 @@ pub async fn publish_new_address(ctx: Context) {
 async fn publish(ctx: &Context, replica: &Replica) -> Result<()> {
     let node = replica.membership.node;
     let Some(NewAddress { to, .. }) = new_address(ctx) else { return Ok(()) };
-    if cluster::own(ctx).await?.address == to {
+    if member::own(ctx).await?.address == to {
         return Ok(());
     }
     let mut outcome = ctx.db.write_idempotent(|tx| members::set_address(tx, node, &to)).await;

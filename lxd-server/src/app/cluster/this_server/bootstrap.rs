@@ -1,16 +1,17 @@
 //! Creation of a cluster with this server as its first member.
 
 use super::{MEMBERSHIP, activation, replica};
-use crate::app::cluster::leader::upgrade;
-use crate::app::everywhere::{self, Networks};
-use crate::app::server_config;
+use crate::app::cluster::server_config;
+use crate::app::everywhere;
+use crate::app::model::schema;
+use crate::app::networks::Networks;
 use crate::context::Context;
 use crate::db;
 use crate::db::tables::{certificates, client_tokens, members};
 use crate::error::Result;
-use crate::failpoint::reached;
 use crate::jobs::Job;
 use crate::tls::KeyPair;
+use base::failpoint::reached;
 use shared_api::name::MemberName;
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ use std::sync::Arc;
 pub async fn bootstrap(ctx: &Context, name: &MemberName, address: &str) -> Result<()> {
     let create = ctx.jobs.run(ctx, "Creating bootstrap node", [MEMBERSHIP], async |job| {
         activation::require_standalone(ctx)?;
-        upgrade::require_done(&ctx.db)?;
+        schema::require_done(&ctx.db)?;
         create(ctx, job, name, address).await
     });
     create.await
@@ -64,7 +65,7 @@ async fn name_first_member(ctx: &Context, name: &MemberName, address: &str) -> R
     let first = members::Joiner {
         name: name.to_string(),
         address: address.to_owned(),
-        architecture: crate::host::facts::architecture_id(),
+        architecture: host::facts::architecture_id(),
     };
     let (node, id) = (ctx.node.id(), db::new_id());
     let write = ctx.db.write("name first member", |tx| {

@@ -1,17 +1,17 @@
 //! Turns the last member of a cluster into a standalone server with the same database.
 
 use super::{MEMBERSHIP, replica};
-use crate::app::cluster;
-use crate::app::cluster::leader::upgrade;
-use crate::app::everywhere::{self, Networks};
-use crate::app::server_config;
+use crate::app::cluster::{self, server_config};
+use crate::app::everywhere;
+use crate::app::model::{member, schema};
+use crate::app::networks::Networks;
 use crate::context::Context;
 use crate::db::tables::{
     addresses, certificates, client_tokens, cluster_certificate, members, tokens,
 };
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
 use crate::tls;
+use base::failpoint::reached;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -29,14 +29,14 @@ pub(super) async fn disable(ctx: &Context) -> Result<()> {
 }
 
 async fn end_cluster(ctx: &Context) -> Result<()> {
-    cluster::require_clustered(ctx)?;
-    upgrade::require_done(&ctx.db)?;
+    member::require_clustered(ctx)?;
+    schema::require_done(&ctx.db)?;
     require_last_member(ctx).await?;
     let (own, server) = (ctx.node.replica(), ctx.tls.server());
     let settings = tls::public_server(&server)?;
     if let Err(error) = make_standalone_member(ctx).await {
         // If the outcome of the write is unknown, the row shows it.
-        let row = cluster::own(ctx).await;
+        let row = member::own(ctx).await;
         if row.map_or(true, |row| row.name != "none") {
             return Err(error);
         }

@@ -3,8 +3,9 @@
 use super::bootstrap::bootstrap;
 use super::join::join;
 use super::{disable, leave};
+use crate::app::cluster::server_config;
 use crate::app::cluster::wire::JoinAs;
-use crate::app::{cluster, server_config};
+use crate::app::model::member;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::operations::NewOperation;
@@ -20,7 +21,7 @@ pub async fn enable(ctx: &Context, request: ClusterPut) -> Result<Operation> {
     if !request.enabled {
         return disable_clustering(ctx).await;
     }
-    if cluster::is_clustered(ctx) {
+    if member::is_clustered(ctx) {
         return Err(Error::conflict("This server is already clustered"));
     }
     let joins = !request.cluster_password.is_empty() || !request.cluster_address.is_empty();
@@ -43,7 +44,7 @@ pub async fn enable(ctx: &Context, request: ClusterPut) -> Result<Operation> {
 }
 
 async fn disable_clustering(ctx: &Context) -> Result<Operation> {
-    if !cluster::is_clustered(ctx) {
+    if !member::is_clustered(ctx) {
         return Err(Error::invalid("This server is not clustered"));
     }
     let task =

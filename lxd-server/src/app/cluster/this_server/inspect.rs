@@ -2,7 +2,9 @@
 
 use super::invitation::{self, Invitation};
 use crate::app::cluster::membership::preflight;
-use crate::app::everywhere::{self, Networks, Pools};
+use crate::app::everywhere;
+use crate::app::networks::Networks;
+use crate::app::pools::Pools;
 use crate::context::Context;
 use crate::error::Result;
 use crate::jobs::StoredAction;

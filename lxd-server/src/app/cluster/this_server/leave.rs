@@ -5,17 +5,18 @@
 use super::MEMBERSHIP;
 use super::rejoin;
 use super::replica::{self, database_dir};
-use crate::app::cluster::history;
-use crate::app::cluster::{self, Removal, backup};
-use crate::app::everywhere::{self, Networks, Pools};
-use crate::app::{instances, server_config};
+use crate::app::cluster::{Removal, backup, history, server_config};
+use crate::app::model::member;
+use crate::app::networks::Networks;
+use crate::app::pools::Pools;
+use crate::app::{everywhere, instances};
 use crate::context::Context;
 use crate::db::tables::members;
 use crate::error::{Error, ErrorContext, Result};
-use crate::failpoint::reached;
 use crate::jobs::{Finish, Outcome, SharedUndo};
 use crate::peers::{Remote, Replica};
 use crate::tls;
+use base::failpoint::reached;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
@@ -30,7 +31,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub async fn watch_for_removal(ctx: Context) {
     let mut reported = String::new();
     loop {
-        if cluster::is_clustered(&ctx) && ctx.db.replica().status().is_removed() {
+        if member::is_clustered(&ctx) && ctx.db.replica().status().is_removed() {
             match check_removal(&ctx).await {
                 Ok(None) => {}
                 Ok(Some(problem)) if problem == reported => {}

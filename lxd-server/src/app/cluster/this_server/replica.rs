@@ -1,15 +1,16 @@
 //! Preparation of a new replica next to the current one, the switch to it, and the removal of the old one.
 
 use super::MEMBERSHIP;
-use crate::app::cluster::{self, Accepted};
+use crate::app::cluster::Accepted;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
 use crate::error::{Error, ErrorContext, Result};
-use crate::failpoint::reached;
 use crate::jobs::{Job, Undo};
-use crate::limits;
 use crate::peers::{self, Replica};
 use crate::tls::{self, Authority, KeyPair};
+use base::failpoint::reached;
+use base::limits;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -104,7 +105,7 @@ pub(super) async fn switch_to(ctx: &Context, replica: Arc<Replica>) -> Result<()
     let members: Vec<String> = replica.db.status().addresses.into_values().collect();
     ctx.local.use_replica(&directory, &members).await?;
     let previous = adopt(ctx, replica, certificate);
-    if let Ok(own) = cluster::own(ctx).await {
+    if let Ok(own) = member::own(ctx).await {
         ctx.events.set_location(own.id, &own.name);
     }
     previous.close().await;

@@ -1,21 +1,21 @@
 //! This server as a witness: a member that votes, but has no storage pools, networks, images and instances.
 
 use super::join::join;
-use crate::app::cluster::{self, wire::JoinAs};
+use crate::app::cluster::wire::JoinAs;
+use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::objects::{NETWORKS, POOLS};
 use crate::error::{Error, ErrorContext, Result};
-use crate::host::network;
-use crate::peers::lookup;
+use host::network;
 use shared_api::address::PORT;
 use shared_api::cluster::{ClusterPut, JoinToken};
 use std::net::SocketAddr;
 
 /// Returns an error unless this server is a witness or can become one.
 pub async fn check_witness(ctx: &Context) -> Result<()> {
-    let is_used = match cluster::is_clustered(ctx) {
+    let is_used = match member::is_clustered(ctx) {
         // Without its row, the server has to run in order to rejoin or leave its cluster.
-        true => cluster::own(ctx).await.is_ok_and(|own| !own.witness),
+        true => member::own(ctx).await.is_ok_and(|own| !own.witness),
         false => ctx.db.read(|tx| Ok(POOLS.list(tx)?.len() + NETWORKS.list(tx)?.len())).await? > 0,
     };
     if is_used {
@@ -42,15 +42,4 @@ pub async fn join_as_witness(ctx: &Context, token: &str, address: Option<&str>) 
     let request =
         ClusterPut { server_address, cluster_password: token.encode(), ..ClusterPut::default() };
     join(ctx, &request, JoinAs::Witness, None).await
-}
-
-/// Returns whether this server is a witness.
-pub async fn is_witness(ctx: &Context) -> bool {
-    cluster::own(ctx).await.is_ok_and(|own| own.witness)
-}
-
-/// Returns an error if this server is a witness.
-pub async fn reject_witness(ctx: &Context) -> Result<()> {
-    // If its row cannot be read, the following work reports the reason.
-    cluster::own(ctx).await.map_or(Ok(()), |own| lookup::reject_witness(&own))
 }

@@ -1,34 +1,28 @@
 //! Creating backups.
 
-use super::{backup_url, check_name, directory, exists, unfinished, write_info};
-use crate::app::everywhere::host_error;
-use crate::app::instances::expand::{self, Expanded};
-use crate::app::instances::transfer::{Source, read_volumes};
+use super::backup_url;
+use crate::access::Caller;
+use crate::app::data::backups::{check_name, compression, reserve, store};
+use crate::app::data::transfer::{Source, read_volumes};
 use crate::app::instances::{available_pool, get, identities, lock_here, on_host, task};
-use crate::app::projects;
-use crate::caller::Caller;
-use crate::clock;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::projects;
 use crate::context::Context;
-use crate::db::tables::{config, profiles};
-use crate::error::{Error, ErrorContext, Result};
-use crate::host::backup::{self, Contents};
-use crate::host::instance;
-use crate::host::path::Directory;
-use base::id::{TemporaryId, VolumeId};
+use crate::db::tables::profiles;
+use crate::error::{ErrorContext, Result};
+use base::id::TemporaryId;
+use host::backup::{self, Contents};
+use host::instance;
 use shared_api::backups::{Compression, Config, Index, InstanceBackup, InstanceBackupsPost};
-use shared_api::config::{Map, server};
+use shared_api::config::Map;
 use shared_api::instances::NEVER;
 use shared_api::operations::Operation;
 use shared_api::profiles::Profile;
 use shared_api::storage::Pool;
 use shared_api::volumes::{FILESYSTEM, Volume, VolumeSnapshot};
-use std::fs;
-use std::io::ErrorKind;
 use std::path::Path;
 use uuid::Uuid;
-
-/// The server's default for [`InstanceBackupsPost::compression_algorithm`].
-const COMPRESSION: &str = "backups.compression_algorithm";
 
 /// Creates a backup of an instance of this member.
 pub async fn create_backup(
@@ -60,72 +54,6 @@ pub async fn create_backup(
         let source = backup_url(&project, &name, &backup.name);
         ctx.events.lifecycle_in(&project, "instance-backup-created", source, &who, None);
         Ok(())
-    })
-}
-
-/// Returns the requested compression, or the server's default.
-pub(in crate::app) async fn compression(ctx: &Context, requested: &str) -> Result<Compression> {
-    let default = ctx.db.read_local(config::all).await?;
-    let compression =
-        if requested.is_empty() { server::get(&default, COMPRESSION) } else { requested };
-    compression.parse().map_err(Error::invalid)
-}
-
-/// Stores a backup whose name is reserved. `write` creates its file in an empty directory.
-pub(in crate::app) async fn store(
-    ctx: &Context,
-    id: VolumeId,
-    backup: &InstanceBackup,
-    write: impl AsyncFnOnce(&Path) -> Result<()>,
-) -> Result<()> {
-    let (new, place) = (unfinished(ctx)?, directory(ctx, id).entry(&backup.name));
-    let stored = write(&new).await.and_then(|()| {
-        write_info(&new, backup)?;
-        // Replaces the reserved directory.
-        fs::rename(&new, &place).context("store the backup")
-    });
-    if stored.is_err() {
-        let _ = fs::remove_dir_all(&new);
-        let _ = fs::remove_dir(&place);
-    }
-    stored
-}
-
-/// Reserves the name of a backup by an empty directory. `owner` is the name of the instance or volume.
-pub(in crate::app) fn reserve(
-    ctx: &Context,
-    id: VolumeId,
-    owner: &str,
-    request: &InstanceBackupsPost,
-) -> Result<InstanceBackup> {
-    let directory = directory(ctx, id);
-    fs::create_dir_all(&directory).context("create the directory of backups")?;
-    let mut numbers = 0..;
-    let name = loop {
-        let name = match (request.name.as_str(), numbers.next()) {
-            ("", Some(number)) => format!("backup{number}"),
-            (name, _) => name.to_owned(),
-        };
-        match fs::create_dir(directory.entry(&name)) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                if !request.name.is_empty() {
-                    return Err(exists(owner, &name));
-                }
-            }
-            created => {
-                break created.map(|()| name).context("create the directory of the backup")?;
-            }
-        }
-    };
-    let instance_only = request.instance_only || request.container_only;
-    Ok(InstanceBackup {
-        name,
-        created_at: clock::now(),
-        expires_at: request.expires_at.unwrap_or(NEVER),
-        instance_only,
-        container_only: instance_only,
-        // The files of other pools can be restored everywhere.
-        optimized_storage: false,
     })
 }
 

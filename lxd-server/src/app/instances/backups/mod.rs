@@ -1,37 +1,28 @@
 //! Backups of instances: files that the owner keeps until clients have fetched them, and instances created from such files.
-//!
-//! A backup is a directory `backups/instances/ID/NAME` with the files `backup` and `info.json`. Unfinished ones and uploads are
-//! in `backups/.new`, which is emptied when the daemon starts. Backups of custom volumes are in the same directories.
 
 mod create;
 mod restore;
 
 pub use create::create_backup;
-pub(in crate::app) use create::{compression, reserve, store};
 pub(super) use restore::Restored;
-pub use restore::{Upload, restore_backup};
+pub use restore::restore_backup;
 
-use super::expand;
 use super::{lock_here, task};
-use crate::caller::Caller;
+use crate::access::Caller;
+use crate::app::data::backups::{check_name, delete, directory, list, rename};
+use crate::app::model::expand;
 use crate::context::Context;
-use crate::error::{Error, ErrorContext, Result};
-use crate::host::path::Directory;
+use crate::error::{Error, Result};
 use crate::operations::Metadata;
-use base::id::VolumeId;
-use jiff::Timestamp;
+use host::path::Directory;
 use shared_api::backups::InstanceBackup;
-use shared_api::instances::NEVER;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use std::fs;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
-use uuid::Uuid;
+use std::path::PathBuf;
 
 /// Returns the URL of a backup.
 pub fn backup_url(project: &str, instance: &str, name: &str) -> String {
-    crate::app::projects::url(paths::instance_backup(instance, name), project)
+    crate::app::model::projects::url(paths::instance_backup(instance, name), project)
 }
 
 /// Returns the backups of an instance of this member, sorted by name.
@@ -82,22 +73,6 @@ pub async fn rename_backup(
     })
 }
 
-/// Gives a backup another name. `owner` is the name of the instance or volume.
-pub(in crate::app) fn rename(
-    ctx: &Context,
-    id: VolumeId,
-    owner: &str,
-    (mut backup, new): (InstanceBackup, &str),
-) -> Result<()> {
-    let (from, to) = (directory(ctx, id).entry(&backup.name), directory(ctx, id).entry(new));
-    if to.exists() {
-        return Err(exists(owner, new));
-    }
-    new.clone_into(&mut backup.name);
-    fs::rename(&from, &to).context("rename the backup")?;
-    write_info(&to, &backup)
-}
-
 /// Deletes a backup.
 pub async fn delete_backup(
     ctx: &Context,
@@ -115,94 +90,4 @@ pub async fn delete_backup(
         ctx.events.lifecycle_in(&project, "instance-backup-deleted", source, &who, None);
         Ok(())
     })
-}
-
-/// Deletes the backups of this host that have expired.
-pub(super) fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> {
-    let Ok(instances) = fs::read_dir(ctx.dir.join("backups/instances")) else { return Ok(()) };
-    for instance in instances.flatten() {
-        let Some(id) = instance.file_name().to_str().and_then(|id| id.parse().ok()) else {
-            continue;
-        };
-        for backup in list(ctx, id)? {
-            if backup.expires_at != NEVER && backup.expires_at <= now {
-                delete(ctx, &directory(ctx, id).entry(&backup.name))?;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Deletes all backups of an instance or volume.
-pub(in crate::app) fn delete_all(ctx: &Context, id: VolumeId) -> Result<()> {
-    delete(ctx, &directory(ctx, id))
-}
-
-/// Deletes unfinished backups and uploads of an earlier run of the daemon.
-pub fn clean_backups(ctx: &Context) {
-    let _ = fs::remove_dir_all(ctx.dir.join("backups/.new"));
-    let instances = fs::read_dir(ctx.dir.join("backups/instances"));
-    for instance in instances.into_iter().flatten().flatten() {
-        for backup in fs::read_dir(instance.path()).into_iter().flatten().flatten() {
-            // Only a name that was reserved for an unfinished one is an empty directory.
-            let _ = fs::remove_dir(backup.path());
-        }
-    }
-}
-
-/// Returns the backups of an instance or volume of this host, sorted by name.
-pub(in crate::app) fn list(ctx: &Context, id: VolumeId) -> Result<Vec<InstanceBackup>> {
-    let found = match fs::read_dir(directory(ctx, id)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        found => found.context("read the backups")?,
-    };
-    let mut backups = Vec::new();
-    for entry in found {
-        let path = entry.context("read the backups")?.path().join("info.json");
-        // It may have been deleted a moment ago.
-        let Ok(text) = fs::read(path) else { continue };
-        backups.push(serde_json::from_slice::<InstanceBackup>(&text).context("read a backup")?);
-    }
-    backups.sort_by(|one, other| one.name.cmp(&other.name));
-    Ok(backups)
-}
-
-/// Returns the directory with the backups of an instance or volume.
-pub(in crate::app) fn directory(ctx: &Context, id: VolumeId) -> PathBuf {
-    ctx.dir.join("backups/instances").join(id.to_string())
-}
-
-/// Creates an empty directory for an unfinished backup or an upload.
-fn unfinished(ctx: &Context) -> Result<PathBuf> {
-    let path = ctx.dir.join("backups/.new").join(Uuid::new_v4().to_string());
-    fs::create_dir_all(&path).context("create a directory for the backup")?;
-    Ok(path)
-}
-
-/// Deletes a directory in one step.
-pub(in crate::app) fn delete(ctx: &Context, path: &Path) -> Result<()> {
-    if !path.exists() {
-        return Ok(());
-    }
-    let new = unfinished(ctx)?;
-    fs::rename(path, &new).context("delete the backup")?;
-    fs::remove_dir_all(new).context("delete the backup")
-}
-
-fn write_info(directory: &Path, backup: &InstanceBackup) -> Result<()> {
-    let text = serde_json::to_vec(backup).context("describe the backup")?;
-    fs::write(directory.join("info.json"), text).context("describe the backup")
-}
-
-pub(in crate::app) fn check_name(name: &str) -> Result<()> {
-    match name {
-        _ if name.contains('/') => Err(Error::invalid("Backup names may not contain slashes")),
-        "" | "." | ".." => Err(Error::invalid("Invalid backup name")),
-        _ if name.len() > 255 || name.contains('\0') => Err(Error::invalid("Invalid backup name")),
-        _ => Ok(()),
-    }
-}
-
-fn exists(instance: &str, name: &str) -> Error {
-    Error::conflict(format_args!("Create backup: Backup \"{instance}/{name}\" already exists"))
 }

@@ -1,31 +1,26 @@
 //! Creating instances from backups.
 
-use super::unfinished;
-use crate::app::everywhere::{host_error, pools};
+use crate::app::data::backups::Upload;
+use crate::app::data::snapshot_names;
 use crate::app::instances::create::{Draft, Origin, build};
-use crate::app::instances::{expand, identities, snapshots, task, url};
-use crate::app::profiles::Place;
-use crate::app::projects;
+use crate::app::instances::{identities, task};
+use crate::app::model::errors::host_error;
+use crate::app::model::expand;
+use crate::app::model::names::instance_url;
+use crate::app::model::projects::{self, Place};
+use crate::app::pools;
 use crate::context::Context;
 use crate::db::tables::profiles;
 use crate::db::tables::snapshots::{Saved, Snapshot};
 use crate::error::{Error, Result};
-use crate::host::{backup, facts};
 use base::id::SnapshotId;
+use host::{backup, facts};
 use shared_api::backups::Index;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances::{InstancePut, InstanceSnapshot, InstancesPost, NEVER};
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
-use std::fs;
-use std::path::PathBuf;
-
-/// An uploaded backup, which is deleted with this value.
-#[derive(Debug)]
-pub struct Upload {
-    directory: PathBuf,
-}
 
 /// A backup from which an instance is created.
 pub(in crate::app::instances) struct Restored {
@@ -33,24 +28,6 @@ pub(in crate::app::instances) struct Restored {
     pub snapshots: Vec<Snapshot>,
     /// The event whose templates LXD has not applied yet.
     pub template_event: Option<String>,
-}
-
-impl Upload {
-    /// Reserves a file.
-    pub fn new(ctx: &Context) -> Result<Self> {
-        Ok(Self { directory: unfinished(ctx)? })
-    }
-
-    /// Returns the file.
-    pub fn path(&self) -> PathBuf {
-        self.directory.join("backup")
-    }
-}
-
-impl Drop for Upload {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.directory);
-    }
 }
 
 /// Creates an instance from a backup on this member. Empty names stand for those in the backup.
@@ -84,7 +61,7 @@ pub async fn restore_backup(
     operations.spawn(task, move |_| async move {
         let built = build(&ctx, &draft, &origin).await;
         built.map_err(|error| error.prefix("Create instance from backup"))?;
-        let source = url(&draft.project, &draft.name);
+        let source = instance_url(&draft.project, &draft.name);
         ctx.events.lifecycle_in(&draft.project, "instance-created", source, &draft.who, None);
         Ok(())
     })
@@ -143,7 +120,7 @@ fn saved(draft: &Draft, index: &Index) -> Result<Vec<Snapshot>> {
     let described = index.config.iter().flat_map(|config| &config.snapshots);
     let taken = described.filter(|snapshot| index.snapshots.contains(&snapshot.name));
     let save = |snapshot: &InstanceSnapshot| {
-        snapshots::check_name(&snapshot.name)?;
+        snapshot_names::check(&snapshot.name)?;
         let mut config = snapshot.config.clone();
         forget_host(&mut config);
         let root = device::root(&draft.request.instance.devices).ok();

@@ -2,11 +2,13 @@
 
 use super::survey::{Survey, Unknown};
 use super::{RecoveryReport, instance};
-use crate::app::everywhere::{host_error, pools};
-use crate::app::instances::snapshots::stored;
-use crate::app::instances::{apply, lock, url, watch};
-use crate::caller::Caller;
-use crate::clock;
+use crate::access::Caller;
+use crate::app::data::dates::stored;
+use crate::app::instances::{apply, watch};
+use crate::app::model::errors::host_error;
+use crate::app::model::locks::instance_lock;
+use crate::app::model::names::instance_url;
+use crate::app::pools;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::State;
@@ -14,10 +16,11 @@ use crate::db::tables::snapshots::{self, SavedVolume, Snapshot};
 use crate::db::tables::volumes::{self, Kind, Volume};
 use crate::db::tables::{places, projects};
 use crate::error::{self, Error, Result};
-use crate::host::instance::container;
-use crate::host::storage::found;
-use crate::host::storage::volumes::block;
+use base::clock;
 use base::id::{InstanceId, SnapshotId, VolumeId};
+use host::instance::container;
+use host::storage::found;
+use host::storage::volumes::block;
 use serde::Serialize;
 use shared_api::config::project::{VOLUMES, has};
 use shared_api::volumes::BLOCK;
@@ -70,9 +73,9 @@ pub(super) async fn adopt(ctx: &Context, mut survey: Survey) -> Result<RecoveryR
     }
     survey.unlock();
     for (id, one) in instances {
-        let (who, source) = (Caller::Socket { uid: 0 }, url(&one.project, &one.name));
+        let (who, source) = (Caller::Socket { uid: 0 }, instance_url(&one.project, &one.name));
         ctx.events.lifecycle_in(&one.project, "instance-created", source, &who, None);
-        let _locked = ctx.jobs.lock([lock(id)]).await;
+        let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         // The networks of a running container may have been created again.
         if one.running.is_some()
             && let Err(error) = apply::apply(ctx, id, None).await

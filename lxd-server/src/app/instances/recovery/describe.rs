@@ -1,17 +1,18 @@
 //! Descriptions of this member's instances and custom volumes, derived from the database.
 
 use super::on_host;
-use crate::app::instances::expand::{self, Expanded};
-use crate::app::instances::{list, snapshots, time};
-use crate::app::projects;
+use crate::app::data::dates::time;
+use crate::app::instances::{list, snapshots};
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::projects;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance, State};
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::volumes::{self, Kind};
 use crate::db::tables::{profiles, snapshots as snapshot_table};
 use crate::error::Result;
-use crate::host::storage::volumes::Volume;
 use base::id::VolumeId;
+use host::storage::volumes::Volume;
 use shared_api::backups::Config;
 use shared_api::instances::InstanceSnapshot;
 use shared_api::operations::StatusCode;

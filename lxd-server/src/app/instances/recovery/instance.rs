@@ -2,17 +2,17 @@
 
 use super::adopt::{Chosen, insert_snapshots};
 use super::survey::{Survey, Unknown};
-use crate::app::instances::snapshots::stored;
-use crate::app::instances::{addresses, expand, identities};
-use crate::app::projects;
+use crate::app::data::dates::stored;
+use crate::app::instances::{addresses, identities};
+use crate::app::model::{expand, projects};
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance, New, State};
 use crate::db::tables::objects::NETWORKS;
 use crate::db::tables::snapshots::{self, Saved};
 use crate::db::tables::{places, profiles, projects as project_table};
 use crate::error::{Error, Result};
-use crate::host::facts;
 use base::id::{InstanceId, VolumeId};
+use host::facts;
 use shared_api::config::instance::{self as keys, EVACUATED_FROM};
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances as api;

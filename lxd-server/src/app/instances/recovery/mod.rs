@@ -14,19 +14,18 @@ mod writer;
 pub use warnings::unknown_data;
 pub(super) use writer::keep_descriptions;
 
-use super::{data_lock, lock, name_lock};
-use crate::app::everywhere::pools::{all_on_host, find_on_host};
-use crate::app::volumes;
+use crate::app::model::locks::{data_lock, instance_lock, name_lock, volume_lock};
+use crate::app::pools::{all_on_host, find_on_host};
 use crate::context::Context;
 use crate::db::tables::instances::Instance;
 use crate::db::tables::volumes::Kind;
 use crate::error::{Error, Result};
-use crate::host::instance::running_containers;
-use crate::host::storage::Pool;
-use crate::host::storage::descriptions::{self, Description};
-use crate::host::storage::volumes::Volume;
 use crate::jobs::Object;
 use base::id::VolumeId;
+use host::instance::running_containers;
+use host::storage::Pool;
+use host::storage::descriptions::{self, Description};
+use host::storage::volumes::Volume;
 use serde::{Deserialize, Serialize};
 use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::storage::PoolsPost;
@@ -103,7 +102,7 @@ pub async fn recover(ctx: &Context, request: Recovery) -> Result<RecoveryReport>
 pub(super) async fn require_no_successor(ctx: &Context, row: &Instance) -> Result<()> {
     let pool = find_on_host(ctx, &row.pool).await?;
     let Some(pool) = pool.filter(|pool| pools::problem(ctx, pool).is_none()) else { return Ok(()) };
-    let volume = super::volume(&row.project, &row.name);
+    let volume = crate::app::model::names::instance_volume(&row.project, &row.name);
     let Ok(Some(description)) = descriptions::read(&pool, &volume).await else { return Ok(()) };
     if has_successor(ctx, row.id.volume(), &volume.path(&pool.path()), &description) {
         return Err(Error::conflict(
@@ -131,7 +130,7 @@ fn is_supported(pool: &Pool) -> bool {
 /// Returns the volume of an instance or custom volume.
 fn on_host(kind: Kind, project: &str, name: &str) -> Volume {
     match kind {
-        Kind::Container => super::volume(project, name),
+        Kind::Container => crate::app::model::names::instance_volume(project, name),
         Kind::Custom => Volume::custom(project, name),
     }
 }
@@ -139,8 +138,8 @@ fn on_host(kind: Kind, project: &str, name: &str) -> Volume {
 /// Returns the lock of an instance or custom volume.
 fn lock_of(volume: &Volume, id: VolumeId) -> Object {
     match volume {
-        Volume::Instance(_) => lock(id.instance()),
-        Volume::Custom { .. } => volumes::lock(id),
+        Volume::Instance(_) => instance_lock(id.instance()),
+        Volume::Custom { .. } => volume_lock(id),
     }
 }
 

@@ -1,13 +1,15 @@
 //! Pools that exist on this host although the database does not list them.
 
 use super::survey::Survey;
-use crate::app::everywhere::{self, ObjectKind, Pools, host_error};
+use crate::app::everywhere::{self, ObjectKind};
+use crate::app::model::errors::host_error;
+use crate::app::pools::Pools;
 use crate::context::Context;
 use crate::db::tables::members;
 use crate::db::tables::objects::{New, Object, POOLS, State};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
-use crate::host::storage::{Pool, existing};
+use host::storage::{Pool, existing};
 use shared_api::config::pool;
 use shared_api::name::PoolName;
 use shared_api::storage::PoolsPost;

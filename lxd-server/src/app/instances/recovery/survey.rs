@@ -1,20 +1,20 @@
 //! The comparison of this member's pools and containers with the database.
 
 use super::{is_busy, is_supported, lock_of, on_host, pools};
-use crate::app::everywhere::host_error;
-use crate::app::instances::name_lock;
-use crate::app::projects;
+use crate::app::model::errors::host_error;
+use crate::app::model::locks::name_lock;
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::tables::places::{self, Place};
 use crate::db::tables::volumes::Kind;
 use crate::error::Result;
-use crate::host::instance::{self, RunningContainer};
-use crate::host::storage::Pool;
-use crate::host::storage::descriptions::{self, Description};
-use crate::host::storage::found::{self, Found};
-use crate::host::storage::volumes::Volume;
 use crate::jobs::Locked;
 use base::id::{InstanceId, VolumeId};
+use host::instance::{self, RunningContainer};
+use host::storage::Pool;
+use host::storage::descriptions::{self, Description};
+use host::storage::found::{self, Found};
+use host::storage::volumes::Volume;
 use shared_api::name::{InstanceName, ProjectName, VolumeName};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;

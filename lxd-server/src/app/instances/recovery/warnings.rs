@@ -2,13 +2,14 @@
 
 use super::survey::{self, Survey};
 use super::{RECOVERY, adopt};
-use crate::app::cluster;
-use crate::app::everywhere::pools::all_on_host;
+use crate::app::model::member;
+use crate::app::pools::all_on_host;
 use crate::context::Context;
 use crate::db::tables::objects::{POOLS, State};
 use crate::db::tables::warnings::Condition;
 use crate::error::Result;
-use crate::host::storage::found;
+use crate::jobs::Object;
+use host::storage::found;
 use shared_api::warnings::Severity;
 use shared_api::{health, paths};
 
@@ -25,7 +26,7 @@ pub async fn unknown_data(ctx: &Context) -> Vec<Condition> {
 
 async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     // A joining server creates the cluster's pools before it has their rows.
-    if ctx.jobs.is_locked(&cluster::MEMBERSHIP) {
+    if ctx.jobs.is_locked(&Object::MEMBERSHIP) {
         return Ok(Vec::new());
     }
     let _only = ctx.jobs.lock([RECOVERY]).await;
@@ -42,7 +43,7 @@ async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     let pools = found::other_pools(&ctx.dir, is_known);
     let pools = pools.iter().map(|name| format!("Storage pool {name:?}"));
     let data = Vec::from_iter(pools.chain(report.found).chain(report.skipped));
-    let url = paths::cluster_member(cluster::own(ctx).await?.name);
+    let url = paths::cluster_member(member::own(ctx).await?.name);
     let all = [(health::UNKNOWN_DATA, data), (health::UNKNOWN_CONTAINERS, containers(&survey))];
     let found = all.into_iter().filter(|(_, lines)| !lines.is_empty());
     let condition = |(kind, lines): (&'static str, Vec<String>)| Condition {

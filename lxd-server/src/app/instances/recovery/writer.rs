@@ -2,13 +2,13 @@
 
 use super::describe::{self, Described};
 use super::{RECOVERY, has_successor, is_busy, is_supported, lock_of, pools};
-use crate::app::everywhere::host_error;
-use crate::app::everywhere::pools::all_on_host;
+use crate::app::model::errors::host_error;
+use crate::app::pools::all_on_host;
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
-use crate::host::storage::descriptions::{self, Description, Version};
-use crate::host::storage::{self, Pool, volumes};
 use base::id::VolumeId;
+use host::storage::descriptions::{self, Description, Version};
+use host::storage::{self, Pool, volumes};
 use shared_api::backups::Config;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};

@@ -6,35 +6,36 @@
 mod precopy;
 mod receive;
 
-pub use precopy::Precopies;
 pub use receive::receive_instance;
 
-use super::delete::{delete_volumes, forget};
-use super::expand::{self, Expanded};
-use super::state;
-use super::transfer::no_live_migration;
-use super::{claims, create, data_lock, lock, require_here, task, url, volume};
-use crate::app::everywhere::pools;
-use crate::app::owned;
-use crate::app::profiles::Place as Client;
-use crate::app::projects::Policy;
+use super::delete::forget;
+use super::{create, require_here, state, task};
+use crate::access::Caller;
+use crate::app::data::claims;
+use crate::app::data::delete::delete_volumes;
+use crate::app::data::transfer::no_live_migration;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::locks::{data_lock, instance_lock};
+use crate::app::model::names::{instance_url, instance_volume};
+use crate::app::model::policy::Policy;
+use crate::app::model::projects::Place as Client;
 use crate::app::volumes::check_attached;
-use crate::caller::Caller;
+use crate::app::{owned, pools};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::moves::{self, Place};
 use crate::error::{Error, Kind, Result};
-use crate::failpoint::reached;
-use crate::host::instance;
-use crate::host::storage::volumes::Claim;
 use crate::jobs::{Object, Undo};
-use crate::limits;
 use crate::operations::{NewOperation, Progress};
 use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::reconnect::{delegate, perform};
+use base::failpoint::reached;
 use base::id::{InstanceId, MoveId};
+use base::limits;
+use host::instance;
+use host::storage::volumes::Claim;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use shared_api::config::Devices;
@@ -67,7 +68,7 @@ pub struct Move {
 
 impl Move {
     /// Returns the move of an instance of this member to another one, with its name, pool and snapshots.
-    pub(super) async fn to_member(ctx: &Context, row: &Instance) -> Result<Self> {
+    pub(in crate::app) async fn to_member(ctx: &Context, row: &Instance) -> Result<Self> {
         let last_used = ctx.local.last_used().await?.remove(&row.id).unwrap_or_default();
         let (id, owner, pool, name) =
             (MoveId::random(), ctx.node.id(), row.pool.clone(), row.name.clone());
@@ -128,7 +129,7 @@ pub async fn relocate(
         if request.live && instance::container(&ctx.dir, row.id).running().is_some() {
             return Err(no_live_migration());
         }
-        let source = url(&row.project, &new.name);
+        let source = instance_url(&row.project, &new.name);
         transfer(&ctx, &who, row.id, member.as_ref(), (new, &progress)).await?;
         let old = [("old_name".to_owned(), row.name.into())].into_iter().collect();
         ctx.events.lifecycle_in(&row.project, "instance-renamed", source, &who, Some(old));
@@ -137,14 +138,14 @@ pub async fn relocate(
 }
 
 /// Moves an instance of this member. A running one stops for its last changes and starts again, wherever it is then.
-pub(super) async fn transfer(
+pub(in crate::app) async fn transfer(
     ctx: &Context,
     who: &Caller,
     id: InstanceId,
     member: Option<&OtherMember>,
     (mut new, progress): (Move, &Progress),
 ) -> Result<()> {
-    let moved = ctx.jobs.run(ctx, "Moving instance", [lock(id)], async |job| {
+    let moved = ctx.jobs.run(ctx, "Moving instance", [instance_lock(id)], async |job| {
         require_here(ctx, id).await?;
         new.is_active = state::is_active(ctx, id).await?;
         let stopped = CancellationToken::new();
@@ -341,7 +342,7 @@ impl MovingData {
     async fn settle(&self, ctx: &Context) -> Result<bool> {
         let is_here = self.end(ctx).await?;
         if !is_here {
-            let volume = volume(&self.project, &self.name);
+            let volume = instance_volume(&self.project, &self.name);
             delete_volumes(ctx, &self.pool, &volume, self.instance.volume()).await?;
         }
         Ok(is_here)

@@ -3,42 +3,22 @@
 //! The receiver requests one round after another, because it knows when the previous one is on disk. The job of the move
 //! serves these requests, so the instance is never paused or stopped for a move that has already ended.
 
-use crate::app::everywhere::host_error;
-use crate::app::instances::transfer::{DataRequest, Fetch, Purpose, Source};
-use crate::app::instances::{pause, state};
+use crate::app::data::pause;
+use crate::app::data::precopy::{Precopies, Request};
+use crate::app::data::transfer::{Fetch, Purpose, Source};
+use crate::app::instances::state;
+use crate::app::model::errors::host_error;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
-use crate::host::storage::volumes::{self, Checksums, Claim, Format, Incoming, Round, Sent};
-use crate::host::storage::{self, Pool};
 use crate::jobs::Job;
-use crate::limits;
+use base::failpoint::reached;
 use base::id::{InstanceId, MoveId, TemporaryId};
-use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use base::limits;
+use host::storage::volumes::{self, Checksums, Claim, Format, Incoming, Round, Sent};
+use host::storage::{self, Pool};
 use std::time::{Duration, Instant};
-use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-
-/// A request for a round, and the stream for its data.
-type Request = (DataRequest, DuplexStream);
-
-/// The running instances that are leaving their place on this member, by the id of the move.
-#[derive(Default)]
-pub struct Precopies(Mutex<HashMap<MoveId, mpsc::Sender<Request>>>);
-
-impl Precopies {
-    /// Passes a request to the job of a move.
-    pub(in crate::app::instances) fn request(&self, id: MoveId, request: Request) -> Result<()> {
-        let passed = self.lock().get(&id).and_then(|job| job.try_send(request).ok());
-        passed.ok_or_else(|| Error::conflict("The move was cancelled"))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<MoveId, mpsc::Sender<Request>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// The owner's side of a move.
 pub(super) struct Sender<'a> {

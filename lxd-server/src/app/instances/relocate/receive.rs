@@ -1,14 +1,17 @@
 //! The side of a move that receives the instance, becomes its owner and starts it.
 
 use super::{ArrivingData, Move, MovingData, place_lock, precopy, with_pool};
-use crate::app::everywhere::{host_error, pools};
-use crate::app::instances::moved_backups::Holder;
+use crate::app::data::claims;
+use crate::app::data::moved_backups::Holder;
+use crate::app::data::transfer::{Fetch, Purpose, parts};
 use crate::app::instances::snapshots::restored;
-use crate::app::instances::transfer::{Fetch, Purpose};
-use crate::app::instances::{
-    claims, data_lock, expand, lock, mounted_pool, no_pool, parts, root_size, state, volume,
-};
-use crate::app::profiles::check_privileges;
+use crate::app::instances::state;
+use crate::app::instances::values::check_privileges;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, root_size};
+use crate::app::model::locks::{data_lock, instance_lock};
+use crate::app::model::names::instance_volume;
+use crate::app::pools::{self, mounted_pool, no_pool};
 use crate::app::volumes::check_attached;
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
@@ -16,13 +19,13 @@ use crate::db::tables::moves::{self, Place};
 use crate::db::tables::snapshots;
 use crate::db::{Tx, new_id};
 use crate::error::Result;
-use crate::failpoint::reached;
-use crate::host::instance;
-use crate::host::storage::volumes::{self, Claim};
 use crate::jobs::Job;
 use crate::operations::{NewOperation, Progress};
 use crate::peers::lookup;
+use base::failpoint::reached;
 use base::id::InstanceId;
+use host::instance;
+use host::storage::volumes::{self, Claim};
 use shared_api::operations::Operation;
 
 /// Receives an instance that moves to this member.
@@ -36,7 +39,7 @@ pub fn receive_instance(ctx: &Context, id: InstanceId, new: Move) -> Result<Oper
     let own = ctx.clone();
     ctx.operations.spawn(task, move |progress| async move {
         // The same order as in a move away from this member, which may still be ending.
-        let _locked = own.jobs.lock([lock(id)]).await;
+        let _locked = own.jobs.lock([instance_lock(id)]).await;
         let objects = [data_lock(id.volume()), place_lock(id)];
         let steps = async |job: &mut Job| receive(&own, job, id, &new, &progress).await;
         own.jobs.run(&own, DESCRIPTION, objects, steps).await
@@ -59,7 +62,7 @@ pub(super) async fn receive(
     }
     let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?;
     let pool = pool.with_volume_size(root_size(&found.devices));
-    let volume = volume(&found.row.project, &new.name);
+    let volume = instance_volume(&found.row.project, &new.name);
     let claim = Claim::volume(&pool, &volume).map_err(claims::error)?;
     let place = MovingData::new(new, &found.row, &new.pool, &new.name);
     job.undo(&ArrivingData { place, claim: claim.clone() }).await?;

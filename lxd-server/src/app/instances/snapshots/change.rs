@@ -1,11 +1,13 @@
 //! Renaming snapshots, changing their expiry and deleting them.
 
-use super::create::stored;
-use super::data::{Contents, DeleteSnapshot};
-use super::{find, missing, names, snapshot_url};
-use crate::app::instances::expand::Expanded;
-use crate::app::instances::{data_lock, lock_named, task};
-use crate::caller::Caller;
+use super::{find, missing, snapshot_url};
+use crate::access::Caller;
+use crate::app::data::dates::stored;
+use crate::app::data::snapshot_names;
+use crate::app::data::snapshots::{Contents, DeleteSnapshot};
+use crate::app::instances::{lock_named, task};
+use crate::app::model::expand::Expanded;
+use crate::app::model::locks::data_lock;
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::snapshots::{self as table, Snapshot};
@@ -25,7 +27,7 @@ pub async fn rename_snapshot(
     if new.is_empty() {
         return Err(Error::invalid("Response was missing `name`"));
     }
-    names::check(new)?;
+    snapshot_names::check(new)?;
     let named = ctx.db.read_local(|tx| find(tx, project, name, old)).await?.0.row;
     let (id, used) = (named.id, format!("Name '{name}/{new}' already in use"));
     if ctx.db.read(|tx| table::by_name(tx, id, new)).await?.is_some() {

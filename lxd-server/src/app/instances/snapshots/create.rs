@@ -1,24 +1,24 @@
 //! Creating snapshots.
 
-use super::{names, snapshot_url};
-use crate::app::everywhere::host_error;
-use crate::app::instances::claims::{self, User};
-use crate::app::instances::expand::{self, Expanded};
-use crate::app::instances::{available_pool, data_lock, lock_here, pause, task, volume};
-use crate::app::projects;
-use crate::caller::Caller;
-use crate::clock;
+use super::snapshot_url;
+use crate::access::Caller;
+use crate::app::data::claims::{self, User};
+use crate::app::data::pause;
+use crate::app::data::snapshot_names::{self, choose, used_names};
+use crate::app::instances::{available_pool, lock_here, task};
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::locks::data_lock;
+use crate::app::model::names::instance_volume;
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::tables::snapshots::{self as table, Saved, Snapshot};
 use crate::error::{Error, Result};
-use crate::failpoint::reached;
-use crate::host::storage::Pool;
-use crate::host::storage::volumes::{self, Volume};
+use base::clock;
+use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId};
-use jiff::Timestamp;
-use shared_api::config::Map;
-use shared_api::expiry::Expiry;
-use shared_api::instances::{InstanceSnapshotsPost, NEVER};
+use host::storage::volumes;
+use shared_api::instances::InstanceSnapshotsPost;
 use shared_api::operations::Operation;
 
 /// Takes a snapshot of an instance of this member.
@@ -34,7 +34,7 @@ pub async fn create_snapshot(
         return Err(Error::invalid(text));
     }
     if !request.name.is_empty() {
-        names::check(&request.name)?;
+        snapshot_names::check(&request.name)?;
     }
     let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;
     projects::require_allowed(&ctx.db, project, "snapshot").await?;
@@ -62,7 +62,7 @@ pub(super) async fn take(
         let known = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, table::names(tx, id.volume())?)));
         let (found, known) = known.await?;
         let pool = available_pool(ctx, &found).await?;
-        let volume = volume(&found.row.project, &found.row.name);
+        let volume = instance_volume(&found.row.project, &found.row.name);
         let used = used_names(&pool, &volume, known, &request.name)?;
         let new = describe(&found, &used, request, last_used)?;
         let names = (&volume, vec![new.name.clone()]);
@@ -112,42 +112,4 @@ fn describe(
             last_used,
         },
     })
-}
-
-/// Returns the names that a new snapshot cannot have: those in the database and, if no name is `requested`, also those
-/// that only the pool has. Otherwise, one of the latter would stop a schedule.
-pub(in crate::app) fn used_names(
-    pool: &Pool,
-    volume: &Volume,
-    mut known: Vec<String>,
-    requested: &str,
-) -> Result<Vec<String>> {
-    if requested.is_empty() {
-        known.extend(volumes::snapshot_names(pool, volume).map_err(claims::error)?);
-    }
-    Ok(known)
-}
-
-/// Returns the name of a new snapshot and its expiry date for the database. The configuration of the instance or volume
-/// decides about those that the request leaves open.
-pub(in crate::app) fn choose(
-    config: &Map,
-    present: &[&str],
-    name: &str,
-    expires: Option<Timestamp>,
-    now: Timestamp,
-) -> Result<(String, String)> {
-    let get = |key: &str| config.get(key).map(String::as_str);
-    let name = match name {
-        "" => names::next(get("snapshots.pattern"), now, present)?,
-        name => name.to_owned(),
-    };
-    let lifetime = get("snapshots.expiry").and_then(|expiry| expiry.parse::<Expiry>().ok());
-    let expires = expires.or_else(|| lifetime.map(|lifetime| lifetime.after(now)));
-    Ok((name, stored(expires.unwrap_or(NEVER))))
-}
-
-/// Returns an expiry date as the database has it.
-pub(in crate::app) fn stored(expires: Timestamp) -> String {
-    if expires == NEVER { String::new() } else { expires.to_string() }
 }

@@ -2,34 +2,27 @@
 
 mod change;
 mod create;
-mod data;
-mod names;
 mod restore;
 mod schedule;
 
 pub(super) use change::announce_deletion;
 pub use change::{delete_snapshot, rename_snapshot, set_snapshot_expiry};
 pub use create::create_snapshot;
-pub(in crate::app) use create::{choose, stored, used_names};
-pub(in crate::app) use data::Contents;
-pub use data::{DeleteSnapshot, RemoveSnapshot, RenameSnapshot};
-pub(in crate::app) use names::check as check_name;
 pub use restore::RestoreSnapshot;
 pub(super) use restore::restore;
-pub(in crate::app) use schedule::schedule;
 pub(super) use schedule::take_scheduled;
 pub use schedule::{follow_schedule, follow_schedules};
 
-use super::expand::{self, Expanded};
-use super::time;
-use crate::app::projects;
+use crate::app::data::dates::time;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::Instance;
 use crate::db::tables::snapshots::{self as table, Saved, Snapshot};
 use crate::error::{Error, Result};
-use crate::host::facts;
 use base::id::InstanceId;
+use host::facts;
 use shared_api::instances::InstanceSnapshot;
 use shared_api::paths;
 use std::collections::HashMap;

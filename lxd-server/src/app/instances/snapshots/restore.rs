@@ -1,22 +1,24 @@
 //! Restoring snapshots.
 
 use super::{expand_saved, find, restored};
-use crate::app::everywhere::host_error;
 use crate::app::instances::state::{self, Stop};
 use crate::app::instances::{
-    addresses, available_pool, change, create, data_lock, expand, identities, lock_named,
-    root_size, task, url, volume,
+    addresses, available_pool, change, create, identities, lock_named, task,
 };
-use crate::app::profiles::Place;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, root_size};
+use crate::app::model::locks::data_lock;
+use crate::app::model::names::{instance_url, instance_volume};
+use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::db::tables::{instances, snapshots};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
-use crate::failpoint::reached;
-use crate::host::instance;
-use crate::host::storage::volumes;
 use crate::jobs::{Finish, Outcome};
+use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId};
+use host::instance;
+use host::storage::volumes;
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 
@@ -62,7 +64,13 @@ pub(in crate::app::instances) async fn restore(
             state::start(&ctx, id).await?;
         }
         restored?;
-        ctx.events.lifecycle_in(&project, "instance-restored", url(&project, &name), &who, None);
+        ctx.events.lifecycle_in(
+            &project,
+            "instance-restored",
+            instance_url(&project, &name),
+            &who,
+            None,
+        );
         Ok(())
     })
 }
@@ -90,7 +98,7 @@ impl Finish for RestoreSnapshot {
         let pool = available_pool(ctx, &found).await?;
         // Its helpers would still use the old files.
         ctx.files.close(self.instance).await;
-        let volume = volume(&found.row.project, &found.row.name);
+        let volume = instance_volume(&found.row.project, &found.row.name);
         let new = (root_size(&found.devices), self.snapshot.temporary());
         let replaced = volumes::restore_snapshot(&pool, &volume, &snapshot.name, new).await;
         if let Err(error) = replaced {

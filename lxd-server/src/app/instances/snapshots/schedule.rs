@@ -3,18 +3,20 @@
 use super::change::delete_expired;
 use super::create::take;
 use super::snapshot_url;
-use crate::app::instances::{backups, expand};
-use crate::app::{projects, volumes};
-use crate::caller::Caller;
-use crate::clock;
+use crate::access::Caller;
+use crate::app::data::backups;
+use crate::app::data::dates::schedule;
+use crate::app::model::{expand, projects};
+use crate::app::volumes;
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::Result;
-use crate::host::instance;
+use base::clock;
+use host::instance;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use shared_api::config::{Map, Schedule, is_true};
+use shared_api::config::is_true;
 use shared_api::instances::InstanceSnapshotsPost;
 use std::time::Duration;
 
@@ -50,12 +52,6 @@ pub async fn follow_schedule(ctx: &Context, last: Timestamp, now: Timestamp) {
     if let Err(error) = delete_expired(ctx, now).await {
         tracing::warn!("Expired snapshots are still present: {}", error.chain());
     }
-}
-
-/// Returns the schedule of an instance. It is empty by default.
-pub(in crate::app) fn schedule(config: &Map) -> Schedule {
-    let schedule = config.get("snapshots.schedule").and_then(|schedule| schedule.parse().ok());
-    schedule.unwrap_or_default()
 }
 
 /// Takes a snapshot that no client has requested, unless the project forbids snapshots.

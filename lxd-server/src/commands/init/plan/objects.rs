@@ -2,7 +2,9 @@
 
 use super::{ExistingObject, NewObject, Step, create, merged, merged_description, update};
 use crate::app;
-use crate::app::everywhere::{self, Networks, Pools};
+use crate::app::everywhere;
+use crate::app::networks::Networks;
+use crate::app::pools::Pools;
 use crate::commands::Versioned;
 use crate::error::{Error, Kind, Result};
 use shared_api::config::{Devices, Map, network, pool};

@@ -1,0 +1,313 @@
+//! The trust list: adding, changing and deleting certificates.
+
+pub use crate::db::tables::certificates::Certificate as Entry;
+
+use super::client_tokens;
+use super::credentials::Attempts;
+use crate::access::{Caller, ClientCaller};
+use crate::app::cluster::{self, Credential};
+use crate::context::Context;
+use crate::db::tables::certificates::{self, Certificate, Kind};
+use crate::db::tables::config;
+use crate::db::{self, Tx};
+use crate::error::{Error, Result};
+use crate::tls::fingerprint;
+use rustls::pki_types::CertificateDer;
+use shared_api::certificates::{AddToken, CertificatePut, CertificatesPost, pem};
+use shared_api::cluster::JoinToken;
+use shared_api::config::server::TRUST_PASSWORD;
+use shared_api::encoding;
+use shared_api::operations::Operation;
+use shared_api::paths;
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+/// Returns the entries that the caller may see. Restricted clients only see their own.
+pub async fn list(ctx: &Context, caller: &Caller) -> Result<Vec<Certificate>> {
+    let mut all = ctx.db.read(certificates::list).await?;
+    if let Caller::Client(ClientCaller { projects: Some(_), fingerprint, .. }) = caller {
+        all.retain(|entry| entry.fingerprint == *fingerprint);
+    }
+    Ok(all)
+}
+
+/// Returns whether this member's copy of the trust list contains a fingerprint.
+pub async fn is_listed(ctx: Context, fingerprint: String) -> bool {
+    let entry = ctx.db.read_local(|tx| certificates::get(tx, &fingerprint)).await;
+    entry.is_ok_and(|entry| entry.is_some())
+}
+
+/// Returns the entry whose fingerprint starts with `prefix`.
+pub async fn get(ctx: &Context, prefix: &str, caller: &Caller) -> Result<Certificate> {
+    let entry = ctx.db.read(|tx| find(tx, prefix)).await?;
+    match caller {
+        Caller::Client(ClientCaller { projects: Some(_), fingerprint, .. })
+            if entry.fingerprint != *fingerprint =>
+        {
+            Err(Error::not_found("Certificate not found"))
+        }
+        _ => Ok(entry),
+    }
+}
+
+/// The result of a request to trust a client.
+pub enum Added {
+    /// The certificate with this fingerprint is trusted, or may join.
+    Certificate(String),
+    /// A token with which a client can add its certificate.
+    Token(Operation),
+}
+
+/// Adds the certificate of the request or of its connection, or creates a token for a client. Servers are only
+/// admitted for joining.
+pub async fn add(
+    ctx: &Context,
+    request: &CertificatesPost,
+    caller: &Caller,
+    connection_certificate: Option<&CertificateDer<'_>>,
+) -> Result<Added> {
+    if request.token {
+        if !caller.is_admin() {
+            return Err(Error::forbidden("not authorized"));
+        }
+        return client_tokens::create(ctx, request).await.map(Added::Token);
+    }
+    let is_listed = matches!(caller, Caller::Client(_) | Caller::Metrics { .. });
+    if is_listed && request.certificate.is_empty() {
+        return Err(Error::invalid("Client is already trusted"));
+    }
+    let credential = match caller {
+        Caller::Socket { .. } | Caller::Member(_) => None,
+        Caller::Client(client) if client.projects.is_none() => None,
+        Caller::Client(_) => return Err(Error::forbidden("not authorized")),
+        Caller::Joiner { .. } | Caller::Metrics { .. } | Caller::Untrusted { .. } => {
+            Some(credential(ctx, request, caller).await?)
+        }
+    };
+    let der = match (decode(&request.certificate)?, connection_certificate) {
+        (Some(der), _) => der,
+        (None, Some(connection_certificate)) => connection_certificate.to_vec(),
+        (None, None) => return Err(Error::invalid("Client is already trusted")),
+    };
+    let (_, parsed) = X509Certificate::from_der(&der).map_err(|_| malformed())?;
+    let kind = match (request.kind.as_str(), &credential) {
+        ("server", Some(Presented::Join(credential))) => {
+            let fingerprint = fingerprint(&der);
+            cluster::admit(ctx, &fingerprint, &pem(&der), credential, caller).await?;
+            return Ok(Added::Certificate(fingerprint));
+        }
+        ("client", None | Some(Presented::Join(Credential::Password))) => Kind::Client,
+        ("metrics", None | Some(Presented::Join(Credential::Password))) => Kind::Metrics,
+        (_, Some(Presented::Client(_))) => Kind::Client,
+        _ => return Err(Error::invalid("Invalid certificate type")),
+    };
+    let common_name = parsed.subject().iter_common_name().next().and_then(|cn| cn.as_str().ok());
+    let entry = entry(&der, common_name, kind, request)?;
+    match &credential {
+        Some(Presented::Client(token)) => client_tokens::redeem(ctx, token, &entry, caller).await?,
+        Some(Presented::Join(_)) => insert(ctx, &entry, "Client is already trusted").await?,
+        None => insert(ctx, &entry, "Certificate already in trust store").await?,
+    }
+    publish(ctx, "certificate-created", &entry.fingerprint, caller);
+    Ok(Added::Certificate(entry.fingerprint))
+}
+
+/// Adds an entry. `duplicate_text` is the error message if it already exists.
+async fn insert(ctx: &Context, entry: &Certificate, duplicate_text: &str) -> Result<()> {
+    let id = db::new_id();
+    let write = ctx.db.write("insert", |tx| {
+        if certificates::get(tx, &entry.fingerprint)?.is_some() {
+            return Err(Error::invalid(duplicate_text));
+        }
+        certificates::insert(tx, id, entry)
+    });
+    write.await
+}
+
+/// Creates the entry for a certificate, with the name from the request or the certificate.
+fn entry(
+    der: &[u8],
+    common_name: Option<&str>,
+    kind: Kind,
+    request: &CertificatesPost,
+) -> Result<Certificate> {
+    let name = Some(request.name.as_str()).filter(|name| !name.is_empty()).or(common_name);
+    Ok(Certificate {
+        fingerprint: fingerprint(der),
+        kind,
+        name: checked_name(name.unwrap_or_default())?,
+        certificate: pem(der),
+        restricted: request.restricted,
+        projects: request.projects.clone(),
+    })
+}
+
+/// The fields of a PATCH request. Omitted ones are kept.
+#[derive(Debug, Default)]
+pub struct Change {
+    pub name: Option<String>,
+    pub kind: Option<String>,
+    pub restricted: Option<bool>,
+    pub projects: Option<Vec<String>>,
+    pub certificate: Option<String>,
+}
+
+impl From<CertificatePut> for Change {
+    fn from(put: CertificatePut) -> Self {
+        Self {
+            name: Some(put.name),
+            kind: Some(put.kind),
+            restricted: Some(put.restricted),
+            projects: Some(put.projects),
+            certificate: Some(put.certificate).filter(|certificate| !certificate.is_empty()),
+        }
+    }
+}
+
+/// Changes the name, restriction or projects of a client's entry. `unchanged` returns an error if the entry differs
+/// from the client's version.
+pub async fn update(
+    ctx: &Context,
+    prefix: &str,
+    change: &Change,
+    caller: &Caller,
+    unchanged: impl Fn(&Certificate) -> Result<()> + Send + Sync,
+) -> Result<()> {
+    let unchanged = &unchanged;
+    let write = ctx.db.write("update", |tx| {
+        let mut entry = find(tx, prefix)?;
+        unchanged(&entry)?;
+        change.apply(&mut entry)?;
+        certificates::update(tx, &entry)?;
+        Ok(entry.fingerprint)
+    });
+    let fingerprint = write.await?;
+    publish(ctx, "certificate-updated", &fingerprint, caller);
+    Ok(())
+}
+
+impl Change {
+    fn apply(&self, entry: &mut Certificate) -> Result<()> {
+        if self.kind.as_deref().is_some_and(|kind| kind != kind_name(entry.kind)) {
+            return Err(Error::forbidden("The certificate type cannot be changed"));
+        }
+        if self.certificate.as_ref().is_some_and(|pem| pem.trim() != entry.certificate.trim()) {
+            return Err(Error::invalid("The certificate itself cannot be changed"));
+        }
+        if entry.kind == Kind::Server {
+            return Err(Error::invalid("The certificate of a cluster member cannot be changed"));
+        }
+        if let Some(name) = &self.name {
+            entry.name = checked_name(name)?;
+        }
+        entry.restricted = self.restricted.unwrap_or(entry.restricted);
+        if let Some(projects) = &self.projects {
+            entry.projects.clone_from(projects);
+        }
+        Ok(())
+    }
+}
+
+/// Deletes an entry.
+pub async fn delete(ctx: &Context, prefix: &str, caller: &Caller) -> Result<()> {
+    let write = ctx.db.write("delete", |tx| {
+        let entry = find(tx, prefix)?;
+        if entry.kind == Kind::Server {
+            let text = "The certificate of a cluster member cannot be deleted";
+            return Err(Error::invalid(text));
+        }
+        certificates::delete(tx, &entry.fingerprint)?;
+        Ok(entry.fingerprint)
+    });
+    let fingerprint = write.await?;
+    publish(ctx, "certificate-deleted", &fingerprint, caller);
+    Ok(())
+}
+
+/// Returns the name of a kind in the API.
+pub fn kind_name(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Client => "client",
+        Kind::Server => "server",
+        Kind::Metrics => "metrics",
+    }
+}
+
+/// The credential of an untrusted client.
+enum Presented {
+    /// The trust password or a join token.
+    Join(Credential),
+    /// A client token that has not been verified yet.
+    Client(AddToken),
+}
+
+async fn credential(
+    ctx: &Context,
+    request: &CertificatesPost,
+    caller: &Caller,
+) -> Result<Presented> {
+    let not_authorized = || Error::forbidden("not authorized");
+    if request.password.is_empty() {
+        return Err(not_authorized());
+    }
+    if let Ok(token) = JoinToken::decode(&request.password) {
+        return Ok(Presented::Join(Credential::Token(token)));
+    }
+    if let Ok(token) = AddToken::decode(&request.password) {
+        return Ok(Presented::Client(token));
+    }
+    let hash = ctx.db.read_local(|tx| config::get(tx, TRUST_PASSWORD)).await?;
+    let hash = hash.ok_or_else(not_authorized)?;
+    let source = caller.address().map(|address| address.ip());
+    match ctx.state::<Attempts>().verify(&hash, &request.password, source).await? {
+        true => Ok(Presented::Join(Credential::Password)),
+        false => Err(not_authorized()),
+    }
+}
+
+fn find(tx: &mut Tx<'_>, prefix: &str) -> Result<Certificate> {
+    let fingerprint = certificates::complete(tx, prefix)?;
+    let entry = certificates::get(tx, &fingerprint)?;
+    entry.ok_or_else(|| Error::not_found("Certificate not found"))
+}
+
+fn decode(base64: &str) -> Result<Option<Vec<u8>>> {
+    if base64.is_empty() {
+        return Ok(None);
+    }
+    encoding::decode(base64).map(Some).map_err(Error::invalid)
+}
+
+fn malformed() -> Error {
+    Error::invalid("Invalid certificate material: x509: malformed certificate")
+}
+
+fn checked_name(name: &str) -> Result<String> {
+    if name.len() > 255 || name.chars().any(char::is_control) {
+        return Err(Error::invalid("Invalid certificate name"));
+    }
+    Ok(name.to_owned())
+}
+
+fn publish(ctx: &Context, action: &str, fingerprint: &str, caller: &Caller) {
+    ctx.events.lifecycle(action, paths::certificate(fingerprint), caller, None);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::KeyPair;
+
+    #[test]
+    fn pem_and_base64_certificates_are_accepted() {
+        let key_pair = KeyPair::generate("n1", &[]).unwrap();
+        assert_eq!(pem(key_pair.der()), key_pair.certificate.replace("\r\n", "\n"));
+    }
+
+    #[test]
+    fn invalid_base64_gives_gos_error() {
+        let error = decode("!!").unwrap_err();
+        assert_eq!(error.message, "illegal base64 data at input byte 0");
+        assert!(X509Certificate::from_der(&decode("AAAA").unwrap().unwrap()).is_err());
+        assert_eq!(decode("").unwrap(), None);
+    }
+}

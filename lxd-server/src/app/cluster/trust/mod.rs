@@ -1,0 +1,7 @@
+//! The trust list, and the tokens and the password with which clients are added to it.
+
+pub mod certificates;
+pub mod client_tokens;
+pub mod credentials;
+pub mod throttle;
+pub mod unknown_certificates;

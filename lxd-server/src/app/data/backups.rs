@@ -1,0 +1,218 @@
+//! The stored backups of instances and custom volumes, and uploaded ones.
+//!
+//! A backup is a directory `backups/instances/ID/NAME` with the files `backup` and `info.json`. Unfinished ones and uploads are
+//! in `backups/.new`, which is emptied when the daemon starts.
+
+use crate::context::Context;
+use crate::db::tables::config;
+use crate::error::{Error, ErrorContext, Result};
+use base::clock;
+use base::id::VolumeId;
+use host::path::Directory;
+use jiff::Timestamp;
+use shared_api::backups::{Compression, InstanceBackup, InstanceBackupsPost};
+use shared_api::config::server;
+use shared_api::instances::NEVER;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use uuid::Uuid;
+
+/// The server's default for [`InstanceBackupsPost::compression_algorithm`].
+const COMPRESSION: &str = "backups.compression_algorithm";
+
+/// An uploaded backup, which is deleted with this value.
+#[derive(Debug)]
+pub struct Upload {
+    directory: PathBuf,
+}
+
+impl Upload {
+    /// Reserves a file.
+    pub fn new(ctx: &Context) -> Result<Self> {
+        Ok(Self { directory: unfinished(ctx)? })
+    }
+
+    /// Returns the file.
+    pub fn path(&self) -> PathBuf {
+        self.directory.join("backup")
+    }
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.directory);
+    }
+}
+
+/// Returns the requested compression, or the server's default.
+pub(in crate::app) async fn compression(ctx: &Context, requested: &str) -> Result<Compression> {
+    let default = ctx.db.read_local(config::all).await?;
+    let compression =
+        if requested.is_empty() { server::get(&default, COMPRESSION) } else { requested };
+    compression.parse().map_err(Error::invalid)
+}
+
+/// Reserves the name of a backup by an empty directory. `owner` is the name of the instance or volume.
+pub(in crate::app) fn reserve(
+    ctx: &Context,
+    id: VolumeId,
+    owner: &str,
+    request: &InstanceBackupsPost,
+) -> Result<InstanceBackup> {
+    let directory = directory(ctx, id);
+    fs::create_dir_all(&directory).context("create the directory of backups")?;
+    let mut numbers = 0..;
+    let name = loop {
+        let name = match (request.name.as_str(), numbers.next()) {
+            ("", Some(number)) => format!("backup{number}"),
+            (name, _) => name.to_owned(),
+        };
+        match fs::create_dir(directory.entry(&name)) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                if !request.name.is_empty() {
+                    return Err(exists(owner, &name));
+                }
+            }
+            created => {
+                break created.map(|()| name).context("create the directory of the backup")?;
+            }
+        }
+    };
+    let instance_only = request.instance_only || request.container_only;
+    Ok(InstanceBackup {
+        name,
+        created_at: clock::now(),
+        expires_at: request.expires_at.unwrap_or(NEVER),
+        instance_only,
+        container_only: instance_only,
+        // The files of other pools can be restored everywhere.
+        optimized_storage: false,
+    })
+}
+
+/// Stores a backup whose name is reserved. `write` creates its file in an empty directory.
+pub(in crate::app) async fn store(
+    ctx: &Context,
+    id: VolumeId,
+    backup: &InstanceBackup,
+    write: impl AsyncFnOnce(&Path) -> Result<()>,
+) -> Result<()> {
+    let (new, place) = (unfinished(ctx)?, directory(ctx, id).entry(&backup.name));
+    let stored = write(&new).await.and_then(|()| {
+        write_info(&new, backup)?;
+        // Replaces the reserved directory.
+        fs::rename(&new, &place).context("store the backup")
+    });
+    if stored.is_err() {
+        let _ = fs::remove_dir_all(&new);
+        let _ = fs::remove_dir(&place);
+    }
+    stored
+}
+
+/// Returns the backups of an instance or volume of this host, sorted by name.
+pub(in crate::app) fn list(ctx: &Context, id: VolumeId) -> Result<Vec<InstanceBackup>> {
+    let found = match fs::read_dir(directory(ctx, id)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        found => found.context("read the backups")?,
+    };
+    let mut backups = Vec::new();
+    for entry in found {
+        let path = entry.context("read the backups")?.path().join("info.json");
+        // It may have been deleted a moment ago.
+        let Ok(text) = fs::read(path) else { continue };
+        backups.push(serde_json::from_slice::<InstanceBackup>(&text).context("read a backup")?);
+    }
+    backups.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(backups)
+}
+
+/// Gives a backup another name. `owner` is the name of the instance or volume.
+pub(in crate::app) fn rename(
+    ctx: &Context,
+    id: VolumeId,
+    owner: &str,
+    (mut backup, new): (InstanceBackup, &str),
+) -> Result<()> {
+    let (from, to) = (directory(ctx, id).entry(&backup.name), directory(ctx, id).entry(new));
+    if to.exists() {
+        return Err(exists(owner, new));
+    }
+    new.clone_into(&mut backup.name);
+    fs::rename(&from, &to).context("rename the backup")?;
+    write_info(&to, &backup)
+}
+
+/// Deletes a directory in one step.
+pub(in crate::app) fn delete(ctx: &Context, path: &Path) -> Result<()> {
+    if !path.exists() {
+        return Ok(());
+    }
+    let new = unfinished(ctx)?;
+    fs::rename(path, &new).context("delete the backup")?;
+    fs::remove_dir_all(new).context("delete the backup")
+}
+
+/// Deletes all backups of an instance or volume.
+pub(in crate::app) fn delete_all(ctx: &Context, id: VolumeId) -> Result<()> {
+    delete(ctx, &directory(ctx, id))
+}
+
+/// Deletes the backups of this host that have expired.
+pub(in crate::app) fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> {
+    let Ok(instances) = fs::read_dir(ctx.dir.join("backups/instances")) else { return Ok(()) };
+    for instance in instances.flatten() {
+        let Some(id) = instance.file_name().to_str().and_then(|id| id.parse().ok()) else {
+            continue;
+        };
+        for backup in list(ctx, id)? {
+            if backup.expires_at != NEVER && backup.expires_at <= now {
+                delete(ctx, &directory(ctx, id).entry(&backup.name))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Deletes unfinished backups and uploads of an earlier run of the daemon.
+pub fn clean_backups(ctx: &Context) {
+    let _ = fs::remove_dir_all(ctx.dir.join("backups/.new"));
+    let instances = fs::read_dir(ctx.dir.join("backups/instances"));
+    for instance in instances.into_iter().flatten().flatten() {
+        for backup in fs::read_dir(instance.path()).into_iter().flatten().flatten() {
+            // Only a name that was reserved for an unfinished one is an empty directory.
+            let _ = fs::remove_dir(backup.path());
+        }
+    }
+}
+
+/// Returns the directory with the backups of an instance or volume.
+pub(in crate::app) fn directory(ctx: &Context, id: VolumeId) -> PathBuf {
+    ctx.dir.join("backups/instances").join(id.to_string())
+}
+
+pub(in crate::app) fn check_name(name: &str) -> Result<()> {
+    match name {
+        _ if name.contains('/') => Err(Error::invalid("Backup names may not contain slashes")),
+        "" | "." | ".." => Err(Error::invalid("Invalid backup name")),
+        _ if name.len() > 255 || name.contains('\0') => Err(Error::invalid("Invalid backup name")),
+        _ => Ok(()),
+    }
+}
+
+/// Creates an empty directory for an unfinished backup or an upload.
+fn unfinished(ctx: &Context) -> Result<PathBuf> {
+    let path = ctx.dir.join("backups/.new").join(Uuid::new_v4().to_string());
+    fs::create_dir_all(&path).context("create a directory for the backup")?;
+    Ok(path)
+}
+
+fn write_info(directory: &Path, backup: &InstanceBackup) -> Result<()> {
+    let text = serde_json::to_vec(backup).context("describe the backup")?;
+    fs::write(directory.join("info.json"), text).context("describe the backup")
+}
+
+fn exists(instance: &str, name: &str) -> Error {
+    Error::conflict(format_args!("Create backup: Backup \"{instance}/{name}\" already exists"))
+}

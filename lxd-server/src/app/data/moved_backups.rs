@@ -1,0 +1,117 @@
+//! The stored backups of an instance or custom volume, which its new member fetches during a move.
+
+use super::backups::{self, directory};
+use crate::app::model::errors::host_error;
+use crate::context::Context;
+use crate::error::{Error, ErrorContext, Result};
+use crate::peers::Method;
+use crate::peers::lookup::OtherMember;
+use base::id::VolumeId;
+use host::image::download;
+use host::path::Directory;
+use host::storage::volumes;
+use sha2::{Digest, Sha256};
+use shared_api::backups::{InstanceBackup, VolumeBackup};
+use shared_api::paths;
+use std::fs;
+use std::path::Path;
+
+/// The member with the backups of a moving instance or volume. They are read through its public API, which members of
+/// all releases have.
+pub(in crate::app) struct Holder<'a> {
+    pub member: &'a OtherMember,
+    pub project: &'a str,
+    /// The pool of a custom volume, or `None` for an instance.
+    pub pool: Option<&'a str>,
+    pub name: &'a str,
+}
+
+impl Holder<'_> {
+    /// Stores the backups on this host as those of the instance or volume with this id.
+    pub(in crate::app) async fn fetch(&self, ctx: &Context, id: VolumeId) -> Result<()> {
+        for backup in self.list().await? {
+            let write = async |new: &Path| self.download(&backup, &new.join("backup")).await;
+            let stored = keep(ctx, id, &backup, write).await;
+            stored.map_err(|error| error.prefix(format_args!("Backup \"{}\"", backup.name)))?;
+        }
+        Ok(())
+    }
+
+    async fn list(&self) -> Result<Vec<InstanceBackup>> {
+        let remote = &self.member.remote;
+        let Some(pool) = self.pool else {
+            return remote.get(&self.url(&paths::instance_backups(self.name))).await;
+        };
+        let url = self.url(&paths::storage_volume_backups(pool, self.name));
+        let stored = |backup: VolumeBackup| InstanceBackup {
+            name: backup.name,
+            created_at: backup.created_at,
+            expires_at: backup.expires_at,
+            instance_only: backup.volume_only,
+            container_only: backup.volume_only,
+            optimized_storage: backup.optimized_storage,
+        };
+        Ok(remote.get::<Vec<VolumeBackup>>(&url).await?.into_iter().map(stored).collect())
+    }
+
+    async fn download(&self, backup: &InstanceBackup, file: &Path) -> Result<()> {
+        let url = self.url(&match self.pool {
+            Some(pool) => paths::storage_volume_backup_export(pool, self.name, &backup.name),
+            None => paths::instance_backup_export(self.name, &backup.name),
+        });
+        let remote = &self.member.remote;
+        let sent = remote.forward(Method::GET, &url, Default::default(), Default::default());
+        let response = sent.await.map_err(|reason| reason.at(&remote.address))?;
+        let response = response.error_for_status().context("copy the backup")?;
+        let saved = download::store(response, file, &mut Sha256::new(), |_| {}).await;
+        saved.map_err(|error| host_error(&error))
+    }
+
+    fn url(&self, path: &str) -> String {
+        let mut query = vec![("project", self.project), ("recursion", "1")];
+        // Other members can have volumes with the same name.
+        query.extend(self.pool.map(|_| ("target", self.member.name.as_str())));
+        paths::with_query(path, &query)
+    }
+}
+
+/// Gives the backups of a volume of this host to another one as well.
+pub(in crate::app) async fn link(ctx: &Context, from: VolumeId, to: VolumeId) -> Result<()> {
+    for backup in backups::list(ctx, from)? {
+        let file = directory(ctx, from).entry(&backup.name).join("backup");
+        let write =
+            async |new: &Path| fs::hard_link(&file, new.join("backup")).context("copy the backup");
+        keep(ctx, to, &backup, write).await?;
+    }
+    Ok(())
+}
+
+/// Returns an error if an instance or volume has backups, which the receiver of its move would not fetch.
+pub(in crate::app) fn require_none(
+    ctx: &Context,
+    id: VolumeId,
+    receiver: &OtherMember,
+) -> Result<()> {
+    let Some(backup) = backups::list(ctx, id)?.pop() else { return Ok(()) };
+    Err(Error::conflict(format_args!(
+        "Member \"{}\" runs an older release, which would lose the backup \"{}\"; upgrade the member or delete the backup",
+        receiver.name, backup.name
+    )))
+}
+
+async fn keep(
+    ctx: &Context,
+    id: VolumeId,
+    backup: &InstanceBackup,
+    write: impl AsyncFnOnce(&Path) -> Result<()>,
+) -> Result<()> {
+    backups::check_name(&backup.name)?;
+    let directory = directory(ctx, id);
+    fs::create_dir_all(&directory).context("create the directory of backups")?;
+    if backups::list(ctx, id)?.contains(backup) {
+        return Ok(());
+    }
+    backups::store(ctx, id, backup, write).await?;
+    // The original is deleted soon.
+    volumes::flush_directory(directory).await.map_err(|error| host_error(&error))
+}

@@ -1,0 +1,129 @@
+//! Replacing the files and snapshots of a copy by those of its original, for instances and custom volumes.
+//!
+//! Everything new is first received as temporary snapshots. The copy only changes when all of them are complete.
+
+use super::claims::{self, User, error};
+use super::snapshots::Contents;
+use crate::app::pools::{mounted_pool, no_pool};
+use crate::context::Context;
+use crate::db::tables::snapshots::{self as table, Snapshot};
+use crate::error::{ErrorContext, Result};
+use crate::jobs::{Finish, Job, Outcome};
+use base::failpoint::reached;
+use base::id::SnapshotId;
+use host::storage::Pool;
+use host::storage::volumes::{self, Claim, Volume, temporary};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The new files and snapshots of a volume, and the snapshots that it loses.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Replacement {
+    /// The temporary snapshot with the new files.
+    files: Contents,
+    /// The limit of the volume in bytes.
+    size: Option<u64>,
+    new: Vec<Snapshot<Value>>,
+    outdated: Vec<Contents>,
+}
+
+/// Removes the snapshots that the copy already has from those of the original. Returns those that only the copy has.
+pub(in crate::app) fn compare<'a, C>(
+    original: &mut Vec<Snapshot<C>>,
+    copy: &'a [Snapshot<C>],
+) -> Vec<&'a Snapshot<C>> {
+    let is_same = |a: &Snapshot<C>, b: &Snapshot<C>| (&a.name, &a.created) == (&b.name, &b.created);
+    let outdated = copy.iter().filter(|old| !original.iter().any(|new| is_same(new, old)));
+    let outdated = outdated.collect();
+    original.retain(|new| !copy.iter().any(|old| is_same(new, old)));
+    outdated
+}
+
+impl Replacement {
+    /// Describes the change of a volume whose limit is `size` bytes.
+    pub(in crate::app) fn new<C: Serialize>(
+        pool: &Pool,
+        (volume, size): (&Volume, Option<u64>),
+        new: &[Snapshot<C>],
+        outdated: &[&Snapshot<C>],
+    ) -> Result<Self> {
+        let added = new.iter().filter(|new| !outdated.iter().any(|old| old.name == new.name));
+        Claim::snapshots(pool, volume, added.map(|new| &new.name)).map_err(error)?;
+        let contents = |id, name| {
+            let (pool, volume) = (pool.name.to_string(), volume.clone());
+            Contents { id, pool, volume, name }
+        };
+        let new = serde_json::to_value(new).and_then(serde_json::from_value);
+        let id = SnapshotId::random();
+        Ok(Self {
+            files: contents(id, temporary(id)),
+            size,
+            new: new.context("record the snapshots")?,
+            outdated: outdated.iter().map(|old| contents(old.id, old.name.clone())).collect(),
+        })
+    }
+
+    /// Returns the names under which the new snapshots, and then the files, have to be received.
+    pub(in crate::app) fn names(&self) -> Vec<Option<String>> {
+        let ids = self.new.iter().map(|new| new.id).chain([self.files.id]);
+        ids.map(|id| Some(temporary(id))).collect()
+    }
+
+    /// Claims [`Self::names`] for a job.
+    pub(in crate::app) async fn claim(&self, job: &mut Job, pool: &Pool) -> Result<Claim> {
+        let names = self.names().into_iter().flatten().collect();
+        claims::snapshots(job, pool, (&self.files.volume, names), User::Nobody).await
+    }
+
+    /// Changes the volume after everything was received. From its first step on, this is completed even after a crash.
+    pub(in crate::app) async fn activate(self, job: &mut Job, pool: &Pool) -> Result<()> {
+        let Contents { volume, name, .. } = &self.files;
+        volumes::check_snapshot_size(pool, volume, name, self.size).await.map_err(error)?;
+        volumes::flush(pool).await.map_err(error)?;
+        reached("refresh: copied");
+        job.must_finish(self).await
+    }
+}
+
+impl Finish for Replacement {
+    const NAME: &'static str = "refresh volume";
+
+    async fn finish(self, ctx: &Context) -> Result<Outcome> {
+        let Self { files, size, new, outdated } = &self;
+        let pool = mounted_pool(ctx, &files.pool).await?.ok_or_else(no_pool)?;
+        let volume = &files.volume;
+        // A temporary snapshot only exists until its step is done.
+        if volumes::has_snapshot(&pool, volume, &files.name) {
+            let restore = volumes::restore_snapshot(
+                &pool,
+                volume,
+                &files.name,
+                (*size, files.id.temporary()),
+            );
+            if let Err(failed) = restore.await {
+                return Ok(Outcome::Impossible(error(failed)));
+            }
+            files.delete(ctx).await?;
+        }
+        let stored = ctx.db.write_idempotent(|tx| {
+            let ids = outdated.iter().map(|old| old.id).chain(new.iter().map(|new| new.id));
+            for id in ids {
+                table::delete(tx, id)?;
+            }
+            new.iter().try_for_each(|new| table::insert(tx, new))
+        });
+        stored.await?;
+        let has_arrived =
+            |new: &Snapshot<Value>| !volumes::has_snapshot(&pool, volume, &temporary(new.id));
+        for old in outdated {
+            if !new.iter().any(|new| new.name == old.name && has_arrived(new)) {
+                old.delete(ctx).await?;
+            }
+        }
+        for new in new {
+            let received = temporary(new.id);
+            volumes::rename_snapshot(&pool, volume, &received, &new.name).await.map_err(error)?;
+        }
+        Ok(Outcome::Complete)
+    }
+}

@@ -1,0 +1,105 @@
+//! The contents of snapshots on this host, and the actions of jobs that create, rename and delete them.
+
+use super::claims;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::Expanded;
+use crate::app::model::names::instance_volume;
+use crate::app::pools::mounted_pool;
+use crate::context::Context;
+use crate::db::tables::snapshots::{self as table, Snapshot};
+use crate::error::Result;
+use crate::jobs::{Finish, Job, Outcome, Undo};
+use base::failpoint::reached;
+use base::id::SnapshotId;
+use host::storage::volumes::{self, Claim, Volume};
+use serde::{Deserialize, Serialize};
+
+/// The contents of a snapshot of an instance or custom volume.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::app) struct Contents {
+    /// The id of the snapshot.
+    pub(in crate::app) id: SnapshotId,
+    pub(in crate::app) pool: String,
+    pub(in crate::app) volume: Volume,
+    pub(in crate::app) name: String,
+}
+
+impl Contents {
+    pub(in crate::app) fn new(instance: &Expanded, snapshot: &Snapshot) -> Self {
+        let (id, name) = (snapshot.id, snapshot.name.clone());
+        let volume = instance_volume(&instance.row.project, &instance.row.name);
+        Self { id, pool: instance.row.pool.clone(), volume, name }
+    }
+
+    /// Renames the snapshot as the last step of a job.
+    pub(in crate::app) async fn rename(
+        self,
+        ctx: &Context,
+        job: &mut Job,
+        new: &str,
+    ) -> Result<()> {
+        if let Some(pool) = mounted_pool(ctx, &self.pool).await? {
+            Claim::snapshots(&pool, &self.volume, [new]).map_err(claims::error)?;
+        }
+        job.must_finish(RenameSnapshot { contents: self, new: new.to_owned() }).await
+    }
+
+    pub(in crate::app) async fn delete(&self, ctx: &Context) -> Result<()> {
+        let Some(pool) = mounted_pool(ctx, &self.pool).await? else { return Ok(()) };
+        let deleted =
+            volumes::delete_snapshot(&pool, &self.volume, &self.name, self.id.temporary()).await;
+        deleted.map_err(|error| host_error(&error))
+    }
+}
+
+/// The rollback of a snapshot in the jobs of an older release. Its record has no claim, so the data stays.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RemoveSnapshot(Contents);
+
+impl Undo for RemoveSnapshot {
+    const NAME: &'static str = "roll back snapshot";
+
+    async fn undo(self, _: &Context) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// Deletes a snapshot.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DeleteSnapshot(pub(in crate::app) Contents);
+
+impl Finish for DeleteSnapshot {
+    const NAME: &'static str = "delete snapshot";
+
+    async fn finish(self, ctx: &Context) -> Result<Outcome> {
+        ctx.db.write_idempotent(|tx| table::delete(tx, self.0.id)).await?;
+        reached("snapshot: forgotten");
+        self.0.delete(ctx).await.map(|()| Outcome::Complete)
+    }
+}
+
+/// Renames a snapshot.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RenameSnapshot {
+    contents: Contents,
+    new: String,
+}
+
+impl Finish for RenameSnapshot {
+    const NAME: &'static str = "rename snapshot";
+
+    async fn finish(self, ctx: &Context) -> Result<Outcome> {
+        let Self { contents: Contents { id, pool, volume, name }, new } = self;
+        if let Some(pool) = mounted_pool(ctx, &pool).await? {
+            let renamed = volumes::rename_snapshot(&pool, &volume, &name, &new).await;
+            if let Err(error) = renamed {
+                let exists = |name| volumes::has_snapshot(&pool, &volume, name);
+                let has_moved = exists(&new) && !exists(&name);
+                let error = host_error(&error);
+                return if has_moved { Err(error) } else { Ok(Outcome::Impossible(error)) };
+            }
+        }
+        ctx.db.write_idempotent(|tx| table::rename(tx, id, &new)).await?;
+        Ok(Outcome::Complete)
+    }
+}

@@ -1,0 +1,137 @@
+//! The plan of an evacuation. The evacuation takes the first step of the current plan until none is left, so it does what
+//! clients see in the plan.
+
+use crate::access::Caller;
+use crate::app::cluster;
+use crate::app::data::transfer;
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::member;
+use crate::app::model::names::instance_volume;
+use crate::app::model::policy::Policy;
+use crate::app::owned::{Candidate, Candidates};
+use crate::app::pools::{mounted_pool, no_pool};
+use crate::app::volumes::check_attached;
+use crate::context::Context;
+use crate::db::tables::instances::{self, State};
+use crate::db::tables::objects::{Object, POOLS};
+use crate::error::{Error, Result};
+use futures::{StreamExt, stream};
+use host::storage::volumes;
+use shared_api::cluster::EvacuationStep;
+use shared_api::config::pool::CEPHFS_DRIVER;
+use shared_api::config::{Map, device};
+
+/// Instances whose data is measured at the same time.
+const AT_ONCE: usize = 4;
+
+/// An instance of this member, and what an evacuation does with it.
+pub(super) struct Step {
+    pub(super) instance: Expanded,
+    pub(super) action: Action,
+}
+
+pub(super) enum Action {
+    /// It moves to this member.
+    Migrate(Candidate),
+    /// It is stopped, because it must not move for this reason.
+    Stop(String),
+    /// It stays as it is, because it cannot move for this reason.
+    Fail(String),
+}
+
+/// Returns the plan for an evacuation of this member, with the size of each instance.
+pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<EvacuationStep>> {
+    check_mode(ctx, mode)?;
+    let status = ctx.db.replica().status();
+    ctx.db.read(|tx| cluster::require_dispensable(tx, &status)).await?;
+    let steps = stream::iter(steps(ctx, mode).await?).map(async |step| {
+        let size = size(ctx, &step.instance).await;
+        let (action, target, reason) = match step.action {
+            Action::Migrate(target) => ("migrate", target.name, String::new()),
+            Action::Stop(reason) => ("stop", String::new(), reason),
+            Action::Fail(reason) => ("none", String::new(), reason),
+        };
+        let (name, project) = (step.instance.row.name, step.instance.row.project);
+        EvacuationStep { name, project, action: action.to_owned(), target, size, reason }
+    });
+    Ok(steps.buffered(AT_ONCE).collect().await)
+}
+
+/// Returns an error if this server cannot be evacuated in a mode. An empty one is valid.
+pub(super) fn check_mode(ctx: &Context, mode: &str) -> Result<()> {
+    member::require_clustered(ctx)?;
+    match mode {
+        "" | "auto" | "migrate" | "stop" => Ok(()),
+        "live-migrate" => Err(transfer::no_live_migration()),
+        _ => Err(Error::invalid(format_args!("Invalid evacuation mode \"{mode}\""))),
+    }
+}
+
+/// Returns the steps that evacuate this member. `mode` replaces the key `cluster.evacuate` of the instances, unless it is
+/// empty.
+pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
+    let own = member::own(ctx).await?;
+    let candidates = Candidates::find(ctx, None).await?;
+    let read = ctx.db.read(|tx| {
+        let mut rows = instances::on_member(tx, own.id)?;
+        rows.retain(|row| row.state == State::Ready);
+        let (mut candidates, mut steps) = (candidates.clone(), Vec::new());
+        let mut shared = POOLS.list(tx)?;
+        shared.retain(|pool| pool.kind == CEPHFS_DRIVER);
+        for instance in expand::expand_all(tx, rows)? {
+            let policy = Policy::of(tx, &Caller::Socket { uid: 0 }, &instance.row.project)?;
+            let suits = |member: &Candidate| {
+                let project = &instance.row.project;
+                member.id != own.id
+                    && member.is_allowed(&policy)
+                    && member.architecture == own.architecture
+                    && check_attached(tx, member.id, project, &instance.devices).is_ok()
+            };
+            let action = match obstacle(&instance, mode, &shared) {
+                Some(reason) => Action::Stop(reason),
+                None => match candidates.choose(suits) {
+                    Ok(target) => Action::Migrate(target),
+                    Err(error) => Action::Fail(error.message),
+                },
+            };
+            steps.push(Step { instance, action });
+        }
+        Ok(steps)
+    });
+    read.await
+}
+
+/// Returns the reason why an instance must stay on its member.
+fn obstacle(instance: &Expanded, mode: &str, shared: &[Object]) -> Option<String> {
+    let key = device::get(&instance.config, "cluster.evacuate").unwrap_or("auto");
+    match if mode.is_empty() { key } else { mode } {
+        "stop" => Some("The evacuation mode is \"stop\"".to_owned()),
+        "auto" => {
+            let (name, _) = instance.devices.iter().find(|(_, device)| is_local(device, shared))?;
+            Some(format!("Uses the device \"{name}\" of this member"))
+        }
+        _ => None,
+    }
+}
+
+/// Returns whether a device may be missing or different on other members. All have the volumes of the `shared` pools.
+fn is_local(device: &Map, shared: &[Object]) -> bool {
+    let is_shared = shared.iter().any(|pool| device.get("pool") == Some(&pool.name));
+    match device::get(device, "type") {
+        Some("disk") => device::get(device, "source").is_some() && !is_shared,
+        kind => matches!(kind, Some("unix-char" | "unix-block")),
+    }
+}
+
+/// Returns the size of an instance's data, or `None` if that takes too long.
+async fn size(ctx: &Context, instance: &Expanded) -> Option<u64> {
+    let row = &instance.row;
+    let measured = async {
+        let pool = mounted_pool(ctx, &row.pool).await?.ok_or_else(no_pool)?;
+        let counted = volumes::count_bytes(&pool, &instance_volume(&row.project, &row.name)).await;
+        counted.map_err(|error| host_error(&error))
+    };
+    let measured: Result<u64> = measured.await;
+    measured.inspect_err(|error| tracing::debug!("No size: {}", error.chain())).ok()
+}

@@ -1,0 +1,27 @@
+//! The locks that jobs take on instances and volumes.
+
+use crate::jobs;
+use base::id::{InstanceId, VolumeId};
+use host::storage::volumes::Volume;
+use std::path::Path;
+
+/// Returns what is locked during work on an instance.
+pub(in crate::app) fn instance_lock(id: InstanceId) -> jobs::Object {
+    jobs::Object::named("instance", &id.to_string())
+}
+
+/// Returns what jobs lock in addition if others have already locked the instance or custom volume.
+pub(in crate::app) fn data_lock(id: VolumeId) -> jobs::Object {
+    jobs::Object::named("data of instance", &id.to_string())
+}
+
+/// Returns what is locked while a volume is created or renamed. Between two steps of the latter, the directory of another
+/// volume can have its name.
+pub(in crate::app) fn name_lock(volume: &Volume) -> jobs::Object {
+    jobs::Object::named("directory", &volume.path(Path::new("")).display().to_string())
+}
+
+/// Returns what is locked during work on a volume. Its users can be locked before it, but not while it is locked.
+pub fn volume_lock(id: VolumeId) -> jobs::Object {
+    jobs::Object::named("storage volume", &id.to_string())
+}

@@ -1,0 +1,15 @@
+//! Rules and lookups that several features share. Most are functions of a transaction.
+
+pub mod errors;
+pub mod expand;
+pub mod locks;
+pub mod member;
+pub mod names;
+pub mod policy;
+pub mod problems;
+pub mod project_limits;
+pub mod projects;
+pub mod schema;
+pub mod tokens;
+pub mod users;
+pub mod volume_users;

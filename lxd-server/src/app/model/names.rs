@@ -1,0 +1,39 @@
+//! The names of instances and volumes in URLs and in storage pools.
+
+use super::member::STANDALONE;
+use super::projects;
+use crate::db::tables::volumes::{self, Kind};
+use host::storage::volumes::Volume;
+use shared_api::paths;
+
+/// Returns the URL of an instance.
+pub fn instance_url(project: &str, name: &str) -> String {
+    projects::url(paths::instance(name), project)
+}
+
+/// Returns the volume of an instance.
+pub(crate) fn instance_volume(project: &str, name: &str) -> Volume {
+    Volume::Instance(match project {
+        projects::DEFAULT => name.to_owned(),
+        _ => format!("{project}_{name}"),
+    })
+}
+
+/// Adds the project and the member of a volume to its path.
+pub fn located(path: String, project: &str, member: &str) -> String {
+    let project = Some(("project", project)).filter(|_| project != projects::DEFAULT);
+    let member = Some(("target", member)).filter(|_| member != STANDALONE);
+    paths::with_query(&path, &Vec::from_iter(project.into_iter().chain(member)))
+}
+
+impl volumes::Volume {
+    /// Returns the volume for its host.
+    pub(in crate::app) fn on_host(&self) -> Volume {
+        match self.kind {
+            Kind::Container => instance_volume(&self.project, &self.name),
+            // With its name, it could collide with a volume that another member has not finished renaming.
+            Kind::Custom if self.is_shared => Volume::custom(&self.project, &self.id.to_string()),
+            Kind::Custom => Volume::custom(&self.project, &self.name),
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The enforcement of the `restricted.*` keys of projects.
+
+use super::expand;
+use super::member::STANDALONE;
+use crate::access::Caller;
+use crate::db::tables::instances::{self as instance_table, State};
+use crate::db::tables::projects::{self, Project};
+use crate::db::tables::{members, profiles, volumes};
+use crate::db::{Database, Tx};
+use crate::error::{Error, Result};
+use shared_api::config::project::is_restricted;
+use shared_api::config::restrictions::{RESTRICTED, Restrictions, Subject, Violation};
+use shared_api::paths;
+
+/// The restrictions of a project for a caller. They apply to everyone if the project has `restricted=true`, and always to
+/// restricted clients, who could otherwise gain root access to the host.
+#[derive(Clone, Debug)]
+pub struct Policy(Option<Project>);
+
+impl Policy {
+    /// Returns the policy of a project. A project that does not exist has no restrictions.
+    pub fn of(tx: &mut Tx<'_>, who: &Caller, project: &str) -> Result<Self> {
+        let found = projects::by_name(tx, project)?;
+        Ok(Self(found.filter(|found| !who.is_admin() || is_restricted(&found.config))))
+    }
+
+    /// Returns the policy for a request about networks. Members and joining servers see all networks.
+    pub async fn for_networks(db: &Database, who: &Caller, project: &str) -> Result<Self> {
+        let read = |tx: &mut Tx<'_>| Self::of(tx, who, project);
+        match who {
+            Caller::Joiner { .. } => Ok(Self(None)),
+            Caller::Member(member) if member.sender.is_none() => Ok(Self(None)),
+            // Networks can be inspected without a quorum.
+            _ if project == super::projects::DEFAULT => db.read_local(read).await,
+            _ => db.read(read).await,
+        }
+    }
+
+    /// Applies a check of the restrictions, if there are any.
+    pub fn check(
+        &self,
+        check: impl FnOnce(Restrictions<'_>) -> Result<(), Violation>,
+    ) -> Result<()> {
+        self.0.as_ref().map(restrictions).map_or(Ok(()), check).map_err(Error::forbidden)
+    }
+
+    /// Returns whether there are no restrictions, or they pass a test.
+    pub fn allows(&self, test: impl FnOnce(Restrictions<'_>) -> bool) -> bool {
+        self.0.as_ref().map(restrictions).is_none_or(test)
+    }
+
+    /// Returns whether a network or an interface of the host is visible.
+    pub fn shows_network(&self, name: &str) -> bool {
+        self.allows(|rules| rules.allows_network(name))
+    }
+
+    /// Removes the URLs of networks that are not visible.
+    pub fn hide_networks(&self, urls: &mut Vec<String>) {
+        let prefix = format!("{}/", paths::NETWORKS);
+        urls.retain(|url| url.strip_prefix(&prefix).is_none_or(|name| self.shows_network(name)));
+    }
+
+    /// Checks that a member may receive an instance or a volume of the project.
+    pub fn check_member(&self, tx: &mut Tx<'_>, node: u64) -> Result<()> {
+        if self.0.is_none() {
+            return Ok(());
+        }
+        let mut all = members::list(tx)?.into_iter();
+        match all.find(|member| member.id == node && member.name != STANDALONE) {
+            Some(member) => self.check(|rules| rules.check_member(&member.groups)),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns an error if the changed restrictions of a project forbid something that it contains. Violations of the former
+/// restrictions, which earlier releases accepted, do not block a change.
+pub(in crate::app) fn check_contents(tx: &mut Tx<'_>, old: &Project, new: &Project) -> Result<()> {
+    let is_changed = |key: &&str| old.config.get(*key) != new.config.get(*key);
+    let keys = old.config.keys().chain(new.config.keys()).map(String::as_str);
+    let Some(first) = keys.filter(|key| key.starts_with(RESTRICTED)).find(is_changed) else {
+        return Ok(());
+    };
+    let known = violations(tx, old)?;
+    let Some(violation) = violations(tx, new)?.into_iter().find(|found| !known.contains(found))
+    else {
+        return Ok(());
+    };
+    let key = [RESTRICTED, violation.restriction].into_iter().find(is_changed).unwrap_or(first);
+    Err(Error::invalid(format_args!(
+        "Conflict detected when changing \"{key}\" in project \"{}\": {violation}",
+        new.name
+    )))
+}
+
+/// Returns everything in a project that its restrictions forbid for everyone.
+fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
+    let (rules, mut all) = (restrictions(project), Vec::new());
+    if !is_restricted(&project.config) {
+        return Ok(all);
+    }
+    let members = members::list(tx)?;
+    let misplaced = |subject: Subject<'_>, node: u64| {
+        let member =
+            members.iter().find(|member| member.id == node && member.name != STANDALONE)?;
+        let violation = rules.check_member(&member.groups).err()?;
+        Some(violation.at(format_args!("The {subject} is on member \"{}\"", member.name)))
+    };
+    for profile in profiles::list(tx, project.id)? {
+        all.extend(rules.violations(
+            Subject::Profile(&profile.name),
+            &profile.config,
+            &profile.devices,
+        ));
+    }
+    let mut rows = instance_table::in_project(tx, &project.name)?;
+    rows.retain(|row| row.state != State::Deleting);
+    for found in expand::expand_all(tx, rows)? {
+        let subject = Subject::Container(&found.row.name);
+        all.extend(rules.violations(subject, &found.config, &found.devices));
+        all.extend(rules.check_schedule(subject, &found.config).err());
+        all.extend(misplaced(subject, found.row.node));
+    }
+    for volume in volumes::in_project(tx, &project.name)? {
+        let subject = Subject::Volume(&volume.name);
+        all.extend(rules.check_schedule(subject, &volume.config).err());
+        all.extend(misplaced(subject, volume.node));
+    }
+    Ok(all)
+}
+
+fn restrictions(project: &Project) -> Restrictions<'_> {
+    Restrictions { project: &project.name, config: &project.config }
+}

@@ -1,0 +1,190 @@
+//! Limits of projects: the number of their instances, and the sums of the limits that these instances have. Custom volumes
+//! count towards `limits.disk`.
+
+use super::expand::root_size;
+use super::expand::{self, Expanded};
+use crate::db::Tx;
+use crate::db::tables::instances;
+use crate::db::tables::projects::{self, Project};
+use crate::db::tables::volumes;
+use crate::error::{Error, Result};
+use host::storage::volumes::Quota;
+use shared_api::config::{Devices, Map, device};
+use shared_api::size::Size;
+use std::collections::BTreeMap;
+
+/// The limits for the number of instances, and the part of the error that names their kind.
+const COUNTED: [(&str, &str); 2] =
+    [("limits.instances", ""), ("limits.containers", " of type \"container\"")];
+const DISK: &str = "limits.disk";
+/// The limits for sums.
+const SUMMED: [&str; 4] = ["limits.cpu", DISK, "limits.memory", "limits.processes"];
+
+/// The limit and the usage of each resource, by name.
+pub(in crate::app) type Resources = BTreeMap<&'static str, (Option<u64>, u64)>;
+
+/// Returns the limits of a project and the usage. Instances without a limit do not count towards the sums.
+pub fn resources(tx: &mut Tx<'_>, project: &Project) -> Result<Resources> {
+    let all = others(tx, project, "")?;
+    let volumes: u64 = volume_sizes(tx, project)?.into_iter().filter_map(|(_, size)| size).sum();
+    let counts = COUNTED.iter().map(|(key, _)| (*key, all.len() as u64));
+    let sums = SUMMED.iter().map(|key| {
+        let own = all.iter().filter_map(|one| own_limit(key, &one.config, &one.devices));
+        let more = if *key == DISK { volumes } else { 0 };
+        (*key, own.sum::<u64>() + more)
+    });
+    let resource = |(key, usage): (&'static str, u64)| {
+        (key.trim_start_matches("limits."), (limit(&project.config, key), usage))
+    };
+    let machines = ("limits.virtual-machines", 0);
+    Ok(counts.chain(sums).chain([machines]).map(resource).collect())
+}
+
+/// Returns an error if the project has reached a limit for the number of its instances.
+pub(in crate::app) fn check_count(tx: &mut Tx<'_>, project: &Project) -> Result<()> {
+    for (key, kind) in COUNTED {
+        let Some(limit) = limit(&project.config, key) else { continue };
+        if instances::in_project(tx, &project.name)?.len() as u64 >= limit {
+            return Err(Error::forbidden(format_args!(
+                "Reached maximum number of instances{kind} in project \"{}\"",
+                project.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns an error if a new or changed instance exceeds a sum.
+pub(in crate::app) fn check_sums(
+    tx: &mut Tx<'_>,
+    project: &Project,
+    name: &str,
+    config: &Map,
+    devices: &Devices,
+) -> Result<()> {
+    let limits = SUMMED.iter().filter_map(|key| Some((*key, limit(&project.config, key)?)));
+    let limits: Vec<_> = limits.collect();
+    if limits.is_empty() {
+        return Ok(());
+    }
+    let others = others(tx, project, name)?;
+    for (key, limit) in limits {
+        let own = usage(project, name, key, config, devices);
+        let sum = own.and_then(|own| Ok(own + sum(tx, project, key, &others)?));
+        check_sum(project, key, limit, sum)?;
+    }
+    Ok(())
+}
+
+/// Returns an error if a project exceeds `limits.disk` with the new size of a custom volume, which is already stored.
+pub fn check_disk(tx: &mut Tx<'_>, project: &Project) -> Result<()> {
+    let Some(limit) = limit(&project.config, DISK) else { return Ok(()) };
+    let all = others(tx, project, "")?;
+    let sum = sum(tx, project, DISK, &all);
+    check_sum(project, DISK, limit, sum)
+}
+
+/// Returns the sizes that apply to a new volume of a project, whose own size is `volume`.
+pub fn quota(tx: &mut Tx<'_>, project: &str, volume: Option<u64>) -> Result<Quota> {
+    let project = projects::by_name(tx, project)?;
+    Ok(Quota { volume, project: project.and_then(|project| limit(&project.config, DISK)) })
+}
+
+fn check_sum(project: &Project, key: &str, limit: u64, sum: Result<u64>) -> Result<()> {
+    if sum.map_err(|error| error.prefix("Failed getting usage of project entities"))? > limit {
+        return Err(Error::forbidden(format_args!(
+            "Reached maximum aggregate value \"{}\" for \"{key}\" in project \"{}\"",
+            project.config[key], project.name
+        )));
+    }
+    Ok(())
+}
+
+/// Returns an error if a changed limit of a project is lower than the present usage.
+pub fn check_change(tx: &mut Tx<'_>, old: &Map, new: &Project) -> Result<()> {
+    let changed =
+        |key: &str| limit(&new.config, key).filter(|_| old.get(key) != new.config.get(key));
+    if !COUNTED.iter().map(|(key, _)| key).chain(&SUMMED).any(|key| changed(key).is_some()) {
+        return Ok(());
+    }
+    let all = others(tx, new, "")?;
+    for (key, kind) in COUNTED {
+        if changed(key).is_some_and(|limit| limit < all.len() as u64) {
+            // LXD's texts differ in this way.
+            let (quoted, kind) = match kind {
+                "" => (key.to_owned(), "total instances"),
+                _ => (format!("\"{key}\""), "instances of type container"),
+            };
+            return Err(Error::invalid(format_args!(
+                "Can't change {quoted} in project \"{0}\": \"{key}\" is too low: there currently are {1} {kind} in \
+                 project \"{0}\"",
+                new.name,
+                all.len()
+            )));
+        }
+    }
+    for key in SUMMED {
+        let Some(limit) = changed(key) else { continue };
+        let sum = sum(tx, new, key, &all)?;
+        if sum > limit {
+            let is_size = [DISK, "limits.memory"].contains(&key);
+            let sum = Size::from_bytes(sum)
+                .filter(|_| is_size)
+                .map_or(sum.to_string(), |sum| sum.rounded(1));
+            return Err(Error::invalid(format_args!(
+                "\"{key}\" is too low: current total is \"{sum}\""
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the instances of a project without one of them. Unfinished ones count, too.
+fn others(tx: &mut Tx<'_>, project: &Project, name: &str) -> Result<Vec<Expanded>> {
+    let mut rows = instances::in_project(tx, &project.name)?;
+    rows.retain(|row| row.name != name);
+    expand::expand_all(tx, rows)
+}
+
+fn sum(tx: &mut Tx<'_>, project: &Project, key: &str, instances: &[Expanded]) -> Result<u64> {
+    let usage = |one: &Expanded| usage(project, &one.row.name, key, &one.config, &one.devices);
+    let sum: u64 = instances.iter().map(usage).sum::<Result<_>>()?;
+    let volumes = if key == DISK { volume_sizes(tx, project)? } else { Vec::new() };
+    volumes.into_iter().try_fold(sum, |sum, (name, size)| {
+        let missing = format_args!(
+            "Custom volume \"{name}\" in project \"{}\" has no \"size\" config set",
+            project.name
+        );
+        Ok(sum + size.ok_or_else(|| Error::invalid(missing))?)
+    })
+}
+
+/// Returns the names of the custom volumes of a project, and their sizes. Unfinished ones count, too.
+fn volume_sizes(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<(String, Option<u64>)>> {
+    let all = volumes::in_project(tx, &project.name)?.into_iter();
+    Ok(all.map(|volume| (volume.name, limit(&volume.config, "size"))).collect())
+}
+
+/// Returns the limit that an instance has. Without one, it could use more than the project may.
+fn usage(project: &Project, name: &str, key: &str, config: &Map, devices: &Devices) -> Result<u64> {
+    let own = own_limit(key, config, devices);
+    own.ok_or_else(|| {
+        let instance = format!("nstance \"{name}\" in project \"{}\"", project.name);
+        Error::invalid(match device::get(config, key) {
+            _ if key == DISK => format!(
+                "I{instance} has no \"size\" config set on the root device either directly or via a profile"
+            ),
+            None => format!("I{instance} has no \"{key}\" config, either directly or via a profile"),
+            Some(_) => format!("Failed parsing \"{key}\" for i{instance}"),
+        })
+    })
+}
+
+fn own_limit(key: &str, config: &Map, devices: &Devices) -> Option<u64> {
+    if key == DISK { root_size(devices) } else { limit(config, key) }
+}
+
+/// Returns a limit, which is a number or a size.
+fn limit(config: &Map, key: &str) -> Option<u64> {
+    device::get(config, key)?.parse().ok().map(Size::bytes)
+}

@@ -1,0 +1,88 @@
+//! The project of a request, and the project that owns its objects.
+
+use crate::access::Caller;
+use crate::db::tables::projects;
+use crate::db::{Database, Tx};
+use crate::error::{Error, Result};
+use base::id::ProjectId;
+use shared_api::config::project::{PROFILES, has, is_restricted};
+use shared_api::paths;
+pub use shared_api::projects::DEFAULT;
+
+/// The project of a request, and its sender.
+#[derive(Clone, Copy, Debug)]
+pub struct Place<'a> {
+    pub project: &'a str,
+    pub who: &'a Caller,
+}
+
+impl Place<'_> {
+    /// Returns the project that owns the profiles. A restricted client needs access to it, too.
+    pub fn home(&self, tx: &mut Tx<'_>) -> Result<projects::Project> {
+        let home = home(tx, self.project)?;
+        if self.who.may_use(&home.name) {
+            Ok(home)
+        } else {
+            Err(Error::forbidden("not authorized"))
+        }
+    }
+}
+
+/// Returns the project whose profiles a project uses: itself or `default`.
+pub fn home(tx: &mut Tx<'_>, name: &str) -> Result<projects::Project> {
+    owner(tx, name, PROFILES)
+}
+
+/// Returns the project whose objects of a kind a project uses: itself, if it has this feature, or `default`.
+pub fn owner(tx: &mut Tx<'_>, name: &str, feature: &str) -> Result<projects::Project> {
+    let named = find(tx, name).map_err(|error| loading(error, name))?;
+    if named.id == projects::DEFAULT || has(&named.config, feature) {
+        return Ok(named);
+    }
+    find(tx, DEFAULT)
+}
+
+/// Checks that a project exists.
+pub async fn check(db: &Database, name: &str) -> Result<()> {
+    if name != DEFAULT {
+        db.read(|tx| id(tx, name)).await?;
+    }
+    Ok(())
+}
+
+/// Returns an error if the restrictions of a project forbid new objects of a kind: `snapshot` or `backup`.
+pub async fn require_allowed(db: &Database, name: &str, kind: &str) -> Result<()> {
+    let found = db.read_local(|tx| projects::by_name(tx, name)).await?;
+    let is_forbidden = |project: &projects::Project| {
+        let value = project.config.get(&format!("restricted.{kind}s"));
+        is_restricted(&project.config) && value.is_none_or(|value| value != "allow")
+    };
+    match found.filter(is_forbidden) {
+        Some(_) => {
+            let text = format_args!("Project \"{name}\" doesn't allow for {kind} creation");
+            Err(Error::forbidden(text))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns the URL of an object in a project.
+pub fn url(path: String, project: &str) -> String {
+    if project == DEFAULT { path } else { paths::with_query(&path, &[("project", project)]) }
+}
+
+pub(in crate::app) fn id(tx: &mut Tx<'_>, name: &str) -> Result<ProjectId> {
+    projects::id(tx, name)?.ok_or_else(|| loading(not_found(), name))
+}
+
+pub(in crate::app) fn find(tx: &mut Tx<'_>, name: &str) -> Result<projects::Project> {
+    projects::by_name(tx, name)?.ok_or_else(not_found)
+}
+
+fn not_found() -> Error {
+    Error::not_found("Project not found")
+}
+
+fn loading(error: Error, name: &str) -> Error {
+    error.prefix(format_args!("Failed loading project \"{name}\""))
+}

@@ -1,0 +1,124 @@
+//! Names and locations of the instances of all members, which the networks of every member need.
+
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::{member, projects};
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::instances;
+use crate::db::tables::objects::{NETWORKS, Object};
+use crate::error::{ErrorContext, Result};
+use base::id::InstanceId;
+use host::network::{self, Word, autoconfigured, parse_hwaddr};
+use shared_api::config::nic::bridge;
+use shared_api::config::{Map, device, is_true};
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::time::{Duration, Instant};
+
+/// Shortest time in which changes are collected. It is longer if there are many instances.
+const INTERVAL_MIN: Duration = Duration::from_millis(50);
+
+/// Writes the names of all instances for the DNS servers of this host whenever the database changes.
+pub async fn publish_names(ctx: Context) {
+    let (mut changes, mut owners) = (ctx.db.changes(), HashMap::new());
+    loop {
+        tokio::select! {
+            () = ctx.stop.cancelled() => return,
+            () = changes.next() => {}
+        }
+        let started = Instant::now();
+        if let Err(error) = publish(&ctx, &mut owners).await {
+            tracing::warn!("Names of instances may be outdated: {}", error.chain());
+        }
+        tokio::time::sleep((started.elapsed() * 10).max(INTERVAL_MIN)).await;
+    }
+}
+
+/// Writes the present names, and follows moves. `owners` has the member of each instance at the previous call.
+async fn publish(ctx: &Context, owners: &mut HashMap<InstanceId, u64>) -> Result<()> {
+    // A witness has no networks, and should not need the memory for all instances.
+    if member::is_witness(ctx).await {
+        return Ok(());
+    }
+    let read = ctx.db.read_local(|tx| {
+        let all = instances::list(tx, None)?;
+        Ok((expand::expand_all(tx, all)?, NETWORKS.list(tx)?))
+    });
+    let (instances, networks) = read.await?;
+    for network in &networks {
+        let name = network.name.parse().context("read the name of a network")?;
+        let hosts = names(network, &instances, ctx.node.id());
+        network::set_names(&ctx.dir, &name, &network.config, &hosts)
+            .context(format_args!("write the names of network {}", network.name))?;
+    }
+    let present = instances.iter().map(|one| (one.row.id, one.row.node)).collect();
+    let former = std::mem::replace(owners, present);
+    for Expanded { row, devices, .. } in &instances {
+        if former.get(&row.id).is_none_or(|node| *node == row.node) {
+            continue;
+        }
+        // A member that has missed the first packets from the new owner would still send to the former one.
+        let hwaddrs =
+            devices.iter().filter_map(|(name, nic)| value(&row.config, name, nic, "hwaddr"));
+        for hwaddr in Vec::from_iter(hwaddrs.filter_map(parse_hwaddr)) {
+            network::forget_location(hwaddr).await.context("follow a moved instance")?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the names and addresses for the DNS server of the member `node`. Instances are left out if the name of their
+/// project cannot be part of a domain.
+fn names(network: &Object, instances: &[Expanded], node: u64) -> Vec<(Word, IpAddr)> {
+    // dnsmasq ignores the name that a client sends if its address already has one.
+    let is_dynamic = network::has_dynamic_names(&network.config);
+    let instances = instances.iter().filter(|one| !is_dynamic || one.row.node != node);
+    let parse = |(host, address): (String, String)| host.parse().ok().zip(address.parse().ok());
+    hosts_of(network, instances).into_iter().filter_map(parse).collect()
+}
+
+/// Returns the names of the instances on a network, each with one of its addresses.
+pub fn hosts(tx: &mut Tx<'_>, network: &Object) -> Result<Vec<(String, String)>> {
+    let all = instances::list(tx, None)?;
+    Ok(hosts_of(network, &expand::expand_all(tx, all)?))
+}
+
+fn hosts_of<'a>(
+    network: &Object,
+    instances: impl IntoIterator<Item = &'a Expanded>,
+) -> Vec<(String, String)> {
+    let mut hosts = Vec::new();
+    for instance in instances {
+        let (name, project) = (&instance.row.name, &instance.row.project);
+        // Projects can share a network.
+        let host = match project == projects::DEFAULT {
+            true => name.clone(),
+            false => format!("{name}.{project}"),
+        };
+        let nics = instance.devices.iter().filter(|(_, nic)| bridge(nic) == Some(&network.name));
+        for (device, nic) in nics {
+            let addresses = addresses(&network.config, &instance.row.config, device, nic);
+            hosts.extend(addresses.into_iter().map(|address| (host.clone(), address)));
+        }
+    }
+    hosts
+}
+
+/// Returns the addresses of an interface.
+pub(in crate::app) fn addresses(network: &Map, config: &Map, name: &str, nic: &Map) -> Vec<String> {
+    let value = |key| value(config, name, nic, key);
+    let autoconfigured = || {
+        let is_stateful = device::get(network, "ipv6.dhcp.stateful").is_some_and(is_true);
+        let subnet = device::get(network, "ipv6.address").filter(|_| !is_stateful)?;
+        let subnet: Ipv6Addr = subnet.split('/').next()?.parse().ok()?;
+        Some(autoconfigured(subnet, parse_hwaddr(value("hwaddr")?)?).to_string())
+    };
+    let ipv6 = value("ipv6.address").map(str::to_owned).or_else(autoconfigured);
+    let ipv4 = value("ipv4.address").map(str::to_owned);
+    ipv4.into_iter().chain(ipv6).filter(|address| address != "none").collect()
+}
+
+/// Returns a key of an interface, or the value that was chosen for it.
+fn value<'a>(config: &'a Map, name: &str, nic: &'a Map, key: &str) -> Option<&'a str> {
+    device::get(nic, key).or(device::get(config, &format!("volatile.{name}.{key}")))
+}

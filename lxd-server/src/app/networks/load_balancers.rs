@@ -1,0 +1,222 @@
+//! Load balancers of networks. Every member distributes connections to an address over instances, and checks them.
+
+use super::forwards::{apply_or_restore, check_reachable, find_network, overlap, parse_listen};
+use crate::context::Context;
+use crate::db::tables::load_balancers::{self as balancers, StoredBalancer};
+use crate::db::tables::objects::Object;
+use crate::db::tables::{members, network_forwards as forwards};
+use crate::db::{Tx, new_id};
+use crate::error::{Error, Result};
+use host::network::checked_ports;
+use serde::Deserialize;
+use shared_api::config::load_balancer::validate;
+use shared_api::config::{self, Map};
+use shared_api::load_balancers::{
+    NetworkLoadBalancer, NetworkLoadBalancerBackend, NetworkLoadBalancerPort,
+    NetworkLoadBalancerPut, NetworkLoadBalancerState, NetworkLoadBalancerStateBackendHealth,
+    NetworkLoadBalancerStateBackendHealthPort, NetworkLoadBalancersPost,
+};
+use std::net::IpAddr;
+
+/// A change of some fields of a load balancer. Omitted fields are kept, and an empty value removes a key.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Patch {
+    description: Option<String>,
+    #[serde(deserialize_with = "config::lenient")]
+    config: Map,
+    backends: Option<Vec<NetworkLoadBalancerBackend>>,
+    ports: Option<Vec<NetworkLoadBalancerPort>>,
+}
+
+/// Returns the load balancers of a network.
+pub async fn list(ctx: &Context, network: &str) -> Result<Vec<NetworkLoadBalancer>> {
+    let read = ctx.db.read(|tx| {
+        let network = find(tx, network)?;
+        balancers::list(tx, network.id)
+    });
+    Ok(read.await?.into_iter().map(|stored| stored.balancer).collect())
+}
+
+/// Returns the load balancer of a network for an address.
+pub async fn get(ctx: &Context, network: &str, address: &str) -> Result<NetworkLoadBalancer> {
+    let read = ctx.db.read(|tx| {
+        let network = find(tx, network)?;
+        find_balancer(tx, &network, address)
+    });
+    Ok(read.await?.balancer)
+}
+
+/// Returns the results of this member's health checks.
+pub async fn state(
+    ctx: &Context,
+    network: &str,
+    address: &str,
+) -> Result<NetworkLoadBalancerState> {
+    let balancer = get(ctx, network, address).await?;
+    let offline = ctx.networks.offline_backends(network).await;
+    let mut state = NetworkLoadBalancerState::default();
+    for (name, port) in checked_ports(&balancer) {
+        let new = || NetworkLoadBalancerStateBackendHealth {
+            address: port.backend.ip().to_string(),
+            ports: Vec::new(),
+        };
+        let backend = state.backend_health.entry(name.to_owned()).or_insert_with(new);
+        backend.ports.push(NetworkLoadBalancerStateBackendHealthPort {
+            protocol: "tcp".to_owned(),
+            port: port.backend.port(),
+            status: if offline.contains(&port) { "offline" } else { "online" }.to_owned(),
+        });
+    }
+    Ok(state)
+}
+
+/// Creates a load balancer on all members.
+pub async fn create(ctx: &Context, network: &str, request: NetworkLoadBalancersPost) -> Result<()> {
+    let failed = |error: Error| error.prefix("Failed creating load balancer");
+    let NetworkLoadBalancersPost { description, config, backends, ports, listen_address } = request;
+    let id = new_id();
+    let new = &NetworkLoadBalancerPut { description, config, backends, ports };
+    let created = ctx.db.write("create", |tx| {
+        let found = find(tx, network)?;
+        let stored = check_new(tx, &found, &listen_address, new).map_err(failed)?;
+        balancers::save(tx, &StoredBalancer { id, ..stored })?;
+        Ok(id)
+    });
+    let id = created.await?;
+    apply_or_restore(ctx, network, |tx| balancers::delete(tx, id)).await.map_err(failed)
+}
+
+/// Replaces the writable part of a load balancer. `unchanged` fails if the client has seen another version.
+pub async fn replace(
+    ctx: &Context,
+    place: (&str, &str),
+    unchanged: impl Fn(&NetworkLoadBalancer) -> Result<()> + Sync,
+    request: NetworkLoadBalancerPut,
+) -> Result<()> {
+    change(ctx, place, &unchanged, &|_| request.clone()).await
+}
+
+/// Changes some fields of a load balancer. `unchanged` fails if the client has seen another version.
+pub async fn patch(
+    ctx: &Context,
+    place: (&str, &str),
+    unchanged: impl Fn(&NetworkLoadBalancer) -> Result<()> + Sync,
+    request: Patch,
+) -> Result<()> {
+    change(ctx, place, &unchanged, &|mut present| {
+        let Patch { description, config, backends, ports } = request.clone();
+        present.config.extend(config);
+        NetworkLoadBalancerPut {
+            description: description.unwrap_or(present.description),
+            config: present.config,
+            backends: backends.unwrap_or(present.backends),
+            ports: ports.unwrap_or(present.ports),
+        }
+    })
+    .await
+}
+
+/// Deletes a load balancer.
+pub async fn delete(ctx: &Context, network: &str, address: &str) -> Result<()> {
+    let failed = |error: Error| error.prefix("Failed deleting load balancer");
+    let deleted = ctx.db.write("delete", |tx| {
+        let found = find(tx, network)?;
+        let former = find_balancer(tx, &found, address).map_err(failed)?;
+        balancers::delete(tx, former.id)?;
+        Ok(former)
+    });
+    let former = deleted.await?;
+    apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
+}
+
+/// Checks all load balancers of a network whose configuration has changed.
+pub fn check_all(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
+    for StoredBalancer { balancer, .. } in balancers::list(tx, network.id)? {
+        let listen = balancer.listen_address.clone();
+        let checked = validate(parse(&listen)?, &balancer.into(), &network.config);
+        checked.map_err(|error| {
+            let action = "Failed validating load balancer for listen address";
+            Error::invalid(error).prefix(format_args!("{action} \"{listen}\""))
+        })?;
+    }
+    Ok(())
+}
+
+async fn change(
+    ctx: &Context,
+    (network, address): (&str, &str),
+    unchanged: &(dyn Fn(&NetworkLoadBalancer) -> Result<()> + Sync),
+    change: &(dyn Fn(NetworkLoadBalancerPut) -> NetworkLoadBalancerPut + Sync),
+) -> Result<()> {
+    let failed = |error: Error| error.prefix("Failed updating load balancer");
+    let changed = ctx.db.write("change", |tx| {
+        let found = find(tx, network)?;
+        let former = find_balancer(tx, &found, address).map_err(failed)?;
+        unchanged(&former.balancer)?;
+        let new = change(former.balancer.clone().into());
+        let balancer = check(tx, &found, &former.balancer.listen_address, &new).map_err(failed)?;
+        balancers::save(tx, &StoredBalancer { balancer, ..former.clone() })?;
+        Ok(former)
+    });
+    let former = changed.await?;
+    apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
+}
+
+/// Returns a checked new load balancer, still without an id. Its address must be unused on all members.
+fn check_new(
+    tx: &mut Tx<'_>,
+    network: &Object,
+    listen: &str,
+    new: &NetworkLoadBalancerPut,
+) -> Result<StoredBalancer> {
+    let balancer = check(tx, network, listen, new)?;
+    let address = &balancer.listen_address;
+    let other = balancers::by_address(tx, address)?;
+    if other.as_ref().is_some_and(|other| other.network == network.id) {
+        return Err(Error::conflict("A load balancer for that listen address already exists"));
+    }
+    let mut is_used = other.is_some();
+    for member in members::list(tx)? {
+        is_used |= forwards::on_member(tx, member.id, address)?.is_some();
+    }
+    if is_used {
+        return Err(overlap("Load balancer", parse(address)?));
+    }
+    Ok(StoredBalancer { id: 0, network: network.id, balancer })
+}
+
+/// Checks a new or changed load balancer, and removes keys with empty values. The members must stay reachable for each
+/// other.
+fn check(
+    tx: &mut Tx<'_>,
+    network: &Object,
+    listen: &str,
+    new: &NetworkLoadBalancerPut,
+) -> Result<NetworkLoadBalancer> {
+    let listen = parse(listen)?;
+    validate(listen, new, &network.config).map_err(Error::invalid)?;
+    for member in members::list(tx)? {
+        let ports = new.ports.iter().map(|port| (&port.protocol[..], &port.listen_port[..]));
+        check_reachable(&member, listen, ports)?;
+    }
+    let NetworkLoadBalancerPut { description, mut config, backends, ports } = new.clone();
+    config.retain(|_, value| !value.is_empty());
+    let (listen_address, location) = (listen.to_string(), String::new());
+    Ok(NetworkLoadBalancer { description, config, backends, ports, listen_address, location })
+}
+
+fn find(tx: &mut Tx<'_>, network: &str) -> Result<Object> {
+    find_network(tx, network, "load balancers")
+}
+
+fn find_balancer(tx: &mut Tx<'_>, network: &Object, address: &str) -> Result<StoredBalancer> {
+    let address = address.parse().map_or(address.to_owned(), |ip: IpAddr| ip.to_string());
+    let found = balancers::by_address(tx, &address)?;
+    let found = found.filter(|stored| stored.network == network.id);
+    found.ok_or_else(|| Error::not_found("Network load balancer not found"))
+}
+
+fn parse(listen: &str) -> Result<IpAddr> {
+    parse_listen("load balancer", listen)
+}

@@ -1,0 +1,75 @@
+//! Renaming of networks, which is only possible on standalone servers.
+
+use super::{Networks, separate};
+use crate::app::everywhere::kind::{HostObject, ObjectKind};
+use crate::app::model::errors::host_error;
+use crate::app::model::{member, users};
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::objects::{NETWORKS, Object};
+use crate::error::{Error, Result};
+use crate::jobs::Undo;
+use host::network;
+use serde::{Deserialize, Serialize};
+use shared_api::name::NetworkName;
+
+/// Renames an unused network. Its bridge is created again with the new name.
+pub async fn rename_network(ctx: &Context, name: &str, new_name: &str) -> Result<()> {
+    if let Some(ended) = ctx.db.finished_result() {
+        return ended;
+    }
+    if member::is_clustered(ctx) {
+        return Err(Error::invalid("Renaming clustered network not supported"));
+    }
+    ctx.db.read(|tx| Networks::RULES.find(tx, name)).await?;
+    if new_name.is_empty() {
+        return Err(Error::invalid("New network name not provided"));
+    }
+    let _: NetworkName = new_name.parse().map_err(Error::invalid)?;
+    let locks = [name, new_name].map(|name| Networks::RULES.lock(name));
+    let renamed = ctx.jobs.run(ctx, "Renaming network", locks, async |job| {
+        let network = ctx.db.read(|tx| find_unused(tx, name, new_name)).await?;
+        let old = HostObject::of(&network, ctx.node.id());
+        let new = HostObject { name: new_name.to_owned(), ..old.clone() };
+        network::check(&separate(ctx, &new)?).await.map_err(|error| host_error(&error))?;
+        job.undo(&RenameNetwork { id: network.id, old: old.clone(), new: new.clone() }).await?;
+        Networks::delete(ctx, &old).await?;
+        Networks::create(ctx, &new).await?;
+        let rename = ctx.db.finish_request(Ok(()), |tx| {
+            find_unused(tx, name, new_name)?;
+            NETWORKS.rename(tx, network.id, new_name)
+        });
+        rename.await
+    });
+    renamed.await
+}
+
+fn find_unused(tx: &mut Tx<'_>, name: &str, new_name: &str) -> Result<Object> {
+    let network = Networks::RULES.find(tx, name)?;
+    users::check_unused("Network", name, &Networks::RULES.users(tx)?)?;
+    match NETWORKS.by_name(tx, new_name)? {
+        Some(_) => Err(Error::conflict(format_args!("Network \"{new_name}\" already exists"))),
+        None => Ok(network),
+    }
+}
+
+/// Gives the bridge the name that the network has in the database, which is the new one if the renaming was complete.
+#[derive(Serialize, Deserialize)]
+pub struct RenameNetwork {
+    id: i64,
+    old: HostObject,
+    new: HostObject,
+}
+
+impl Undo for RenameNetwork {
+    const NAME: &'static str = "rename network";
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        let networks = ctx.db.read(|tx| NETWORKS.list(tx)).await?;
+        let is_renamed =
+            networks.iter().any(|network| network.id == self.id && network.name == self.new.name);
+        let (stale, current) = if is_renamed { (self.old, self.new) } else { (self.new, self.old) };
+        Networks::delete(ctx, &stale).await?;
+        Networks::start(ctx, &current).await
+    }
+}

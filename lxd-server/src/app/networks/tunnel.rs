@@ -1,0 +1,123 @@
+//! The connection of a network to the same network on the other members.
+
+use super::addresses::choose;
+use crate::app::everywhere::kind::{HostObject, is_bridge};
+use crate::app::model::member;
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::addresses::{self, MEMBER_KEY, Owner};
+use crate::db::tables::members::{self, Member};
+use crate::db::tables::objects::{NETWORKS, Object};
+use crate::error::{Error, Result};
+use host::network::{Segment, Tunnel};
+use shared_api::address::Address;
+use shared_api::config::network::has_tunnel;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Mutex, PoisonError};
+
+/// Returns the connection of a network on this member, or `None` if it is separate from that of the others.
+pub(in crate::app) async fn tunnel(ctx: &Context, network: &HostObject) -> Result<Option<Tunnel>> {
+    if !member::is_clustered(ctx) || !has_tunnel(&network.config) {
+        return Ok(None);
+    }
+    let read = ctx.db.read_local(|tx| {
+        Ok((members::without_witnesses(tx)?, NETWORKS.by_name(tx, &network.name)?))
+    });
+    let (members, stored) = read.await?;
+    let stored = stored.as_ref();
+    let (own, others): (Vec<_>, Vec<_>) =
+        members.iter().partition(|member| member.id == ctx.node.id());
+    let Some(own) = own.first() else { return Ok(None) };
+    let Some(local) = endpoint(stored, own).await else { return Ok(None) };
+    let peers = futures::future::join_all(others.iter().map(|member| endpoint(stored, member)));
+    // A tunnel uses one version of IP.
+    let peers = peers.await.into_iter().flatten().filter(|peer| peer.is_ipv4() == local.is_ipv4());
+    let address = own_address(ctx, network).await;
+    let segment = Segment::of(&network.name, &network.config);
+    Ok(Some(Tunnel { segment, local, peers: peers.collect(), address }))
+}
+
+/// Checks that the packets of a network differ from those of all others.
+pub(in crate::app) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
+    let segment = |one: &Object| {
+        (is_bridge(&one.kind) && has_tunnel(&one.config))
+            .then(|| Segment::of(&one.name, &one.config))
+    };
+    let Some(own) = segment(network) else { return Ok(()) };
+    match NETWORKS
+        .list(tx)?
+        .iter()
+        .find(|other| other.id != network.id && segment(other) == Some(own))
+    {
+        Some(Object { name, .. }) => Err(Error::conflict(format_args!(
+            "Network \"{name}\" already uses the VXLAN ID {}; set another \"tunnel.cluster.id\"",
+            own.id
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns the address at which a member receives the packets of a network.
+async fn endpoint(network: Option<&Object>, member: &Member) -> Option<IpAddr> {
+    match network.and_then(|network| Tunnel::chosen_address(&network.part(member.id)?.config)) {
+        None => resolve(&member.address).await,
+        chosen => chosen,
+    }
+}
+
+/// The last known IP addresses of members with host names.
+static RESOLVED: Mutex<BTreeMap<String, IpAddr>> = Mutex::new(BTreeMap::new());
+
+/// Resolves the address of a member. If the name server does not respond, the network stays as it is.
+async fn resolve(address: &str) -> Option<IpAddr> {
+    let Address { host, port } = address.parse().ok()?;
+    if let Ok(address) = host.parse() {
+        return Some(address);
+    }
+    let found = tokio::net::lookup_host((host.as_str(), port)).await;
+    let found = found.inspect_err(|error| tracing::warn!(host, %error, "Cannot resolve a member"));
+    let mut known = RESOLVED.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(address) = found.ok().and_then(|mut all| all.next()) {
+        known.insert(host.clone(), address.ip());
+    }
+    known.get(&host).copied()
+}
+
+/// Returns the address of this member in a network, which is chosen when it is needed first.
+async fn own_address(ctx: &Context, network: &HostObject) -> Option<Ipv4Addr> {
+    let (name, node) = (&network.name, ctx.node.id());
+    let present = network.config.get(MEMBER_KEY).map(String::as_str);
+    let valid = ctx.db.read_local(|tx| own_choice(tx, node, name, present)).await.ok()?;
+    if valid.map(|address| address.to_string()).as_deref() == present {
+        return valid;
+    }
+    let chosen = ctx.db.write_idempotent(|tx| {
+        let chosen = own_choice(tx, node, name, present)?;
+        let Some(object) = NETWORKS.by_name(tx, name)? else { return Ok(None) };
+        NETWORKS.set_key(
+            tx,
+            object.id,
+            node,
+            MEMBER_KEY,
+            chosen.map(|chosen| chosen.to_string()),
+        )?;
+        Ok(chosen)
+    });
+    // Without a majority, the next attempt follows soon.
+    chosen.await.ok().flatten()
+}
+
+fn own_choice(
+    tx: &mut Tx<'_>,
+    node: u64,
+    network: &str,
+    present: Option<&str>,
+) -> Result<Option<Ipv4Addr>> {
+    let used = addresses::used(tx, "ipv4", Owner::Member(node))?;
+    let config = NETWORKS.by_name(tx, network)?.map(|found| found.config).unwrap_or_default();
+    match choose(&config, "ipv4", &used, &format!("member {node} {network}"), present) {
+        Some(IpAddr::V4(address)) => Ok(Some(address)),
+        _ => Ok(None),
+    }
+}

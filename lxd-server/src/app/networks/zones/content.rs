@@ -1,0 +1,83 @@
+//! The content of DNS zones: the addresses of instances and gateways, and custom records.
+
+use super::{FORWARD, REVERSE, is_zone};
+use crate::app::networks::{dns, state};
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::tables::zones;
+use crate::error::Result;
+use host::dns::{Entry, Zone, reverse_name};
+use shared_api::config::{Map, device, is_true};
+use shared_api::zones::NetworkZone;
+use std::net::IpAddr;
+
+/// Returns a zone for the DNS server at this address, if it may copy the zone. Needs no quorum.
+pub async fn readable_by(ctx: &Context, name: &str, client: IpAddr) -> Option<Zone> {
+    let read = ctx.db.read_local(|tx| {
+        let zone = zones::by_name(tx, name)?.filter(|zone| is_peer(&zone.config, client));
+        zone.map(|zone| content(tx, zone)).transpose()
+    });
+    read.await.unwrap_or_else(|error| {
+        tracing::warn!(zone = name, "Could not read a DNS zone: {}", error.chain());
+        None
+    })
+}
+
+fn is_peer(zone: &Map, client: IpAddr) -> bool {
+    let is_address = |key: &str| key.starts_with("peers.") && key.ends_with(".address");
+    zone.iter().any(|(key, value)| is_address(key) && value.parse() == Ok(client))
+}
+
+fn content(tx: &mut Tx<'_>, zone: NetworkZone) -> Result<Zone> {
+    let mut entries = Vec::new();
+    for network in NETWORKS.list(tx)? {
+        entries.extend(network_entries(tx, &zone, &network)?);
+    }
+    for record in zones::records(tx, &zone.name)? {
+        let name = record.name;
+        entries.extend(
+            record.entries.into_iter().map(|entry| Entry {
+                ttl: entry.ttl,
+                ..Entry::new(&name, &entry.kind, &entry.value)
+            }),
+        );
+    }
+    let nameservers = device::get(&zone.config, "dns.nameservers").unwrap_or_default().split(',');
+    let nameservers = nameservers.map(str::trim).filter(|name| !name.is_empty());
+    let nameservers = nameservers.map(str::to_owned).collect();
+    Ok(Zone { name: zone.name, nameservers, entries })
+}
+
+/// Returns the entries for the gateway and the instances of a network.
+fn network_entries(tx: &mut Tx<'_>, zone: &NetworkZone, network: &Object) -> Result<Vec<Entry>> {
+    let is_forward = is_zone(network, FORWARD, &zone.name);
+    let is_reverse = REVERSE.map(|key| is_zone(network, key, &zone.name));
+    let mut entries = Vec::new();
+    if !is_forward && is_reverse == [false; 2] {
+        return Ok(entries);
+    }
+    let includes_nat = device::get(&zone.config, "network.nat").is_none_or(is_true);
+    let has_nat =
+        ["ipv4.nat", "ipv6.nat"].map(|key| device::get(&network.config, key).is_some_and(is_true));
+    let gateways = state::gateways(network).into_iter();
+    let gateways = gateways.map(|gateway| (gateway.hostname, gateway.address));
+    for (host, address) in gateways.chain(dns::hosts(tx, network)?) {
+        let Ok(ip) = address.parse::<IpAddr>() else { continue };
+        let family = usize::from(ip.is_ipv6());
+        if has_nat[family] && !includes_nat {
+            continue;
+        }
+        if is_forward {
+            entries.push(Entry::new(&host, ["A", "AAAA"][family], &address));
+        }
+        let suffix = format!(".{}.", zone.name.to_ascii_lowercase());
+        if let Some(forward) = device::get(&network.config, FORWARD)
+            && let Some(name) = reverse_name(ip).strip_suffix(&suffix)
+            && is_reverse[family]
+        {
+            entries.push(Entry::new(name, "PTR", &format!("{host}.{forward}.")));
+        }
+    }
+    Ok(entries)
+}
