@@ -1,5 +1,7 @@
 //! The paths of the API: a template for the router and, with parameters, a function for clients.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
 use crate::volumes::CUSTOM;
 
 pub const ROOT: &str = "/";
@@ -387,15 +389,9 @@ fn fill(template: &str, value: &str) -> String {
 
 /// Percent-encodes all characters except the unreserved ones of RFC 3986.
 fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            escaped.push(char::from(byte));
-        } else {
-            escaped.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    escaped
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]
@@ -406,6 +402,7 @@ mod tests {
     fn names_are_escaped() {
         assert_eq!(cluster_member("n1"), "/1.0/cluster/members/n1");
         assert_eq!(profile("a b/é?"), "/1.0/profiles/a%20b%2F%C3%A9%3F");
+        assert_eq!(profile("-._~%+"), "/1.0/profiles/-._~%25%2B");
         assert_eq!(operation_wait("1-2"), "/1.0/operations/1-2/wait");
     }
 
