@@ -1,14 +1,12 @@
 //! Editing configurations as YAML: in the user's editor, or from a pipe.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use uuid::Uuid;
+use tempfile::NamedTempFile;
 
 use crate::client::{Client, Tagged};
 use crate::context::Context;
@@ -60,7 +58,7 @@ pub(crate) async fn read_new<T: Default + DeserializeOwned>(ctx: &Context) -> an
 
 /// Opens a text in the user's editor and returns the changed text.
 pub(crate) async fn edit(ctx: &Context, text: &str) -> anyhow::Result<String> {
-    let file = Draft::new(text).context("Failed to write the text to edit")?;
+    let file = draft(text).context("Failed to write the text to edit")?;
     let chosen = ctx.environment.editor.as_deref();
     let editors = chosen.map_or(EDITORS.to_vec(), |chosen| vec![chosen]);
     for editor in editors {
@@ -69,11 +67,11 @@ pub(crate) async fn edit(ctx: &Context, text: &str) -> anyhow::Result<String> {
         let mut command = tokio::process::Command::new("sh");
         command
             .args(["-c", &format!("exec {editor} \"$1\""), "sh"])
-            .arg(&file.0)
+            .arg(file.path())
             .kill_on_drop(true);
         match command.status().await.context("Failed to start the editor")?.code() {
             Some(0) => {
-                return fs::read_to_string(&file.0).context("Failed to read the edited text");
+                return fs::read_to_string(file.path()).context("Failed to read the edited text");
             }
             // The shell did not find the editor.
             Some(127) if chosen.is_some() => {
@@ -86,21 +84,9 @@ pub(crate) async fn edit(ctx: &Context, text: &str) -> anyhow::Result<String> {
     bail!("No text editor found, please set the EDITOR environment variable")
 }
 
-/// A file that only this user can read. It is removed when this value is dropped.
-struct Draft(PathBuf);
-
-impl Draft {
-    fn new(text: &str) -> io::Result<Self> {
-        let path = std::env::temp_dir().join(format!("lxc_editor_{}.yaml", Uuid::new_v4()));
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-        let draft = Self(path);
-        file.write_all(text.as_bytes())?;
-        Ok(draft)
-    }
-}
-
-impl Drop for Draft {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
+/// Returns a temporary file with a text, which only this user can read.
+fn draft(text: &str) -> io::Result<NamedTempFile> {
+    let mut file = tempfile::Builder::new().prefix("lxc_editor_").suffix(".yaml").tempfile()?;
+    file.write_all(text.as_bytes())?;
+    Ok(file)
 }

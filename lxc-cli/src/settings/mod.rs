@@ -7,8 +7,8 @@ mod members;
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -167,16 +167,14 @@ fn create_directory(directory: &Path) -> anyhow::Result<()> {
 
 /// Replaces a file atomically.
 fn write(path: &Path, content: &str, mode: u32) -> anyhow::Result<()> {
-    use std::io::Write;
-    use std::os::unix::fs::OpenOptionsExt;
     // Replaces the target of a symbolic link, not the link.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    let new = path.with_extension(format!("new-{}", std::process::id()));
-    let written = File::options().write(true).create(true).truncate(true).mode(mode).open(&new);
-    let written = written.and_then(|mut file| file.write_all(content.as_bytes()));
-    let replaced = written.and_then(|()| fs::rename(&new, &path));
-    if replaced.is_err() {
-        let _ = fs::remove_file(&new);
-    }
+    let directory = path.parent().unwrap_or(Path::new("."));
+    let open = |new: &Path| File::options().write(true).create_new(true).mode(mode).open(new);
+    let new = tempfile::Builder::new().make_in(directory, open);
+    let replaced = new.and_then(|mut new| {
+        new.write_all(content.as_bytes())?;
+        new.persist(&path).map(drop).map_err(io::Error::from)
+    });
     replaced.with_context(|| format!("Failed to write {}", path.display()))
 }
