@@ -1,10 +1,10 @@
 //! The devices of profiles: the keys of each type and their relations.
 //! The caller checks that the networks and pools exist, see [`networks`] and [`pools`].
 
-use super::check::{any, ensure, hex_bytes, interface, is_true, mtu, number, reject, uint32};
+use super::check::{any, ensure, hex_bytes, interface, mtu, number, reject, uint32};
 use super::keys::Type::{Boolean, OneOf, Size, Text};
 use super::keys::{Key, Problem, key, validate as check_keys};
-use super::{Devices, Invalid, Map, nic, proxy};
+use super::{Devices, Effective, Invalid, Map, nic, proxy};
 
 /// The maximum length of a device's name in bytes.
 const NAME_BYTES_MAX: usize = 63;
@@ -187,7 +187,7 @@ pub(super) fn find(kind: &str, config: &Map) -> Option<Rules> {
 }
 
 fn find_gpu(config: &Map) -> Option<Rules> {
-    Some(match get(config, "gputype").unwrap_or("physical") {
+    Some(match get(config, GPU_TYPE.name).unwrap_or(GPU_TYPE.default) {
         "physical" => (&[GPU, OWNER], check_gpu),
         "mdev" => (&[GPU, MDEV], check_gpu),
         "mig" => (&[GPU, MIG], check_mig),
@@ -198,7 +198,7 @@ fn find_gpu(config: &Map) -> Option<Rules> {
 
 const COMMON: &[Key] = &[key("type", Text(any), "", "Type of the device")];
 
-const DISK: &[Key] = &[
+pub(super) const DISK: &[Key] = &[
     key("boot.priority", Text(uint32), "", "Boot order of VMs, highest first"),
     key("ceph.cluster_name", Text(any), "ceph", "Name of the Ceph cluster"),
     key("ceph.user_name", Text(any), "admin", "Name of the Ceph user"),
@@ -230,13 +230,13 @@ const INFINIBAND: &[Key] = &[
 ];
 
 /// The owner and mode of a device file.
-const OWNER: &[Key] = &[
+pub(super) const OWNER: &[Key] = &[
     key("gid", Text(unix_id), "0", "Group in the instance"),
     key("mode", Text(file_mode), "0660", "Mode in the instance"),
     key("uid", Text(unix_id), "0", "Owner in the instance"),
 ];
 
-const UNIX: &[Key] = &[
+pub(super) const UNIX: &[Key] = &[
     key("major", Text(unix_number), "", "Major number, instead of the source's"),
     key("minor", Text(unix_number), "", "Minor number, instead of the source's"),
     key("path", Text(any), "", "Path in the instance"),
@@ -250,8 +250,9 @@ const USB: &[Key] = &[
     key("vendorid", Text(hex_id), "", "Vendor ID"),
 ];
 
+const GPU_TYPE: Key = key("gputype", Text(any), "physical", "Type of the GPU");
 const GPU: &[Key] = &[
-    key("gputype", Text(any), "physical", "Type of the GPU"),
+    GPU_TYPE,
     key("id", Text(any), "", "DRM card ID"),
     key("pci", Text(pci_address), "", "PCI address"),
     key("productid", Text(hex_id), "", "Product ID"),
@@ -281,7 +282,7 @@ pub(super) fn independent(_: &Map) -> Result<(), String> {
 /// Checks the relations between the keys of a disk, in LXD's order.
 fn check_disk(config: &Map) -> Result<(), String> {
     let value = |key| get(config, key);
-    let on = |key| value(key).is_some_and(is_true);
+    let on = |key| Effective::disk(config).is_on(key);
     let (path, source) = (value("path"), value("source").unwrap_or_default());
     let (root, pool) = (path == Some("/"), value("pool").is_some());
     let remote = ["ceph:", "cephfs:"].iter().any(|start| source.starts_with(start));

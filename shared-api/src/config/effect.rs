@@ -2,50 +2,9 @@
 //! yet, so instances that use them are rejected instead of running without them.
 
 use super::device::{self, get};
-use super::keys::{Key, matches};
+use super::keys::{Key, Usage, matches};
 use super::proxy::{self, Endpoint};
-use super::{Devices, Invalid, Map, instance, is_true, nic};
-
-const KEYS: &[&str] = &[
-    "boot.autostart",
-    "boot.autostart.delay",
-    "boot.autostart.priority",
-    "boot.host_shutdown_timeout",
-    "boot.stop.priority",
-    "cloud-init.*",
-    "cluster.evacuate",
-    "environment.*",
-    "image.*",
-    "limits.cpu",
-    "limits.cpu.allowance",
-    "limits.cpu.priority",
-    "limits.hugepages.*",
-    "limits.kernel.*",
-    "limits.memory",
-    "limits.memory.enforce",
-    "limits.memory.swap",
-    "limits.processes",
-    "linux.kernel_modules",
-    "linux.sysctl.*",
-    "raw.apparmor",
-    "raw.idmap",
-    "raw.lxc",
-    "security.devlxd",
-    "security.devlxd.images",
-    "security.idmap.base",
-    "security.idmap.isolated",
-    "security.idmap.size",
-    "security.nesting",
-    "security.privileged",
-    "security.protection.delete",
-    "security.protection.shift",
-    "snapshots.expiry",
-    "snapshots.pattern",
-    "snapshots.schedule",
-    "snapshots.schedule.stopped",
-    "user.*",
-    "volatile.*",
-];
+use super::{Devices, Effective, Invalid, Map, instance, nic};
 
 /// Keys for the user IDs of unprivileged containers.
 const MAPPING: [&str; 4] =
@@ -154,8 +113,7 @@ const UNIX: &[&str] = &["gid", "major", "minor", "mode", "path", "required", "so
 
 /// Returns the keys of instances and profiles that have an effect.
 pub fn instance_keys() -> impl Iterator<Item = &'static Key> {
-    let has_effect = |key: &&Key| KEYS.iter().any(|pattern| matches(pattern, key.name));
-    instance::KEYS.iter().filter(has_effect)
+    instance::KEYS.iter().filter(|key| key.usage != Usage::ProfileOnly)
 }
 
 /// Returns the types of devices that are supported, with their keys. Network interfaces are listed by their `nictype`.
@@ -173,7 +131,8 @@ pub fn device_keys() -> impl Iterator<Item = (&'static str, Vec<&'static Key>)> 
 /// Rejects the first key or device that has no effect. The configuration includes that of the instance's profiles, and
 /// must be valid.
 pub fn check(config: &Map, devices: &Devices) -> Result<(), Invalid> {
-    let has_effect = |key: &str| KEYS.iter().any(|pattern| matches(pattern, key));
+    let has_effect =
+        |name: &str| instance_keys().chain(instance::OWN_KEYS).any(|key| matches(key.name, name));
     if let Some((key, _)) = config.iter().find(|(key, value)| !value.is_empty() && !has_effect(key))
     {
         return Err(Invalid::new(format_args!(
@@ -184,7 +143,7 @@ pub fn check(config: &Map, devices: &Devices) -> Result<(), Invalid> {
         let text = "The value \"live-migrate\" of \"cluster.evacuate\" is not supported by this server yet";
         return Err(Invalid::new(text));
     }
-    if config.get("security.privileged").is_some_and(|value| is_true(value))
+    if Effective::instance(config).is_on("security.privileged")
         && let Some(key) = MAPPING.iter().find(|key| get(config, key).is_some())
     {
         let text = format_args!("{key} has no effect together with security.privileged");
@@ -243,7 +202,7 @@ fn check_nic(device: &Map) -> Result<(), String> {
     })?;
     for family in ["ipv4", "ipv6"] {
         let filter = format!("security.{family}_filtering");
-        if get(device, &filter).is_some_and(is_true)
+        if Effective::nic(device).is_on(&filter)
             && get(device, &format!("{family}.address")).is_none()
         {
             return Err(format!("\"{filter}\" requires \"{family}.address\""));
@@ -271,7 +230,7 @@ fn check_nat(devices: &Devices) -> Result<(), Invalid> {
         nics.clone().filter_map(|nic| get(nic, &key)).flat_map(|list| list.split(',')).collect()
     };
     for (name, device) in devices {
-        let is_nat = get(device, "nat").is_some_and(is_true);
+        let is_nat = Effective::proxy(device).is_on("nat");
         let target = proxy::parse(get(device, "connect").unwrap_or_default());
         let Ok(Endpoint::Ip { address, .. }) = target else { continue };
         let (family, word) = if address.is_ipv4() { ("ipv4", "IPv4") } else { ("ipv6", "IPv6") };

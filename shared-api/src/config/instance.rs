@@ -2,20 +2,19 @@
 
 use std::str::FromStr;
 
-use super::check::{
-    any, ensure, expiry, hwaddr, interface, ipv4, ipv6, is_true, priority, reject, uint32,
-};
+use super::check::{any, ensure, expiry, hwaddr, interface, ipv4, ipv6, priority, reject, uint32};
 use super::keys::Type::{Boolean, Integer, OneOf, Size, Text};
 use super::keys::{Key, Problem, key, validate as check_keys};
 use super::limits::{Allowance, Cpus, Memory};
-use super::{Invalid, Map, idmap, schedule};
+use super::{Effective, Invalid, Map, idmap, schedule, snapshot_names};
 
 /// The key of an evacuated instance with the member whose restoration starts it or moves it back.
 pub const EVACUATED_FROM: &str = "volatile.evacuate.origin";
 
 /// The keys that profiles may set.
 pub const KEYS: &[Key] = &[
-    key("agent.nic_config", Boolean, "false", "Whether the agent names interfaces (VM)"),
+    key("agent.nic_config", Boolean, "false", "Whether the agent names interfaces (VM)")
+        .profile_only(),
     key("boot.autostart", Boolean, "", "Whether to start with the server"),
     key("boot.autostart.delay", Integer, "0", "Seconds to wait before starting the next instance"),
     key("boot.autostart.priority", Integer, "0", "Start order, highest first"),
@@ -44,7 +43,7 @@ pub const KEYS: &[Key] = &[
         "CPU time, such as 50% or 25ms/100ms",
     ),
     key("limits.cpu.priority", Text(priority), "10", "CPU priority from 0 to 10"),
-    key("limits.disk.priority", Text(priority), "5", "I/O priority from 0 to 10"),
+    key("limits.disk.priority", Text(priority), "5", "I/O priority from 0 to 10").profile_only(),
     key("limits.hugepages.1GB", Size, "", "Limit of 1 GB huge pages"),
     key("limits.hugepages.1MB", Size, "", "Limit of 1 MB huge pages"),
     key("limits.hugepages.2MB", Size, "", "Limit of 2 MB huge pages"),
@@ -57,21 +56,30 @@ pub const KEYS: &[Key] = &[
         "Memory limit, as a size or a share of the host's",
     ),
     key("limits.memory.enforce", OneOf(&["soft", "hard"]), "hard", "Strictness of limits.memory"),
-    key("limits.memory.hugepages", Boolean, "false", "Whether to use huge pages (VM)"),
+    key("limits.memory.hugepages", Boolean, "false", "Whether to use huge pages (VM)")
+        .profile_only(),
     key("limits.memory.swap", Boolean, "true", "Whether memory may be swapped out"),
-    key("limits.memory.swap.priority", Text(priority), "10", "Resistance to swapping from 0 to 10"),
-    key("limits.network.priority", Text(priority), "0", "Network priority from 0 to 10"),
+    key("limits.memory.swap.priority", Text(priority), "10", "Resistance to swapping from 0 to 10")
+        .profile_only(),
+    key("limits.network.priority", Text(priority), "0", "Network priority from 0 to 10")
+        .profile_only(),
     key("limits.processes", Integer, "", "Maximum number of processes"),
     key("linux.kernel_modules", Text(any), "", "Kernel modules to load before the start"),
     key("linux.sysctl.*", Text(any), "", "Kernel parameter for the instance"),
-    key("migration.incremental.memory", Boolean, "false", "Whether to copy memory in rounds"),
-    key("migration.incremental.memory.goal", Text(uint32), "70", "Percentage to copy at runtime"),
-    key("migration.incremental.memory.iterations", Text(uint32), "10", "Maximum number of rounds"),
-    key("migration.stateful", Boolean, "false", "Whether its state can be saved and moved"),
-    key("nvidia.driver.capabilities", Text(any), "compute,utility", "Driver capabilities to offer"),
-    key("nvidia.require.cuda", Text(any), "", "Required CUDA version"),
-    key("nvidia.require.driver", Text(any), "", "Required driver version"),
-    key("nvidia.runtime", Boolean, "false", "Whether to pass the host's NVIDIA runtime through"),
+    key("migration.incremental.memory", Boolean, "false", "Whether to copy memory in rounds")
+        .profile_only(),
+    key("migration.incremental.memory.goal", Text(uint32), "70", "Percentage to copy at runtime")
+        .profile_only(),
+    key("migration.incremental.memory.iterations", Text(uint32), "10", "Maximum number of rounds")
+        .profile_only(),
+    key("migration.stateful", Boolean, "false", "Whether its state can be saved and moved")
+        .profile_only(),
+    key("nvidia.driver.capabilities", Text(any), "compute,utility", "Driver capabilities to offer")
+        .profile_only(),
+    key("nvidia.require.cuda", Text(any), "", "Required CUDA version").profile_only(),
+    key("nvidia.require.driver", Text(any), "", "Required driver version").profile_only(),
+    key("nvidia.runtime", Boolean, "false", "Whether to pass the host's NVIDIA runtime through")
+        .profile_only(),
     key("raw.apparmor", Text(any), "", "Lines to add to the AppArmor profile"),
     key(
         "raw.idmap",
@@ -80,10 +88,12 @@ pub const KEYS: &[Key] = &[
         "Host users and groups to map, such as both 1000 1000",
     ),
     key("raw.lxc", Text(raw_lxc), "", "Lines to add to the LXC configuration"),
-    key("raw.qemu", Text(any), "", "Arguments to add for QEMU (VM)"),
-    key("raw.qemu.conf", Text(any), "", "Changes to the QEMU configuration (VM)"),
-    key("raw.seccomp", Text(any), "", "Seccomp configuration that replaces the generated one"),
-    key("security.agent.metrics", Boolean, "true", "Whether the agent reports metrics (VM)"),
+    key("raw.qemu", Text(any), "", "Arguments to add for QEMU (VM)").profile_only(),
+    key("raw.qemu.conf", Text(any), "", "Changes to the QEMU configuration (VM)").profile_only(),
+    key("raw.seccomp", Text(any), "", "Seccomp configuration that replaces the generated one")
+        .profile_only(),
+    key("security.agent.metrics", Boolean, "true", "Whether the agent reports metrics (VM)")
+        .profile_only(),
     key("security.devlxd", Boolean, "true", "Whether /dev/lxd exists in the instance"),
     key("security.devlxd.images", Boolean, "false", "Whether /dev/lxd offers the host's images"),
     key("security.idmap.base", Text(uint32), "", "First host ID of the instance's users"),
@@ -93,31 +103,48 @@ pub const KEYS: &[Key] = &[
     key("security.privileged", Boolean, "false", "Whether its root is the host's root"),
     key("security.protection.delete", Boolean, "false", "Whether to reject its deletion"),
     key("security.protection.shift", Boolean, "false", "Whether to never shift file owners"),
-    key("security.secureboot", Boolean, "true", "Whether to enforce secure boot (VM)"),
-    key("security.syscalls.allow", Text(any), "", "System calls to allow, and no others"),
-    key("security.syscalls.blacklist", Text(any), "", "Old name of security.syscalls.deny"),
-    key("security.syscalls.blacklist_compat", Boolean, "false", "Old name of …deny_compat"),
-    key("security.syscalls.blacklist_default", Boolean, "true", "Old name of …deny_default"),
-    key("security.syscalls.deny", Text(any), "", "System calls to deny"),
-    key("security.syscalls.deny_compat", Boolean, "false", "Whether to deny 32-bit system calls"),
-    key("security.syscalls.deny_default", Boolean, "true", "Whether to deny LXD's default list"),
-    key("security.syscalls.intercept.bpf", Boolean, "false", "Whether to intercept bpf"),
-    key("security.syscalls.intercept.bpf.devices", Boolean, "false", "Whether to load its rules"),
-    key("security.syscalls.intercept.mknod", Boolean, "false", "Whether to intercept mknod"),
-    key("security.syscalls.intercept.mount", Boolean, "false", "Whether to intercept mount"),
-    key("security.syscalls.intercept.mount.allowed", Text(any), "", "File systems to mount"),
-    key("security.syscalls.intercept.mount.fuse", Text(any), "", "FUSE programs by file system"),
-    key("security.syscalls.intercept.mount.shift", Boolean, "false", "Whether to shift owners"),
+    key("security.secureboot", Boolean, "true", "Whether to enforce secure boot (VM)")
+        .profile_only(),
+    key("security.syscalls.allow", Text(any), "", "System calls to allow, and no others")
+        .profile_only(),
+    key("security.syscalls.blacklist", Text(any), "", "Old name of security.syscalls.deny")
+        .profile_only(),
+    key("security.syscalls.blacklist_compat", Boolean, "false", "Old name of …deny_compat")
+        .profile_only(),
+    key("security.syscalls.blacklist_default", Boolean, "true", "Old name of …deny_default")
+        .profile_only(),
+    key("security.syscalls.deny", Text(any), "", "System calls to deny").profile_only(),
+    key("security.syscalls.deny_compat", Boolean, "false", "Whether to deny 32-bit system calls")
+        .profile_only(),
+    key("security.syscalls.deny_default", Boolean, "true", "Whether to deny LXD's default list")
+        .profile_only(),
+    key("security.syscalls.intercept.bpf", Boolean, "false", "Whether to intercept bpf")
+        .profile_only(),
+    key("security.syscalls.intercept.bpf.devices", Boolean, "false", "Whether to load its rules")
+        .profile_only(),
+    key("security.syscalls.intercept.mknod", Boolean, "false", "Whether to intercept mknod")
+        .profile_only(),
+    key("security.syscalls.intercept.mount", Boolean, "false", "Whether to intercept mount")
+        .profile_only(),
+    key("security.syscalls.intercept.mount.allowed", Text(any), "", "File systems to mount")
+        .profile_only(),
+    key("security.syscalls.intercept.mount.fuse", Text(any), "", "FUSE programs by file system")
+        .profile_only(),
+    key("security.syscalls.intercept.mount.shift", Boolean, "false", "Whether to shift owners")
+        .profile_only(),
     key(
         "security.syscalls.intercept.sched_setscheduler",
         Boolean,
         "false",
         "Whether to intercept sched_setscheduler",
-    ),
-    key("security.syscalls.intercept.setxattr", Boolean, "false", "Whether to intercept setxattr"),
-    key("security.syscalls.whitelist", Text(any), "", "Old name of security.syscalls.allow"),
+    )
+    .profile_only(),
+    key("security.syscalls.intercept.setxattr", Boolean, "false", "Whether to intercept setxattr")
+        .profile_only(),
+    key("security.syscalls.whitelist", Text(any), "", "Old name of security.syscalls.allow")
+        .profile_only(),
     key("snapshots.expiry", Text(expiry), "", "Lifetime of snapshots, such as 3d"),
-    key("snapshots.pattern", Text(any), "snap%d", "Template of snapshot names"),
+    key("snapshots.pattern", Text(any), snapshot_names::DEFAULT, "Template of snapshot names"),
     key("snapshots.schedule", Text(schedule::check), "", "Cron expression or alias like @daily"),
     key("snapshots.schedule.stopped", Boolean, "false", "Whether to snapshot it while stopped"),
     key("user.*", Text(any), "", "Free text"),
@@ -162,7 +189,7 @@ pub fn require_unprivileged(config: &Map) -> Result<(), Invalid> {
         let mut keys = value("raw.lxc").lines().filter_map(|line| line.split_once('='));
         keys.any(|(key, _)| key.trim().eq_ignore_ascii_case(name))
     };
-    let start = if is_true(value("security.privileged")) {
+    let start = if Effective::instance(config).is_on("security.privileged") {
         String::new()
     } else if maps_root {
         "Cannot map root user into container as ".to_owned()
@@ -189,7 +216,7 @@ fn check_known(keys: &[&'static [Key]], config: &Map) -> Result<(), Invalid> {
 /// Rejects keys that exclude each other.
 fn check_exclusions(config: &Map) -> Result<(), String> {
     let is_set = |key: &str| config.get(key).is_some_and(|value| !value.is_empty());
-    let is_on = |key: &str| config.get(key).is_some_and(|value| is_true(value));
+    let is_on = |key: &str| Effective::instance(config).is_on(key);
     for (allow, deny) in [("allow", "deny"), ("whitelist", "blacklist")] {
         let key = |word: &str| format!("security.syscalls.{word}");
         let denied =

@@ -58,6 +58,8 @@ pub enum Usage {
     Fixed,
     /// It is accepted but has no effect, which the manual and a warning report.
     Ignored,
+    /// A key of instances that has no effect in this server. Profiles accept it, but instances that use it are rejected.
+    ProfileOnly,
     /// A key of LXD that has no effect in this server, so it may only be empty.
     Unsupported,
 }
@@ -96,6 +98,11 @@ impl Key {
     /// Marks a key without effect.
     pub(super) const fn ignored(self) -> Self {
         Self { usage: Usage::Ignored, ..self }
+    }
+
+    /// Marks a key of instances that this server does not apply.
+    pub(super) const fn profile_only(self) -> Self {
+        Self { usage: Usage::ProfileOnly, ..self }
     }
 
     fn check(&self, value: &str) -> Checked {

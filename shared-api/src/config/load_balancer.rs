@@ -4,12 +4,11 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::check::{Checked, any, ensure, is_true};
-use super::device::get;
+use super::check::{Checked, any, ensure};
 use super::forward::{check_protocol, check_target_address, check_target_ports, listen_ports};
 use super::keys::Type::{Boolean, Text};
 use super::keys::{Key, check_options, key};
-use super::{Invalid, Map};
+use super::{Effective, Invalid, Map};
 use crate::load_balancers::{
     NetworkLoadBalancerBackend, NetworkLoadBalancerPort, NetworkLoadBalancerPut,
 };
@@ -38,16 +37,12 @@ pub struct HealthCheck {
 impl HealthCheck {
     /// Reads the settings of a load balancer. Returns `None` if it has no health checks.
     pub fn of(config: &Map) -> Option<Self> {
-        let number = |name| {
-            let default = KEYS.iter().find(|key| key.name == name).map_or("", |key| key.default);
-            get(config, name).unwrap_or(default).parse().ok()
-        };
-        get(config, "healthcheck").filter(|value| is_true(value))?;
-        Some(Self {
-            interval: Duration::from_secs(number("healthcheck.interval")?),
-            timeout: Duration::from_secs(number("healthcheck.timeout")?),
-            failure_count: number("healthcheck.failure_count")?,
-            success_count: number("healthcheck.success_count")?,
+        let config = Effective::load_balancer(config);
+        config.is_on("healthcheck").then(|| Self {
+            interval: Duration::from_secs(config.parsed("healthcheck.interval")),
+            timeout: Duration::from_secs(config.parsed("healthcheck.timeout")),
+            failure_count: config.parsed("healthcheck.failure_count"),
+            success_count: config.parsed("healthcheck.success_count"),
         })
     }
 }

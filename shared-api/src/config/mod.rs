@@ -5,6 +5,7 @@ pub mod acl;
 mod check;
 pub mod device;
 pub mod effect;
+mod effective;
 pub mod forward;
 pub mod idmap;
 pub mod instance;
@@ -28,6 +29,7 @@ pub mod volume;
 pub mod zone;
 
 pub use check::{is_true, parse_bool};
+pub use effective::Effective;
 pub use keys::{Key, Scope, Type, Usage};
 pub use schedule::Schedule;
 pub use tables::{Table, ignored_keys, tables};

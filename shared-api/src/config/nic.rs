@@ -2,14 +2,14 @@
 
 use std::net::IpAddr;
 
-use super::Map;
 use super::check::{
-    Cidr, any, ensure, hwaddr, interface, ipv4, ipv4_network, ipv6, ipv6_network, is_true, list,
-    mtu, uint32, vlan,
+    Cidr, any, ensure, hwaddr, interface, ipv4, ipv4_network, ipv6, ipv6_network, list, mtu,
+    uint32, vlan,
 };
 use super::device::{Rules, Tables, get, independent, present};
 use super::keys::Type::{Boolean, Text};
 use super::keys::{Key, key};
+use super::{Effective, Map};
 
 /// Returns the rules for an interface by its `network` or `nictype`, or `None` if there is no such
 /// type.
@@ -43,8 +43,7 @@ pub(super) fn check_addresses(device: &Map, name: &str, network: &Map) -> Result
     for family in ["ipv4", "ipv6"] {
         let Some(address) = get(device, &format!("{family}.address")) else { continue };
         if address == "none" {
-            let filtered =
-                get(device, &format!("security.{family}_filtering")).is_some_and(is_true);
+            let filtered = Effective::nic(device).is_on(&format!("security.{family}_filtering"));
             ensure(filtered, || {
                 format!(
                     "Cannot have {family}.address as none unless using security.{family}_filtering"
@@ -59,7 +58,7 @@ pub(super) fn check_addresses(device: &Map, name: &str, network: &Map) -> Result
             let shown = address.map_or(String::new(), |address| address.to_string());
             format!("Device IP address \"{shown}\" not within network \"{name}\" subnet")
         })?;
-        let is_stateful = get(network, "ipv6.dhcp.stateful").is_some_and(is_true);
+        let is_stateful = Effective::network(network).is_on("ipv6.dhcp.stateful");
         ensure(family == "ipv4" || is_stateful, || {
             format!(
                 "Cannot specify \"ipv6.address\" when \"ipv6.dhcp.stateful\" is disabled on network \"{name}\""
@@ -108,7 +107,7 @@ const HOST_NAME: &[Key] =
     &[key("host_name", Text(interface), "", "Name of the interface on the host")];
 const ANY_PARENT: &[Key] = &[key("parent", Text(any), "", "Interface on the host")];
 const PARENT: &[Key] = &[key("parent", Text(present), "", "Interface on the host").required()];
-const MAC_FILTER: &[Key] =
+pub(super) const MAC_FILTER: &[Key] =
     &[key("security.mac_filtering", Boolean, "false", "Whether to drop other source MACs")];
 const VLAN: &[Key] = &[key("vlan", Text(vlan), "", "VLAN ID")];
 const GVRP: &[Key] = &[key("gvrp", Boolean, "false", "Whether to register the VLAN with GVRP")];
@@ -129,7 +128,7 @@ const ROUTES: &[Key] = &[
     key("ipv6.routes", Text(ipv6_networks), "", "Subnets that the host routes to the interface"),
 ];
 
-const PORT: &[Key] = &[
+pub(super) const PORT: &[Key] = &[
     key("ipv4.address", Text(ipv4_or_none), "", "Fixed address from DHCP"),
     key("ipv4.routes.external", Text(ipv4_networks), "", "Subnets to announce by BGP"),
     key("ipv6.address", Text(ipv6_or_none), "", "Fixed address from DHCP"),
@@ -142,7 +141,7 @@ const PORT: &[Key] = &[
 ];
 
 /// The keys of interfaces whose packets the host routes.
-const LAYER3: &[Key] = &[
+pub(super) const LAYER3: &[Key] = &[
     key("ipv4.address", Text(ipv4_addresses), "", "Addresses, separated by commas"),
     key("ipv4.gateway", Text(gateway), "auto", "Whether to add a default route"),
     key("ipv4.host_table", Text(uint32), "", "Additional routing table on the host"),
@@ -151,7 +150,7 @@ const LAYER3: &[Key] = &[
     key("ipv6.host_table", Text(uint32), "", "Additional routing table on the host"),
 ];
 
-const ROUTED_ONLY: &[Key] = &[
+pub(super) const ROUTED_ONLY: &[Key] = &[
     key("ipv4.host_address", Text(ipv4), "169.254.0.1", "Address on the host's end"),
     key("ipv4.neighbor_probe", Boolean, "true", "Whether to check that addresses are free"),
     key("ipv6.host_address", Text(ipv6), "fe80::1", "Address on the host's end"),

@@ -3,7 +3,7 @@
 use super::check::{Checked, any, boolean, ensure, expiry, is_true, list, one_of, uint32};
 use super::keys::Type::{Boolean, OneOf, Size, Text};
 use super::keys::{Key, Scope, check_options, key, unsupported};
-use super::{Invalid, Map, device, schedule};
+use super::{Effective, Invalid, Map, schedule, snapshot_names};
 use crate::size;
 use std::num::NonZeroU64;
 
@@ -35,7 +35,12 @@ pub const COMMON: &[Key] = &[
     key("volume.security.unmapped", Boolean, "false", "Initial security.unmapped of volumes"),
     key("volume.size", Size, "", "Initial size of volumes"),
     key("volume.snapshots.expiry", Text(expiry), "", "Initial snapshots.expiry of volumes"),
-    key("volume.snapshots.pattern", Text(any), "snap%d", "Initial snapshots.pattern of volumes"),
+    key(
+        "volume.snapshots.pattern",
+        Text(any),
+        snapshot_names::DEFAULT,
+        "Initial snapshots.pattern of volumes",
+    ),
     key(
         "volume.snapshots.schedule",
         Text(schedule::check),
@@ -127,6 +132,9 @@ pub const ZFS: &[Key] = &[
     unsupported("volume.zfs.use_refquota"),
 ];
 
+/// The keys of all drivers.
+pub(super) const ALL: &[&[Key]] = &[COMMON, BTRFS, CEPH, CEPHFS, DIR, LVM, ZFS];
+
 /// Returns the additional keys of a driver.
 fn specific(driver: &str) -> &'static [Key] {
     match driver {
@@ -173,7 +181,7 @@ fn only_true(value: &str) -> Checked {
 
 /// Returns the keys that have their own value on each member.
 pub fn member_keys() -> impl Iterator<Item = &'static str> {
-    let keys = [COMMON, BTRFS, CEPH, CEPHFS, DIR, LVM, ZFS].into_iter().flatten();
+    let keys = ALL.iter().copied().flatten();
     keys.filter(|key| key.scope == Scope::Local).map(|key| key.name)
 }
 
@@ -184,13 +192,13 @@ pub fn is_member_key(key: &str) -> bool {
 
 /// Returns the limit for transfers from a pool, in bytes per second.
 pub fn bandwidth(config: &Map) -> Option<NonZeroU64> {
-    NonZeroU64::new(config.get(BANDWIDTH.name)?.parse::<size::Size>().ok()?.bytes())
+    NonZeroU64::new(Effective::pool(config).parsed::<size::Size>(BANDWIDTH.name).bytes())
 }
 
 /// Returns whether transfers from a pool to other members are compressed.
 pub fn is_compressed(driver: &str, config: &Map) -> bool {
     specific(driver).iter().any(|key| key.name == COMPRESSION.name)
-        && device::get(config, COMPRESSION.name).is_none_or(is_true)
+        && Effective::pool(config).is_on(COMPRESSION.name)
 }
 
 /// Returns whether all members use the same storage for a pool with this driver.

@@ -1,8 +1,8 @@
 //! The keys of projects.
 
-use super::check::{any, is_true, uint32};
+use super::check::{any, uint32};
 use super::keys::{Key, Problem, Type, key, unsupported, validate as check_keys};
-use super::{Invalid, Map, restrictions};
+use super::{Effective, Invalid, Map, restrictions};
 use crate::projects::DEFAULT;
 
 /// Whether a project has its own profiles instead of using those of `default`.
@@ -51,7 +51,7 @@ const UNSUPPORTED: &[Key] = &[
 
 /// Returns whether a feature is on.
 pub fn has(config: &Map, feature: &str) -> bool {
-    config.get(feature).is_some_and(|value| is_true(value))
+    Effective::project(config).is_on(feature)
 }
 
 /// Returns whether the restrictions of a project apply to all clients.

@@ -2,11 +2,11 @@
 
 use std::net::IpAddr;
 
-use super::Map;
-use super::check::{ensure, is_true, reject};
+use super::check::{ensure, reject};
 use super::device::{file_mode, get, unix_id};
 use super::keys::Type::{Boolean, Text};
 use super::keys::{Key, key};
+use super::{Effective, Map};
 
 pub(super) const KEYS: &[Key] = &[
     key("bind", Text(bind), "host", "Side that listens: host or instance"),
@@ -34,7 +34,7 @@ pub enum Endpoint<'a> {
 pub(super) fn check(config: &Map) -> Result<(), String> {
     let endpoint = |key| parse(get(config, key).unwrap_or_default());
     let (listen, connect) = (endpoint("listen")?, endpoint("connect")?);
-    let nat = get(config, "nat").is_some_and(is_true);
+    let nat = Effective::proxy(config).is_on("nat");
     let is_file = matches!(listen, Endpoint::Unix(path) if !path.starts_with('@'));
     let owned = ["uid", "gid", "mode"].iter().any(|key| get(config, key).is_some());
     if owned && !is_file {
@@ -44,10 +44,10 @@ pub(super) fn check(config: &Map) -> Result<(), String> {
         );
     }
     let to_tcp = matches!(connect, Endpoint::Ip { protocol: "tcp", .. });
-    if get(config, "proxy_protocol").is_some_and(is_true) && (!to_tcp || nat) {
+    if Effective::proxy(config).is_on("proxy_protocol") && (!to_tcp || nat) {
         return reject("The PROXY header can only be sent to tcp servers in non-nat mode");
     }
-    if nat && !matches!(get(config, "bind"), None | Some("host")) {
+    if nat && Effective::proxy(config).get("bind") != "host" {
         return reject("Only host-bound proxies can use NAT");
     }
     match (&listen, &connect) {

@@ -10,7 +10,7 @@ use super::device::get;
 use super::keys::Type::{Boolean, OneOf, Text};
 use super::keys::{Key, key, matches, unsupported};
 use super::project::is_restricted;
-use super::{Devices, Map, Schedule, idmap};
+use super::{Devices, Effective, Map, Schedule, idmap};
 
 /// The key that applies the restrictions to all clients.
 pub const RESTRICTED: &str = "restricted";
@@ -415,8 +415,7 @@ impl Restrictions<'_> {
     }
 
     fn get(&self, name: &str) -> &str {
-        let default = || KEYS.iter().find(|key| key.name == name).map_or("", |key| key.default);
-        get(self.config, name).unwrap_or_else(default)
+        Effective::project(self.config).get(name)
     }
 }
 

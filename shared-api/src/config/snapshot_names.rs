@@ -4,8 +4,8 @@ use jiff::Timestamp;
 
 use super::Invalid;
 
-/// The value of `snapshots.pattern` if it is not set.
-const DEFAULT: &str = "snap%d";
+/// The default of `snapshots.pattern` in the tables of instances, volumes and pools.
+pub(super) const DEFAULT: &str = "snap%d";
 /// The parts of a date in Go's layouts, and for `strftime`.
 const LAYOUT: [(&str, &str); 13] = [
     ("2006", "%Y"),

@@ -9,12 +9,12 @@ use std::path::{Component, Path};
 
 use jiff::Timestamp;
 
-use super::check::{Checked, ensure, integer, is_true, one_of};
+use super::check::{Checked, ensure, integer, one_of};
 use super::device::{failed, get};
 use super::keys::matches;
 use super::limits::{Allowance, KERNEL_LIMITS, KernelLimit, Memory};
 use super::proxy::{self, Endpoint};
-use super::{Devices, Invalid, Map, Schedule, idmap, snapshot_names};
+use super::{Devices, Effective, Invalid, Map, Schedule, idmap, snapshot_names};
 
 /// The memory in which liblxc and a minimal init can start, in MiB.
 const MEMORY_MIN: u64 = 6;
@@ -152,12 +152,9 @@ fn claims(config: &Map, name: &str, device: &Map) -> Vec<String> {
             let on_host = on_host.map(|name| format!("the interface \"{name}\" of the host"));
             on_host.into_iter().chain([name]).collect()
         }
-        Some("proxy") if !get(device, "nat").is_some_and(is_true) => {
-            let side = if get(device, "bind").is_none_or(|side| side == "host") {
-                "host"
-            } else {
-                "instance"
-            };
+        Some("proxy") if !Effective::proxy(device).is_on("nat") => {
+            let side =
+                if Effective::proxy(device).get("bind") == "host" { "host" } else { "instance" };
             match proxy::parse(get(device, "listen").unwrap_or_default()) {
                 Ok(Endpoint::Ip { protocol, address, ports }) => {
                     let claim = |port| format!("{protocol} port {port} of {address} on the {side}");

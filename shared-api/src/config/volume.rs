@@ -3,7 +3,7 @@
 use super::check::{any, expiry};
 use super::keys::Type::{Boolean, Size, Text};
 use super::keys::{Key, Problem, key, unsupported, validate as check_keys};
-use super::{Invalid, Map, schedule};
+use super::{Invalid, Map, schedule, snapshot_names};
 
 /// The keys of custom volumes. A pool has each of them except for `user.*` with the prefix `volume.`, as the initial value.
 pub const KEYS: &[Key] = &[
@@ -22,7 +22,7 @@ pub const KEYS: &[Key] = &[
     ),
     key("size", Size, "", "Maximum size; on dir pools only for block volumes"),
     key("snapshots.expiry", Text(expiry), "", "Time until new snapshots are deleted, such as 1d"),
-    key("snapshots.pattern", Text(any), "snap%d", "Name of new snapshots"),
+    key("snapshots.pattern", Text(any), snapshot_names::DEFAULT, "Name of new snapshots"),
     key("snapshots.schedule", Text(schedule::check), "", "Cron expression for automatic snapshots"),
     key("user.*", Text(any), "", "Free text"),
 ];

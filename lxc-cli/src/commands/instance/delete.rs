@@ -2,7 +2,7 @@
 
 use anyhow::{anyhow, bail};
 use serde::de::IgnoredAny;
-use shared_api::config::is_true;
+use shared_api::config::Effective;
 use shared_api::instances::{Instance, InstanceStatePut};
 use shared_api::operations::StatusCode;
 use shared_api::paths;
@@ -79,8 +79,8 @@ async fn delete(target: &Target, force: bool) -> anyhow::Result<()> {
         let stop = InstanceStatePut { action: stop, timeout: -1, force, stateful: false };
         let stopped = state::put(client, name, &stop).await;
         stopped.map_err(|error| anyhow!("Stopping the instance failed: {error}"))?;
-        let protection = instance.expanded_config.get("security.protection.delete");
-        if instance.ephemeral && !protection.is_some_and(|value| is_true(value)) {
+        let config = Effective::instance(&instance.expanded_config);
+        if instance.ephemeral && !config.is_on("security.protection.delete") {
             return Ok(());
         }
     }

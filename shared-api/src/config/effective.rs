@@ -1,0 +1,152 @@
+//! The effective values of configurations. Only the tables of keys contain defaults.
+
+use std::str::FromStr;
+
+use super::keys::{Key, matches};
+use super::{
+    Map, device, instance, is_true, load_balancer, network, nic, pool, project, proxy,
+    restrictions, server, volume, zone,
+};
+
+/// A configuration in which keys that are unset or empty have the defaults of their tables.
+#[derive(Clone, Copy, Debug)]
+pub struct Effective<'a> {
+    config: &'a Map,
+    tables: &'static [&'static [Key]],
+}
+
+impl<'a> Effective<'a> {
+    /// Reads the configuration of an instance, which includes that of its profiles.
+    pub fn instance(config: &'a Map) -> Self {
+        Self { config, tables: &[instance::KEYS] }
+    }
+
+    pub fn disk(config: &'a Map) -> Self {
+        Self { config, tables: &[device::DISK] }
+    }
+
+    /// Reads a device of type `unix-char` or `unix-block`.
+    pub fn unix(config: &'a Map) -> Self {
+        Self { config, tables: &[device::UNIX, device::OWNER] }
+    }
+
+    /// Reads a network interface of any supported type.
+    pub fn nic(config: &'a Map) -> Self {
+        Self { config, tables: &[nic::MAC_FILTER, nic::PORT, nic::LAYER3, nic::ROUTED_ONLY] }
+    }
+
+    pub fn proxy(config: &'a Map) -> Self {
+        Self { config, tables: &[proxy::KEYS] }
+    }
+
+    /// Reads the configuration of a network of any type.
+    pub fn network(config: &'a Map) -> Self {
+        Self { config, tables: &[network::BRIDGE, network::MACVLAN, network::PHYSICAL] }
+    }
+
+    pub fn load_balancer(config: &'a Map) -> Self {
+        Self { config, tables: &[load_balancer::KEYS] }
+    }
+
+    pub fn zone(config: &'a Map) -> Self {
+        Self { config, tables: &[zone::KEYS] }
+    }
+
+    /// Reads the configuration of a storage pool with any driver.
+    pub fn pool(config: &'a Map) -> Self {
+        Self { config, tables: pool::ALL }
+    }
+
+    pub fn volume(config: &'a Map) -> Self {
+        Self { config, tables: &[volume::KEYS] }
+    }
+
+    pub fn project(config: &'a Map) -> Self {
+        Self { config, tables: &[project::KEYS, restrictions::KEYS] }
+    }
+
+    pub fn server(config: &'a Map) -> Self {
+        Self { config, tables: &[server::KEYS] }
+    }
+
+    /// Returns the value of a key. It is empty if the key is unset and has no default.
+    pub fn get(self, name: &str) -> &'a str {
+        device::get(self.config, name).unwrap_or(self.default(name))
+    }
+
+    /// Returns whether a boolean key is true.
+    pub fn is_on(self, name: &str) -> bool {
+        is_true(self.get(name))
+    }
+
+    /// Parses a key that has a default. The default also replaces a value that `T` cannot represent.
+    pub fn parsed<T: FromStr>(self, name: &str) -> T {
+        self.read(name, |text| text.parse().ok())
+    }
+
+    /// Parses the octal file mode in a key that has a default.
+    pub fn mode(self, name: &str) -> u32 {
+        self.read(name, |text| u32::from_str_radix(text, 8).ok())
+    }
+
+    fn read<T>(self, name: &str, parse: fn(&str) -> Option<T>) -> T {
+        let value = parse(self.get(name)).or_else(|| parse(self.default(name)));
+        value.expect("the table has a default of this type")
+    }
+
+    fn default(self, name: &str) -> &'static str {
+        let key = self.tables.iter().copied().flatten().find(|key| matches(key.name, name));
+        debug_assert!(key.is_some(), "no table has the key {name}");
+        key.map_or("", |key| key.default)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::tables;
+
+    #[test]
+    fn unset_empty_and_unusable_values_read_as_the_default() {
+        const KEY: &str = "boot.host_shutdown_timeout";
+        assert_eq!(Effective::instance(&Map::new()).parsed::<u64>(KEY), 30);
+        for (value, seconds) in [("", 30), ("-1", 30), ("0", 0), ("45", 45)] {
+            let config = Map::from([(KEY.to_owned(), value.to_owned())]);
+            assert_eq!(Effective::instance(&config).parsed::<u64>(KEY), seconds, "{value}");
+        }
+    }
+
+    #[test]
+    fn a_key_has_the_default_of_its_kind_of_object() {
+        let unset = Map::new();
+        assert_eq!(Effective::unix(&unset).mode("mode"), 0o660);
+        assert_eq!(Effective::proxy(&unset).mode("mode"), 0o644);
+        assert_eq!(Effective::network(&unset).get("tunnel.cluster.port"), "4789");
+        assert_eq!(Effective::network(&unset).get("tunnel.other.port"), "8472");
+    }
+
+    #[test]
+    fn every_default_is_a_valid_value() {
+        for table in tables() {
+            for key in table.keys.iter().filter(|key| !key.default.is_empty()) {
+                assert_eq!(key.kind.check(key.default), Ok(()), "{} {}", table.object, key.name);
+            }
+        }
+    }
+
+    /// One reader serves all drivers of pools, and one all types of networks.
+    #[test]
+    fn variants_of_an_object_agree_on_defaults() {
+        let unset = Map::new();
+        for table in tables() {
+            let reader = match table.object.split(' ').next() {
+                Some("pool") => Effective::pool(&unset),
+                Some("network") => Effective::network(&unset),
+                _ => continue,
+            };
+            for key in table.keys {
+                assert_eq!(reader.get(key.name), key.default, "{} {}", table.object, key.name);
+            }
+        }
+    }
+}
