@@ -1,11 +1,8 @@
 //! The parts of the daemon, shared by all use cases.
 
-use crate::app::cluster::trust::unknown_certificates::UnknownCertificates;
 use crate::app::model::problems::Problems;
 use crate::db::{Database, Local};
 use crate::events::Events;
-use crate::http::shared_lists::SharedLists;
-use crate::idempotency::runs::RunningRequests;
 use crate::jobs::Jobs;
 use crate::listen::Listeners;
 use crate::metrics::requests::Requests;
@@ -49,12 +46,6 @@ pub struct Parts {
     pub events: Events,
     /// The HTTPS and unix sockets.
     pub listeners: Listeners,
-    /// Requests with an `Idempotency-Key` that this member is processing.
-    pub running_requests: RunningRequests,
-    /// Concurrent requests for the same list, which share one response.
-    pub shared_lists: SharedLists,
-    /// Certificates that are not in the trust list.
-    pub unknown_certificates: UnknownCertificates,
     /// The networks of this host and their processes.
     pub networks: Networks,
     /// The DNS server for zones.

@@ -3,7 +3,6 @@
 use crate::api;
 use crate::app::cluster::leader::handover;
 use crate::app::cluster::trust::certificates;
-use crate::app::cluster::trust::unknown_certificates::UnknownCertificates;
 use crate::app::cluster::{self, server_config};
 use crate::app::data::backups;
 use crate::app::instances::Guests;
@@ -21,8 +20,7 @@ use crate::data_directory;
 use crate::db::{Database, Local};
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::events::Events;
-use crate::http::shared_lists::SharedLists;
-use crate::idempotency::runs::{self, RunningRequests};
+use crate::idempotency::runs;
 use crate::jobs::Jobs;
 use crate::listen::{Listeners, Services, bind_guests, bind_unix};
 use crate::logging;
@@ -171,9 +169,6 @@ async fn open(dir: &Path, events: Events) -> Result<Context> {
         operations: Operations::new(events.clone()),
         events,
         listeners: Listeners::default(),
-        running_requests: RunningRequests::default(),
-        shared_lists: SharedLists::default(),
-        unknown_certificates: UnknownCertificates::default(),
         networks: network::Networks::default(),
         dns: dns::Server::default(),
         files: Files::default(),

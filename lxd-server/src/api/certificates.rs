@@ -6,28 +6,28 @@ use serde::Deserialize;
 use shared_api::certificates::{Certificate, CertificatesPost};
 use shared_api::paths;
 
+use crate::access::{Action, Caller};
 use crate::app::cluster::trust::certificates::Entry;
 use crate::app::cluster::trust::certificates::{self, Added, Change, kind_name};
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
-use crate::http::authentication::{Admin, Anyone, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 use crate::listen::Peer;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).delete(delete);
-    Router::new().route(paths::CERTIFICATES, get(list).post(post)).route(paths::CERTIFICATE, one)
+    let change = put(replace).patch(patch).delete(delete);
+    Router::new(Scope::Server)
+        .route(paths::CERTIFICATES, get(list).needs(Action::View).shared())
+        .route(paths::CERTIFICATES, post(create).needs(Action::Discover))
+        .route(paths::CERTIFICATE, get(show).needs(Action::View))
+        .route(paths::CERTIFICATE, change.needs(Action::Administer))
 }
 
-async fn list(
-    Trusted(caller): Trusted,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Response> {
+async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let entries = certificates::list(&ctx, &caller).await?;
     if query.recursive() {
         let entries = entries.into_iter().map(to_api).collect::<Result<Vec<_>>>()?;
@@ -37,8 +37,8 @@ async fn list(
     Ok(Sync(entries.iter().map(url).collect::<Vec<_>>()).into_response())
 }
 
-async fn post(
-    Anyone(caller): Anyone,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     Extension(peer): Extension<Peer>,
     Body(request): Body<CertificatesPost>,
@@ -56,7 +56,7 @@ async fn post(
 }
 
 async fn show(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
 ) -> Result<Tagged<Certificate>> {
@@ -77,8 +77,8 @@ struct CertificatePatch {
     certificate: Option<String>,
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     condition: IfMatch,
@@ -90,7 +90,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     condition: IfMatch,
@@ -104,7 +104,7 @@ async fn patch(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
 ) -> Result<Empty> {

@@ -12,15 +12,14 @@ use shared_api::paths;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::events::{self, Listener};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::events::Filter;
-use crate::http::authentication::Trusted;
 use crate::http::extract::Query;
 use crate::http::json;
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get};
 use base::limits;
 
 /// The longest message that a listener may send. Its messages are ignored.
@@ -28,11 +27,11 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new().route(paths::EVENTS, get(listen))
+    Router::new(Scope::Server).route(paths::EVENTS, get(listen).needs(Action::View))
 }
 
 async fn listen(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     query: Query,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
@@ -58,10 +57,10 @@ fn filter(query: &Query, caller: &Caller) -> Result<Filter> {
         let text = "Cannot specify a project when requesting all projects";
         return Err(Error::invalid(text));
     }
-    let is_forbidden = kinds.contains(&Kind::Logging) && !admin;
-    if is_forbidden || all && !admin || !caller.may_use(query.project()) {
-        return Err(Error::forbidden("not authorized"));
+    if all || kinds.contains(&Kind::Logging) {
+        authorize(caller, Action::Administer, Entity::Server)?;
     }
+    authorize(caller, Action::View, Entity::Project(query.project()))?;
     Ok(Filter { kinds, project: (!all).then(|| query.project().to_owned()) })
 }
 

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::http::extract::{Path, Query};
 use crate::http::json;
-use crate::http::routing::{Router, get};
+use crate::http::routing::get;
 use serde_json::{Value, json};
 
 type Result<T> = std::result::Result<T, PlainError>;
@@ -37,16 +37,15 @@ impl IntoResponse for PlainError {
 
 /// Returns the router of the guest API.
 pub fn router(ctx: Context) -> axum::Router {
-    let routes = Router::new()
-        .route("/", get(async || Json(["/1.0"])))
-        .route("/1.0", get(show).patch(show))
-        .route("/1.0/config", get(list_config))
-        .route("/1.0/config/{key}", get(config))
-        .route("/1.0/devices", get(devices))
-        .route("/1.0/events", get(events))
-        .route("/1.0/images/{fingerprint}/export", get(image))
-        .route("/1.0/meta-data", get(metadata));
-    axum::Router::from(routes)
+    axum::Router::new()
+        .route("/", get(async || Json(["/1.0"])).for_guests())
+        .route("/1.0", get(show).patch(show).for_guests())
+        .route("/1.0/config", get(list_config).for_guests())
+        .route("/1.0/config/{key}", get(config).for_guests())
+        .route("/1.0/devices", get(devices).for_guests())
+        .route("/1.0/events", get(events).for_guests())
+        .route("/1.0/images/{fingerprint}/export", get(image).for_guests())
+        .route("/1.0/meta-data", get(metadata).for_guests())
         .fallback(async || (StatusCode::NOT_FOUND, "404 page not found\n"))
         .with_state(ctx)
 }

@@ -15,35 +15,47 @@ use std::path::Path as FilePath;
 use tokio::io::AsyncWriteExt;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::images::{self, Alias, Files, Upload};
 use crate::app::instances;
 use crate::app::model::projects::{self, Place};
+use crate::app::owned;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
-use crate::http::authentication::{Anyone, Member, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
+use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get, post};
+use crate::http::routing::{Router, Scope, get, post, put};
+
+/// The types of sources with which an image is created from an instance.
+const INSTANCE_SOURCES: [&str; 3] = ["instance", "container", "snapshot"];
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let alias = get(show_alias).put(put_alias).post(rename_alias).delete(delete_alias);
-    Router::new()
-        // Uploads are written to files, whatever their size.
-        .route(paths::IMAGES, get(list).post(upload).without_body_limit())
-        .route(paths::IMAGE_ALIASES, get(list_aliases).post(create_alias))
-        .route(paths::IMAGE_ALIAS, alias)
-        .route(paths::IMAGE, get(show).put(put).patch(patch).delete(delete))
-        .route(paths::IMAGE_EXPORT, get(export))
-        .route(paths::IMAGE_REFRESH, post(refresh))
-        .route(paths::IMAGE_SECRET, post(create_secret))
-        .route(paths::INTERNAL_IMAGE, get(part).delete(remove_files))
+    // Uploads are written to files, whatever their size.
+    let upload = post(upload).without_body_limit().needs(Action::Change);
+    let change_alias = put(put_alias).post(rename_alias).delete(delete_alias);
+    let internal = Router::new(Scope::Server)
+        .route(paths::INTERNAL_IMAGE, get(part).delete(remove_files).needs(Action::Coordinate));
+    Router::new(Scope::Project)
+        .hosted()
+        .route(paths::IMAGES, get(list).needs(Action::Discover))
+        .route(paths::IMAGES, upload.at(Owner::ChosenBy(choose_publisher)))
+        .route(paths::IMAGE_ALIASES, get(list_aliases).needs(Action::View))
+        .route(paths::IMAGE_ALIASES, post(create_alias).needs(Action::Change))
+        .route(paths::IMAGE_ALIAS, get(show_alias).needs(Action::Discover))
+        .route(paths::IMAGE_ALIAS, change_alias.needs(Action::Change))
+        .route(paths::IMAGE, get(show).needs(Action::Discover))
+        .route(paths::IMAGE, put(replace).patch(patch).delete(delete).needs(Action::Change))
+        .route(paths::IMAGE_EXPORT, get(export).needs(Action::Discover))
+        .route(paths::IMAGE_REFRESH, post(refresh).needs(Action::Change))
+        .route(paths::IMAGE_SECRET, post(create_secret).needs(Action::Change))
+        .merge(internal)
 }
 
-async fn list(Anyone(who): Anyone, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let (project, only_public) = visible(&ctx, &who, &query).await?;
     let found = images::list(&ctx.db, project, only_public).await?;
     let found = filter::apply(found, query.get("filter"))?;
@@ -55,7 +67,7 @@ async fn list(Anyone(who): Anyone, State(ctx): State<Context>, query: Query) -> 
 }
 
 async fn show(
-    Anyone(who): Anyone,
+    who: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
@@ -67,8 +79,8 @@ async fn show(
     Ok(Tagged(image, tag))
 }
 
-async fn put(
-    Trusted(who): Trusted,
+async fn replace(
+    who: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
@@ -89,7 +101,7 @@ async fn put(
 }
 
 async fn patch(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
@@ -110,7 +122,7 @@ async fn patch(
 }
 
 async fn delete(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
@@ -122,12 +134,11 @@ async fn delete(
 
 /// Creates a secret with which another server can read a private image.
 async fn create_secret(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
 ) -> Result<Accepted> {
-    images::create_secret(&ctx, allowed(&who, &query)?, &fingerprint).await.map(Accepted)
+    images::create_secret(&ctx, query.project(), &fingerprint).await.map(Accepted)
 }
 
 fn has_secret(ctx: &Context, fingerprint: &str, query: &Query) -> bool {
@@ -135,7 +146,7 @@ fn has_secret(ctx: &Context, fingerprint: &str, query: &Query) -> bool {
 }
 
 async fn refresh(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
@@ -144,10 +155,28 @@ async fn refresh(
     images::refresh(&ctx, &who, project, &fingerprint).await.map(Accepted)
 }
 
+/// Chooses the member on which [`upload`] runs: the owner of the instance, if the image is created from one.
+fn choose_publisher(request: &mut Arrival) -> Choice<'_> {
+    Box::pin(async move {
+        if !header(&request.parts.headers, "content-type").starts_with("application/json") {
+            return Ok(None);
+        }
+        let source = request.peek::<ImagesPost>().await?.source;
+        if !INSTANCE_SOURCES.contains(&source.kind.as_str()) {
+            return Ok(None);
+        }
+        let place = Place { project: request.query.project(), who: &request.who };
+        let Some((project, name)) = owned::source(place, &source.project, &source.name) else {
+            return Ok(None);
+        };
+        owned::instance_owner(&request.ctx, project, name).await
+    })
+}
+
 /// Stores the files of a unified image (the body) or of a split one (a form) and imports them. A JSON document describes
 /// another origin.
 async fn upload(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     query: Query,
     request: Request,
@@ -158,9 +187,9 @@ async fn upload(
     if kind.starts_with("application/json") {
         let Body(request) = Body::<ImagesPost>::from_request(request, &()).await?;
         let place = Place { project, who: &who };
-        return match request.source.kind.as_str() {
-            "instance" | "container" | "snapshot" => instances::publish(&ctx, place, request).await,
-            _ => images::download(&ctx, &who, project, request).await,
+        return match INSTANCE_SOURCES.contains(&request.source.kind.as_str()) {
+            true => instances::publish(&ctx, place, request).await,
+            false => images::download(&ctx, &who, project, request).await,
         }
         .map(Accepted);
     }
@@ -225,7 +254,7 @@ where
 
 /// Sends a unified image unchanged, and a split one as a multipart form.
 async fn export(
-    Anyone(who): Anyone,
+    who: Caller,
     State(ctx): State<Context>,
     Path(fingerprint): Path<String>,
     query: Query,
@@ -275,7 +304,6 @@ pub(super) async fn send(ctx: &Context, image: &Image) -> Result<Response> {
 
 /// Sends one of the files of an image to another member.
 async fn part(
-    _: Member,
     State(ctx): State<Context>,
     Path((fingerprint, part)): Path<(String, String)>,
 ) -> Result<Response> {
@@ -291,7 +319,6 @@ async fn part(
 }
 
 async fn remove_files(
-    _: Member,
     State(ctx): State<Context>,
     Path((fingerprint, _)): Path<(String, String)>,
 ) -> Result<Empty> {
@@ -306,12 +333,8 @@ async fn read(path: &FilePath) -> Result<ReaderStream<tokio::fs::File>> {
     Ok(ReaderStream::new(tokio::fs::File::open(path).await.context("read the image")?))
 }
 
-async fn list_aliases(
-    Trusted(who): Trusted,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Response> {
-    let project = allowed(&who, &query)?;
+async fn list_aliases(State(ctx): State<Context>, query: Query) -> Result<Response> {
+    let project = query.project();
     let all = images::list_aliases(&ctx.db, project).await?;
     if query.recursive() {
         return Ok(Sync(all).into_response());
@@ -321,7 +344,7 @@ async fn list_aliases(
 }
 
 async fn create_alias(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<ImageAliasesPost>,
@@ -334,7 +357,7 @@ async fn create_alias(
 }
 
 async fn show_alias(
-    Anyone(who): Anyone,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -350,7 +373,7 @@ async fn show_alias(
 }
 
 async fn put_alias(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -363,7 +386,7 @@ async fn put_alias(
 }
 
 async fn rename_alias(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -378,7 +401,7 @@ async fn rename_alias(
 }
 
 async fn delete_alias(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -392,13 +415,12 @@ async fn delete_alias(
 /// Returns the project of a request that untrusted clients may send, and whether the caller only sees public images.
 ///
 /// # Errors
-/// Forbidden for restricted clients of other projects. Not found for others if the project does not exist, as if it had
-/// no public images.
+/// Not found for such callers if the project does not exist, as if it had no public images.
 async fn visible<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<(&'a str, bool)> {
-    if who.is_trusted() {
-        return allowed(who, query).map(|project| (project, false));
-    }
     let project = query.project();
+    if who.may(Action::View, Entity::Project(project)) {
+        return Ok((project, false));
+    }
     let exists = projects::check(&ctx.db, project).await;
     exists.map_err(|_| Error::not_found("Image not found"))?;
     Ok((project, true))
@@ -407,14 +429,8 @@ async fn visible<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<(&
 /// Returns the project of a request that changes images. Projects without their own images use those of `default`,
 /// which restricted clients may not change.
 async fn changeable<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<&'a str> {
-    let project = allowed(who, query)?;
-    let owner = images::owning_project(&ctx.db, project).await?;
-    if who.may_use(&owner) { Ok(project) } else { Err(Error::forbidden("not authorized")) }
-}
-
-fn allowed<'a>(who: &Caller, query: &'a Query) -> Result<&'a str> {
-    let project = query.project();
-    if who.may_use(project) { Ok(project) } else { Err(Error::forbidden("not authorized")) }
+    let owner = images::owning_project(&ctx.db, query.project()).await?;
+    authorize(who, Action::Change, Entity::Project(&owner)).map(|()| query.project())
 }
 
 fn alias_url(name: &str, project: &str) -> String {

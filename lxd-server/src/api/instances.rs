@@ -18,34 +18,46 @@ use shared_api::instances::{
 };
 use shared_api::paths;
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::data::transfer::{self, DataRequest};
 use crate::app::instances::{self, HostState, Move, Patch};
 use crate::app::model::names;
 use crate::app::model::projects::Place;
+use crate::app::owned;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::{Member, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
+use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get, post};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 use std::collections::HashMap;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).post(rename).delete(delete);
-    Router::new()
-        .route(paths::INSTANCES, get(list).post(create).put(change_all))
-        .route(paths::INSTANCE, one)
-        .route(paths::INSTANCE_STATE, get(state).put(change_state))
-        .route(paths::INSTANCE_EXEC, post(exec))
-        .route(paths::INSTANCE_LOG, get(log).delete(delete_log))
-        .route(paths::INSTANCE_LOGS, get(logs))
-        .route(paths::INTERNAL_INSTANCES, get(states))
-        .route(paths::INTERNAL_INSTANCE_DATA, get(has_subvolumes).post(send_data))
-        .route(paths::INTERNAL_INSTANCE_MOVE, post(receive_instance))
+    let create = post(create).needs(Action::Change).at(Owner::ChosenBy(choose_member));
+    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let data = get(has_subvolumes).post(send_data);
+    let internal = Router::new(Scope::Server)
+        .route(paths::INTERNAL_INSTANCES, get(states).needs(Action::Coordinate))
+        .route(paths::INTERNAL_INSTANCE_DATA, data.needs(Action::Coordinate))
+        .route(paths::INTERNAL_INSTANCE_MOVE, post(receive_instance).needs(Action::Coordinate));
+    Router::new(Scope::Project)
+        .hosted()
+        .route(paths::INSTANCES, get(list).needs(Action::View))
+        .route(paths::INSTANCES, create)
+        .route(paths::INSTANCES, put(change_all).needs(Action::Change))
+        .at(Owner::Instance)
+        .route(paths::INSTANCE, get(show).needs(Action::View))
+        .route(paths::INSTANCE, change.needs(Action::Change))
+        .route(paths::INSTANCE_STATE, get(state).needs(Action::View))
+        .route(paths::INSTANCE_STATE, put(change_state).needs(Action::Change))
+        .route(paths::INSTANCE_EXEC, post(exec).needs(Action::Change))
+        .route(paths::INSTANCE_LOG, get(log).needs(Action::View))
+        .route(paths::INSTANCE_LOG, routing::delete(delete_log).needs(Action::Change))
+        .route(paths::INSTANCE_LOGS, get(logs).needs(Action::View))
+        .merge(internal)
         .merge(backups::routes())
         .merge(console::routes())
         .merge(files::routes())
@@ -53,17 +65,17 @@ pub(super) fn routes() -> Router {
         .merge(snapshots::routes())
 }
 
-async fn list(Trusted(who): Trusted, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     match query.get("instance-type") {
         None | Some("container") => {}
         Some("virtual-machine") => return Ok(Sync(Vec::<String>::new()).into_response()),
         Some(_) => return Err(Error::invalid("Invalid instance type")),
     }
     let all = query.is_set("all-projects");
-    if all && !who.is_admin() {
-        return Err(Error::forbidden("not authorized"));
+    if all {
+        authorize(&who, Action::Administer, Entity::Server)?;
     }
-    let project = if all { None } else { Some(allowed(&who, &query)?) };
+    let project = (!all).then(|| query.project());
     let depth = query.get("recursion").and_then(|depth| depth.parse().ok()).unwrap_or(0u8);
     let found = instances::list(&ctx, project, depth > 1).await?;
     let found = filter::apply(found, query.get("filter"))?;
@@ -78,13 +90,26 @@ async fn list(Trusted(who): Trusted, State(ctx): State<Context>, query: Query) -
     })
 }
 
+/// Chooses the member on which [`create`] runs.
+fn choose_member(request: &mut Arrival) -> Choice<'_> {
+    Box::pin(async move {
+        let new = match request.ctx.node.is_clustered() {
+            true => request.peek().await?,
+            false => InstancesPost::default(),
+        };
+        let Arrival { ctx, who, query, .. } = request;
+        owned::place_request(ctx, place(who, query), query.target(), &new).await
+    })
+}
+
+/// Creates an instance on this member, which [`choose_member`] has chosen.
 async fn create(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     query: Query,
     request: Request,
 ) -> Result<Accepted> {
-    let place = place(&who, &query)?;
+    let place = place(&who, &query);
     let kind = request.headers().get(header::CONTENT_TYPE);
     if kind.is_some_and(|kind| kind == "application/octet-stream") {
         return backups::restore(&ctx, place, request).await.map(Accepted);
@@ -94,23 +119,22 @@ async fn create(
 }
 
 async fn change_all(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<InstancesPut>,
 ) -> Result<Accepted> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     let state = request.state.ok_or_else(|| Error::invalid("Unknown action: ''"))?;
     instances::change_all(&ctx, &who, project, state).await.map(Accepted)
 }
 
 async fn show(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let found = instances::get(&ctx, allowed(&who, &query)?, &name).await?;
+    let found = instances::get(&ctx, query.project(), &name).await?;
     if query.recursive() {
         return Ok(Sync(found).into_response());
     }
@@ -118,8 +142,8 @@ async fn show(
     Ok(Tagged(found.instance, tag).into_response())
 }
 
-async fn put(
-    Trusted(who): Trusted,
+async fn replace(
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -127,12 +151,12 @@ async fn put(
     Body(request): Body<InstancePut>,
 ) -> Result<Accepted> {
     let unchanged = |present: &InstancePut| condition.check(&tag(present));
-    let place = place(&who, &query)?;
+    let place = place(&who, &query);
     instances::replace(&ctx, place, &name, unchanged, request).await.map(Accepted)
 }
 
 async fn patch(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -140,19 +164,19 @@ async fn patch(
     Body(request): Body<Patch>,
 ) -> Result<Empty> {
     let unchanged = |present: &InstancePut| condition.check(&tag(present));
-    instances::patch(&ctx, place(&who, &query)?, &name, unchanged, request).await?;
+    instances::patch(&ctx, place(&who, &query), &name, unchanged, request).await?;
     Ok(Empty)
 }
 
 /// Renames an instance, or moves it to another member or pool.
 async fn rename(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     Body(request): Body<InstancePost>,
 ) -> Result<Accepted> {
-    let place = place(&who, &query)?;
+    let place = place(&who, &query);
     let accepted = match request.migration {
         true => instances::relocate(&ctx, place, &name, query.target(), request).await,
         false => instances::rename(&ctx, place, &name, &request.name).await,
@@ -161,78 +185,73 @@ async fn rename(
 }
 
 async fn delete(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Accepted> {
-    instances::delete(&ctx, &who, allowed(&who, &query)?, &name).await.map(Accepted)
+    instances::delete(&ctx, &who, query.project(), &name).await.map(Accepted)
 }
 
 async fn state(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Sync<Option<InstanceState>>> {
-    let found = instances::get(&ctx, allowed(&who, &query)?, &name).await?;
+    let found = instances::get(&ctx, query.project(), &name).await?;
     Ok(Sync(found.state))
 }
 
 async fn change_state(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     Body(request): Body<InstanceStatePut>,
 ) -> Result<Accepted> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     instances::change_state(&ctx, &who, project, &name, request).await.map(Accepted)
 }
 
 async fn exec(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     Body(request): Body<InstanceExecPost>,
 ) -> Result<Accepted> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     instances::exec(&ctx, &who, project, &name, request).await.map(Accepted)
 }
 
 async fn log(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path((name, file)): Path<(String, String)>,
     query: Query,
 ) -> Result<Response> {
-    let log = instances::read_log(&ctx, allowed(&who, &query)?, &name, &file).await?;
+    let log = instances::read_log(&ctx, query.project(), &name, &file).await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], log).into_response())
 }
 
 async fn logs(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Sync<Vec<String>>> {
-    instances::list_logs(&ctx, allowed(&who, &query)?, &name).await.map(Sync)
+    instances::list_logs(&ctx, query.project(), &name).await.map(Sync)
 }
 
 async fn delete_log(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path((name, file)): Path<(String, String)>,
     query: Query,
 ) -> Result<Empty> {
-    instances::delete_log(&ctx, allowed(&who, &query)?, &name, &file).await?;
+    instances::delete_log(&ctx, query.project(), &name, &file).await?;
     Ok(Empty)
 }
 
 /// Returns the states of this member's instances, for lists of other members.
 async fn states(
-    _: Member,
     State(ctx): State<Context>,
     query: Query,
 ) -> Result<Sync<HashMap<InstanceId, HostState>>> {
@@ -241,7 +260,6 @@ async fn states(
 
 /// Returns whether a volume contains btrfs subvolumes, so that another member can choose the format of its data.
 async fn has_subvolumes(
-    _: Member,
     State(ctx): State<Context>,
     Path(id): Path<VolumeId>,
 ) -> Result<Sync<bool>> {
@@ -250,7 +268,6 @@ async fn has_subvolumes(
 
 /// Offers the data of a volume to another member.
 async fn send_data(
-    _: Member,
     State(ctx): State<Context>,
     Path(id): Path<VolumeId>,
     Body(request): Body<DataRequest>,
@@ -260,7 +277,6 @@ async fn send_data(
 
 /// Receives an instance that moves to this member.
 async fn receive_instance(
-    _: Member,
     State(ctx): State<Context>,
     Path(id): Path<InstanceId>,
     Body(request): Body<Move>,
@@ -268,14 +284,8 @@ async fn receive_instance(
     instances::receive_instance(&ctx, id, request).map(Accepted)
 }
 
-/// Returns the project of the request. Fails if the caller may not use it.
-fn allowed<'a>(who: &Caller, query: &'a Query) -> Result<&'a str> {
-    let project = query.project();
-    if who.may_use(project) { Ok(project) } else { Err(Error::forbidden("not authorized")) }
-}
-
-fn place<'a>(who: &'a Caller, query: &'a Query) -> Result<Place<'a>> {
-    allowed(who, query).map(|project| Place { project, who })
+fn place<'a>(who: &'a Caller, query: &'a Query) -> Place<'a> {
+    Place { project: query.project(), who }
 }
 
 fn tag(instance: &InstancePut) -> ETag {

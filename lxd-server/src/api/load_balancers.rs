@@ -7,27 +7,30 @@ use shared_api::load_balancers::{
 };
 use shared_api::paths;
 
+use crate::access::{Action, Caller};
 use crate::app::model::projects;
 use crate::app::networks::load_balancers::{self, Patch};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).delete(delete);
-    Router::new()
-        .route(paths::NETWORK_LOAD_BALANCERS, get(list).post(post))
-        .route(paths::NETWORK_LOAD_BALANCER, one)
-        .route(paths::NETWORK_LOAD_BALANCER_STATE, get(state))
+    let change = put(replace).patch(patch).delete(delete);
+    Router::new(Scope::Network)
+        .hosted()
+        .route(paths::NETWORK_LOAD_BALANCERS, get(list).needs(Action::View))
+        .route(paths::NETWORK_LOAD_BALANCERS, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_LOAD_BALANCER, get(show).needs(Action::View))
+        .route(paths::NETWORK_LOAD_BALANCER, change.needs(Action::Administer))
+        .route(paths::NETWORK_LOAD_BALANCER_STATE, get(state).needs(Action::View).at(Owner::Target))
 }
 
 async fn list(
-    _: Trusted,
     State(ctx): State<Context>,
     Path(network): Path<String>,
     query: Query,
@@ -43,8 +46,8 @@ async fn list(
     Ok(Sync(balancers.iter().map(url).collect::<Vec<_>>()).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(network): Path<String>,
     query: Query,
@@ -58,7 +61,6 @@ async fn post(
 }
 
 async fn show(
-    _: Trusted,
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
     query: Query,
@@ -70,7 +72,6 @@ async fn show(
 }
 
 async fn state(
-    _: Trusted,
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
     query: Query,
@@ -79,8 +80,8 @@ async fn state(
     load_balancers::state(&ctx, &network, &address).await.map(Sync)
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
     query: Query,
@@ -96,7 +97,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
     query: Query,
@@ -112,7 +113,7 @@ async fn patch(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
     query: Query,

@@ -5,12 +5,13 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 
+use crate::access::{Action, Caller};
 use crate::app::metrics;
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::Anyone;
 use crate::http::extract::Query;
-use crate::http::routing::{Router, get};
+use crate::http::owner::Owner;
+use crate::http::routing::{Router, Scope, get};
 
 /// The default content type, as in LXD.
 const PLAIN: &str = "text/plain";
@@ -19,11 +20,13 @@ const OPEN: &str = "application/openmetrics-text";
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new().route(paths::METRICS, get(show))
+    // The configuration decides whether metrics need a certificate, so the use case checks the caller.
+    Router::new(Scope::Server)
+        .route(paths::METRICS, get(show).needs(Action::Discover).at(Owner::MetricsTarget))
 }
 
 async fn show(
-    Anyone(caller): Anyone,
+    caller: Caller,
     State(ctx): State<Context>,
     query: Query,
     headers: HeaderMap,

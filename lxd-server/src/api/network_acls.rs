@@ -6,24 +6,29 @@ use serde_json::Map;
 use shared_api::networks::{NetworkAcl, NetworkAclPost, NetworkAclPut, NetworkAclsPost};
 use shared_api::paths;
 
+use crate::access::{Action, Caller};
 use crate::app::model::policy::Policy;
 use crate::app::model::projects;
 use crate::app::networks::acls::{self, Patch};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).post(rename).delete(delete);
-    Router::new().route(paths::NETWORK_ACLS, get(list).post(post)).route(paths::NETWORK_ACL, one)
+    let change = put(replace).patch(patch).post(rename).delete(delete);
+    Router::new(Scope::Project)
+        .hosted()
+        .route(paths::NETWORK_ACLS, get(list).needs(Action::View))
+        .route(paths::NETWORK_ACLS, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_ACL, get(show).needs(Action::View))
+        .route(paths::NETWORK_ACL, change.needs(Action::Administer))
 }
 
-async fn list(Trusted(who): Trusted, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     projects::check(&ctx.db, query.project()).await?;
     let policy = Policy::for_networks(&ctx.db, &who, query.project()).await?;
     let mut acls = acls::list(&ctx).await?;
@@ -35,8 +40,8 @@ async fn list(Trusted(who): Trusted, State(ctx): State<Context>, query: Query) -
     Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<NetworkAclsPost>,
@@ -49,7 +54,7 @@ async fn post(
 }
 
 async fn show(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -62,8 +67,8 @@ async fn show(
     Ok(Tagged(acl, tag))
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -78,7 +83,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -93,7 +98,7 @@ async fn patch(
 }
 
 async fn rename(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -108,7 +113,7 @@ async fn rename(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,

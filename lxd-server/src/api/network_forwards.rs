@@ -5,25 +5,28 @@ use axum::response::{IntoResponse, Response};
 use shared_api::networks::{NetworkForward, NetworkForwardPut, NetworkForwardsPost};
 use shared_api::paths;
 
+use crate::access::{Action, Caller};
 use crate::app::model::projects;
 use crate::app::networks::forwards::{self, Patch, Place};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::NETWORK_FORWARDS, get(list).post(post))
-        .route(paths::NETWORK_FORWARD, get(show).put(put).patch(patch).delete(delete))
+    let change = put(replace).patch(patch).delete(delete);
+    Router::new(Scope::Network)
+        .hosted()
+        .route(paths::NETWORK_FORWARDS, get(list).needs(Action::View))
+        .route(paths::NETWORK_FORWARDS, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_FORWARD, get(show).needs(Action::View))
+        .route(paths::NETWORK_FORWARD, change.needs(Action::Administer))
 }
 
 async fn list(
-    _: Trusted,
     State(ctx): State<Context>,
     Path(network): Path<String>,
     query: Query,
@@ -37,8 +40,8 @@ async fn list(
     Ok(Sync(forwards.iter().map(url).collect::<Vec<_>>()).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(network): Path<String>,
     query: Query,
@@ -52,7 +55,6 @@ async fn post(
 }
 
 async fn show(
-    _: Trusted,
     State(ctx): State<Context>,
     Path(path): Path<(String, String)>,
     query: Query,
@@ -63,8 +65,8 @@ async fn show(
     Ok(Tagged(forward, tag))
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(path): Path<(String, String)>,
     query: Query,
@@ -79,7 +81,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(path): Path<(String, String)>,
     query: Query,
@@ -94,7 +96,7 @@ async fn patch(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(path): Path<(String, String)>,
     query: Query,

@@ -8,35 +8,42 @@ use shared_api::networks::{
 };
 use shared_api::paths;
 
-use crate::access::Caller;
+use crate::access::{Action, Caller};
 use crate::app::everywhere::{self, Patch, Update};
 use crate::app::model::policy::Policy;
 use crate::app::model::projects;
 use crate::app::networks::{Networks, rename, state};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::{Admin, Member, Trusted, users_seen_by};
+use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get, put as replaces};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).post(rename).delete(delete);
-    Router::new()
-        .route(paths::NETWORKS, get(list).post(post))
-        .route(paths::NETWORK, one)
-        .route(paths::NETWORK_LEASES, get(leases))
-        .route(paths::NETWORK_STATE, get(state))
-        .route(paths::INTERNAL_NETWORK, replaces(apply_to_host).delete(remove))
+    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let one = Router::new(Scope::Network)
+        .hosted()
+        .route(paths::NETWORK, get(show).needs(Action::View))
+        .route(paths::NETWORK, change.needs(Action::Administer))
+        .route(paths::NETWORK_LEASES, get(leases).needs(Action::View))
+        .route(paths::NETWORK_STATE, get(state).needs(Action::View).at(Owner::Target));
+    let internal = Router::new(Scope::Server).route(
+        paths::INTERNAL_NETWORK,
+        put(apply_to_host).delete(remove).needs(Action::Coordinate),
+    );
+    Router::new(Scope::Project)
+        .hosted()
+        .route(paths::NETWORKS, get(list).needs(Action::Inspect).shared())
+        .route(paths::NETWORKS, post(create).needs(Action::Administer))
+        .merge(one)
+        .merge(internal)
 }
 
-async fn list(
-    Trusted(caller): Trusted,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Response> {
+async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     projects::check(&ctx.db, query.project()).await?;
     let policy = Policy::for_networks(&ctx.db, &caller, query.project()).await?;
     let mut networks = everywhere::list::<Networks>(&ctx).await?;
@@ -50,8 +57,8 @@ async fn list(
     Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<NetworksPost>,
@@ -70,7 +77,7 @@ async fn post(
 }
 
 async fn show(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -81,8 +88,8 @@ async fn show(
     Ok(Tagged(seen_by(&caller, network), tag))
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -94,7 +101,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -120,7 +127,7 @@ async fn change(
 }
 
 async fn rename(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -135,7 +142,6 @@ async fn rename(
 }
 
 async fn leases(
-    _: Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -144,7 +150,6 @@ async fn leases(
 }
 
 async fn state(
-    _: Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -153,7 +158,7 @@ async fn state(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -164,17 +169,12 @@ async fn delete(
     Ok(Empty)
 }
 
-async fn apply_to_host(
-    _: Member,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-) -> Result<Empty> {
+async fn apply_to_host(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Empty> {
     everywhere::apply_to_host::<Networks>(&ctx, &name).await?;
     Ok(Empty)
 }
 
 async fn remove(
-    _: Member,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,

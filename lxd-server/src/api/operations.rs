@@ -12,36 +12,37 @@ use shared_api::operations::Operation;
 use shared_api::paths;
 use uuid::Uuid;
 
-use crate::app::operations::{self, ONLY_PROJECT, Scope};
+use crate::access::{Action, Caller, Entity, authorize};
+use crate::app::operations::{self, ONLY_PROJECT};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::Trusted;
 use crate::http::extract::{Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get};
 use crate::operations::sockets::{Frame, Socket};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::OPERATIONS, get(list))
-        .route(paths::OPERATION, get(show).delete(delete))
-        .route(paths::OPERATION_WAIT, get(wait))
-        .route(paths::OPERATION_WEBSOCKET, get(connect))
+    // The use cases check the project of an operation, which the request does not name.
+    let one = Router::new(Scope::Server)
+        .at(Owner::Operation)
+        .route(paths::OPERATION, get(show).delete(delete).needs(Action::View))
+        .route(paths::OPERATION_WAIT, get(wait).needs(Action::View))
+        .at(Owner::OperationSocket)
+        .route(paths::OPERATION_WEBSOCKET, get(connect).needs(Action::Discover));
+    Router::new(Scope::Project).route(paths::OPERATIONS, get(list).needs(Action::View)).merge(one)
 }
 
-async fn list(
-    Trusted(caller): Trusted,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Response> {
+async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let all = query.is_set("all-projects");
-    if all && !caller.is_admin() || !all && !caller.may_use(query.project()) {
-        return Err(Error::forbidden("not authorized"));
+    if all {
+        authorize(&caller, Action::Administer, Entity::Server)?;
     }
     let project = (!all).then(|| query.project());
     let with_server = caller.is_admin() && !query.is_set(ONLY_PROJECT);
-    let scope = if with_server { Scope::WithServer } else { Scope::OnlyProject };
+    let scope =
+        if with_server { operations::Scope::WithServer } else { operations::Scope::OnlyProject };
     let groups = operations::list(&ctx, project, &caller, scope).await?;
     if query.recursive() {
         return Ok(Sync(groups).into_response());
@@ -52,7 +53,7 @@ async fn list(
 }
 
 async fn show(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(id): Path<String>,
 ) -> Result<Sync<Operation>> {
@@ -60,7 +61,7 @@ async fn show(
 }
 
 async fn wait(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(id): Path<String>,
     query: Query,
@@ -72,7 +73,7 @@ async fn wait(
 }
 
 async fn delete(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(id): Path<String>,
 ) -> Result<Empty> {
@@ -81,6 +82,8 @@ async fn delete(
 }
 
 /// Connects a WebSocket to an operation. Knowing the secret of the socket is the only required permission.
+///
+/// pylxd sends no certificate here.
 async fn connect(
     State(ctx): State<Context>,
     Path(id): Path<String>,

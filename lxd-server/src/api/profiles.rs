@@ -7,33 +7,33 @@ use shared_api::config::usable::Changes;
 use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilePost, ProfilePut, ProfilesPost};
 
-use crate::access::Caller;
+use crate::access::{Action, Caller};
 use crate::app::instances;
 use crate::app::model::projects::{self, Place};
 use crate::app::profiles::{self, Changed};
 use crate::context::Context;
-use crate::error::{Error, Result};
-use crate::http::authentication::{Member, Trusted, users_seen_by};
+use crate::error::Result;
+use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{self, Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).post(rename).delete(delete);
-    Router::new()
-        .route(paths::PROFILES, get(list).post(post))
-        .route(paths::PROFILE, one)
-        .route(paths::INTERNAL_PROFILE, routing::put(apply))
+    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let internal = Router::new(Scope::Server)
+        .route(paths::INTERNAL_PROFILE, put(apply).needs(Action::Coordinate));
+    Router::new(Scope::Project)
+        .route(paths::PROFILES, get(list).needs(Action::Inspect).shared())
+        .route(paths::PROFILES, post(create).needs(Action::Change))
+        .route(paths::PROFILE, get(show).needs(Action::View))
+        .route(paths::PROFILE, change.needs(Action::Change))
+        .merge(internal)
 }
 
-async fn list(
-    Trusted(caller): Trusted,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Response> {
-    let project = allowed(&caller, &query)?;
+async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
+    let project = query.project();
     if query.recursive() {
         let all = profiles::list(&ctx.db, project).await?.into_iter();
         return Ok(Sync(Vec::from_iter(all.map(|one| seen_by(&caller, one)))).into_response());
@@ -43,13 +43,13 @@ async fn list(
     Ok(Sync(urls).into_response())
 }
 
-async fn post(
-    Trusted(caller): Trusted,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<ProfilesPost>,
 ) -> Result<Created> {
-    let place = place(&caller, &query)?;
+    let place = place(&caller, &query);
     let name = request.name.clone();
     let home = profiles::create(&ctx.db, place, request).await?;
     let location = url(&name, &home);
@@ -58,39 +58,39 @@ async fn post(
 }
 
 async fn show(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Tagged<Profile>> {
-    let profile = profiles::get(&ctx.db, allowed(&caller, &query)?, &name).await?;
+    let profile = profiles::get(&ctx.db, query.project(), &name).await?;
     let tag = tag(&profile);
     Ok(Tagged(seen_by(&caller, profile), tag))
 }
 
-async fn put(
-    Trusted(caller): Trusted,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
     Body(request): Body<ProfilePut>,
 ) -> Result<Empty> {
-    let place = place(&caller, &query)?;
+    let place = place(&caller, &query);
     let unchanged = |profile: &Profile| condition.check(&tag(profile));
     let changed = profiles::replace(&ctx.db, place, &name, unchanged, request).await?;
     updated(&ctx, &caller, &name, &changed).await
 }
 
 async fn patch(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
     Body(request): Body<profiles::Patch>,
 ) -> Result<Empty> {
-    let place = place(&caller, &query)?;
+    let place = place(&caller, &query);
     let unchanged = |profile: &Profile| condition.check(&tag(profile));
     let changed = profiles::patch(&ctx.db, place, &name, unchanged, request).await?;
     updated(&ctx, &caller, &name, &changed).await
@@ -105,7 +105,6 @@ async fn updated(ctx: &Context, caller: &Caller, name: &str, changed: &Changed) 
 }
 
 async fn apply(
-    _: Member,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -119,13 +118,13 @@ async fn apply(
 }
 
 async fn rename(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     Body(request): Body<ProfilePost>,
 ) -> Result<Created> {
-    let place = place(&caller, &query)?;
+    let place = place(&caller, &query);
     let home = profiles::rename(&ctx.db, place, &name, &request.name).await?;
     let location = url(&request.name, &home);
     let context = Map::from_iter([("old_name".to_owned(), Value::String(name))]);
@@ -134,26 +133,19 @@ async fn rename(
 }
 
 async fn delete(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    let place = place(&caller, &query)?;
+    let place = place(&caller, &query);
     let home = profiles::delete(&ctx.db, place, &name).await?;
     ctx.events.lifecycle_in(&home, "profile-deleted", url(&name, &home), &caller, None);
     Ok(Empty)
 }
 
-/// Returns the project of the request. Fails if the caller may not use it.
-fn allowed<'a>(caller: &Caller, query: &'a Query) -> Result<&'a str> {
-    let project = query.project();
-    if caller.may_use(project) { Ok(project) } else { Err(Error::forbidden("not authorized")) }
-}
-
-/// Like [`allowed`], for requests that change profiles.
-fn place<'a>(caller: &'a Caller, query: &'a Query) -> Result<Place<'a>> {
-    allowed(caller, query).map(|project| Place { project, who: caller })
+fn place<'a>(who: &'a Caller, query: &'a Query) -> Place<'a> {
+    Place { project: query.project(), who }
 }
 
 /// Removes users in projects that the caller may not use.

@@ -6,33 +6,30 @@ use serde_json::Map;
 use shared_api::paths;
 use shared_api::projects::{Project, ProjectPost, ProjectPut, ProjectState, ProjectsPost};
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::everywhere::Patch;
 use crate::app::projects;
 use crate::context::Context;
-use crate::error::{Error, Result};
-use crate::http::authentication::{Admin, Trusted};
+use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).post(rename).delete(delete);
-    Router::new()
-        .route(paths::PROJECTS, get(list).post(post))
-        .route(paths::PROJECT, one)
-        .route(paths::PROJECT_STATE, get(state))
+    let change = put(replace).patch(patch).post(rename).delete(delete);
+    Router::new(Scope::Server)
+        .route(paths::PROJECTS, get(list).needs(Action::Inspect).shared())
+        .route(paths::PROJECTS, post(create).needs(Action::Administer))
+        .route(paths::PROJECT, get(show).needs(Action::View))
+        .route(paths::PROJECT, change.needs(Action::Administer))
+        .route(paths::PROJECT_STATE, get(state).needs(Action::View))
 }
 
-async fn list(
-    Trusted(caller): Trusted,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Response> {
+async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let mut projects = projects::list(&ctx.db).await?;
-    projects.retain(|project| caller.may_use(&project.name));
+    projects.retain(|project| caller.may(Action::Inspect, Entity::Project(&project.name)));
     if query.recursive() {
         return Ok(Sync(projects).into_response());
     }
@@ -40,8 +37,8 @@ async fn list(
     Ok(Sync(urls).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     Body(request): Body<ProjectsPost>,
 ) -> Result<Created> {
@@ -52,31 +49,27 @@ async fn post(
 }
 
 async fn show(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Tagged<Project>> {
-    if !caller.may_use(&name) {
-        return Err(Error::forbidden("not authorized"));
-    }
+    authorize(&caller, Action::View, Entity::Project(&name))?;
     let project = projects::get(&ctx.db, &name).await?;
     let tag = tag(&project.description, &project.config);
     Ok(Tagged(project, tag))
 }
 
 async fn state(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Sync<ProjectState>> {
-    if !caller.may_use(&name) {
-        return Err(Error::forbidden("not authorized"));
-    }
+    authorize(&caller, Action::View, Entity::Project(&name))?;
     projects::state(&ctx.db, &name).await.map(Sync)
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
@@ -89,7 +82,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
@@ -102,7 +95,7 @@ async fn patch(
 }
 
 async fn rename(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     Body(request): Body<ProjectPost>,
@@ -114,7 +107,7 @@ async fn rename(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {

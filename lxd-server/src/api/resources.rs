@@ -3,17 +3,19 @@
 use shared_api::paths;
 use shared_api::resources::Resources;
 
+use crate::access::Action;
 use crate::app::environment;
 use crate::error::Result;
-use crate::http::authentication::Trusted;
+use crate::http::owner::Owner;
 use crate::http::respond::Sync;
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new().route(paths::RESOURCES, get(show))
+    Router::new(Scope::Server)
+        .route(paths::RESOURCES, get(show).needs(Action::View).at(Owner::Target))
 }
 
-async fn show(_: Trusted) -> Result<Sync<Resources>> {
+async fn show() -> Result<Sync<Resources>> {
     environment::resources().await.map(Sync)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{Extension, Request, State};
 use axum::http::Method;
 use axum::http::uri::PathAndQuery;
 use axum::middleware::{self, Next};
@@ -16,12 +16,13 @@ use super::{
     storage_pools, storage_volumes, warnings, zones,
 };
 use crate::context::Context;
-use crate::error::{Error, Kind};
+use crate::http::authentication::{self, Authenticator};
+use crate::http::routing::{self, Rule, Scope};
+use crate::http::shared_lists::{self, SharedLists};
 use crate::http::{
-    authentication, cors, detach_writes, error, fairness, forward, request_metrics, routing,
-    shared_lists, stale_reads,
+    authorization, cors, detach_writes, error, fairness, owner, request_metrics, stale_reads,
 };
-use crate::idempotency;
+use crate::idempotency::{self, runs::RunningRequests};
 
 /// Returns the router of the API.
 pub fn router(ctx: Context) -> Router {
@@ -41,8 +42,9 @@ async fn replace_old_path(mut request: Request) -> Request {
     request
 }
 
-fn routes(ctx: Context) -> Router {
-    let routes = routing::Router::new()
+/// Returns all routes.
+pub(super) fn declarations() -> routing::Router {
+    routing::Router::new(Scope::Server)
         .merge(certificates::routes())
         .merge(cluster::routes())
         .merge(events::routes())
@@ -62,27 +64,32 @@ fn routes(ctx: Context) -> Router {
         .merge(storage_pools::routes())
         .merge(storage_volumes::routes())
         .merge(warnings::routes())
-        .merge(zones::routes());
-    Router::from(routes)
-        .fallback(async || Error::not_found("not found"))
-        .method_not_allowed_fallback(async |method: Method| unsupported_method(&method))
+        .merge(zones::routes())
+}
+
+fn routes(ctx: Context) -> Router {
+    let (handlers, rules) = declarations().into_parts();
+    let authenticator = Arc::new(Authenticator::new(ctx.clone(), rules));
+    handlers
         // The last middleware is the first to process a request.
-        .layer(middleware::from_fn_with_state(ctx.clone(), shared_lists::share))
+        .layer(middleware::from_fn(authorization::require))
+        .layer(middleware::from_fn_with_state(Arc::<SharedLists>::default(), shared_lists::share))
         .layer(middleware::from_fn_with_state(ctx.clone(), idempotency::middleware::once))
+        .layer(Extension(Arc::<RunningRequests>::default()))
         .layer(middleware::from_fn(stale_reads::allow))
-        .layer(middleware::from_fn_with_state(ctx.clone(), forward::to_owner))
-        .layer(middleware::from_fn_with_state(ctx.clone(), forward::reject_on_witness))
+        .layer(middleware::from_fn_with_state(ctx.clone(), owner::dispatch))
+        .layer(middleware::from_fn_with_state(ctx.clone(), owner::reject_on_witness))
         .layer(middleware::from_fn(detach_writes::detach))
         .layer(middleware::from_fn_with_state(Arc::new(fairness::Shares::new()), fairness::limit))
         .layer(middleware::from_fn_with_state(ctx.clone(), reject_methods))
-        .layer(middleware::from_fn_with_state(ctx.clone(), authentication::identify))
+        .layer(middleware::from_fn_with_state(authenticator, authentication::identify))
         .layer(middleware::from_fn_with_state(ctx.clone(), cors::allow))
         .layer(middleware::from_fn(error::report))
         .layer(middleware::from_fn_with_state(ctx.clone(), request_metrics::count))
         .with_state(ctx)
 }
 
-/// Rejects HEAD requests except for files, as LXD does. axum would answer them like GET on every path.
+/// Rejects HEAD requests without a handler, as LXD does, before they are forwarded.
 ///
 /// Also rejects changes while this member waits for its upgrade, because not all of them write to the database.
 async fn reject_methods(State(ctx): State<Context>, request: Request, next: Next) -> Response {
@@ -92,24 +99,10 @@ async fn reject_methods(State(ctx): State<Context>, request: Request, next: Next
     {
         return error.into_response();
     }
-    let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
-    let is_rejected = path.is_some_and(|path| path != paths::INSTANCE_FILES);
-    if is_rejected && request.method() == Method::HEAD {
-        return not_implemented().into_response();
+    let is_unsupported =
+        request.extensions().get::<Rule>().is_some_and(|rule| rule.action.is_none());
+    if is_unsupported && request.method() == Method::HEAD {
+        return authorization::unsupported(request.method()).into_response();
     }
     next.run(request).await
-}
-
-/// Returns LXD's error for an unsupported method. It depends on whether the method exists at all.
-fn unsupported_method(method: &Method) -> Error {
-    match *method {
-        Method::GET | Method::PUT | Method::POST | Method::PATCH | Method::DELETE => {
-            not_implemented()
-        }
-        _ => Error::not_found(format_args!("Method \"{method}\" not found")),
-    }
-}
-
-fn not_implemented() -> Error {
-    Error::new(Kind::NotImplemented, "not implemented")
 }

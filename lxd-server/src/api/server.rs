@@ -6,31 +6,29 @@ use shared_api::config::Values;
 use shared_api::paths;
 use shared_api::server::{Server, ServerPut, ServerUntrusted};
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity};
 use crate::app::cluster::server_config::{self, OmittedKeys};
 use crate::app::environment::environment;
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Anyone};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, put};
 use crate::release;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::ROOT, get(async || Sync([paths::API])))
-        .route(paths::API, get(show).put(put).patch(patch))
+    Router::new(Scope::Server)
+        .route(paths::ROOT, get(async || Sync([paths::API])).needs(Action::Discover))
+        .at(Owner::Target)
+        .route(paths::API, get(show).needs(Action::Discover))
+        .route(paths::API, put(replace).patch(patch).needs(Action::Administer))
 }
 
-async fn show(
-    Anyone(caller): Anyone,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Response> {
-    if !caller.is_trusted() || matches!(caller, Caller::Joiner { .. }) {
+async fn show(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
+    if !caller.may(Action::View, Entity::Server) {
         return Ok(Sync(untrusted()).into_response());
     }
     let config = server_config::current(&ctx).await?;
@@ -50,8 +48,8 @@ async fn show(
     Ok(Tagged(server, tag).into_response())
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     condition: IfMatch,
     Body(request): Body<ServerPut>,
@@ -60,7 +58,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     condition: IfMatch,
     Body(request): Body<ServerPut>,

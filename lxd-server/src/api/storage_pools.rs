@@ -5,32 +5,35 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::storage::{Pool, PoolPut, PoolResources, PoolsPost};
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity};
 use crate::app::everywhere::{self, Patch, Update};
 use crate::app::pools::{self, Pools};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Member, Trusted, users_seen_by};
+use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).delete(delete);
-    Router::new()
-        .route(paths::STORAGE_POOLS, get(list).post(post))
-        .route(paths::STORAGE_POOL, one)
-        .route(paths::STORAGE_POOL_RESOURCES, get(resources))
-        .route(paths::INTERNAL_STORAGE_POOL, get(require_empty).put(apply_to_host).delete(remove))
+    let change = put(replace).patch(patch).delete(delete);
+    let part = get(require_empty).put(apply_to_host).delete(remove);
+    let internal = Router::new(Scope::Server)
+        .route(paths::INTERNAL_STORAGE_POOL, part.needs(Action::Coordinate));
+    Router::new(Scope::Server)
+        .hosted()
+        .route(paths::STORAGE_POOLS, get(list).needs(Action::Inspect).shared())
+        .route(paths::STORAGE_POOLS, post(create).needs(Action::Administer))
+        .route(paths::STORAGE_POOL, get(show).needs(Action::View))
+        .route(paths::STORAGE_POOL, change.needs(Action::Administer))
+        .route(paths::STORAGE_POOL_RESOURCES, get(resources).needs(Action::View).at(Owner::Target))
+        .merge(internal)
 }
 
-async fn list(
-    Trusted(caller): Trusted,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Response> {
+async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let pools = everywhere::list::<Pools>(&ctx).await?;
     if query.recursive() {
         let pools: Vec<Pool> = pools.into_iter().map(|pool| seen_by(&caller, pool)).collect();
@@ -40,8 +43,8 @@ async fn list(
     Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<PoolsPost>,
@@ -59,7 +62,7 @@ async fn post(
 
 /// Returns a pool without an entity tag, as LXD does. Changes may still be conditional.
 async fn show(
-    Trusted(caller): Trusted,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -68,8 +71,8 @@ async fn show(
     Ok(Sync(seen_by(&caller, pool)))
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -81,7 +84,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -106,7 +109,7 @@ async fn change(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
@@ -116,33 +119,23 @@ async fn delete(
 }
 
 async fn resources(
-    _: Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Sync<PoolResources>> {
     pools::resources(&ctx, &name).await.map(Sync)
 }
 
-async fn require_empty(
-    _: Member,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-) -> Result<Empty> {
+async fn require_empty(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Empty> {
     everywhere::require_empty::<Pools>(&ctx, &name).await?;
     Ok(Empty)
 }
 
-async fn apply_to_host(
-    _: Member,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-) -> Result<Empty> {
+async fn apply_to_host(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Empty> {
     everywhere::apply_to_host::<Pools>(&ctx, &name).await?;
     Ok(Empty)
 }
 
 async fn remove(
-    _: Member,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -153,7 +146,8 @@ async fn remove(
 
 /// Removes the fields that a restricted client may not see: the configuration, and users in other projects.
 fn seen_by(caller: &Caller, mut pool: Pool) -> Pool {
-    if matches!(caller, Caller::Client(_)) && !caller.is_admin() {
+    // A joining server creates the pool with this configuration.
+    if !caller.is_admin() && !caller.may(Action::Join, Entity::Server) {
         pool.config.clear();
     }
     pool.used_by = users_seen_by(caller, pool.used_by);

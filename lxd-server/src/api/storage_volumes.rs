@@ -10,26 +10,34 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::volumes::{Volume, VolumePost, VolumePut, VolumeState, VolumesPost};
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::volumes::{self, Patch, Subject, VolumeCopy};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::{Member, Trusted, users_seen_by};
+use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
+use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get, post};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).post(rename).delete(delete);
-    Router::new()
-        .route(paths::STORAGE_VOLUMES, get(list).post(create))
-        .route(paths::STORAGE_VOLUMES_OF_TYPE, get(list).post(create))
-        .route(paths::STORAGE_VOLUME, one)
-        .route(paths::STORAGE_VOLUME_STATE, get(state))
-        .route(paths::INTERNAL_VOLUMES, post(receive))
+    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let internal = Router::new(Scope::Server)
+        .route(paths::INTERNAL_VOLUMES, post(receive).needs(Action::Coordinate));
+    Router::new(Scope::Pool)
+        .hosted()
+        .at(Owner::Volume)
+        .route(paths::STORAGE_VOLUMES, get(list).needs(Action::View))
+        .route(paths::STORAGE_VOLUMES, post(create).needs(Action::Change))
+        .route(paths::STORAGE_VOLUMES_OF_TYPE, get(list).needs(Action::View))
+        .route(paths::STORAGE_VOLUMES_OF_TYPE, post(create).needs(Action::Change))
+        .route(paths::STORAGE_VOLUME, get(show).needs(Action::View))
+        .route(paths::STORAGE_VOLUME, change.needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_STATE, get(state).needs(Action::View))
+        .merge(internal)
         .merge(backups::routes())
         .merge(snapshots::routes())
 }
@@ -50,12 +58,8 @@ impl FromRequestParts<Context> for Target {
     type Rejection = Error;
 
     async fn from_request_parts(parts: &mut Parts, ctx: &Context) -> Result<Self> {
-        let Trusted(who) = Trusted::from_request_parts(parts, ctx).await?;
-        let Ok(query) = Query::from_request_parts(parts, ctx).await;
-        let project = query.project().to_owned();
-        if !who.may_use(&project) {
-            return Err(Error::forbidden("not authorized"));
-        }
+        let who = Caller::from_request_parts(parts, ctx).await?;
+        let project = Query::of(&parts.uri).project().to_owned();
         let names = Path::<Vec<(String, String)>>::from_request_parts(parts, ctx).await?.0;
         let mut names = names.into_iter().map(|(_, name)| name);
         let (pool, kind) = (names.next().unwrap_or_default(), names.next());
@@ -78,8 +82,8 @@ impl Target {
 
 async fn list(target: Target, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let is_all = query.is_set("all-projects");
-    if is_all && !target.who.is_admin() {
-        return Err(Error::forbidden("not authorized"));
+    if is_all {
+        authorize(&target.who, Action::Administer, Entity::Server)?;
     }
     let project = Some(target.project.as_str()).filter(|_| !is_all);
     let (who, kind) = (&target.who, target.kind.as_deref());
@@ -125,7 +129,7 @@ fn seen_by(who: &Caller, mut volume: Volume) -> Volume {
     volume
 }
 
-async fn put(
+async fn replace(
     target: Target,
     State(ctx): State<Context>,
     condition: IfMatch,
@@ -179,11 +183,7 @@ async fn state(target: Target, State(ctx): State<Context>) -> Result<Sync<Volume
 }
 
 /// Receives a volume that moves to this member.
-async fn receive(
-    _: Member,
-    State(ctx): State<Context>,
-    Body(request): Body<VolumeCopy>,
-) -> Result<Accepted> {
+async fn receive(State(ctx): State<Context>, Body(request): Body<VolumeCopy>) -> Result<Accepted> {
     volumes::receive(&ctx, request).map(Accepted)
 }
 

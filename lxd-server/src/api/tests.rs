@@ -21,6 +21,7 @@ mod projects;
 mod repeats;
 mod resources;
 mod restrictions;
+mod routes;
 mod sql;
 mod trust;
 
@@ -355,6 +356,14 @@ async fn joiners_may_only_join() {
     let trusted = server.get(&SOCKET, "/1.0/certificates").await.metadata();
     assert_eq!(trusted.as_array().map(Vec::len), Some(1));
     assert_eq!(server.get(&joiner, "/1.0").await.metadata()["auth"], "untrusted");
+    let private = "INSERT INTO images (id, project_id, fingerprint, filename, size, public, cached, auto_update,
+        architecture, creation_date, expiry_date, upload_date, last_use_date)
+        SELECT 1, id, hex(zeroblob(32)), '', 1, 0, 0, 0, 2, '', '', '', '' FROM projects";
+    server.ctx.db.execute(private).await.unwrap();
+    for (peer, images) in [(&SOCKET, 1), (&joiner, 0)] {
+        let listed = server.get(peer, "/1.0/images").await.metadata();
+        assert_eq!(listed.as_array().map(Vec::len), Some(images), "{peer:?}");
+    }
     for (method, url) in [
         (Method::PATCH, "/1.0"),
         (Method::GET, "/1.0/certificates"),

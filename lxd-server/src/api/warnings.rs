@@ -5,23 +5,24 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::warnings::{Warning, WarningPut};
 
+use crate::access::{Action, Caller};
 use crate::app::warnings;
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::Admin;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
 use crate::http::respond::{Empty, Sync};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::WARNINGS, get(list))
-        .route(paths::WARNING, get(show).put(update).patch(update).delete(delete))
+    let one = get(show).put(update).patch(update).delete(delete);
+    Router::new(Scope::Server)
+        .route(paths::WARNINGS, get(list).needs(Action::Administer))
+        .route(paths::WARNING, one.needs(Action::Administer))
 }
 
-async fn list(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
     let mut found = filter::apply(warnings::list(&ctx).await?, query.get("filter"))?;
     if let Some(project) = query.get("project") {
         found.retain(|warning| warning.project.is_empty() || warning.project == project);
@@ -33,16 +34,12 @@ async fn list(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Resp
     Ok(Sync(urls).into_response())
 }
 
-async fn show(
-    _: Admin,
-    State(ctx): State<Context>,
-    Path(uuid): Path<String>,
-) -> Result<Sync<Warning>> {
+async fn show(State(ctx): State<Context>, Path(uuid): Path<String>) -> Result<Sync<Warning>> {
     warnings::get(&ctx, &uuid).await.map(Sync)
 }
 
 async fn update(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(uuid): Path<String>,
     Body(request): Body<WarningPut>,
@@ -54,7 +51,7 @@ async fn update(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(uuid): Path<String>,
 ) -> Result<Empty> {

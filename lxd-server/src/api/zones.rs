@@ -7,26 +7,29 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::zones::{NetworkZone, NetworkZonePut, NetworkZonesPost};
 
+use crate::access::{Action, Caller};
 use crate::app::model::policy::Policy;
 use crate::app::model::projects;
 use crate::app::networks::zones::{self, Patch};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::NETWORK_ZONES, get(list).post(post))
-        .route(paths::NETWORK_ZONE, get(show).put(put).patch(patch).delete(delete))
+    let change = put(replace).patch(patch).delete(delete);
+    Router::new(Scope::Project)
+        .route(paths::NETWORK_ZONES, get(list).needs(Action::View))
+        .route(paths::NETWORK_ZONES, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_ZONE, get(show).needs(Action::View))
+        .route(paths::NETWORK_ZONE, change.needs(Action::Administer))
         .merge(records::routes())
 }
 
-async fn list(Trusted(who): Trusted, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     projects::check(&ctx.db, query.project()).await?;
     let policy = Policy::for_networks(&ctx.db, &who, query.project()).await?;
     let mut zones = zones::list(&ctx).await?;
@@ -38,8 +41,8 @@ async fn list(Trusted(who): Trusted, State(ctx): State<Context>, query: Query) -
     Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<NetworkZonesPost>,
@@ -52,7 +55,7 @@ async fn post(
 }
 
 async fn show(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -65,8 +68,8 @@ async fn show(
     Ok(Tagged(zone, tag))
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -81,7 +84,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -96,7 +99,7 @@ async fn patch(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,

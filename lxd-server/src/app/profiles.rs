@@ -1,6 +1,6 @@
 //! Profiles. Each change is checked and made in the same transaction.
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity};
 use crate::app::instances;
 use crate::app::instances::values::{check_networks, check_values};
 use crate::app::model::policy::Policy;
@@ -264,7 +264,8 @@ fn has_foreign_users(tx: &mut Tx<'_>, who: &Caller, project: &str, name: &str) -
     }
     let home = projects::home(tx, project)?.id;
     let all = references::profiles(tx, home)?;
-    Ok(all.iter().any(|user| user.target == name && !who.may_use(&user.project)))
+    let is_foreign = |project: &str| !who.may(Action::View, Entity::Project(project));
+    Ok(all.iter().any(|user| user.target == name && is_foreign(&user.project)))
 }
 
 /// Replaces an error that may name an instance of another project.

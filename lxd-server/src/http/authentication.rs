@@ -1,26 +1,20 @@
-//! Authentication and authorization of requests.
-//!
-//! A middleware identifies the caller and rejects untrusted clients, except at a few public paths. The extractors of
-//! a handler then require the permissions that it needs.
+//! Identifies the caller of a request by its connection, or by the headers of the member that forwards it.
 
-use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{FromRequestParts, MatchedPath, Request, State};
-use axum::http::request::Parts;
+use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::events::Requestor;
-use shared_api::paths;
-use shared_api::projects::DEFAULT;
 
-use super::extract::{Path, Query};
-use crate::access::{Caller, ClientCaller, MemberCaller};
+use super::authorization;
+use super::routing::{Rule, Rules};
+use crate::access::{Action, Caller, ClientCaller, MemberCaller, not_authorized};
+use crate::app::cluster::trust::unknown_certificates::UnknownCertificates;
 use crate::app::model::member;
-use crate::app::model::policy::Policy;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::certificates::{self, Certificate, Kind};
@@ -38,109 +32,40 @@ pub(crate) const FORWARDED_USERNAME: &str = "x-lxd-forwarded-username";
 /// The client's connection to the member: `unix` or `tls`.
 pub(crate) const FORWARDED_PROTOCOL: &str = "x-lxd-forwarded-protocol";
 
-/// Requests that untrusted clients may send.
-const OPEN: &[(&Method, &str)] = &[
-    (&Method::GET, paths::ROOT),
-    (&Method::GET, paths::API),
-    (&Method::POST, paths::CERTIFICATES),
-    // Untrusted clients only see public images.
-    (&Method::GET, paths::IMAGES),
-    (&Method::GET, paths::IMAGE),
-    (&Method::GET, paths::IMAGE_ALIAS),
-    (&Method::GET, paths::IMAGE_EXPORT),
-    // The secret in the request is required. pylxd sends no certificate here.
-    (&Method::GET, paths::OPERATION_WEBSOCKET),
-    // The use cases of these paths check the caller.
-    (&Method::GET, paths::METRICS),
-    (&Method::GET, paths::INTERNAL_CLUSTER_REMOVAL),
-];
-/// Additional requests that joining servers may send.
-const JOINERS: &[(&Method, &str)] = &[
-    (&Method::GET, paths::CLUSTER),
-    (&Method::GET, paths::STORAGE_POOLS),
-    (&Method::GET, paths::NETWORKS),
-    (&Method::GET, paths::PROJECTS),
-    (&Method::GET, paths::PROFILES),
-    (&Method::POST, paths::INTERNAL_CLUSTER_ACCEPT),
-    (&Method::POST, paths::INTERNAL_CLUSTER_ACTIVATE),
-    (&Method::DELETE, paths::INTERNAL_CLUSTER_JOIN),
-    (&Method::POST, paths::INTERNAL_CLUSTER_JOIN),
-    (&Method::POST, paths::INTERNAL_CLUSTER_PREFLIGHT),
-];
+/// The state of [`identify`].
+pub(crate) struct Authenticator {
+    ctx: Context,
+    rules: Rules,
+    unknown: UnknownCertificates,
+}
 
-/// Paths of objects in projects. Restricted clients must name one of their projects.
-const OF_PROJECTS: &[&str] = &[
-    paths::IMAGES,
-    paths::IMAGE,
-    paths::IMAGE_ALIASES,
-    paths::IMAGE_ALIAS,
-    paths::IMAGE_EXPORT,
-    paths::IMAGE_REFRESH,
-    paths::IMAGE_SECRET,
-    paths::INSTANCES,
-    paths::INSTANCE,
-    paths::INSTANCE_BACKUP,
-    paths::INSTANCE_BACKUP_EXPORT,
-    paths::INSTANCE_BACKUPS,
-    paths::INSTANCE_CONSOLE,
-    paths::INSTANCE_EXEC,
-    paths::INSTANCE_FILES,
-    paths::INSTANCE_SFTP,
-    paths::INSTANCE_LOG,
-    paths::INSTANCE_LOGS,
-    paths::INSTANCE_METADATA,
-    paths::INSTANCE_METADATA_TEMPLATES,
-    paths::INSTANCE_SNAPSHOT,
-    paths::INSTANCE_SNAPSHOTS,
-    paths::INSTANCE_STATE,
-    paths::NETWORK_ACLS,
-    paths::NETWORK_ACL,
-    paths::NETWORK_ZONES,
-    paths::NETWORK_ZONE,
-    paths::NETWORK_ZONE_RECORDS,
-    paths::NETWORK_ZONE_RECORD,
-    paths::NETWORKS,
-    paths::NETWORK,
-    paths::NETWORK_FORWARDS,
-    paths::NETWORK_FORWARD,
-    paths::NETWORK_LEASES,
-    paths::NETWORK_LOAD_BALANCERS,
-    paths::NETWORK_LOAD_BALANCER,
-    paths::NETWORK_LOAD_BALANCER_STATE,
-    paths::NETWORK_STATE,
-    paths::OPERATIONS,
-    paths::PROFILES,
-    paths::PROFILE,
-];
+impl Authenticator {
+    /// Creates the state for a router with these rules.
+    pub(crate) fn new(ctx: Context, rules: Rules) -> Self {
+        Self { ctx, rules, unknown: UnknownCertificates::default() }
+    }
+}
 
-/// Middleware: identifies the caller and rejects requests that it may not send. Unknown paths are left to the router,
-/// which returns 404.
-pub(crate) async fn identify(State(ctx): State<Context>, request: Request, next: Next) -> Response {
-    let Some(peer) = request.extensions().get::<Peer>().cloned() else {
-        return not_authorized().into_response();
-    };
-    // An SFTP session can change files.
-    let path = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
-    let method = if path == Some(paths::INSTANCE_SFTP) { &Method::POST } else { request.method() };
-    let caller = match caller(&ctx, &peer, method, request.headers()).await {
-        Ok(caller) => caller,
-        Err(error) => return error.into_response(),
-    };
-    let admission = request.extensions().get::<Arc<Admission>>().cloned();
+/// Middleware: adds the [`Caller`] and the [`Rule`] to a request, unless the rule does not admit the caller.
+pub(crate) async fn identify(
+    State(state): State<Arc<Authenticator>>,
+    request: Request,
+    next: Next,
+) -> Result<Response> {
+    let (mut parts, body) = request.into_parts();
+    let peer = parts.extensions.get::<Peer>().ok_or_else(not_authorized)?;
+    let path = parts.extensions.get::<MatchedPath>();
+    let rule = path.and_then(|path| state.rules.find(path.as_str(), &parts.method));
+    let caller =
+        caller(&state, peer, trust_list_age_max(&parts.method, rule), &parts.headers).await?;
+    let admission = parts.extensions.get::<Arc<Admission>>().cloned();
     let trust = || admission.iter().for_each(|admission| admission.trust());
-    if !matches!(caller, Caller::Untrusted { .. }) {
+    if caller.is_authenticated() {
         trust();
     }
-    let (mut parts, body) = request.into_parts();
-    let Ok(query) = Query::from_request_parts(&mut parts, &()).await;
-    let path = parts.extensions.get::<MatchedPath>().map(MatchedPath::as_str);
-    if path.is_some_and(|path| !is_allowed(&caller, &parts.method, path, &query)) {
-        return not_authorized().into_response();
-    }
-    if path.is_some_and(|path| path.starts_with(paths::NETWORK))
-        && let Err(error) = require_visible(&ctx, &caller, &mut parts, &query).await
-    {
-        return error.into_response();
+    if let Some(rule) = rule {
+        authorization::admit(&state.ctx, &caller, rule, &mut parts).await?;
+        parts.extensions.insert(rule);
     }
     parts.extensions.insert(caller);
     let response = next.run(Request::from_parts(parts, body)).await;
@@ -148,111 +73,13 @@ pub(crate) async fn identify(State(ctx): State<Context>, request: Request, next:
         // An untrusted client has proven that it knows the secret.
         trust();
     }
-    response
+    Ok(response)
 }
-
-fn is_allowed(caller: &Caller, method: &Method, path: &str, query: &Query) -> bool {
-    let is_listed = |list: &[(&Method, &str)]| list.contains(&(method, path));
-    match caller {
-        Caller::Untrusted { .. } | Caller::Metrics { .. } => {
-            method == Method::OPTIONS || is_listed(OPEN)
-        }
-        Caller::Joiner { .. } => method == Method::OPTIONS || is_listed(OPEN) || is_listed(JOINERS),
-        Caller::Client(_) if OF_PROJECTS.contains(&path) => caller.may_use(query.project()),
-        Caller::Socket { .. } | Caller::Client(_) | Caller::Member(_) => true,
-    }
-}
-
-/// Rejects requests for a network that the project may not see, and for everything below its path.
-async fn require_visible(
-    ctx: &Context,
-    who: &Caller,
-    parts: &mut Parts,
-    query: &Query,
-) -> Result<()> {
-    let Path(names) = Path::<Vec<(String, String)>>::from_request_parts(parts, &()).await?;
-    let policy = Policy::for_networks(&ctx.db, who, query.project()).await?;
-    match names.first() {
-        Some((_, name)) if !policy.shows_network(name) => {
-            Err(Error::not_found("Network not found"))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Returns those users of a server object that are in projects which the caller may use.
-pub(crate) fn users_seen_by(who: &Caller, used_by: Option<Vec<String>>) -> Option<Vec<String>> {
-    let mut users = used_by?;
-    users.retain(|url| who.is_admin() || project(url).is_some_and(|name| who.may_use(&name)));
-    Some(users)
-}
-
-/// Returns the project of an API URL.
-fn project(url: &str) -> Option<String> {
-    let query = axum::extract::Query::<HashMap<String, String>>::try_from_uri(&url.parse().ok()?);
-    let mut query = query.ok()?.0;
-    Some(query.remove("project").unwrap_or_else(|| DEFAULT.to_owned()))
-}
-
-fn not_authorized() -> Error {
-    Error::forbidden("not authorized")
-}
-
-/// Any caller, trusted or not.
-pub(crate) struct Anyone(pub(crate) Caller);
-
-/// A caller on the unix socket, a member, or a client in the trust list, even if it is restricted.
-pub(crate) struct Trusted(pub(crate) Caller);
-
-/// A caller with all permissions: the Unix socket, a member or an unrestricted certificate.
-pub(crate) struct Admin(pub(crate) Caller);
-
-/// A caller on the unix socket of this host.
-pub(crate) struct Local;
-
-/// A member of the cluster that does not forward a client's request.
-pub(crate) struct Member;
-
-/// A joiner, or a member that has completed its join.
-pub(crate) struct Joiner {
-    /// The SHA-256 of its certificate in hex.
-    pub(crate) fingerprint: String,
-}
-
-/// Implements an extractor from a function that accepts or rejects the caller.
-macro_rules! extractor {
-    ($name:ident, $admit:expr) => {
-        impl<S: Sync> FromRequestParts<S> for $name {
-            type Rejection = Error;
-
-            async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self> {
-                let caller =
-                    parts.extensions.get::<Caller>().cloned().ok_or_else(not_authorized)?;
-                let admit: fn(Caller) -> Option<Self> = $admit;
-                admit(caller).ok_or_else(not_authorized)
-            }
-        }
-    };
-}
-
-extractor!(Anyone, |caller| Some(Self(caller)));
-extractor!(Trusted, |caller| caller.is_trusted().then_some(Self(caller)));
-extractor!(Admin, |caller| caller.is_admin().then_some(Self(caller)));
-extractor!(Local, |caller| matches!(caller, Caller::Socket { .. }).then_some(Self));
-extractor!(Member, |caller| match caller {
-    Caller::Member(member) => member.sender.is_none().then_some(Self),
-    _ => None,
-});
-extractor!(Joiner, |caller| match caller {
-    Caller::Joiner { fingerprint, .. } => Some(Self { fingerprint }),
-    Caller::Member(member) => Some(Self { fingerprint: member.fingerprint }),
-    _ => None,
-});
 
 async fn caller(
-    ctx: &Context,
+    state: &Authenticator,
     peer: &Peer,
-    method: &Method,
+    age_max: Duration,
     headers: &HeaderMap,
 ) -> Result<Caller> {
     let (address, certificate) = match peer {
@@ -262,24 +89,25 @@ async fn caller(
     let Some(certificate) = certificate else {
         return Ok(Caller::Untrusted { address, fingerprint: None });
     };
-    match holder(ctx, &certificate.fingerprint, address, method).await? {
-        Caller::Member(member) => sender(ctx, member, method, headers).await,
+    match holder(state, &certificate.fingerprint, address, age_max).await? {
+        Caller::Member(member) => sender(state, member, age_max, headers).await,
         caller => Ok(caller),
     }
 }
 
-/// Returns the holder of a certificate.
+/// Returns the holder of a certificate. If the local trust list is older than `age_max`, a client is confirmed first.
 async fn holder(
-    ctx: &Context,
+    state: &Authenticator,
     fingerprint: &str,
     address: SocketAddr,
-    method: &Method,
+    age_max: Duration,
 ) -> Result<Caller> {
+    let ctx = &state.ctx;
     let mut known = ctx.db.read_local(|tx| known(tx, fingerprint)).await?;
     if known.is_none() {
-        known = find_unknown(ctx, fingerprint, address).await?;
+        known = find_unknown(state, fingerprint, address).await?;
     } else if matches!(known, Some(Known::Listed(Certificate { kind: Kind::Client, .. })))
-        && trust_list_age(ctx) > trust_list_age_max(method)
+        && trust_list_age(ctx) > age_max
     {
         // The certificate may have been revoked since this member lost contact with the others.
         known = ctx.db.read(|tx| self::known(tx, fingerprint)).await?;
@@ -296,20 +124,20 @@ async fn holder(
 /// Looks up a certificate that the local replica does not contain. Another member may have just added it to the trust
 /// list, so this is a confirmed read.
 async fn find_unknown(
-    ctx: &Context,
+    state: &Authenticator,
     fingerprint: &str,
     address: SocketAddr,
 ) -> Result<Option<Known>> {
-    if ctx.unknown_certificates.is_unknown(fingerprint) {
+    if state.unknown.is_unknown(fingerprint) {
         return Ok(None);
     }
-    ctx.unknown_certificates.delay(address.ip()).await?;
-    let known = match ctx.db.read(|tx| known(tx, fingerprint)).await {
+    state.unknown.delay(address.ip()).await?;
+    let known = match state.ctx.db.read(|tx| known(tx, fingerprint)).await {
         Err(error) if error.kind == error::Kind::Unavailable => return Ok(None),
         known => known?,
     };
     if known.is_none() {
-        ctx.unknown_certificates.insert(fingerprint);
+        state.unknown.insert(fingerprint);
     }
     Ok(known)
 }
@@ -323,9 +151,11 @@ fn trust_list_age(ctx: &Context) -> Duration {
     ctx.db.replica().current().unwrap_or(ctx.started).elapsed()
 }
 
-fn trust_list_age_max(method: &Method) -> Duration {
+fn trust_list_age_max(method: &Method, rule: Option<Rule>) -> Duration {
+    // A GET request can open a session that changes files.
+    let is_change = rule.is_some_and(|rule| rule.action == Some(Action::Change));
     match *method {
-        Method::GET | Method::OPTIONS => limits::TRUST_LIST_AGE_MAX_READS,
+        Method::GET | Method::OPTIONS if !is_change => limits::TRUST_LIST_AGE_MAX_READS,
         _ => limits::TRUST_LIST_AGE_MAX_CHANGES,
     }
 }
@@ -366,9 +196,9 @@ fn trusted(listed: Certificate, address: SocketAddr) -> Caller {
 ///
 /// Only the identity of that client is taken from the member. Its permissions are looked up here.
 async fn sender(
-    ctx: &Context,
+    state: &Authenticator,
     member: MemberCaller,
-    method: &Method,
+    age_max: Duration,
     headers: &HeaderMap,
 ) -> Result<Caller> {
     let Some(client) = forwarded_client(headers) else {
@@ -382,7 +212,7 @@ async fn sender(
     if client.username.is_empty() {
         return Ok(Caller::Untrusted { address, fingerprint: None });
     }
-    match holder(ctx, &client.username, address, method).await? {
+    match holder(state, &client.username, address, age_max).await? {
         Caller::Client(client) => Ok(Caller::Client(ClientCaller { forwarded: true, ..client })),
         other @ (Caller::Metrics { .. } | Caller::Untrusted { .. }) => Ok(other),
         _ => Err(not_authorized()),

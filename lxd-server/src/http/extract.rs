@@ -1,15 +1,17 @@
-//! Extractors for the body, path and query of a request.
+//! Extractors for the caller, body, path and query of a request.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::Uri;
 use axum::http::request::Parts;
 use http_body_util::{BodyExt, Limited};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
+use crate::access::{Caller, not_authorized};
 use crate::error::{Error, Result};
 use base::limits;
 
@@ -57,6 +59,16 @@ pub fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T> {
 pub struct Query(HashMap<String, String>);
 
 impl Query {
+    /// Returns the parameters of a URL. An invalid query has none.
+    pub fn of(url: &Uri) -> Self {
+        let pairs = axum::extract::Query::<Vec<(String, String)>>::try_from_uri(url);
+        let mut first = HashMap::new();
+        for (name, value) in pairs.map(|pairs| pairs.0).unwrap_or_default() {
+            first.entry(name).or_insert(value);
+        }
+        Self(first)
+    }
+
     /// Returns the value of a parameter, or `None` if it is missing or empty.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
@@ -99,13 +111,16 @@ impl Query {
 impl<S: Send + Sync> FromRequestParts<S> for Query {
     type Rejection = Infallible;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Infallible> {
-        let pairs = axum::extract::Query::<Vec<(String, String)>>::from_request_parts(parts, state);
-        let mut first = HashMap::new();
-        for (name, value) in pairs.await.map(|pairs| pairs.0).unwrap_or_default() {
-            first.entry(name).or_insert(value);
-        }
-        Ok(Self(first))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self::of(&parts.uri))
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Caller {
+    type Rejection = Error;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self> {
+        parts.extensions.get().cloned().ok_or_else(not_authorized)
     }
 }
 

@@ -18,7 +18,7 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::access::{Caller, ClientCaller};
+use crate::access::Caller;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use base::limits;
 
@@ -53,12 +53,9 @@ pub(crate) async fn limit(
     request: Request,
     next: Next,
 ) -> Response {
-    let share = match request.extensions().get::<Caller>() {
-        Some(
-            Caller::Client(ClientCaller { fingerprint, .. }) | Caller::Metrics { fingerprint, .. },
-        ) if request.method() == Method::GET => Some(shares.of(fingerprint)),
-        _ => None,
-    };
+    let client = request.extensions().get::<Caller>().filter(|who| who.is_listed_client());
+    let reader = client.filter(|_| request.method() == Method::GET);
+    let share = reader.and_then(Caller::fingerprint).map(|fingerprint| shares.of(fingerprint));
     let Some(share) = share else { return next.run(request).await };
     let response = shares.in_turns(&share, next.run(request)).await;
     shares.count(share, response).await.unwrap_or_else(IntoResponse::into_response)
@@ -181,6 +178,7 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
+    use crate::access::ClientCaller;
     use crate::http::respond::Sync;
 
     fn limited(router: Router, shares: Shares) -> Router {

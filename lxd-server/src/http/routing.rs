@@ -1,77 +1,190 @@
-//! Routes from paths and methods to handlers.
+//! Routes: the handler, the permission and the serving member for each path and method.
 //!
-//! Like axum's router, but each handler is boxed at once. Otherwise the compiler examines the types of all futures below
-//! a handler again for each layer that axum adds, which takes a large part of the build time.
+//! Declarations are plain data, which the middleware finds as the [`Rule`] of a request. Each handler is boxed at once.
+//! Otherwise the compiler examines the types of all futures below a handler again for each layer that axum adds, which
+//! takes a large part of the build time.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use axum::extract::Request;
+use axum::extract::{DefaultBodyLimit, Request};
 use axum::handler::Handler;
+use axum::http::Method;
 use axum::response::Response;
-use axum::routing::MethodRouter;
+use axum::routing::{MethodFilter, MethodRouter};
 use futures::future::BoxFuture;
 
+use super::owner::Owner;
+use crate::access::Action;
 use crate::context::Context;
 
-/// A router without its context.
+/// The entity to which the actions of a group of routes apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The server.
+    Server,
+    /// The project in `?project=`.
+    Project,
+    /// The project in `?project=`, which must be allowed to see the network in the path.
+    Network,
+    /// The project in `?project=`, in a path below a storage pool, which all clients see.
+    Pool,
+}
+
+/// The declarations of a route. Requests for known paths have it as an extension.
+#[derive(Clone, Copy)]
+pub(crate) struct Rule {
+    /// The action that the caller must be allowed to take, or `None` if the path has no handler for the method.
+    pub(crate) action: Option<Action>,
+    pub(crate) scope: Scope,
+    pub(crate) owner: Owner,
+    /// Whether the route is about objects that witnesses do not have.
+    pub(crate) is_hosted: bool,
+    /// Whether concurrent requests share one response.
+    pub(crate) is_shared: bool,
+}
+
+/// The rules of all routes by path.
 #[derive(Default)]
-pub struct Router(axum::Router<Context>);
+pub(crate) struct Rules(HashMap<&'static str, Vec<(Method, Rule)>>);
+
+impl Rules {
+    /// Returns the rule of a request. A method without a handler is treated like the first one of its path.
+    pub(crate) fn find(&self, path: &str, method: &Method) -> Option<Rule> {
+        let rules = self.0.get(path)?;
+        match rules.iter().find(|(declared, _)| declared == method) {
+            Some((_, rule)) => Some(*rule),
+            None => Some(Rule { action: None, is_shared: false, ..rules.first()?.1 }),
+        }
+    }
+}
+
+/// A group of routes.
+pub(crate) struct Router {
+    handlers: axum::Router<Context>,
+    rules: Rules,
+    /// The declarations that the following routes have in common.
+    common: Rule,
+}
 
 impl Router {
-    /// Creates a router without routes.
-    pub fn new() -> Self {
-        Self::default()
+    /// Creates a group whose requests are served by the member that receives them.
+    pub(crate) fn new(scope: Scope) -> Self {
+        let owner = Owner::Receiver;
+        let common = Rule { action: None, scope, owner, is_hosted: false, is_shared: false };
+        Self { handlers: axum::Router::new(), rules: Rules::default(), common }
     }
 
-    /// Adds a path.
-    pub fn route(self, path: &str, methods: Methods) -> Self {
-        Self(self.0.route(path, methods.0))
+    /// Declares that the following routes are about objects that witnesses do not have.
+    pub(crate) fn hosted(self) -> Self {
+        Self { common: Rule { is_hosted: true, ..self.common }, ..self }
     }
 
-    /// Adds all routes of another router.
-    pub fn merge(self, other: Self) -> Self {
-        Self(self.0.merge(other.0))
+    /// Declares the member that serves the following routes.
+    pub(crate) fn at(self, owner: Owner) -> Self {
+        Self { common: Rule { owner, ..self.common }, ..self }
+    }
+
+    /// Adds methods of a path. A path is added once for each permission.
+    pub(crate) fn route(mut self, path: &'static str, endpoint: Endpoint) -> Self {
+        let Endpoint { handlers, action, owner, is_shared } = endpoint;
+        let owner = owner.unwrap_or(self.common.owner);
+        let rule = Rule { action: Some(action), owner, is_shared, ..self.common };
+        let rules = handlers.methods.into_iter().map(|method| (method, rule));
+        self.rules.0.entry(path).or_default().extend(rules);
+        Self { handlers: self.handlers.route(path, handlers.router), ..self }
+    }
+
+    /// Adds the routes of another group, which keep their declarations.
+    pub(crate) fn merge(mut self, other: Self) -> Self {
+        for (path, rules) in other.rules.0 {
+            self.rules.0.entry(path).or_default().extend(rules);
+        }
+        Self { handlers: self.handlers.merge(other.handlers), ..self }
+    }
+
+    /// Returns the handlers, and the rules that the middleware has to apply to them.
+    pub(crate) fn into_parts(self) -> (axum::Router<Context>, Rules) {
+        (self.handlers, self.rules)
     }
 }
 
-impl From<Router> for axum::Router<Context> {
-    fn from(router: Router) -> Self {
-        router.0
+/// Handlers with their permission. A [`Router`] accepts no others.
+pub(crate) struct Endpoint {
+    handlers: Handlers,
+    action: Action,
+    owner: Option<Owner>,
+    is_shared: bool,
+}
+
+impl Endpoint {
+    /// Declares the member that serves the requests.
+    pub(crate) fn at(self, owner: Owner) -> Self {
+        Self { owner: Some(owner), ..self }
+    }
+
+    /// Declares a list that depends only on the caller's audience, the URL and the state of the cluster, so that
+    /// concurrent requests can share a response.
+    pub(crate) fn shared(self) -> Self {
+        Self { is_shared: true, ..self }
     }
 }
 
-/// The handlers of a path by method.
+/// Handlers of a path by method.
 #[derive(Default)]
-pub struct Methods(MethodRouter<Context>);
+pub(crate) struct Handlers {
+    methods: Vec<Method>,
+    router: MethodRouter<Context>,
+}
 
-impl Methods {
+impl Handlers {
+    /// Declares the action that callers must be allowed to take in the scope of the route.
+    pub(crate) fn needs(self, action: Action) -> Endpoint {
+        Endpoint { handlers: self, action, owner: None, is_shared: false }
+    }
+
+    /// Returns the handlers for the guest API, where the connection identifies an instance instead of a caller.
+    pub(crate) fn for_guests(self) -> MethodRouter<Context> {
+        self.router
+    }
+
     /// Accepts bodies of any size.
-    pub fn without_body_limit(self) -> Self {
-        Self(self.0.layer(axum::extract::DefaultBodyLimit::disable()))
+    pub(crate) fn without_body_limit(self) -> Self {
+        Self { router: self.router.layer(DefaultBodyLimit::disable()), ..self }
+    }
+
+    fn on(mut self, method: Method, filter: MethodFilter, handler: Boxed) -> Self {
+        self.methods.push(method);
+        Self { router: self.router.on(filter, handler), ..self }
     }
 }
 
 macro_rules! methods {
-    ($($method:ident)*) => {
-        $(
-            #[doc = concat!("Handles `", stringify!($method), "` requests of a path.")]
-            pub fn $method<T: 'static>(handler: impl Handler<T, Context>) -> Methods {
-                Methods::default().$method(handler)
-            }
-        )*
-
-        impl Methods {
+    ($($name:ident $method:ident)*) => {
+        impl Handlers {
             $(
-                #[doc = concat!("Also handles `", stringify!($method), "` requests.")]
-                pub fn $method<T: 'static>(self, handler: impl Handler<T, Context>) -> Self {
-                    Self(self.0.$method(Boxed::new(handler)))
+                #[doc = concat!("Also handles ", stringify!($method), " requests.")]
+                pub(crate) fn $name<T: 'static>(self, handler: impl Handler<T, Context>) -> Self {
+                    self.on(Method::$method, MethodFilter::$method, Boxed::new(handler))
                 }
             )*
         }
     };
 }
 
-methods! { get head post put patch delete }
+macro_rules! first_methods {
+    ($($name:ident)*) => {
+        $(
+            #[doc = concat!("Handles `", stringify!($name), "` requests of a path.")]
+            pub(crate) fn $name<T: 'static>(handler: impl Handler<T, Context>) -> Handlers {
+                Handlers::default().$name(handler)
+            }
+        )*
+    };
+}
+
+methods! { get GET head HEAD post POST put PUT patch PATCH delete DELETE }
+first_methods! { get post put delete }
 
 type Call = dyn Fn(Request, Context) -> BoxFuture<'static, Response> + Send + Sync;
 

@@ -7,50 +7,27 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use axum::body::{Body, Bytes};
-use axum::extract::{MatchedPath, Request, State};
-use axum::http::Method;
+use axum::extract::{Request, State};
 use axum::http::response::Parts;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
-use shared_api::paths;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
+use super::routing::Rule;
 use super::stale_reads::AcceptsStale;
-use crate::access::{Caller, ClientCaller};
-use crate::context::Context;
+use crate::access::{Audience, Caller};
 use crate::error::{ErrorContext, Result};
-
-/// Lists whose response depends only on the caller's projects, the URL and the state of the cluster.
-const LISTS: [&str; 7] = [
-    paths::CERTIFICATES,
-    paths::CLUSTER_GROUPS,
-    paths::CLUSTER_MEMBERS,
-    paths::NETWORKS,
-    paths::PROFILES,
-    paths::PROJECTS,
-    paths::STORAGE_POOLS,
-];
 
 /// The lists that are being requested.
 #[derive(Default)]
-pub struct SharedLists(Mutex<HashMap<Key, List>>);
+pub(crate) struct SharedLists(Mutex<HashMap<Key, List>>);
 
 /// The key of a list. Requests with the same key get the same response.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Key {
     url: String,
-    scope: Scope,
-}
-
-/// The permissions of the caller, which the response depends on.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Scope {
-    Administrator,
-    /// Another member, which requests only this member's part.
-    Notification,
-    /// A client that is restricted to these projects, which may be none.
-    Projects(Vec<String>),
+    audience: Audience,
 }
 
 #[derive(Clone)]
@@ -65,16 +42,20 @@ struct List {
 type SharedResponse = Arc<(Parts, Bytes)>;
 
 /// Middleware: shares responses between identical requests for lists.
-pub(crate) async fn share(State(ctx): State<Context>, request: Request, next: Next) -> Response {
+pub(crate) async fn share(
+    State(lists): State<Arc<SharedLists>>,
+    request: Request,
+    next: Next,
+) -> Response {
     let Some(key) = key(&request) else { return next.run(request).await };
-    let _counted = Counted::new(&ctx.shared_lists, &key);
+    let _counted = Counted::new(&lists, &key);
     let mut work = Some((request, next));
     loop {
-        let mut waiting = match ctx.shared_lists.join(&key) {
+        let mut waiting = match lists.join(&key) {
             Role::Waits(waiting) => waiting,
             Role::Reads(reading, shared) => {
                 let _turn = reading.lock().await;
-                ctx.shared_lists.begin(&key);
+                lists.begin(&key);
                 let (request, next) = work.take().expect("a request reads at most once");
                 return match read(next.run(request).await).await {
                     Ok(read) => {
@@ -94,25 +75,13 @@ pub(crate) async fn share(State(ctx): State<Context>, request: Request, next: Ne
 
 /// Returns the key of the requested list, or `None` if its response is not shared.
 fn key(request: &Request) -> Option<Key> {
-    let path = request.extensions().get::<MatchedPath>()?;
-    let is_list = request.method() == Method::GET && LISTS.contains(&path.as_str());
+    let is_list = request.extensions().get::<Rule>()?.is_shared;
     // Stale responses are marked with their age, so they cannot be shared.
     if !is_list || request.extensions().get::<AcceptsStale>().is_some() {
         return None;
     }
-    let scope = scope(request.extensions().get::<Caller>()?)?;
-    Some(Key { url: request.uri().path_and_query()?.to_string(), scope })
-}
-
-fn scope(caller: &Caller) -> Option<Scope> {
-    Some(match caller {
-        Caller::Client(ClientCaller { projects: Some(projects), .. }) => {
-            Scope::Projects(projects.clone())
-        }
-        _ if caller.is_notification() => Scope::Notification,
-        _ if caller.is_admin() => Scope::Administrator,
-        _ => return None,
-    })
+    let audience = request.extensions().get::<Caller>()?.audience()?;
+    Some(Key { url: request.uri().path_and_query()?.to_string(), audience })
 }
 
 enum Role {
@@ -187,41 +156,9 @@ mod tests {
     use axum::http::StatusCode;
 
     use super::*;
-    use crate::access::MemberCaller;
 
     fn profiles() -> Key {
-        Key { url: paths::PROFILES.to_owned(), scope: Scope::Administrator }
-    }
-
-    #[test]
-    fn callers_with_different_permissions_do_not_share_responses() {
-        let address = ([10, 0, 0, 1], 1).into();
-        let client = |projects: Option<&[&str]>| {
-            let projects = projects.map(|names| names.iter().map(ToString::to_string).collect());
-            let fingerprint = "a".to_owned();
-            Caller::Client(ClientCaller { fingerprint, address, projects, forwarded: false })
-        };
-        let member = MemberCaller {
-            name: "n2".to_owned(),
-            fingerprint: "b".to_owned(),
-            address,
-            notifies: true,
-            sender: None,
-        };
-        let callers = [
-            client(None),
-            client(Some(&[])),
-            client(Some(&["notification"])),
-            client(Some(&["a", "b"])),
-            client(Some(&["a,b"])),
-            Caller::Member(member),
-        ];
-        for (index, one) in callers.iter().enumerate() {
-            for other in &callers[..index] {
-                assert_ne!(scope(one).unwrap(), scope(other).unwrap(), "{one:?} {other:?}");
-            }
-        }
-        assert_eq!(scope(&client(None)), scope(&Caller::Socket { uid: 0 }));
+        Key { url: "/1.0/profiles".to_owned(), audience: Audience::Administrators }
     }
 
     #[tokio::test]

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use axum::extract::{FromRequestParts, Request};
+use axum::extract::Request;
 use axum::http::header::{AGE, CACHE_CONTROL, WARNING};
 use axum::http::{HeaderMap, HeaderValue, Method};
 use axum::middleware::Next;
@@ -24,17 +24,14 @@ pub(crate) struct AcceptsStale;
 ///
 /// Such a response has a `Warning: 110` header with the reason, and an `Age` header with the age of its data in seconds
 /// if it is known.
-pub(crate) async fn allow(request: Request, next: Next) -> Response {
+pub(crate) async fn allow(mut request: Request, next: Next) -> Response {
     if request.method() != Method::GET {
         return next.run(request).await;
     }
-    let (mut parts, body) = request.into_parts();
-    let Ok(query) = Query::from_request_parts(&mut parts, &()).await;
-    let age_max = match max_stale(&query, &parts.headers) {
+    let age_max = match max_stale(&Query::of(request.uri()), request.headers()) {
         Ok(age_max) => age_max,
         Err(error) => return error.into_response(),
     };
-    let mut request = Request::from_parts(parts, body);
     let Some(age_max) = age_max else { return next.run(request).await };
     request.extensions_mut().insert(AcceptsStale);
     let (mut response, stale) = staleness::allow(age_max, next.run(request)).await;
@@ -83,18 +80,17 @@ fn mark(headers: &mut HeaderMap, stale: &Stale) {
 mod tests {
     use super::*;
 
-    async fn age_max(url: &str, header: Option<&str>) -> Result<Option<Duration>, String> {
+    fn age_max(url: &str, header: Option<&str>) -> Result<Option<Duration>, String> {
         let mut request = axum::http::Request::get(url);
         if let Some(header) = header {
             request = request.header("Cache-Control", header);
         }
-        let mut parts = request.body(()).unwrap().into_parts().0;
-        let Ok(query) = Query::from_request_parts(&mut parts, &()).await;
-        max_stale(&query, &parts.headers).map_err(|error| error.message)
+        let request = request.body(()).unwrap();
+        max_stale(&Query::of(request.uri()), request.headers()).map_err(|error| error.message)
     }
 
-    #[tokio::test]
-    async fn header_and_parameter_set_the_maximum_age() {
+    #[test]
+    fn header_and_parameter_set_the_maximum_age() {
         let seconds = |seconds| Ok(Some(Duration::from_secs(seconds)));
         for (url, header, expected) in [
             ("/1.0/profiles", None, Ok(None)),
@@ -107,7 +103,7 @@ mod tests {
             ("/1.0/profiles", Some("max-age=7"), Ok(None)),
             ("/1.0/profiles", Some("max-stale=soon"), Ok(None)),
         ] {
-            assert_eq!(age_max(url, header).await, expected, "{url} {header:?}");
+            assert_eq!(age_max(url, header), expected, "{url} {header:?}");
         }
     }
 

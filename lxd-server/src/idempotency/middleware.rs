@@ -1,8 +1,10 @@
 //! The header `Idempotency-Key`. A client that does not know the outcome of its request can repeat it at any member,
 //! and receives the first outcome. See draft-ietf-httpapi-idempotency-key-header.
 
+use std::sync::Arc;
+
 use axum::body::{Body, Bytes};
-use axum::extract::{MatchedPath, Request, State};
+use axum::extract::{Extension, MatchedPath, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method, Response as Head, StatusCode, header};
 use axum::middleware::Next;
@@ -10,13 +12,13 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use sha2::{Digest, Sha256};
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity};
 use crate::app::operations;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::http::extract;
 use crate::http::respond::Accepted;
-use crate::idempotency::runs::{self, RecordedResponse, Start};
+use crate::idempotency::runs::{self, RecordedResponse, RunningRequests, Start};
 use base::limits;
 
 /// The name of the header.
@@ -49,20 +51,30 @@ const HEADERS: [HeaderName; 4] =
 ///
 /// At most 1,000 keys are stored for each caller. Further ones are rejected (429), because dropping a key would
 /// break its guarantee. Events may be sent again.
-pub(crate) async fn once(State(ctx): State<Context>, request: Request, next: Next) -> Response {
+pub(crate) async fn once(
+    State(ctx): State<Context>,
+    Extension(running): Extension<Arc<RunningRequests>>,
+    request: Request,
+    next: Next,
+) -> Response {
     let is_known = request.extensions().get::<MatchedPath>().is_some();
     let has_key = request.headers().contains_key(&IDEMPOTENCY_KEY);
     if !is_known || !has_key || !METHODS.contains(request.method()) {
         return next.run(request).await;
     }
-    run(&ctx, request, next).await.unwrap_or_else(IntoResponse::into_response)
+    run(&ctx, &running, request, next).await.unwrap_or_else(IntoResponse::into_response)
 }
 
-async fn run(ctx: &Context, request: Request, next: Next) -> Result<Response> {
+async fn run(
+    ctx: &Context,
+    running: &RunningRequests,
+    request: Request,
+    next: Next,
+) -> Result<Response> {
     let (parts, body) = request.into_parts();
     let (caller, key) = (sender(&parts)?, key(&parts.headers)?);
     let body = extract::bytes(Request::from_parts(parts.clone(), body)).await?;
-    let mut run = match runs::begin(ctx, &identify(&caller, &key, &parts, &body)).await? {
+    let mut run = match runs::begin(ctx, running, &identify(&caller, &key, &parts, &body)).await? {
         Start::Completed(recorded) => return replay(ctx, recorded, &caller).await,
         Start::Run(run) => run,
     };
@@ -89,9 +101,7 @@ async fn run(ctx: &Context, request: Request, next: Next) -> Result<Response> {
 /// Returns the caller if it is trusted and the path belongs to the public API.
 fn sender(parts: &Parts) -> Result<Caller> {
     let caller = parts.extensions.get::<Caller>().cloned();
-    let trusted = caller.filter(|caller| {
-        matches!(caller, Caller::Socket { .. } | Caller::Client(_) | Caller::Member(_))
-    });
+    let trusted = caller.filter(|caller| caller.may(Action::View, Entity::Server));
     let trusted = trusted.filter(|_| parts.uri.path().starts_with("/1.0"));
     trusted.ok_or_else(|| Error::invalid("An Idempotency-Key has no effect here"))
 }

@@ -78,13 +78,13 @@ impl Default for RunningRequests {
 /// # Errors
 /// Mismatch if the key was used for another request. Busy if too many requests are recorded for this caller.
 /// Conflict if the request is still in progress. Unavailable while the members are being upgraded.
-pub async fn begin(ctx: &Context, request: &Request) -> Result<Start> {
+pub async fn begin(ctx: &Context, running: &RunningRequests, request: &Request) -> Result<Start> {
     schema::require_step(&ctx.db, schema::REQUESTS)?;
     let deadline = Instant::now() + limits::JOIN_REQUEST_TIMEOUT;
-    let guard = ctx.running_requests.register(request, deadline).await?;
-    let mut failed = None;
+    let guard = running.register(request, deadline).await?;
+    let (own, mut failed) = (Runner { node: ctx.node.id(), run: running.run }, None);
     loop {
-        match claim(ctx, request, failed.as_ref()).await? {
+        match claim(ctx, request, &own, failed.as_ref()).await? {
             Claim::Completed(recorded) => {
                 let recorded =
                     serde_json::from_str(&recorded).context("read the recorded response")?;
@@ -130,13 +130,6 @@ impl Run {
     }
 }
 
-/// Returns whether this member is processing the request. Waits a few seconds for its completion.
-pub async fn is_running(ctx: &Context, id: &str) -> bool {
-    let end = ctx.running_requests.entries().get(id).map(|entry| entry.end.clone());
-    let Some(mut end) = end else { return false };
-    timeout(WAIT_SLICE, end.changed()).await.is_err()
-}
-
 /// Deletes expired requests until the daemon stops. Only the leader does that.
 ///
 /// Minutes are counted with the monotonic clock of the leader, and a new leader starts with a full one. A wrong wall
@@ -166,6 +159,13 @@ pub(crate) async fn count_minute(ctx: &Context) -> Result<()> {
 }
 
 impl RunningRequests {
+    /// Returns whether this member is processing a request. Waits a few seconds for its completion.
+    pub async fn contains(&self, id: &str) -> bool {
+        let end = self.entries().get(id).map(|entry| entry.end.clone());
+        let Some(mut end) = end else { return false };
+        timeout(WAIT_SLICE, end.changed()).await.is_err()
+    }
+
     /// Registers a request, after waiting for any other run of it on this member.
     async fn register(&self, request: &Request, deadline: Instant) -> Result<Guard> {
         loop {
@@ -215,8 +215,12 @@ enum Claim {
 }
 
 /// Stores a new request, or takes over one whose runner has `failed` or was an earlier run of this daemon.
-async fn claim(ctx: &Context, request: &Request, failed: Option<&Runner>) -> Result<Claim> {
-    let own = &Runner { node: ctx.node.id(), run: ctx.running_requests.run };
+async fn claim(
+    ctx: &Context,
+    request: &Request,
+    own: &Runner,
+    failed: Option<&Runner>,
+) -> Result<Claim> {
     let write = ctx.db.write_idempotent(|tx| {
         let Some(stored) = requests::get(tx, &request.id)? else {
             return insert(tx, request, own);

@@ -1,6 +1,7 @@
 //! Checks the rules of ARCHITECTURE.md and CONTRIBUTING.md on the text of the repository. Each rule is a function that
 //! returns the violations in a list of files, with a test next to it.
 
+mod access;
 mod files;
 mod floors;
 mod imports;
@@ -26,6 +27,8 @@ fn the_repository_is_tidy() {
     assert!(files.iter().any(|file| file.path == "lxd-server/src/main.rs"), "sources are found");
     let rules: &[Rule] = &[
         floors::floors,
+        access::callers,
+        access::paths,
         jargon::jargon,
         language::language,
         layers::areas,

@@ -1,14 +1,13 @@
 //! `/1.0/cluster/groups`: cluster groups.
 
-use crate::access::Caller;
+use crate::access::{Action, Caller};
 use crate::app::cluster::{self, GroupPatch};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use serde_json::Map;
@@ -16,13 +15,15 @@ use shared_api::cluster::{ClusterGroup, ClusterGroupPost, ClusterGroupPut, Clust
 use shared_api::paths;
 
 pub(super) fn routes() -> Router {
-    let one = get(show).put(put).patch(patch).post(rename).delete(delete);
-    Router::new()
-        .route(paths::CLUSTER_GROUPS, get(list).post(post))
-        .route(paths::CLUSTER_GROUP, one)
+    let change = put(replace).patch(patch).post(rename).delete(delete);
+    Router::new(Scope::Server)
+        .route(paths::CLUSTER_GROUPS, get(list).needs(Action::View).shared())
+        .route(paths::CLUSTER_GROUPS, post(create).needs(Action::Administer))
+        .route(paths::CLUSTER_GROUP, get(show).needs(Action::View))
+        .route(paths::CLUSTER_GROUP, change.needs(Action::Administer))
 }
 
-async fn list(_: Trusted, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
     let groups = cluster::groups(&ctx).await?;
     if query.recursive() {
         return Ok(Sync(groups).into_response());
@@ -31,8 +32,8 @@ async fn list(_: Trusted, State(ctx): State<Context>, query: Query) -> Result<Re
     Ok(Sync(urls).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     Body(request): Body<ClusterGroupsPost>,
 ) -> Result<Created> {
@@ -43,7 +44,6 @@ async fn post(
 }
 
 async fn show(
-    _: Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Tagged<ClusterGroup>> {
@@ -52,8 +52,8 @@ async fn show(
     Ok(Tagged(group, tag))
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
@@ -65,7 +65,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
@@ -77,7 +77,7 @@ async fn patch(
 }
 
 async fn rename(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     Body(request): Body<ClusterGroupPost>,
@@ -90,7 +90,7 @@ async fn rename(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {

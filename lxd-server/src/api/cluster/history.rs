@@ -1,27 +1,27 @@
 //! `/1.0/cluster/history`: the latest changes, selected by `?search=` and `?limit=`.
 
+use crate::access::Action;
 use crate::app::cluster::history::{self, Selection};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::{Admin, Member};
 use crate::http::extract::Query;
 use crate::http::respond::Sync;
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get};
 use axum::extract::State;
 use shared_api::events::{Change, History};
 use shared_api::paths;
 
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::CLUSTER_HISTORY, get(of_cluster))
-        .route(paths::INTERNAL_CLUSTER_HISTORY, get(own))
+    Router::new(Scope::Server)
+        .route(paths::CLUSTER_HISTORY, get(of_cluster).needs(Action::Administer))
+        .route(paths::INTERNAL_CLUSTER_HISTORY, get(own).needs(Action::Coordinate))
 }
 
-async fn of_cluster(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Sync<History>> {
+async fn of_cluster(State(ctx): State<Context>, query: Query) -> Result<Sync<History>> {
     history::of_cluster(&ctx, selection(&query)?).await.map(Sync)
 }
 
-async fn own(_: Member, State(ctx): State<Context>, query: Query) -> Result<Sync<Vec<Change>>> {
+async fn own(State(ctx): State<Context>, query: Query) -> Result<Sync<Vec<Change>>> {
     history::own(&ctx, selection(&query)?).await.map(Sync)
 }
 

@@ -1,14 +1,17 @@
 //! `/1.0/cluster/members`: the members of the cluster, and join tokens for new ones.
 
+use crate::access::{Action, Caller};
 use crate::app::cluster::{self, MemberPatch};
 use crate::app::maintenance::{evacuate, plan, reboot, restore};
+use crate::app::model::member;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, delete, get, post, put};
+use crate::peers::lookup;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use shared_api::cluster::{
@@ -17,14 +20,21 @@ use shared_api::cluster::{
 use shared_api::paths;
 
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::CLUSTER_MEMBERS, get(list).post(post))
-        .route(paths::CLUSTER_MEMBER, get(show).put(put).patch(patch).post(rename).delete(remove))
-        .route(paths::CLUSTER_MEMBER_EVACUATION, get(plan_evacuation))
-        .route(paths::CLUSTER_MEMBER_STATE, get(state).post(change_state))
+    let remove = delete(remove).needs(Action::Administer).at(Owner::ChosenBy(choose_remover));
+    Router::new(Scope::Server)
+        .route(paths::CLUSTER_MEMBERS, get(list).needs(Action::View).shared())
+        .route(paths::CLUSTER_MEMBERS, post(create).needs(Action::Administer))
+        .route(paths::CLUSTER_MEMBER, get(show).needs(Action::View))
+        .route(paths::CLUSTER_MEMBER, put(replace).patch(patch).needs(Action::Administer))
+        .route(paths::CLUSTER_MEMBER, remove)
+        .at(Owner::Member)
+        .route(paths::CLUSTER_MEMBER, post(rename).needs(Action::Administer))
+        .route(paths::CLUSTER_MEMBER_EVACUATION, get(plan_evacuation).needs(Action::Administer))
+        .route(paths::CLUSTER_MEMBER_STATE, get(state).needs(Action::View))
+        .route(paths::CLUSTER_MEMBER_STATE, post(change_state).needs(Action::Administer))
 }
 
-async fn list(_: Trusted, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
     let members = cluster::members(&ctx).await?;
     if query.recursive() {
         return Ok(Sync(members).into_response());
@@ -34,8 +44,8 @@ async fn list(_: Trusted, State(ctx): State<Context>, query: Query) -> Result<Re
     Ok(Sync(urls).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     Body(request): Body<MembersPost>,
 ) -> Result<Accepted> {
@@ -45,18 +55,14 @@ async fn post(
     Ok(Accepted(token))
 }
 
-async fn show(
-    _: Trusted,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-) -> Result<Tagged<Member>> {
+async fn show(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Tagged<Member>> {
     let member = cluster::member(&ctx, &name).await?;
     let tag = tag(&member);
     Ok(Tagged(member, tag))
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
@@ -69,7 +75,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
@@ -87,8 +93,17 @@ fn tag(member: &Member) -> ETag {
     ETag::of(&MemberPut { roles, failure_domain, description, config, groups })
 }
 
+/// Chooses the member on which [`remove`] runs, which must be one that remains.
+fn choose_remover(request: &mut Arrival) -> Choice<'_> {
+    Box::pin(async move {
+        let (name, ctx) = (request.name().await?, &request.ctx);
+        let is_own = member::is_clustered(ctx) && member::own(ctx).await?.name == name;
+        if is_own { lookup::any(ctx).await } else { Ok(None) }
+    })
+}
+
 async fn remove(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -99,7 +114,7 @@ async fn remove(
 
 /// Renames this member, to which the request was forwarded.
 async fn rename(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     Body(request): Body<MemberPost>,
@@ -112,17 +127,12 @@ async fn rename(
 }
 
 /// Returns the state of this member, to which the request was forwarded.
-async fn state(
-    _: Trusted,
-    State(ctx): State<Context>,
-    Path(_): Path<String>,
-) -> Result<Sync<MemberState>> {
+async fn state(State(ctx): State<Context>, Path(_): Path<String>) -> Result<Sync<MemberState>> {
     cluster::state(&ctx).await.map(Sync)
 }
 
 /// Returns the actions that an evacuation of this member, to which the request was forwarded, would take.
 async fn plan_evacuation(
-    _: Admin,
     State(ctx): State<Context>,
     Path(_): Path<String>,
     query: Query,
@@ -133,7 +143,7 @@ async fn plan_evacuation(
 
 /// Evacuates, reboots or restores this member, to which the request was forwarded.
 async fn change_state(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     Body(request): Body<MemberStatePost>,

@@ -4,15 +4,16 @@ mod groups;
 mod history;
 mod members;
 
+use crate::access::{Action, Caller};
 use crate::api::instances::send_file;
 use crate::app::cluster;
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::etag::ETag;
 use crate::http::extract::Body;
+use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync, Tagged};
-use crate::http::routing::{self, Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 use axum::extract::State;
 use axum::response::Response;
 use shared_api::cluster::{Cluster, ClusterCertificatePut, ClusterPut, MemberRoles, VoidTokens};
@@ -21,53 +22,51 @@ use shared_api::upgrades::Upgrade;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::CLUSTER, get(show).put(put))
-        .route(paths::CLUSTER_BACKUP, get(back_up))
-        .route(paths::CLUSTER_CERTIFICATE, routing::put(put_certificate))
-        .route(paths::CLUSTER_KEYS, routing::post(rotate_keys))
-        .route(paths::CLUSTER_UPGRADE, get(upgrade))
-        .route(paths::CLUSTER_ROLES, get(roles))
+    Router::new(Scope::Server)
+        .route(paths::CLUSTER, get(show).needs(Action::Inspect))
+        .route(paths::CLUSTER, put(replace).needs(Action::Administer))
+        .route(paths::CLUSTER_BACKUP, get(back_up).needs(Action::Administer))
+        .route(paths::CLUSTER_CERTIFICATE, put(put_certificate).needs(Action::Administer))
+        .route(paths::CLUSTER_KEYS, post(rotate_keys).needs(Action::Administer))
+        .route(paths::CLUSTER_UPGRADE, get(upgrade).needs(Action::Administer))
+        // Only the leader knows which replicas are up to date.
+        .route(paths::CLUSTER_ROLES, get(roles).needs(Action::View).at(Owner::Leader))
         .merge(groups::routes())
         .merge(history::routes())
         .merge(members::routes())
 }
 
-async fn show(_: Trusted, State(ctx): State<Context>) -> Result<Tagged<Cluster>> {
+async fn show(State(ctx): State<Context>) -> Result<Tagged<Cluster>> {
     let cluster = cluster::overview(&ctx).await?;
     let tag = ETag::of(&cluster);
     Ok(Tagged(cluster, tag))
 }
 
-async fn put(
-    _: Admin,
-    State(ctx): State<Context>,
-    Body(request): Body<ClusterPut>,
-) -> Result<Accepted> {
+async fn replace(State(ctx): State<Context>, Body(request): Body<ClusterPut>) -> Result<Accepted> {
     cluster::enable(&ctx, request).await.map(Accepted)
 }
 
 async fn put_certificate(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Body(request): Body<ClusterCertificatePut>,
 ) -> Result<Sync<VoidTokens>> {
     cluster::replace_certificate(&ctx, &request, &caller).await.map(Sync)
 }
 
-async fn rotate_keys(Admin(caller): Admin, State(ctx): State<Context>) -> Result<Sync<VoidTokens>> {
+async fn rotate_keys(caller: Caller, State(ctx): State<Context>) -> Result<Sync<VoidTokens>> {
     cluster::rotate_keys(&ctx, &caller).await.map(Sync)
 }
 
 /// Sends a backup of the cluster database. It contains private keys, so it is only for administrators.
-async fn back_up(Admin(caller): Admin, State(ctx): State<Context>) -> Result<Response> {
+async fn back_up(caller: Caller, State(ctx): State<Context>) -> Result<Response> {
     send_file(cluster::back_up(&ctx, &caller).await?.into()).await
 }
 
-async fn upgrade(_: Admin, State(ctx): State<Context>) -> Result<Sync<Upgrade>> {
+async fn upgrade(State(ctx): State<Context>) -> Result<Sync<Upgrade>> {
     cluster::upgrade_status(&ctx).await.map(Sync)
 }
 
-async fn roles(_: Trusted, State(ctx): State<Context>) -> Result<Sync<Vec<MemberRoles>>> {
+async fn roles(State(ctx): State<Context>) -> Result<Sync<Vec<MemberRoles>>> {
     cluster::explain_roles(&ctx).await.map(Sync)
 }

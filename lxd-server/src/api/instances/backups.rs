@@ -10,24 +10,28 @@ use shared_api::paths;
 use tokio::fs::File;
 use tokio_util::io::ReaderStream;
 
-use super::allowed;
+use crate::access::{Action, Caller};
 use crate::api::images::save;
 use crate::app::data::backups::Upload;
 use crate::app::instances;
 use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
-use crate::http::authentication::Trusted;
 use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post};
 use crate::peers::streams::CHUNK_BYTES;
 
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::INSTANCE_BACKUPS, get(list).post(create))
-        .route(paths::INSTANCE_BACKUP, get(show).post(rename).delete(delete))
-        .route(paths::INSTANCE_BACKUP_EXPORT, get(export))
+    Router::new(Scope::Project)
+        .hosted()
+        .at(Owner::Instance)
+        .route(paths::INSTANCE_BACKUPS, get(list).needs(Action::View))
+        .route(paths::INSTANCE_BACKUPS, post(create).needs(Action::Change))
+        .route(paths::INSTANCE_BACKUP, get(show).needs(Action::View))
+        .route(paths::INSTANCE_BACKUP, post(rename).delete(delete).needs(Action::Change))
+        .route(paths::INSTANCE_BACKUP_EXPORT, get(export).needs(Action::View))
 }
 
 /// Creates an instance from a backup, which is the body of the request.
@@ -48,12 +52,11 @@ pub(super) async fn restore(
 }
 
 async fn list(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     let all = instances::list_backups(&ctx, project, &name).await?;
     if query.recursive() {
         return Ok(Sync(all).into_response());
@@ -63,55 +66,53 @@ async fn list(
 }
 
 async fn create(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     Body(request): Body<InstanceBackupsPost>,
 ) -> Result<Accepted> {
-    let instance = (allowed(&who, &query)?, name.as_str());
+    let instance = (query.project(), name.as_str());
     instances::create_backup(&ctx, &who, instance, request).await.map(Accepted)
 }
 
 async fn show(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path((name, backup)): Path<(String, String)>,
     query: Query,
 ) -> Result<Sync<InstanceBackup>> {
-    let found = instances::get_backup(&ctx, allowed(&who, &query)?, &name, &backup).await;
+    let found = instances::get_backup(&ctx, query.project(), &name, &backup).await;
     found.map(|(backup, _)| Sync(backup))
 }
 
 async fn rename(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path((name, backup)): Path<(String, String)>,
     query: Query,
     Body(request): Body<InstanceBackupPost>,
 ) -> Result<Accepted> {
-    let instance = (allowed(&who, &query)?, name.as_str());
+    let instance = (query.project(), name.as_str());
     let names = (backup.as_str(), request.name.as_str());
     instances::rename_backup(&ctx, &who, instance, names).await.map(Accepted)
 }
 
 async fn delete(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path((name, backup)): Path<(String, String)>,
     query: Query,
 ) -> Result<Accepted> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     instances::delete_backup(&ctx, &who, project, &name, &backup).await.map(Accepted)
 }
 
 async fn export(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path((name, backup)): Path<(String, String)>,
     query: Query,
 ) -> Result<Response> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     let (_, path) = instances::get_backup(&ctx, project, &name, &backup).await?;
     send_backup(&path).await
 }

@@ -6,27 +6,30 @@ use axum::response::{IntoResponse, Response};
 use shared_api::instances::InstanceConsolePost;
 use shared_api::paths;
 
-use super::allowed;
+use crate::access::Action;
 use crate::app::instances;
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::Trusted;
 use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new().route(paths::INSTANCE_CONSOLE, get(read).post(open).delete(clear))
+    Router::new(Scope::Project)
+        .hosted()
+        .at(Owner::Instance)
+        .route(paths::INSTANCE_CONSOLE, get(read).needs(Action::View))
+        .route(paths::INSTANCE_CONSOLE, post(open).delete(clear).needs(Action::Change))
 }
 
 async fn read(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let log = instances::read_console_log(&ctx, allowed(&who, &query)?, &name).await?;
+    let log = instances::read_console_log(&ctx, query.project(), &name).await?;
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, "inline;filename="),
@@ -35,22 +38,20 @@ async fn read(
 }
 
 async fn open(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     Body(request): Body<InstanceConsolePost>,
 ) -> Result<Accepted> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     instances::open_console(&ctx, project, &name, request).await.map(Accepted)
 }
 
 async fn clear(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    instances::clear_console_log(&ctx, allowed(&who, &query)?, &name).await?;
+    instances::clear_console_log(&ctx, query.project(), &name).await?;
     Ok(Empty)
 }

@@ -10,14 +10,14 @@ use jiff::Timestamp;
 use shared_api::paths;
 use tokio_util::io::StreamReader;
 
-use super::allowed;
+use crate::access::{Action, Caller};
 use crate::app::instances::{self, FileInfo, FileKind, FileRequest, NewFile};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::Trusted;
 use crate::http::extract::{self, Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post};
 
 const UID: HeaderName = HeaderName::from_static("x-lxd-uid");
 const GID: HeaderName = HeaderName::from_static("x-lxd-gid");
@@ -31,19 +31,22 @@ const DIRECTORY_MODE: u32 = 0o755;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let files = get(read).head(describe).post(write).delete(delete);
-    Router::new().route(paths::INSTANCE_FILES, files).route(paths::INSTANCE_SFTP, get(sftp))
+    Router::new(Scope::Project)
+        .hosted()
+        .at(Owner::Instance)
+        .route(paths::INSTANCE_FILES, get(read).head(describe).needs(Action::View))
+        .route(paths::INSTANCE_FILES, post(write).delete(delete).needs(Action::Change))
+        .route(paths::INSTANCE_SFTP, get(sftp).needs(Action::Change))
 }
 
 /// Continues the connection as an SFTP session.
 async fn sftp(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     mut request: Request,
 ) -> Result<Response> {
-    let session = instances::open_sftp(&ctx, allowed(&who, &query)?, &name).await?;
+    let session = instances::open_sftp(&ctx, query.project(), &name).await?;
     if request.headers().get(header::UPGRADE).is_none_or(|protocol| protocol != "sftp") {
         return Err(Error::invalid("Missing or invalid upgrade header"));
     }
@@ -59,23 +62,22 @@ async fn sftp(
 }
 
 async fn describe(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let (project, path) = (allowed(&who, &query)?, path(&query)?);
+    let (project, path) = (query.project(), path(&query)?);
     let info = instances::describe_file(&ctx, project, &name, path).await?;
     Ok((headers(&info), ()).into_response())
 }
 
 async fn read(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let (project, path) = (allowed(&who, &query)?, path(&query)?);
+    let (project, path) = (query.project(), path(&query)?);
     let (info, contents) = instances::read_file(&ctx, &who, project, &name, path).await?;
     let headers = headers(&info);
     let body = match info.kind {
@@ -92,13 +94,13 @@ async fn read(
 }
 
 async fn write(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     request: Request,
 ) -> Result<Empty> {
-    let (project, path) = (allowed(&who, &query)?, path(&query)?.to_owned());
+    let (project, path) = (query.project(), path(&query)?.to_owned());
     let headers = request.headers().clone();
     let mut body = request.into_body();
     let change = match text(&headers, &TYPE) {
@@ -126,12 +128,12 @@ async fn write(
 }
 
 async fn delete(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    let (project, path) = (allowed(&who, &query)?, path(&query)?.to_owned());
+    let (project, path) = (query.project(), path(&query)?.to_owned());
     let request = FileRequest::Delete { path };
     instances::change_file(&ctx, &who, project, &name, &request, tokio::io::empty()).await?;
     Ok(Empty)

@@ -6,58 +6,62 @@ use axum::response::{IntoResponse, Response};
 use shared_api::images::ImageMetadata;
 use shared_api::paths;
 
-use super::allowed;
+use crate::access::{Action, Caller};
 use crate::app::instances::{self, MetadataPatch};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::Trusted;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{self, Body, Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let templates = get(read_template).post(write_template).delete(delete_template);
-    Router::new()
-        .route(paths::INSTANCE_METADATA, get(show).put(put).patch(patch))
-        .route(paths::INSTANCE_METADATA_TEMPLATES, templates)
+    let change_template = post(write_template).delete(delete_template);
+    Router::new(Scope::Project)
+        .hosted()
+        .at(Owner::Instance)
+        .route(paths::INSTANCE_METADATA, get(show).needs(Action::View))
+        .route(paths::INSTANCE_METADATA, put(replace).patch(patch).needs(Action::Change))
+        .route(paths::INSTANCE_METADATA_TEMPLATES, get(read_template).needs(Action::View))
+        .route(paths::INSTANCE_METADATA_TEMPLATES, change_template.needs(Action::Change))
 }
 
 async fn show(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Tagged<ImageMetadata>> {
-    let found = instances::get_metadata(&ctx, &who, allowed(&who, &query)?, &name).await?;
+    let found = instances::get_metadata(&ctx, &who, query.project(), &name).await?;
     let tag = ETag::of(&found);
     Ok(Tagged(found, tag))
 }
 
-async fn put(
-    Trusted(who): Trusted,
+async fn replace(
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
     Body(new): Body<ImageMetadata>,
 ) -> Result<Empty> {
-    let instance = (allowed(&who, &query)?, name.as_str());
+    let instance = (query.project(), name.as_str());
     let unchanged = |present: &ImageMetadata| condition.check(&ETag::of(present));
     instances::replace_metadata(&ctx, &who, instance, unchanged, new).await?;
     Ok(Empty)
 }
 
 async fn patch(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
     Body(patch): Body<MetadataPatch>,
 ) -> Result<Empty> {
-    let instance = (allowed(&who, &query)?, name.as_str());
+    let instance = (query.project(), name.as_str());
     let unchanged = |present: &ImageMetadata| condition.check(&ETag::of(present));
     instances::patch_metadata(&ctx, &who, instance, unchanged, patch).await?;
     Ok(Empty)
@@ -65,12 +69,12 @@ async fn patch(
 
 /// Without a path, the answer is the list of templates.
 async fn read_template(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     let Some(template) = query.get("path") else {
         let all = instances::list_templates(&ctx, &who, project, &name).await?;
         return Ok(Sync(all).into_response());
@@ -80,25 +84,25 @@ async fn read_template(
 }
 
 async fn write_template(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     request: Request,
 ) -> Result<Empty> {
-    let instance = (allowed(&who, &query)?, name.as_str());
+    let instance = (query.project(), name.as_str());
     let text = extract::bytes(request).await?;
     instances::write_template(&ctx, &who, instance, path(&query)?, &text).await?;
     Ok(Empty)
 }
 
 async fn delete_template(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    let instance = (allowed(&who, &query)?, name.as_str());
+    let instance = (query.project(), name.as_str());
     instances::delete_template(&ctx, &who, instance, path(&query)?).await?;
     Ok(Empty)
 }

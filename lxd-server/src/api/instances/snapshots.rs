@@ -8,31 +8,34 @@ use shared_api::instances::{
 };
 use shared_api::paths;
 
-use super::allowed;
+use crate::access::{Action, Caller};
 use crate::app::instances;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::Trusted;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(update).patch(update).post(rename).delete(delete);
-    Router::new()
-        .route(paths::INSTANCE_SNAPSHOTS, get(list).post(create))
-        .route(paths::INSTANCE_SNAPSHOT, one)
+    let change = put(update).patch(update).post(rename).delete(delete);
+    Router::new(Scope::Project)
+        .hosted()
+        .at(Owner::Instance)
+        .route(paths::INSTANCE_SNAPSHOTS, get(list).needs(Action::View))
+        .route(paths::INSTANCE_SNAPSHOTS, post(create).needs(Action::Change))
+        .route(paths::INSTANCE_SNAPSHOT, get(show).needs(Action::View))
+        .route(paths::INSTANCE_SNAPSHOT, change.needs(Action::Change))
 }
 
 async fn list(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     let found = instances::list_snapshots(&ctx, project, &name).await?;
     if query.recursive() {
         return Ok(Sync(found).into_response());
@@ -42,30 +45,29 @@ async fn list(
 }
 
 async fn create(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     Body(request): Body<InstanceSnapshotsPost>,
 ) -> Result<Accepted> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     instances::create_snapshot(&ctx, &who, project, &name, request).await.map(Accepted)
 }
 
 async fn show(
-    Trusted(who): Trusted,
     State(ctx): State<Context>,
     Path((name, snapshot)): Path<(String, String)>,
     query: Query,
 ) -> Result<Tagged<InstanceSnapshot>> {
-    let found = instances::get_snapshot(&ctx, allowed(&who, &query)?, &name, &snapshot).await?;
+    let found = instances::get_snapshot(&ctx, query.project(), &name, &snapshot).await?;
     let tag = tag(&found);
     Ok(Tagged(found, tag))
 }
 
 /// Changes the expiry. PATCH keeps it if it is missing.
 async fn update(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path((name, snapshot)): Path<(String, String)>,
     query: Query,
@@ -73,7 +75,7 @@ async fn update(
     method: Method,
     Body(request): Body<InstanceSnapshotPut>,
 ) -> Result<Accepted> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     condition.check(&tag(&instances::get_snapshot(&ctx, project, &name, &snapshot).await?))?;
     let expires = request.expires_at.or((method == Method::PUT).then_some(NEVER));
     let changed = instances::set_snapshot_expiry(&ctx, &who, project, &name, &snapshot, expires);
@@ -81,7 +83,7 @@ async fn update(
 }
 
 async fn rename(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path((name, snapshot)): Path<(String, String)>,
     query: Query,
@@ -90,17 +92,17 @@ async fn rename(
     if request.migration {
         return Err(Error::invalid("Moving snapshots is not supported by this server yet"));
     }
-    let (project, names) = (allowed(&who, &query)?, (&*snapshot, &*request.name));
+    let (project, names) = (query.project(), (&*snapshot, &*request.name));
     instances::rename_snapshot(&ctx, &who, project, &name, names).await.map(Accepted)
 }
 
 async fn delete(
-    Trusted(who): Trusted,
+    who: Caller,
     State(ctx): State<Context>,
     Path((name, snapshot)): Path<(String, String)>,
     query: Query,
 ) -> Result<Accepted> {
-    let project = allowed(&who, &query)?;
+    let project = query.project();
     instances::delete_snapshot(&ctx, &who, project, &name, &snapshot).await.map(Accepted)
 }
 

@@ -7,11 +7,10 @@ use axum::extract::State;
 use futures::{StreamExt, stream};
 
 use crate::context::Context;
-use crate::http::authentication::Member;
 use crate::http::json;
 
 /// Streams the future events of this member, one JSON document per line.
-pub(super) async fn get(_: Member, State(ctx): State<Context>) -> Body {
+pub(super) async fn get(State(ctx): State<Context>) -> Body {
     let events = stream::unfold(ctx.events.subscribe_member(), async |mut events| {
         let event = events.next().await?;
         Some((Ok::<_, Infallible>(json::line(&*event)), events))

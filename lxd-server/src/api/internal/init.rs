@@ -7,13 +7,11 @@ use crate::app::cluster::server_config;
 use crate::app::cluster::{self, ClusterPreview};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::Local;
 use crate::http::extract::Body;
 use crate::http::respond::Sync;
 
 /// Returns whether a text is the trust password, of which only a hash is stored.
 pub(super) async fn is_password(
-    _: Local,
     State(ctx): State<Context>,
     Body(password): Body<String>,
 ) -> Result<Sync<bool>> {
@@ -22,7 +20,6 @@ pub(super) async fn is_password(
 
 /// Returns the address, the certificate and the member-specific keys of the cluster to join.
 pub(super) async fn inspect_cluster(
-    _: Local,
     State(ctx): State<Context>,
     Body(request): Body<ClusterPut>,
 ) -> Result<Sync<ClusterPreview>> {

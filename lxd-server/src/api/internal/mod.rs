@@ -12,22 +12,24 @@ mod streams;
 #[cfg(debug_assertions)]
 mod testing;
 
+use crate::access::Action;
+use crate::http::routing::{Router, Scope, get, post, put};
 use shared_api::paths;
-
-use crate::http::routing::{Router, get, post, put};
 
 /// Returns the routes below `/internal`.
 pub(super) fn routes() -> Router {
-    let routes = Router::new()
-        .route(paths::INTERNAL_EVENTS, get(events::get))
-        .route(paths::INTERNAL_INIT_PASSWORD, post(init::is_password))
-        .route(paths::INTERNAL_INIT_SURVEY, post(init::inspect_cluster))
-        .route(paths::INTERNAL_READY, get(ready::get))
-        .route(paths::INTERNAL_RECOVER, get(recover::get).post(recover::post))
-        .route(paths::INTERNAL_REQUEST, get(requests::get))
-        .route(paths::INTERNAL_SHUTDOWN, put(shutdown::put))
-        .route(paths::INTERNAL_SQL, get(sql::get).post(sql::post))
-        .route(paths::INTERNAL_STREAM, post(streams::connect).delete(streams::close))
+    let recovery = get(recover::get).post(recover::post);
+    let stream = post(streams::connect).delete(streams::close);
+    let routes = Router::new(Scope::Server)
+        .route(paths::INTERNAL_EVENTS, get(events::get).needs(Action::Coordinate))
+        .route(paths::INTERNAL_INIT_PASSWORD, post(init::is_password).needs(Action::Control))
+        .route(paths::INTERNAL_INIT_SURVEY, post(init::inspect_cluster).needs(Action::Control))
+        .route(paths::INTERNAL_READY, get(ready::get).needs(Action::Control))
+        .route(paths::INTERNAL_RECOVER, recovery.needs(Action::Control))
+        .route(paths::INTERNAL_REQUEST, get(requests::get).needs(Action::Coordinate))
+        .route(paths::INTERNAL_SHUTDOWN, put(shutdown::put).needs(Action::Control))
+        .route(paths::INTERNAL_SQL, get(sql::get).post(sql::post).needs(Action::Control))
+        .route(paths::INTERNAL_STREAM, stream.needs(Action::Coordinate))
         .merge(cluster::routes());
     #[cfg(debug_assertions)]
     let routes = routes.merge(testing::routes());

@@ -8,7 +8,6 @@ use axum::extract::State;
 use crate::app::cluster;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::Local;
 use crate::http::extract::Query;
 use crate::http::respond::Empty;
 
@@ -17,7 +16,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Waits until the daemon is ready, for at most `?timeout=` seconds. Without a timeout the response is immediate, and a
 /// negative one waits forever.
-pub(super) async fn get(_: Local, State(ctx): State<Context>, query: Query) -> Result<Empty> {
+pub(super) async fn get(State(ctx): State<Context>, query: Query) -> Result<Empty> {
     let seconds = query.get("timeout").map_or(Ok(0), str::parse::<i64>);
     let seconds = seconds.map_err(|_| Error::invalid("Bad timeout"))?;
     ctx.db.require_supported()?;

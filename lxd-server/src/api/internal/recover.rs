@@ -6,18 +6,16 @@ use shared_api::storage::PoolsPost;
 use crate::app::instances::{self, Recovery, RecoveryReport};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::Local;
 use crate::http::extract::Body;
 use crate::http::respond::Sync;
 
 /// Returns the storage pools of this member.
-pub(super) async fn get(_: Local, State(ctx): State<Context>) -> Result<Sync<Vec<PoolsPost>>> {
+pub(super) async fn get(State(ctx): State<Context>) -> Result<Sync<Vec<PoolsPost>>> {
     instances::known_pools(&ctx).await.map(Sync)
 }
 
 /// Scans the storage pools, and adopts their unknown volumes if that is requested.
 pub(super) async fn post(
-    _: Local,
     State(ctx): State<Context>,
     Body(request): Body<Recovery>,
 ) -> Result<Sync<RecoveryReport>> {

@@ -3,12 +3,11 @@
 use axum::extract::State;
 
 use crate::context::Context;
-use crate::http::authentication::Local;
 use crate::http::extract::Query;
 use crate::http::respond::Empty;
 
 /// Stops the daemon after the response: immediately with `?force=true`, otherwise once no operation is running.
-pub(super) async fn put(_: Local, State(ctx): State<Context>, query: Query) -> Empty {
+pub(super) async fn put(State(ctx): State<Context>, query: Query) -> Empty {
     let force = query.is_set("force");
     tokio::spawn(async move {
         if !force {

@@ -7,16 +7,11 @@ use crate::app::cluster;
 use crate::context::Context;
 use crate::db::sql::{self as db, Part};
 use crate::error::{Error, Result};
-use crate::http::authentication::Local;
 use crate::http::extract::{Body, Query};
 use crate::http::respond::Sync;
 
 /// Returns a dump of a database, or only its schema with `?schema=1`.
-pub(super) async fn get(
-    _: Local,
-    State(ctx): State<Context>,
-    query: Query,
-) -> Result<Sync<sql::Dump>> {
+pub(super) async fn get(State(ctx): State<Context>, query: Query) -> Result<Sync<sql::Dump>> {
     let part = if query.is_set("schema") { Part::Schema } else { Part::All };
     let text = match query.get("database") {
         Some("local") => db::dump_local(&ctx.local, part).await?,
@@ -28,7 +23,6 @@ pub(super) async fn get(
 
 /// Runs statements in one transaction.
 pub(super) async fn post(
-    _: Local,
     State(ctx): State<Context>,
     Body(request): Body<sql::Query>,
 ) -> Result<Sync<sql::Batch>> {

@@ -7,7 +7,6 @@ use tokio_util::io::ReaderStream;
 
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::Member;
 use crate::http::extract::{Body, Path};
 use crate::http::respond::Empty;
 use crate::peers::streams::Streams;
@@ -15,7 +14,6 @@ use crate::peers::streams::{CHUNK_BYTES, Position};
 
 /// Sends the bytes that the other member does not have yet.
 pub(super) async fn connect(
-    _: Member,
     State(ctx): State<Context>,
     Path(id): Path<TemporaryId>,
     Body(position): Body<Position>,
@@ -24,11 +22,7 @@ pub(super) async fn connect(
     Ok(HttpBody::from_stream(ReaderStream::with_capacity(data, CHUNK_BYTES)))
 }
 
-pub(super) async fn close(
-    _: Member,
-    State(ctx): State<Context>,
-    Path(id): Path<TemporaryId>,
-) -> Empty {
+pub(super) async fn close(State(ctx): State<Context>, Path(id): Path<TemporaryId>) -> Empty {
     ctx.state::<Streams>().close(id);
     Empty
 }

@@ -10,54 +10,56 @@ use axum::response::Response;
 use jiff::{Timestamp, ToSpan};
 use serde_json::{Value, json};
 
+use crate::access::{Action, Caller, Entity};
 use crate::app::{images, instances};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::extract::Query;
+use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync};
-use crate::http::routing::{Router, get, post};
+use crate::http::routing::{Router, Scope, get, post};
 use crate::operations::{NewOperation, Progress};
 
 /// The number of requests that are waiting at this member.
 static WAITING: AtomicUsize = AtomicUsize::new(0);
 
-/// Returns the routes of this module. `?target=` selects the member that serves a request.
+/// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route("/internal/test/caller", get(caller))
-        .route("/internal/test/echo", post(echo))
-        .route("/internal/test/images", post(maintain_images))
-        .route("/internal/test/minute", post(minute))
-        .route("/internal/test/operation", post(operation))
-        .route("/internal/test/wait", get(wait).post(wait))
-        .route("/internal/test/websocket", get(websocket))
+    Router::new(Scope::Server)
+        .at(Owner::Target)
+        .route("/internal/test/caller", get(caller).needs(Action::View))
+        .route("/internal/test/echo", post(echo).needs(Action::View))
+        .route("/internal/test/images", post(maintain_images).needs(Action::Administer))
+        .route("/internal/test/minute", post(minute).needs(Action::Administer))
+        .route("/internal/test/operation", post(operation).needs(Action::Administer))
+        .route("/internal/test/wait", get(wait).post(wait).needs(Action::View))
+        .route("/internal/test/websocket", get(websocket).needs(Action::View))
 }
 
 /// Returns the caller as identified by this member.
-async fn caller(Trusted(caller): Trusted, State(ctx): State<Context>, query: Query) -> Sync<Value> {
+async fn caller(caller: Caller, State(ctx): State<Context>, query: Query) -> Sync<Value> {
     Sync(json!({
         "location": ctx.events.location(),
         "requestor": caller.requestor(),
         "is_admin": caller.is_admin(),
-        "may_use_project": caller.may_use(query.project()),
+        "may_use_project": caller.may(Action::View, Entity::Project(query.project())),
         "waiting": WAITING.load(Ordering::Relaxed),
     }))
 }
 
 /// Streams the request body back.
-async fn echo(_: Trusted, body: Body) -> Body {
+async fn echo(body: Body) -> Body {
     body
 }
 
 /// Updates images, and deletes those that have not been used for too long at `?time=`.
-async fn maintain_images(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Empty> {
+async fn maintain_images(State(ctx): State<Context>, query: Query) -> Result<Empty> {
     let time: Timestamp = query.get("time").unwrap_or_default().parse().map_err(Error::invalid)?;
     images::maintain_once(&ctx, time, 0).await.map(|()| Empty)
 }
 
 /// Takes the snapshots that are due in the minute of `?time=`, and deletes those that have expired then.
-async fn minute(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Empty> {
+async fn minute(State(ctx): State<Context>, query: Query) -> Result<Empty> {
     let time: Timestamp = query.get("time").unwrap_or_default().parse().map_err(Error::invalid)?;
     let last = time.checked_sub(1.minute()).map_err(Error::invalid)?;
     instances::follow_schedule(&ctx, last, time).await;
@@ -65,7 +67,7 @@ async fn minute(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Em
 }
 
 /// Starts an operation in `?project=` that runs until it is cancelled.
-async fn operation(_: Admin, State(ctx): State<Context>, query: Query) -> Result<Accepted> {
+async fn operation(State(ctx): State<Context>, query: Query) -> Result<Accepted> {
     let task = NewOperation {
         description: "Waiting".to_owned(),
         project: Some(query.project().to_owned()),
@@ -81,7 +83,7 @@ async fn operation(_: Admin, State(ctx): State<Context>, query: Query) -> Result
 
 /// Waits until the request is dropped. That never happens for POST requests, because changes are completed without
 /// their client.
-async fn wait(_: Trusted) -> Empty {
+async fn wait() -> Empty {
     struct Waiting;
     impl Drop for Waiting {
         fn drop(&mut self) {
@@ -94,7 +96,7 @@ async fn wait(_: Trusted) -> Empty {
 }
 
 /// Sends each message of a WebSocket back.
-async fn websocket(_: Trusted, upgrade: WebSocketUpgrade) -> Response {
+async fn websocket(upgrade: WebSocketUpgrade) -> Response {
     upgrade.on_upgrade(async |mut socket| {
         while let Some(Ok(message)) = socket.recv().await {
             // The next call of recv replies to a close message.

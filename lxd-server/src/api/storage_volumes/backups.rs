@@ -8,6 +8,7 @@ use shared_api::paths;
 use shared_api::volumes::VolumePartPost;
 
 use super::Target;
+use crate::access::Action;
 use crate::api::images::save;
 use crate::api::instances::send_backup;
 use crate::app::data::backups::Upload;
@@ -15,14 +16,19 @@ use crate::app::volumes::{self, Subject};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::extract::{Body, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post};
 
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::STORAGE_VOLUME_BACKUPS, get(list).post(create))
-        .route(paths::STORAGE_VOLUME_BACKUP, get(show).post(rename).delete(delete))
-        .route(paths::STORAGE_VOLUME_BACKUP_EXPORT, get(export))
+    Router::new(Scope::Pool)
+        .hosted()
+        .at(Owner::Volume)
+        .route(paths::STORAGE_VOLUME_BACKUPS, get(list).needs(Action::View))
+        .route(paths::STORAGE_VOLUME_BACKUPS, post(create).needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_BACKUP, get(show).needs(Action::View))
+        .route(paths::STORAGE_VOLUME_BACKUP, post(rename).delete(delete).needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_BACKUP_EXPORT, get(export).needs(Action::View))
 }
 
 /// Creates a volume from a backup, which is the body of the request.

@@ -8,13 +8,15 @@ use shared_api::paths;
 use shared_api::volumes::{VolumePartPost, VolumeSnapshot, VolumeSnapshotPut, VolumeSnapshotsPost};
 
 use super::Target;
+use crate::access::Action;
 use crate::app::volumes;
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Query};
+use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// A change of a snapshot. PATCH keeps missing fields.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -25,10 +27,14 @@ struct Change {
 }
 
 pub(super) fn routes() -> Router {
-    let one = get(show).put(update).patch(update).post(rename).delete(delete);
-    Router::new()
-        .route(paths::STORAGE_VOLUME_SNAPSHOTS, get(list).post(create))
-        .route(paths::STORAGE_VOLUME_SNAPSHOT, one)
+    let change = put(update).patch(update).post(rename).delete(delete);
+    Router::new(Scope::Pool)
+        .hosted()
+        .at(Owner::Volume)
+        .route(paths::STORAGE_VOLUME_SNAPSHOTS, get(list).needs(Action::View))
+        .route(paths::STORAGE_VOLUME_SNAPSHOTS, post(create).needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_SNAPSHOT, get(show).needs(Action::View))
+        .route(paths::STORAGE_VOLUME_SNAPSHOT, change.needs(Action::Change))
 }
 
 async fn list(target: Target, State(ctx): State<Context>, query: Query) -> Result<Response> {

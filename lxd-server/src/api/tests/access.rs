@@ -239,7 +239,7 @@ const TABLE: &[(&str, &str, &str)] = &[
     // Only for servers that were removed from the cluster.
     ("GET", "/internal/cluster/removal", "----"),
 ];
-const METHODS: [&str; 5] = ["GET", "PUT", "PATCH", "POST", "DELETE"];
+pub(super) const METHODS: [&str; 5] = ["GET", "PUT", "PATCH", "POST", "DELETE"];
 /// Paths whose requests name a project, which a restricted client must be allowed to use.
 const OF_PROJECTS: [&str; 8] = [
     "/1.0/profiles",
@@ -388,7 +388,7 @@ async fn only_members_forward_requests_for_others() {
 }
 
 /// Returns an untrusted client and a client with each kind of certificate.
-async fn callers(server: &Server) -> [(&'static str, Peer); 4] {
+pub(super) async fn callers(server: &Server) -> [(&'static str, Peer); 4] {
     let mut peers = Vec::new();
     for (name, body) in [
         ("metrics", json!({"type": "metrics"})),
@@ -419,7 +419,7 @@ async fn send(server: &Server, peer: &Peer, method: &str, url: &str) -> TestResp
     response
 }
 
-fn paths() -> impl Iterator<Item = &'static str> {
+pub(super) fn paths() -> impl Iterator<Item = &'static str> {
     // The paths after the constants are in functions.
     PATHS.split("pub const ").skip(1).filter_map(|constant| constant.split('"').nth(1))
 }

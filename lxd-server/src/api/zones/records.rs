@@ -5,25 +5,27 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::zones::{NetworkZoneRecord, NetworkZoneRecordPut, NetworkZoneRecordsPost};
 
+use crate::access::{Action, Caller};
 use crate::app::model::projects;
 use crate::app::networks::zones::records::{self, Patch};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authentication::{Admin, Trusted};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, get};
+use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    Router::new()
-        .route(paths::NETWORK_ZONE_RECORDS, get(list).post(post))
-        .route(paths::NETWORK_ZONE_RECORD, get(show).put(put).patch(patch).delete(delete))
+    let change = put(replace).patch(patch).delete(delete);
+    Router::new(Scope::Project)
+        .route(paths::NETWORK_ZONE_RECORDS, get(list).needs(Action::View))
+        .route(paths::NETWORK_ZONE_RECORDS, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_ZONE_RECORD, get(show).needs(Action::View))
+        .route(paths::NETWORK_ZONE_RECORD, change.needs(Action::Administer))
 }
 
 async fn list(
-    _: Trusted,
     State(ctx): State<Context>,
     Path(zone): Path<String>,
     query: Query,
@@ -37,8 +39,8 @@ async fn list(
     Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
-async fn post(
-    Admin(caller): Admin,
+async fn create(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(zone): Path<String>,
     query: Query,
@@ -52,7 +54,6 @@ async fn post(
 }
 
 async fn show(
-    _: Trusted,
     State(ctx): State<Context>,
     Path((zone, name)): Path<(String, String)>,
     query: Query,
@@ -63,8 +64,8 @@ async fn show(
     Ok(Tagged(record, tag))
 }
 
-async fn put(
-    Admin(caller): Admin,
+async fn replace(
+    caller: Caller,
     State(ctx): State<Context>,
     Path((zone, name)): Path<(String, String)>,
     query: Query,
@@ -80,7 +81,7 @@ async fn put(
 }
 
 async fn patch(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path((zone, name)): Path<(String, String)>,
     query: Query,
@@ -96,7 +97,7 @@ async fn patch(
 }
 
 async fn delete(
-    Admin(caller): Admin,
+    caller: Caller,
     State(ctx): State<Context>,
     Path((zone, name)): Path<(String, String)>,
     query: Query,

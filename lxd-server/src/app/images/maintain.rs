@@ -75,7 +75,7 @@ pub async fn maintain_once(ctx: &Context, now: Timestamp, hour: i64) -> Result<(
     let is_due = interval > 0 && hour % interval == 0;
     let with_cached = is_true(server::get(&settings, "images.auto_update_cached"));
     let oldest = now.checked_sub((days.saturating_mul(24)).hours()).unwrap_or(Timestamp::MIN);
-    let who = Caller::Socket { uid: 0 };
+    let who = Caller::Daemon;
     for (project, image) in all {
         if days > 0 && image.cached && is_older(&image, oldest) {
             discard(ctx, &who, &project, &image).await?;

@@ -1,5 +1,6 @@
 //! Copies of instances and snapshots, also of those of other members and in other pools.
 
+use crate::access::{Action, Entity, authorize};
 use crate::app::data::transfer::{Fetch, Purpose, parts};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::instance_lock;
@@ -48,9 +49,7 @@ impl Wanted {
             return Err(Error::invalid("Must specify a source instance"));
         }
         let project = if source.project.is_empty() { place.project } else { &source.project };
-        if !place.who.may_use(project) {
-            return Err(Error::forbidden("not authorized"));
-        }
+        authorize(place.who, Action::View, Entity::Project(project))?;
         let (name, snapshot) = match source.source.split_once('/') {
             Some((name, snapshot)) => (name, Some(snapshot.to_owned())),
             None => (source.source.as_str(), None),

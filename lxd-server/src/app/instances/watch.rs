@@ -44,7 +44,7 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
     if ctx.local.is_running(id).await? {
         let publish = |event| {
-            let (who, source) = (Caller::Socket { uid: 0 }, instance_url(&row.project, &row.name));
+            let (who, source) = (Caller::Daemon, instance_url(&row.project, &row.name));
             ctx.events.lifecycle_in(&row.project, event, source, &who, None);
         };
         publish("instance-shutdown");

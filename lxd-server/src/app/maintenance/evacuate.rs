@@ -112,7 +112,7 @@ async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress
             let target = lookup::existing(ctx, target.id).await?;
             set_origin(ctx, row).await?;
             let new = Move::to_member(ctx, row).await?;
-            let who = Caller::Socket { uid: 0 };
+            let who = Caller::Daemon;
             let moved = relocate::transfer(ctx, &who, *id, Some(&target), (new, progress)).await;
             let is_own = row.config.get(EVACUATED_FROM).is_none_or(|origin| *origin == row.member);
             if moved.is_err() && !is_active && is_own {

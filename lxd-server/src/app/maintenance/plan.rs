@@ -80,7 +80,7 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
         let mut shared = POOLS.list(tx)?;
         shared.retain(|pool| pool.kind == CEPHFS_DRIVER);
         for instance in expand::expand_all(tx, rows)? {
-            let policy = Policy::of(tx, &Caller::Socket { uid: 0 }, &instance.row.project)?;
+            let policy = Policy::of(tx, &Caller::Daemon, &instance.row.project)?;
             let suits = |member: &Candidate| {
                 let project = &instance.row.project;
                 member.id != own.id

@@ -2,12 +2,12 @@
 
 mod instances;
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, not_authorized};
 use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::config;
 use crate::db::tables::members::{self, Member, State};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::metrics::openmetrics::Text;
 use crate::metrics::process;
 use replicated_sqlite::{Metrics, Status};
@@ -17,14 +17,14 @@ use shared_api::config::server::{METRICS_AUTHENTICATION, default};
 /// Checks that the caller may read metrics: administrators and metrics certificates, or everyone if
 /// `core.metrics_authentication` is off.
 pub async fn check_reader(ctx: &Context, caller: &Caller) -> Result<()> {
-    if caller.is_admin() || matches!(caller, Caller::Metrics { .. }) {
+    if caller.may(Action::ReadMetrics, Entity::Server) {
         return Ok(());
     }
     let key = METRICS_AUTHENTICATION;
     let value = ctx.db.read_local(|tx| config::get(tx, key)).await?;
     match parse_bool(value.as_deref().unwrap_or(default(key))) {
         Some(false) => Ok(()),
-        _ => Err(Error::forbidden("not authorized")),
+        _ => Err(not_authorized()),
     }
 }
 

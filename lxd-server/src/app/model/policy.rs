@@ -2,7 +2,7 @@
 
 use super::expand;
 use super::member::STANDALONE;
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity};
 use crate::db::tables::instances::{self as instance_table, State};
 use crate::db::tables::projects::{self, Project};
 use crate::db::tables::{members, profiles, volumes};
@@ -27,12 +27,14 @@ impl Policy {
     /// Returns the policy for a request about networks. Members and joining servers see all networks.
     pub async fn for_networks(db: &Database, who: &Caller, project: &str) -> Result<Self> {
         let read = |tx: &mut Tx<'_>| Self::of(tx, who, project);
-        match who {
-            Caller::Joiner { .. } => Ok(Self(None)),
-            Caller::Member(member) if member.sender.is_none() => Ok(Self(None)),
-            // Networks can be inspected without a quorum.
-            _ if project == super::projects::DEFAULT => db.read_local(read).await,
-            _ => db.read(read).await,
+        if who.may(Action::Join, Entity::Server) {
+            return Ok(Self(None));
+        }
+        // Networks can be inspected without a quorum.
+        if project == super::projects::DEFAULT {
+            db.read_local(read).await
+        } else {
+            db.read(read).await
         }
     }
 

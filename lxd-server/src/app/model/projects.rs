@@ -1,6 +1,6 @@
 //! The project of a request, and the project that owns its objects.
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::db::tables::projects;
 use crate::db::{Database, Tx};
 use crate::error::{Error, Result};
@@ -20,11 +20,8 @@ impl Place<'_> {
     /// Returns the project that owns the profiles. A restricted client needs access to it, too.
     pub fn home(&self, tx: &mut Tx<'_>) -> Result<projects::Project> {
         let home = home(tx, self.project)?;
-        if self.who.may_use(&home.name) {
-            Ok(home)
-        } else {
-            Err(Error::forbidden("not authorized"))
-        }
+        authorize(self.who, Action::Change, Entity::Project(&home.name))?;
+        Ok(home)
     }
 }
 

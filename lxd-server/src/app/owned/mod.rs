@@ -1,13 +1,11 @@
 //! Objects that exist on a single member, their owner. Other members forward requests for such an object to it.
-//! `http/forward.rs` contains the paths and finds the owner with the functions in this module, one for each kind of
-//! object.
+//! A route declares its `Owner`, which `http/owner.rs` finds with the functions in this module.
 
 mod placement;
 
-pub use placement::{Candidate, Candidates, place_instance};
+pub use placement::{Candidate, Candidates, place_instance, place_request};
 
-use crate::access::Caller;
-use crate::app::model::policy::Policy;
+use crate::access::{Action, Caller, Entity};
 use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::db::Tx;
@@ -32,13 +30,9 @@ pub async fn operation_owner(ctx: &Context, id: Uuid) -> Result<Option<OtherMemb
 /// Returns an operation of this member, unless the caller may not see it.
 pub fn visible_operation(ctx: &Context, id: Uuid, caller: &Caller) -> Option<Operation> {
     let project = ctx.operations.project(id);
-    let is_visible = project.map_or(caller.is_admin(), |project| caller.may_use(&project));
+    let may_view = |project: String| caller.may(Action::View, Entity::Project(&project));
+    let is_visible = project.map_or(caller.is_admin(), may_view);
     ctx.operations.get(id).ok().filter(|_| is_visible)
-}
-
-/// Returns whether there is an instance with this name.
-pub async fn instance_exists(ctx: &Context, project: &str, name: &str) -> Result<bool> {
-    Ok(ctx.db.read(|tx| instances::owner(tx, project, name)).await?.is_some())
 }
 
 /// Returns the member that runs an instance, or `None` if it is this one or the instance does not exist.
@@ -50,22 +44,19 @@ pub async fn instance_owner(
     other_owner(ctx, |tx| instances::owner(tx, project, name)).await
 }
 
-/// Returns the member for a copy of an instance, or `None` if it is this one. It is the owner of the original, unless the
-/// project of the copy may not use that member.
-pub async fn place_copy(
-    ctx: &Context,
-    copy: Place<'_>,
-    project: &str,
-    name: &str,
-) -> Result<Option<OtherMember>> {
-    let owner = instance_owner(ctx, project, name).await?;
-    let node = owner.as_ref().map_or(ctx.node.id(), |owner| owner.id);
-    let checked =
-        ctx.db.read_local(|tx| Policy::of(tx, copy.who, copy.project)?.check_member(tx, node));
-    match checked.await {
-        Err(error) if error.kind == Kind::Forbidden => place_instance(ctx, copy, None).await,
-        checked => checked.map(|()| owner),
-    }
+/// Returns the project and the name of the instance in a source such as `web` or `web/snap0`. An empty `project` is that
+/// of the request.
+///
+/// Returns `None` if the caller may not see the project. This member then rejects the request, because forwarding would
+/// reveal whether the instance exists.
+pub fn source<'a>(
+    place: Place<'a>,
+    project: &'a str,
+    source: &'a str,
+) -> Option<(&'a str, &'a str)> {
+    let project = if project.is_empty() { place.project } else { project };
+    let name = source.split('/').next().unwrap_or_default();
+    place.who.may(Action::View, Entity::Project(project)).then_some((project, name))
 }
 
 pub(in crate::app) async fn other_owner(

@@ -5,8 +5,9 @@ use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::db::tables::members::{self, Member, State};
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::peers::lookup::{self, OtherMember};
+use shared_api::instances::InstancesPost;
 
 /// The members that accept instances.
 #[derive(Clone, Debug)]
@@ -77,6 +78,38 @@ impl Candidates {
             best.ok_or_else(|| Error::invalid("No suitable cluster member could be found"))?;
         best.instances += 1;
         Ok(best.clone())
+    }
+}
+
+/// Chooses the member that serves a request for a new instance. Returns `None` if it is this one.
+///
+/// The owner of an existing copy refreshes it. A new copy stays with its original, unless the request has a `target` or
+/// the project of the copy may not use that member.
+pub async fn place_request(
+    ctx: &Context,
+    place: Place<'_>,
+    target: Option<&str>,
+    request: &InstancesPost,
+) -> Result<Option<OtherMember>> {
+    let InstancesPost { name, source, .. } = request;
+    if source.refresh
+        && ctx.db.read(|tx| instances::owner(tx, place.project, name)).await?.is_some()
+    {
+        return super::instance_owner(ctx, place.project, name).await;
+    }
+    if source.kind != "copy" || target.is_some() {
+        return place_instance(ctx, place, target).await;
+    }
+    let Some((project, original)) = super::source(place, &source.project, &source.source) else {
+        return Ok(None);
+    };
+    let owner = super::instance_owner(ctx, project, original).await?;
+    let node = owner.as_ref().map_or(ctx.node.id(), |owner| owner.id);
+    let checked =
+        ctx.db.read_local(|tx| Policy::of(tx, place.who, place.project)?.check_member(tx, node));
+    match checked.await {
+        Err(error) if error.kind == Kind::Forbidden => place_instance(ctx, place, None).await,
+        checked => checked.map(|()| owner),
     }
 }
 

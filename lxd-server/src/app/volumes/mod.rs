@@ -30,7 +30,7 @@ pub use snapshots::{
 pub(in crate::app) use users::attach;
 pub use users::check_attached;
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::model::policy::Policy;
 use crate::app::model::projects;
 use crate::app::owned::other_owner;
@@ -133,9 +133,8 @@ fn kind(name: &str) -> Result<Option<Kind>> {
 
 /// Returns the project with the custom volumes of a project. A restricted client needs access to it, too.
 fn home(tx: &mut Tx<'_>, who: &Caller, project: &str) -> Result<String> {
-    let allowed = |name: &str| match who.may_use(name) {
-        true => Ok(name.to_owned()),
-        false => Err(Error::forbidden("not authorized")),
+    let allowed = |name: &str| {
+        authorize(who, Action::Change, Entity::Project(name)).map(|()| name.to_owned())
     };
     // The error must not depend on whether a foreign project exists.
     allowed(&projects::owner(tx, &allowed(project)?, VOLUMES)?.name)

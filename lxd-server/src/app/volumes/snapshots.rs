@@ -185,7 +185,7 @@ pub async fn follow_schedule(
     (last, minute): (DateTime, DateTime),
     now: Timestamp,
 ) -> Result<()> {
-    let (node, who) = (ctx.node.id(), Caller::Socket { uid: 0 });
+    let (node, who) = (ctx.node.id(), Caller::Daemon);
     let read = ctx.db.read_local(|tx| {
         let mut all = volumes::on_member(tx, node)?;
         all.retain(|volume| volume.state == State::Ready);

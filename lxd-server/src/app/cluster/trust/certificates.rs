@@ -4,7 +4,7 @@ pub use crate::db::tables::certificates::Certificate as Entry;
 
 use super::client_tokens;
 use super::credentials::Attempts;
-use crate::access::{Caller, ClientCaller};
+use crate::access::{Action, Caller, Entity, authorize, not_authorized};
 use crate::app::cluster::{self, Credential};
 use crate::context::Context;
 use crate::db::tables::certificates::{self, Certificate, Kind};
@@ -24,9 +24,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// Returns the entries that the caller may see. Restricted clients only see their own.
 pub async fn list(ctx: &Context, caller: &Caller) -> Result<Vec<Certificate>> {
     let mut all = ctx.db.read(certificates::list).await?;
-    if let Caller::Client(ClientCaller { projects: Some(_), fingerprint, .. }) = caller {
-        all.retain(|entry| entry.fingerprint == *fingerprint);
-    }
+    all.retain(|entry| caller.may(Action::View, Entity::Certificate(&entry.fingerprint)));
     Ok(all)
 }
 
@@ -39,13 +37,9 @@ pub async fn is_listed(ctx: Context, fingerprint: String) -> bool {
 /// Returns the entry whose fingerprint starts with `prefix`.
 pub async fn get(ctx: &Context, prefix: &str, caller: &Caller) -> Result<Certificate> {
     let entry = ctx.db.read(|tx| find(tx, prefix)).await?;
-    match caller {
-        Caller::Client(ClientCaller { projects: Some(_), fingerprint, .. })
-            if entry.fingerprint != *fingerprint =>
-        {
-            Err(Error::not_found("Certificate not found"))
-        }
-        _ => Ok(entry),
+    match caller.may(Action::View, Entity::Certificate(&entry.fingerprint)) {
+        true => Ok(entry),
+        false => Err(Error::not_found("Certificate not found")),
     }
 }
 
@@ -66,22 +60,18 @@ pub async fn add(
     connection_certificate: Option<&CertificateDer<'_>>,
 ) -> Result<Added> {
     if request.token {
-        if !caller.is_admin() {
-            return Err(Error::forbidden("not authorized"));
-        }
+        authorize(caller, Action::Administer, Entity::Server)?;
         return client_tokens::create(ctx, request).await.map(Added::Token);
     }
-    let is_listed = matches!(caller, Caller::Client(_) | Caller::Metrics { .. });
-    if is_listed && request.certificate.is_empty() {
+    if caller.is_listed_client() && request.certificate.is_empty() {
         return Err(Error::invalid("Client is already trusted"));
     }
-    let credential = match caller {
-        Caller::Socket { .. } | Caller::Member(_) => None,
-        Caller::Client(client) if client.projects.is_none() => None,
-        Caller::Client(_) => return Err(Error::forbidden("not authorized")),
-        Caller::Joiner { .. } | Caller::Metrics { .. } | Caller::Untrusted { .. } => {
-            Some(credential(ctx, request, caller).await?)
-        }
+    // A trusted client needs the permission. Every other caller presents a token or the password.
+    let credential = if caller.may(Action::View, Entity::Server) {
+        authorize(caller, Action::Administer, Entity::Server)?;
+        None
+    } else {
+        Some(credential(ctx, request, caller).await?)
     };
     let der = match (decode(&request.certificate)?, connection_certificate) {
         (Some(der), _) => der,
@@ -245,7 +235,6 @@ async fn credential(
     request: &CertificatesPost,
     caller: &Caller,
 ) -> Result<Presented> {
-    let not_authorized = || Error::forbidden("not authorized");
     if request.password.is_empty() {
         return Err(not_authorized());
     }

@@ -73,7 +73,7 @@ pub(super) async fn adopt(ctx: &Context, mut survey: Survey) -> Result<RecoveryR
     }
     survey.unlock();
     for (id, one) in instances {
-        let (who, source) = (Caller::Socket { uid: 0 }, instance_url(&one.project, &one.name));
+        let (who, source) = (Caller::Daemon, instance_url(&one.project, &one.name));
         ctx.events.lifecycle_in(&one.project, "instance-created", source, &who, None);
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         // The networks of a running container may have been created again.

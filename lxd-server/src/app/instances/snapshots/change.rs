@@ -114,7 +114,7 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
         ))
     });
     for (row, snapshot) in expired.await? {
-        match delete(ctx, &Caller::Socket { uid: 0 }, (&row, &snapshot), has_expired).await {
+        match delete(ctx, &Caller::Daemon, (&row, &snapshot), has_expired).await {
             // A client has renamed or deleted the snapshot in the meantime.
             Err(error) if error.kind == Kind::NotFound => {}
             deleted => deleted?,

@@ -62,7 +62,7 @@ pub(in crate::app::instances) async fn take_scheduled(ctx: &Context, found: &exp
     }
     match take(ctx, found.row.id, &InstanceSnapshotsPost::default()).await {
         Ok(taken) => {
-            let (source, who) = (snapshot_url(project, name, &taken), Caller::Socket { uid: 0 });
+            let (source, who) = (snapshot_url(project, name, &taken), Caller::Daemon);
             let event = "instance-snapshot-created";
             ctx.events.lifecycle_in(project, event, source, &who, None);
         }

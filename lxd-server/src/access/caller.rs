@@ -1,0 +1,165 @@
+//! The identity of a caller.
+
+use std::net::SocketAddr;
+
+use shared_api::events::Requestor;
+
+/// The sender of a request, as far as it has proven its identity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Caller {
+    /// This daemon in work that no request has started, such as scheduled snapshots.
+    Daemon,
+    /// A process that could open the unix socket, which makes it an administrator.
+    Socket { uid: u32 },
+    /// The holder of a certificate of the trust list.
+    Client(ClientCaller),
+    /// A member of the cluster, by its own certificate.
+    Member(MemberCaller),
+    /// A server that was admitted by a token or the trust password, and only for joining.
+    Joiner {
+        /// SHA-256 of its certificate in hex.
+        fingerprint: String,
+        /// The name that it must take, or empty if it may choose.
+        name: String,
+        address: SocketAddr,
+    },
+    /// The holder of a certificate of the trust list that may only read metrics.
+    Metrics {
+        /// SHA-256 of its certificate in hex.
+        fingerprint: String,
+        address: SocketAddr,
+    },
+    /// Any other client.
+    Untrusted {
+        address: SocketAddr,
+        /// SHA-256 of the certificate that it presented, in hex.
+        fingerprint: Option<String>,
+    },
+}
+
+/// A trusted client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientCaller {
+    /// SHA-256 of its certificate in hex.
+    pub fingerprint: String,
+    pub address: SocketAddr,
+    /// The projects that it may use, or `None` if it is an administrator.
+    pub projects: Option<Vec<String>>,
+    /// Whether another member forwarded the request.
+    pub forwarded: bool,
+}
+
+/// A member of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberCaller {
+    pub name: String,
+    /// SHA-256 of its server certificate in hex.
+    pub fingerprint: String,
+    pub address: SocketAddr,
+    /// Whether the request is only about this member's part of an object.
+    pub notifies: bool,
+    /// The client of the other member's unix socket, if the request was forwarded for one.
+    pub sender: Option<Requestor>,
+}
+
+/// A set of callers that receive the same response to a request for a list.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Audience {
+    Administrators,
+    /// Members, which see all networks, and only this member's part of an object if they notify.
+    Members {
+        notifies: bool,
+    },
+    /// One restricted client, because each sees its own entry of the trust list.
+    Client {
+        fingerprint: String,
+        projects: Vec<String>,
+    },
+}
+
+impl Caller {
+    /// Returns whether the sender has proven an identity that this server knows.
+    pub fn is_authenticated(&self) -> bool {
+        match self {
+            Self::Daemon
+            | Self::Socket { .. }
+            | Self::Client(_)
+            | Self::Member(_)
+            | Self::Joiner { .. }
+            | Self::Metrics { .. } => true,
+            Self::Untrusted { .. } => false,
+        }
+    }
+
+    /// Returns whether the sender is in the trust list and is not a member.
+    pub fn is_listed_client(&self) -> bool {
+        matches!(self, Self::Client(_) | Self::Metrics { .. })
+    }
+
+    /// Returns whether the request is only about this member's part of an object.
+    pub fn is_notification(&self) -> bool {
+        matches!(self, Self::Member(MemberCaller { notifies: true, .. }))
+    }
+
+    /// Returns whether this is a client whose request has not been forwarded yet.
+    pub fn is_direct_client(&self) -> bool {
+        matches!(self, Self::Socket { .. } | Self::Client(ClientCaller { forwarded: false, .. }))
+    }
+
+    /// Returns the callers with which the sender may share a response, if there are any.
+    pub fn audience(&self) -> Option<Audience> {
+        match self {
+            Self::Daemon
+            | Self::Socket { .. }
+            | Self::Member(MemberCaller { sender: Some(_), .. })
+            | Self::Client(ClientCaller { projects: None, .. }) => Some(Audience::Administrators),
+            Self::Member(MemberCaller { sender: None, notifies, .. }) => {
+                Some(Audience::Members { notifies: *notifies })
+            }
+            Self::Client(ClientCaller { projects: Some(projects), fingerprint, .. }) => {
+                let (fingerprint, projects) = (fingerprint.clone(), projects.clone());
+                Some(Audience::Client { fingerprint, projects })
+            }
+            Self::Joiner { .. } | Self::Metrics { .. } | Self::Untrusted { .. } => None,
+        }
+    }
+
+    /// Returns the SHA-256 of the sender's certificate in hex, if it has presented one.
+    pub fn fingerprint(&self) -> Option<&str> {
+        match self {
+            Self::Daemon | Self::Socket { .. } => None,
+            Self::Client(ClientCaller { fingerprint, .. })
+            | Self::Member(MemberCaller { fingerprint, .. })
+            | Self::Joiner { fingerprint, .. }
+            | Self::Metrics { fingerprint, .. } => Some(fingerprint),
+            Self::Untrusted { fingerprint, .. } => fingerprint.as_deref(),
+        }
+    }
+
+    /// Returns the sender's address, or `None` if it is on this host.
+    pub fn address(&self) -> Option<SocketAddr> {
+        match self {
+            Self::Daemon | Self::Socket { .. } => None,
+            Self::Client(ClientCaller { address, .. })
+            | Self::Member(MemberCaller { address, .. })
+            | Self::Joiner { address, .. }
+            | Self::Metrics { address, .. }
+            | Self::Untrusted { address, .. } => Some(*address),
+        }
+    }
+
+    /// Returns the sender as events and other members name it. For a forwarded request, that is the original client.
+    pub fn requestor(&self) -> Requestor {
+        let (username, protocol) = match self {
+            Self::Daemon | Self::Socket { .. } => ("root", "unix"),
+            Self::Member(MemberCaller { sender: Some(sender), .. }) => return sender.clone(),
+            Self::Member(member) => (&*member.name, "cluster"),
+            Self::Client(_)
+            | Self::Joiner { .. }
+            | Self::Metrics { .. }
+            | Self::Untrusted { .. } => (self.fingerprint().unwrap_or_default(), "tls"),
+        };
+        let address = self.address().map_or_else(|| "@".to_owned(), |address| address.to_string());
+        Requestor { username: username.to_owned(), protocol: protocol.to_owned(), address }
+    }
+}

@@ -1,0 +1,102 @@
+//! The rights of each kind of caller.
+
+use std::net::SocketAddr;
+
+use super::Action::*;
+use super::*;
+
+const ACTIONS: [Action; 10] = [
+    Discover,
+    Inspect,
+    View,
+    Change,
+    Administer,
+    ReadMetrics,
+    Join,
+    Coordinate,
+    ConfirmRemoval,
+    Control,
+];
+
+fn address() -> SocketAddr {
+    ([10, 0, 0, 1], 1).into()
+}
+
+fn client(fingerprint: &str, projects: Option<&[&str]>) -> Caller {
+    let projects = projects.map(|names| names.iter().map(ToString::to_string).collect());
+    let fingerprint = fingerprint.to_owned();
+    Caller::Client(ClientCaller { fingerprint, address: address(), projects, forwarded: false })
+}
+
+fn member() -> MemberCaller {
+    let (name, fingerprint) = ("n2".to_owned(), "m".to_owned());
+    MemberCaller { name, fingerprint, address: address(), notifies: false, sender: None }
+}
+
+/// Returns `+` or `-` for each of [`ACTIONS`].
+fn rights(who: &Caller, entity: Entity<'_>) -> String {
+    let sign = |action| if authorize(who, action, entity).is_ok() { '+' } else { '-' };
+    ACTIONS.into_iter().map(sign).collect()
+}
+
+#[test]
+fn each_kind_of_caller_has_only_its_rights() {
+    let (socket, address, fingerprint) = (Caller::Socket { uid: 0 }, address(), "f".to_owned());
+    let forwarding = MemberCaller { sender: Some(socket.requestor()), ..member() };
+    let joiner = Caller::Joiner { fingerprint: fingerprint.clone(), name: String::new(), address };
+    for (who, expected) in [
+        (socket, "++++++---+"),
+        (Caller::Daemon, "++++++----"),
+        (Caller::Member(member()), "++++++++--"),
+        (Caller::Member(forwarding), "++++++----"),
+        (client("a", None), "++++++----"),
+        (joiner, "++----+---"),
+        (Caller::Metrics { fingerprint: fingerprint.clone(), address }, "+----+----"),
+        (Caller::Untrusted { fingerprint: Some(fingerprint), address }, "+-------+-"),
+        (Caller::Untrusted { fingerprint: None, address }, "+---------"),
+    ] {
+        for entity in [Entity::Server, Entity::Project("web"), Entity::Certificate("a")] {
+            assert_eq!(rights(&who, entity), expected, "{who:?} {entity:?}");
+        }
+    }
+}
+
+#[test]
+fn restricted_clients_only_have_their_projects_and_their_certificate() {
+    let who = client("a", Some(&["web"]));
+    for (entity, expected) in [
+        (Entity::Server, "+++-------"),
+        (Entity::Project("web"), "++++------"),
+        (Entity::Project("default"), "----------"),
+        (Entity::Certificate("a"), "--+-------"),
+        (Entity::Certificate("b"), "----------"),
+    ] {
+        assert_eq!(rights(&who, entity), expected, "{entity:?}");
+    }
+}
+
+#[test]
+fn callers_with_different_permissions_do_not_share_responses() {
+    let callers = [
+        client("a", None),
+        client("a", Some(&[])),
+        client("a", Some(&["notification"])),
+        client("a", Some(&["a", "b"])),
+        client("a", Some(&["a,b"])),
+        // This client sees another entry of the trust list.
+        client("b", Some(&["a,b"])),
+        Caller::Member(member()),
+        Caller::Member(MemberCaller { notifies: true, ..member() }),
+    ];
+    for (index, one) in callers.iter().enumerate() {
+        for other in &callers[..index] {
+            assert_ne!(one.audience().unwrap(), other.audience().unwrap(), "{one:?} {other:?}");
+        }
+    }
+    assert_eq!(client("a", None).audience(), Caller::Socket { uid: 0 }.audience());
+}
+
+#[test]
+fn events_name_the_daemon_like_root_on_the_socket() {
+    assert_eq!(Caller::Daemon.requestor(), Caller::Socket { uid: 0 }.requestor());
+}

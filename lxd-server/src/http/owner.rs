@@ -1,0 +1,193 @@
+//! Finds the member that has to serve a request, as its route declares, and forwards the request to it.
+
+use axum::body::Body;
+use axum::extract::{FromRequestParts, Request, State};
+use axum::http::request::Parts;
+use axum::http::{Method, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use futures::future::BoxFuture;
+use serde::de::DeserializeOwned;
+use shared_api::volumes::VolumePost;
+
+use super::authentication::FORWARDED_ADDRESS;
+use super::extract::{self, Path, Query};
+use super::forward::forward;
+use super::routing::Rule;
+use crate::access::{Action, Caller, Entity};
+use crate::app::model::member;
+use crate::app::volumes::Subject;
+use crate::app::{metrics, owned, volumes};
+use crate::context::Context;
+use crate::error::{ErrorContext, Result};
+use crate::peers::lookup::{self, OtherMember};
+
+/// The member that serves a route.
+#[derive(Clone, Copy)]
+pub(crate) enum Owner {
+    /// The member that receives the request.
+    Receiver,
+    /// The member in `?target=`.
+    Target,
+    /// The member in `?target=`, also for callers that may only read metrics.
+    MetricsTarget,
+    /// The member in the path.
+    Member,
+    /// The leader.
+    Leader,
+    /// The owner of the instance in the path.
+    Instance,
+    /// The member that the request names, or else the owner of the volume in the path.
+    Volume,
+    /// The member that runs the operation in the path.
+    Operation,
+    /// The member that runs the operation in the path, also for untrusted clients, which present a secret to it.
+    OperationSocket,
+    /// The member that a function next to the handler chooses.
+    ///
+    /// The handler cannot forward the request, because this member has claimed its `Idempotency-Key` by then.
+    ChosenBy(fn(&mut Arrival) -> Choice<'_>),
+}
+
+/// The other member that has to serve a request, or `None` if it is this one.
+pub(crate) type Choice<'a> = BoxFuture<'a, Result<Option<OtherMember>>>;
+
+/// A request whose member is not chosen yet.
+pub(crate) struct Arrival {
+    pub(crate) ctx: Context,
+    pub(crate) who: Caller,
+    pub(crate) query: Query,
+    pub(crate) parts: Parts,
+    body: Body,
+}
+
+/// Middleware: forwards a request to the member that has to serve it, unless this is the one.
+pub(crate) async fn dispatch(State(ctx): State<Context>, request: Request, next: Next) -> Response {
+    let rule = request.extensions().get::<Rule>().copied();
+    let rule = rule.filter(|rule| !matches!(rule.owner, Owner::Receiver));
+    let who = rule.and_then(|_| request.extensions().get::<Caller>().cloned());
+    let (Some(rule), Some(who)) = (rule, who) else { return next.run(request).await };
+    let (parts, body) = request.into_parts();
+    let mut arrival = Arrival { ctx, who, query: Query::of(&parts.uri), parts, body };
+    let member = arrival.destination(rule).await;
+    let Arrival { ctx, who, parts, body, .. } = arrival;
+    let request = Request::from_parts(parts, body);
+    match member {
+        Ok(None) => next.run(request).await,
+        Ok(Some(member)) => forward(&ctx, &who, &member, request).await.into_response(),
+        Err(error) => error.into_response(),
+    }
+}
+
+/// Middleware: on a witness, rejects changes of objects that it does not have. Their use cases would change its host.
+pub(crate) async fn reject_on_witness(
+    State(ctx): State<Context>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let is_hosted = request.extensions().get::<Rule>().is_some_and(|rule| rule.is_hosted);
+    let is_change = is_hosted && !request.method().is_safe();
+    if is_change && let Err(error) = member::reject_witness(&ctx).await {
+        return error.into_response();
+    }
+    next.run(request).await
+}
+
+impl Arrival {
+    /// Returns the first parameter of the path.
+    pub(crate) async fn name(&mut self) -> Result<String> {
+        self.names().await?.into_iter().next().context("find the name in the path")
+    }
+
+    /// Returns the JSON document in the body without consuming it, or the default if there is no valid one.
+    pub(crate) async fn peek<T: DeserializeOwned + Default>(&mut self) -> Result<T> {
+        let kind = self.parts.headers.get(header::CONTENT_TYPE);
+        // A backup can be large.
+        if kind.is_some_and(|kind| kind == "application/octet-stream") {
+            return Ok(T::default());
+        }
+        let bytes = extract::bytes(Request::new(std::mem::take(&mut self.body))).await?;
+        self.body = Body::from(bytes.clone());
+        // The handler rejects invalid requests.
+        Ok(extract::parse(&bytes).unwrap_or_default())
+    }
+
+    /// Returns the other member that has to serve the request, if there is one.
+    async fn destination(&mut self, rule: Rule) -> Result<Option<OtherMember>> {
+        if !self.may_be_forwarded(rule.owner).await {
+            return Ok(None);
+        }
+        let ctx = &self.ctx.clone();
+        match rule.owner {
+            Owner::Receiver => Ok(None),
+            Owner::Target | Owner::MetricsTarget => match self.query.target() {
+                Some(name) if rule.is_hosted => lookup::by_target(ctx, name).await,
+                Some(name) => lookup::by_name(ctx, name).await,
+                None => Ok(None),
+            },
+            // A caller without the permission must not learn whether the member exists.
+            Owner::Member => match rule.action {
+                Some(action) if self.who.may(action, Entity::Server) => {
+                    lookup::by_name(ctx, &self.name().await?).await
+                }
+                _ => Ok(None),
+            },
+            Owner::Leader => lookup::leader(ctx).await,
+            Owner::Instance => {
+                let name = self.name().await?;
+                owned::instance_owner(ctx, self.query.project(), &name).await
+            }
+            Owner::Volume => self.volume_member().await,
+            Owner::Operation | Owner::OperationSocket => {
+                // The handler rejects invalid ids.
+                let Ok(id) = self.name().await?.parse() else { return Ok(None) };
+                owned::operation_owner(ctx, id).await
+            }
+            Owner::ChosenBy(choose) => choose(self).await,
+        }
+    }
+
+    /// Returns whether this member forwards the request for its caller. Requests of members are served here.
+    async fn may_be_forwarded(&mut self, owner: Owner) -> bool {
+        match owner {
+            Owner::OperationSocket => true,
+            Owner::MetricsTarget if !self.who.may(Action::Inspect, Entity::Server) => {
+                !self.parts.headers.contains_key(FORWARDED_ADDRESS)
+                    && metrics::check_reader(&self.ctx, &self.who).await.is_ok()
+            }
+            _ => self.who.is_direct_client(),
+        }
+    }
+
+    async fn volume_member(&mut self) -> Result<Option<OtherMember>> {
+        // The owner would reveal whether the volume exists.
+        if !self.who.may(Action::View, Entity::Project(self.query.project())) {
+            return Ok(None);
+        }
+        let names = self.names().await?;
+        let is_change = self.parts.method == Method::POST;
+        let moving = match names[..] {
+            // The target of a move is the new member.
+            [_, _, _] if is_change => self.peek::<VolumePost>().await?,
+            _ => VolumePost::default(),
+        };
+        let (ctx, who, query) = (&self.ctx, &self.who, &self.query);
+        let location = Some(moving.source.location).filter(|location| !location.is_empty());
+        match (location.as_deref().or(query.target()), &names[..]) {
+            // Clients send the location of the source, which is this on a standalone server.
+            (Some("none"), _) if !member::is_clustered(ctx) => Ok(None),
+            (Some(member), [_, _, _, ..]) => lookup::by_target(ctx, member).await,
+            (Some(member), _) if is_change => lookup::by_target(ctx, member).await,
+            (None, [pool, kind, name, ..]) => {
+                let subject = Subject { who, project: query.project(), pool, kind, name };
+                volumes::volume_owner(ctx, subject).await
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn names(&mut self) -> Result<Vec<String>> {
+        let path = Path::<Vec<(String, String)>>::from_request_parts(&mut self.parts, &()).await?;
+        Ok(path.0.into_iter().map(|(_, name)| name).collect())
+    }
+}
