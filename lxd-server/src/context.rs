@@ -10,7 +10,7 @@ use crate::operations::Operations;
 use crate::peers::Node;
 use crate::tls;
 use host::dns;
-use host::instance::{Consoles, Files};
+use host::instance::Runtime;
 use host::network::Networks;
 use std::any::Any;
 use std::ops::Deref;
@@ -50,10 +50,8 @@ pub struct Parts {
     pub networks: Networks,
     /// The DNS server for zones.
     pub dns: dns::Server,
-    /// Helpers that access the files of instances.
-    pub files: Files,
-    /// Sessions on the consoles of instances.
-    pub consoles: Consoles,
+    /// The containers of this host.
+    pub runtime: Arc<dyn Runtime>,
     /// Objects of this host that are not as they should be.
     pub problems: Problems,
     /// Statistics of API requests.

@@ -31,7 +31,7 @@ use crate::tls;
 #[cfg(debug_assertions)]
 use base::failpoint;
 use base::limits;
-use host::instance::{Consoles, Files, GUEST_API};
+use host::instance::{GUEST_API, Liblxc, Runtime};
 use host::{dns, facts, network};
 use replicated_sqlite::Options;
 use std::path::Path;
@@ -70,7 +70,7 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
         let group = global.group.as_deref();
         let ctx = match witness {
             Some(witness) => start_witness(&dir, group, events, witness).await?,
-            None => start(&dir, group, events).await?,
+            None => start(&dir, group, events, Arc::new(Liblxc::new(&dir))).await?,
         };
         let reason = wait_for_stop(&ctx).await?;
         stop(&ctx, reason).await;
@@ -79,8 +79,13 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
 }
 
 /// Opens the databases, serves the API, then starts storage, networks and instances in the background.
-pub async fn start(dir: &Path, group: Option<&str>, events: Events) -> Result<Context> {
-    serve(open(dir, events).await?, group).await
+pub async fn start(
+    dir: &Path,
+    group: Option<&str>,
+    events: Events,
+    runtime: Arc<dyn Runtime>,
+) -> Result<Context> {
+    serve(open(dir, events, runtime).await?, group).await
 }
 
 /// Like [`start`], but only for a witness or an unused server, which then joins a cluster.
@@ -90,7 +95,7 @@ async fn start_witness(
     events: Events,
     arguments: &Witness,
 ) -> Result<Context> {
-    let ctx = open(dir, events).await?;
+    let ctx = open(dir, events, Arc::new(Liblxc::new(dir))).await?;
     let started = async {
         cluster::check_witness(&ctx).await?;
         commands::join_at_first_start(&serve(ctx.clone(), group).await?, arguments).await
@@ -139,7 +144,7 @@ async fn serve(ctx: Context, group: Option<&str>) -> Result<Context> {
 }
 
 /// Opens all parts of the daemon, before anything is served.
-async fn open(dir: &Path, events: Events) -> Result<Context> {
+async fn open(dir: &Path, events: Events, runtime: Arc<dyn Runtime>) -> Result<Context> {
     let (host, database) = (facts::name(), dir.join("database"));
     data_directory::create(dir)?;
     let path = database.join("local.db");
@@ -171,8 +176,7 @@ async fn open(dir: &Path, events: Events) -> Result<Context> {
         listeners: Listeners::default(),
         networks: network::Networks::default(),
         dns: dns::Server::default(),
-        files: Files::default(),
-        consoles: Consoles::default(),
+        runtime,
         problems: Problems::default(),
         requests: Requests::default(),
         started: Instant::now(),

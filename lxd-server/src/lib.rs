@@ -22,3 +22,6 @@ pub mod operations;
 pub mod peers;
 pub mod release;
 pub mod tls;
+
+#[cfg(test)]
+mod tests;

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
 
 use axum::Router;
 use axum::body::Body;
@@ -31,6 +30,7 @@ use crate::context::Context;
 use crate::daemon;
 use crate::events::{Events, Filter};
 use crate::listen::{Certificate, Peer};
+use crate::tests::loopback;
 use crate::tls::KeyPair;
 
 const NO_BODY: &str =
@@ -66,7 +66,8 @@ impl TestResponse {
 
 async fn server() -> Server {
     let dir = tempfile::tempdir().unwrap();
-    let ctx = daemon::start(dir.path(), None, Events::default()).await.unwrap();
+    let runtime = crate::tests::fake::Hosts::default().add(dir.path());
+    let ctx = daemon::start(dir.path(), None, Events::default(), runtime).await.unwrap();
     Server { router: router(ctx.clone()), ctx, _dir: dir }
 }
 
@@ -78,13 +79,6 @@ fn remote(certificate: Option<&KeyPair>) -> Peer {
         Arc::new(Certificate { der, fingerprint })
     });
     Peer::Tls { address: SocketAddr::from(([10, 0, 0, 9], 4321)), certificate }
-}
-
-/// Returns a loopback address that no other test uses. It contains the process id and the number of the call.
-fn loopback() -> String {
-    static CALLS: AtomicU16 = AtomicU16::new(1);
-    let [_, a, b, c] = std::process::id().to_be_bytes();
-    format!("127.{a}.{b}.{c}:{}", CALLS.fetch_add(1, Ordering::Relaxed))
 }
 
 impl Server {

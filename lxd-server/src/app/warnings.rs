@@ -220,7 +220,7 @@ async fn failed_starts(ctx: &Context) -> Vec<Condition> {
     let all = ctx.db.read_local(|tx| instances::on_member(tx, node)).await.unwrap_or_default();
     let condition = |row: instances::Instance| {
         let message = failed.get(&row.id)?.clone();
-        let is_stopped = instance::container(&ctx.dir, row.id).running().is_none();
+        let is_stopped = !ctx.runtime.is_running(row.id);
         is_stopped.then(|| Condition {
             kind: "Failed to autostart instance",
             severity: Severity::Moderate,

@@ -59,7 +59,8 @@ struct Fixture {
 impl Fixture {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let ctx = daemon::start(dir.path(), None, Events::default()).await.unwrap();
+        let runtime = crate::tests::fake::Hosts::default().add(dir.path());
+        let ctx = daemon::start(dir.path(), None, Events::default(), runtime).await.unwrap();
         let jobs = Jobs::open(ACTIONS, &ctx.local).await.unwrap();
         Self { ctx, jobs, _dir: dir }
     }

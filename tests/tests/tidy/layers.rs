@@ -41,6 +41,15 @@ const CRATES: &[(&str, &[&str])] = &[
         "reqwest",
         &["lxc-cli/", "lxd-server/src/", "lxd-server/host/src/image/download.rs", "tests/"],
     ),
+    (
+        "containers",
+        &[
+            "lxd-server/containers/",
+            "lxd-server/host/",
+            "lxd-server/src/main.rs",
+            "lxd-server/src/daemon.rs",
+        ],
+    ),
     ("openraft", &["lxd-server/replicated-sqlite/"]),
     ("replicated_sqlite", &["lxd-server/", "tests/src/bin/bench/replicas.rs"]),
     ("lxd_server", &["lxd-server/"]),
@@ -72,6 +81,12 @@ const CALLS: &[(&str, &[&str], &str)] = &[
         &["/src/api/", "app/data/delete.rs", "app/data/snapshots.rs"],
         "a rollback deletes data with its Claim",
     ),
+    (
+        "Container::new(",
+        &["instance/liblxc.rs", "/containers/"],
+        "instances go through the Runtime",
+    ),
+    ("Liblxc", &["host/src/instance/", "src/daemon.rs"], "instances go through the Runtime"),
     ("SystemTime::now(", &["clock.rs"], "the clock is read in clock.rs"),
     ("Timestamp::now(", &["clock.rs"], "the clock is read in clock.rs"),
     ("Zoned::now(", &["clock.rs"], "the clock is read in clock.rs"),
@@ -176,6 +191,8 @@ fn forbidden_imports_and_calls_are_rejected() {
     check(crates, "shared-api/src/size.rs", "use std::{fmt, fs::File};\n", 1);
     check(calls, "lxd-server/host/src/network/bridge.rs", "    Command::new(\"ip\")\n", 1);
     check(calls, "lxd-server/host/src/programs.rs", "    Command::new(\"ip\")\n", 0);
+    check(crates, "lxd-server/src/app/x.rs", "use containers::Container;\n", 1);
+    check(calls, "lxd-server/src/app/x.rs", "    Liblxc::new(&ctx.dir)\n", 1);
     check(calls, "lxd-server/src/app/x.rs", "    Timestamp::now()\n", 1);
     check(calls, "lxd-server/src/app/x.rs", "    sql(\"SELECT 1\") // why\n", 1);
     check(calls, "lxd-server/src/app/x.rs", "    // Timestamp::now()\n", 0);

@@ -16,25 +16,35 @@ use crate::programs::Program;
 
 /// The sessions on consoles, by instance. A console has one at a time, and a new one ends the present one.
 #[derive(Clone, Default)]
-pub struct Consoles(Arc<Mutex<HashMap<InstanceId, Session>>>);
+pub(super) struct Consoles(Arc<Mutex<HashMap<InstanceId, Session>>>);
 
 struct Session {
     stop: CancellationToken,
     ended: CancellationToken,
 }
 
-/// The right to use a console, until another session begins.
-pub struct Turn {
+/// The console of a container, which is open as long as this exists.
+pub struct OpenConsole {
+    pub streams: Streams,
+    pub remote: Remote,
+    /// Cancelled when another session begins.
     pub stop: CancellationToken,
+    // The order of these fields releases the console before the turn of the next session.
+    _console: Console,
     _ended: DropGuard,
 }
 
 impl Consoles {
-    /// Ends the present session of an instance and begins another one.
-    pub async fn begin(&self, id: InstanceId) -> Turn {
+    /// Ends the present session of an instance and opens the console of its running container.
+    pub(super) async fn open(
+        &self,
+        id: InstanceId,
+        container: &Container,
+        size: (u16, u16),
+    ) -> io::Result<OpenConsole> {
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
         let new = Session { stop: stop.clone(), ended: ended.clone() };
-        let turn = Turn { stop, _ended: ended.drop_guard() };
+        let ended = ended.drop_guard();
         let present = {
             let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             sessions.retain(|_, session| !session.ended.is_cancelled());
@@ -44,12 +54,12 @@ impl Consoles {
             present.stop.cancel();
             present.ended.cancelled().await;
         }
-        turn
+        let (console, streams, remote) = open(container, size).await?;
+        Ok(OpenConsole { streams, remote, stop, _console: console, _ended: ended })
     }
 }
 
-/// Opens the console of a running container. It is open as long as the returned value exists.
-pub async fn open_console(
+async fn open(
     container: &Container,
     (columns, rows): (u16, u16),
 ) -> io::Result<(Console, Streams, Remote)> {

@@ -1,18 +1,13 @@
 //! Files of instances. A helper process accesses them, one for each request at a time, and is kept for the next request.
 
 use std::collections::HashMap;
-use std::fs;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use base::id::InstanceId;
-use containers::{
-    Container, FILE_FRAME_BYTES, FileAnswer, FileError, FileInfo, FileRequest, FileTree,
-};
+use containers::{FILE_FRAME_BYTES, FileAnswer, FileError, FileInfo, FileRequest, FileTree};
 use futures::future::pending;
 use futures::stream::try_unfold;
 use futures::{FutureExt, Stream};
@@ -20,13 +15,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_bidirec
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::sync::broadcast;
 
-use super::ids;
 use crate::programs::Program;
 use base::limits;
 
 /// The helpers that are waiting for requests, by instance, and SFTP sessions.
 #[derive(Clone)]
-pub struct Files {
+pub(super) struct Files {
     idle: Arc<Mutex<HashMap<InstanceId, Vec<Idle>>>>,
     /// Receives the ids of instances whose SFTP sessions have to end.
     closed: broadcast::Sender<InstanceId>,
@@ -62,19 +56,9 @@ pub struct Sftp {
     closed: broadcast::Receiver<InstanceId>,
 }
 
-/// Returns the files of an instance: those that its container sees, or else those of its volume.
-pub fn tree(container: &Container, volume: &Path) -> io::Result<FileTree> {
-    if let Some(running) = container.running() {
-        return Ok(FileTree::Running(running));
-    }
-    let root = volume.join("rootfs");
-    let (shift, found) = (ids::shift(&root)?, fs::metadata(&root)?);
-    Ok(FileTree::Stopped { root, shift, identity: (found.dev(), found.ino()) })
-}
-
 impl Files {
     /// Returns a helper for the files of an instance.
-    pub fn open(&self, id: InstanceId, tree: FileTree) -> io::Result<Session> {
+    pub(super) fn open(&self, id: InstanceId, tree: FileTree) -> io::Result<Session> {
         let helper = match self.take(id, &tree) {
             Some(helper) => helper,
             None => Helper::start(tree)?,
@@ -83,12 +67,12 @@ impl Files {
     }
 
     /// Returns an SFTP session for the files of an instance.
-    pub fn open_sftp(&self, id: InstanceId, tree: FileTree) -> Sftp {
+    pub(super) fn open_sftp(&self, id: InstanceId, tree: FileTree) -> Sftp {
         Sftp { id, tree, closed: self.closed.subscribe() }
     }
 
     /// Ends the waiting helpers and the SFTP sessions of an instance, which keep its volume in use.
-    pub async fn close(&self, id: InstanceId) {
+    pub(super) async fn close(&self, id: InstanceId) {
         // Fails if there are no sessions.
         let _ = self.closed.send(id);
         let idle = self.lock().get_mut(&id).map(std::mem::take).unwrap_or_default();

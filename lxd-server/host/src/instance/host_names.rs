@@ -12,51 +12,60 @@ use containers::{Container, Device, Devices};
 use super::{Error, Instance, devices};
 
 /// The id of the instance that has each name. A restarted daemon fills it when it resumes its containers.
-static OWNERS: Mutex<BTreeMap<String, InstanceId>> = Mutex::new(BTreeMap::new());
+#[derive(Default)]
+pub(super) struct HostNames(Mutex<BTreeMap<String, InstanceId>>);
 
-/// Reserves the names of the interfaces of an instance, in addition to those that it has.
-///
-/// # Errors
-/// A name belongs to another instance or to an interface of the host.
-pub fn reserve(container: &Container, instance: &Instance) -> Result<(), Error> {
-    let (recorded, wanted) = (container.devices(), devices::nics(instance)?);
-    let is_running = container.running().is_some();
-    let mut owners = owners();
-    for (_, name) in names(&recorded).filter(|_| is_running) {
-        owners.entry(name.to_owned()).or_insert(instance.id);
+impl HostNames {
+    /// Reserves the names of the interfaces of an instance, in addition to those that it has.
+    ///
+    /// # Errors
+    /// A name belongs to another instance or to an interface of the host.
+    pub(super) fn reserve(&self, container: &Container, instance: &Instance) -> Result<(), Error> {
+        let (recorded, wanted) = (container.devices(), devices::nics(instance)?);
+        let is_running = container.running().is_some();
+        let mut owners = self.owners();
+        for (_, name) in names(&recorded).filter(|_| is_running) {
+            owners.entry(name.to_owned()).or_insert(instance.id);
+        }
+        for (device, name) in names(&wanted) {
+            let is_taken = match owners.get(name) {
+                Some(owner) if *owner != instance.id => true,
+                Some(_) if is_running => false,
+                _ => {
+                    containers::has_interface(name).map_err(Error::host("look for an interface"))?
+                }
+            };
+            if is_taken {
+                let reason = format!("Interface \"{name}\" already exists on the host");
+                return Err(devices::failed(device, &reason));
+            }
+        }
+        owners.extend(names(&wanted).map(|(_, name)| (name.to_owned(), instance.id)));
+        Ok(())
     }
-    for (device, name) in names(&wanted) {
-        let is_taken = match owners.get(name) {
-            Some(owner) if *owner != instance.id => true,
-            Some(_) if is_running => false,
-            _ => containers::has_interface(name).map_err(Error::host("look for an interface"))?,
-        };
-        if is_taken {
-            let reason = format!("Interface \"{name}\" already exists on the host");
-            return Err(devices::failed(device, &reason));
+
+    /// Releases the names of an instance whose rules have been removed or replaced, except those of its running container.
+    pub(super) fn release(&self, container: &Container, id: InstanceId) {
+        let attached = container.running().map(|_| container.devices()).unwrap_or_default();
+        let is_attached = |name: &str| names(&attached).any(|(_, attached)| attached == name);
+        self.owners().retain(|name, owner| *owner != id || is_attached(name));
+    }
+
+    /// Waits until the kernel has removed the interfaces of a stopped container, which it does in the background if the
+    /// monitor was killed.
+    pub(super) async fn wait_for_removal(&self, container: &Container, id: InstanceId) {
+        let recorded = container.devices();
+        let is_free = |name: &&str| self.owners().get(*name).is_none_or(|owner| *owner == id);
+        let left: Vec<_> =
+            names(&recorded).map(|(_, name)| name).filter(is_free).map(str::to_owned).collect();
+        if container.ended().is_none() && !left.is_empty() {
+            // An interface that remains is reported by the reservation.
+            let _ = tokio::task::spawn_blocking(move || containers::wait_for_removal(&left)).await;
         }
     }
-    owners.extend(names(&wanted).map(|(_, name)| (name.to_owned(), instance.id)));
-    Ok(())
-}
 
-/// Releases the names of an instance whose rules have been removed or replaced, except those of its running container.
-pub fn release(container: &Container, id: InstanceId) {
-    let attached = container.running().map(|_| container.devices()).unwrap_or_default();
-    let is_attached = |name: &str| names(&attached).any(|(_, attached)| attached == name);
-    owners().retain(|name, owner| *owner != id || is_attached(name));
-}
-
-/// Waits until the kernel has removed the interfaces of a stopped container, which it does in the background if the
-/// monitor was killed.
-pub async fn wait_for_removal(container: &Container, id: InstanceId) {
-    let recorded = container.devices();
-    let is_free = |name: &&str| owners().get(*name).is_none_or(|owner| *owner == id);
-    let left: Vec<_> =
-        names(&recorded).map(|(_, name)| name).filter(is_free).map(str::to_owned).collect();
-    if container.ended().is_none() && !left.is_empty() {
-        // An interface that remains is reported by the reservation.
-        let _ = tokio::task::spawn_blocking(move || containers::wait_for_removal(&left)).await;
+    fn owners(&self) -> MutexGuard<'_, BTreeMap<String, InstanceId>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -66,8 +75,4 @@ fn names(devices: &Devices) -> impl Iterator<Item = (&str, &str)> {
         Device::Nic(nic) => Some((name.as_str(), nic.host_end()?)),
         _ => None,
     })
-}
-
-fn owners() -> MutexGuard<'static, BTreeMap<String, InstanceId>> {
-    OWNERS.lock().unwrap_or_else(PoisonError::into_inner)
 }

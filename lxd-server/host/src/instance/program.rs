@@ -41,16 +41,18 @@ pub struct Exit {
 }
 
 impl Program {
-    /// Starts a program without input. Its output and errors are written to `files`, or discarded.
-    pub fn start(running: &Running, exec: &Exec, files: Option<[File; 2]>) -> io::Result<Self> {
+    pub(super) fn start(
+        running: &Running,
+        exec: &Exec,
+        files: Option<[File; 2]>,
+    ) -> io::Result<Self> {
         let [output, errors] =
             files.map_or_else(|| [Stdio::null(), Stdio::null()], |files| files.map(Stdio::from));
         let child = spawn(running, exec, [Stdio::null(), output, errors])?;
         Ok(Self { child, terminal: None })
     }
 
-    /// Starts a program and returns its streams. `size` has the columns and rows of its terminal, if it gets one.
-    pub fn connect(
+    pub(super) fn connect(
         running: &Running,
         exec: &Exec,
         size: (u16, u16),

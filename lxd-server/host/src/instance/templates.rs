@@ -1,10 +1,10 @@
 //! Templates: files that an image wants to be written into the root file system before an instance starts. LXD's syntax
 //! is that of Django, of which images use the part that Jinja has in common.
 
-use containers::{Container, FileError, FileRequest, NewFile};
+use containers::{FileError, FileRequest, NewFile};
 
 use super::render::Job;
-use super::{Error, Files, Instance, metadata, tree};
+use super::{Access, Error, Instance, metadata};
 
 /// The owner and mode of the files.
 const FILE: NewFile = NewFile { uid: 0, gid: 0, mode: 0o644 };
@@ -12,7 +12,7 @@ const FILE: NewFile = NewFile { uid: 0, gid: 0, mode: 0o644 };
 const FOLDER: NewFile = NewFile { uid: 0, gid: 0, mode: 0o755 };
 
 /// Writes the files of the templates for the next start of a stopped instance.
-pub async fn apply(instance: &Instance, container: &Container, files: &Files) -> Result<(), Error> {
+pub(super) async fn apply(instance: &Instance, access: &Access) -> Result<(), Error> {
     let volume = &instance.volume;
     let read = || Ok((metadata::read(volume)?, metadata::pending(volume)?));
     let (metadata, pending) = read().map_err(Error::host("read the metadata of the instance"))?;
@@ -31,7 +31,7 @@ pub async fn apply(instance: &Instance, container: &Container, files: &Files) ->
             let text = text.ok_or_else(|| failed(format!("Template {name:?} not found")))?;
             let job = Job::new(instance, &text, event, path, &template.properties);
             let text = job.run().await.map_err(failed)?;
-            let target = Target { instance, container, files };
+            let target = Target { instance, access };
             target.write(path, &text, template.create_only).await.map_err(failed)?;
         }
     }
@@ -47,8 +47,7 @@ pub async fn apply(instance: &Instance, container: &Container, files: &Files) ->
 /// The files of an instance. Their helper keeps all paths below the root file system.
 struct Target<'a> {
     instance: &'a Instance,
-    container: &'a Container,
-    files: &'a Files,
+    access: &'a Access,
 }
 
 impl Target<'_> {
@@ -88,9 +87,7 @@ impl Target<'_> {
     }
 
     fn open(&self) -> Result<super::Session, String> {
-        let tree =
-            tree(self.container, &self.instance.volume).map_err(|error| error.to_string())?;
-        self.files.open(self.instance.id, tree).map_err(|error| error.to_string())
+        self.access.files(&self.instance.volume).map_err(|error| error.to_string())
     }
 }
 

@@ -12,7 +12,7 @@ use crate::facts;
 use crate::programs::Program;
 
 /// Returns the reason why the changes prevent a start. The configuration and the devices include those of the profiles.
-pub async fn check(config: &Map, all: &Devices, changes: &Changes) -> Result<(), String> {
+pub(super) async fn check(config: &Map, all: &Devices, changes: &Changes) -> Result<(), String> {
     let is_privileged = get(config, "security.privileged").is_some_and(is_true);
     let mut trial = Trial::default();
     let changed = changes.keys.iter().filter_map(|key| Some((key.as_str(), get(config, key)?)));

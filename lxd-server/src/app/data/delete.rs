@@ -14,7 +14,7 @@ pub(in crate::app) async fn delete_volumes(
     volume: &Volume,
     id: VolumeId,
 ) -> Result<()> {
-    ctx.files.close(id.instance()).await;
+    ctx.runtime.close_files(id.instance()).await;
     let Some(pool) = mounted_pool(ctx, pool).await? else { return Ok(()) };
     let deleted = async {
         volumes::delete_snapshots(&pool, volume, id.temporary()).await?;

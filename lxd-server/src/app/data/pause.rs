@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::jobs::{Job, Undo};
 use base::id::InstanceId;
-use host::instance::{self, Container};
+use host::instance::Control;
 use serde::{Deserialize, Serialize};
 use std::io;
 
@@ -17,17 +17,16 @@ pub(in crate::app) async fn during<T>(
     step: impl Future<Output = Result<T>>,
 ) -> Result<T> {
     let mut paused = Vec::new();
-    for id in ids {
-        let container = instance::container(&ctx.dir, *id);
-        if container.running().is_some() && !container.is_frozen() {
-            job.undo(&Unpause(*id)).await?;
-            blocking(container.clone(), Container::freeze).await?;
-            paused.push(container);
+    for &id in ids {
+        if ctx.runtime.is_running(id) && !ctx.runtime.is_frozen(id) {
+            job.undo(&Unpause(id)).await?;
+            control(ctx, id, Control::Freeze).await?;
+            paused.push(id);
         }
     }
     let done = step.await;
-    for container in paused {
-        blocking(container, Container::unfreeze).await?;
+    for id in paused {
+        control(ctx, id, Control::Unfreeze).await?;
     }
     done
 }
@@ -40,18 +39,17 @@ impl Undo for Unpause {
     const NAME: &'static str = "continue instance";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        let container = instance::container(&ctx.dir, self.0);
-        if container.is_frozen() { blocking(container, Container::unfreeze).await } else { Ok(()) }
+        if ctx.runtime.is_frozen(self.0) {
+            control(ctx, self.0, Control::Unfreeze).await
+        } else {
+            Ok(())
+        }
     }
 }
 
-/// Runs a call that waits for the kernel.
-pub(in crate::app) async fn blocking(
-    container: Container,
-    work: impl FnOnce(&Container) -> io::Result<()> + Send + 'static,
-) -> Result<()> {
-    let done = tokio::task::spawn_blocking(move || work(&container)).await;
-    done.map_err(|_| Error::internal("A task panicked"))?.map_err(control_error)
+/// Acts on the processes of a running instance.
+pub(in crate::app) async fn control(ctx: &Context, id: InstanceId, action: Control) -> Result<()> {
+    ctx.runtime.control(id, action).await.map_err(control_error)
 }
 
 pub(in crate::app) fn control_error(error: io::Error) -> Error {

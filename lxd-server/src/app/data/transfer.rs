@@ -20,7 +20,6 @@ use crate::peers::bandwidth::{self, Data};
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::streams;
 use base::id::{InstanceId, MoveId, TemporaryId, VolumeId};
-use host::instance;
 use host::storage::volumes::{self, Checksums, Claim, Format, Incoming, Origin, Volume};
 use host::storage::{self, Pool};
 use serde::{Deserialize, Serialize};
@@ -231,7 +230,7 @@ impl Source {
 
     /// Returns whether running instances can change one of these parts.
     fn may_change(&self, ctx: &Context, parts: &[Option<String>]) -> bool {
-        let is_running = |id: &InstanceId| instance::container(&ctx.dir, *id).running().is_some();
+        let is_running = |id: &InstanceId| ctx.runtime.is_running(*id);
         parts.contains(&None) && self.users.iter().any(is_running)
     }
 
@@ -295,7 +294,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
     let locked = match request.purpose {
         Purpose::Copy { live } => {
             let locked = ctx.jobs.lock([instance_lock(id.instance()), volume_lock(id)]).await;
-            if live && instance::container(&ctx.dir, id.instance()).running().is_some() {
+            if live && ctx.runtime.is_running(id.instance()) {
                 return Err(no_live_migration());
             }
             Some(locked)

@@ -39,6 +39,7 @@ pub(super) fn check_new(
 
 /// Checks that this member can start an instance with changed keys and devices.
 pub(super) async fn check_on_host(
+    ctx: &Context,
     config: &Map,
     devices: &Devices,
     changes: &Changes,
@@ -47,7 +48,7 @@ pub(super) async fn check_on_host(
     keys.retain(|key, _| changes.keys.contains(key));
     // The member that changed a profile may allow privileged containers.
     check_privileges(&keys)?;
-    host::instance::check(config, devices, changes).await.map_err(Error::invalid)
+    ctx.runtime.check(config, devices, changes).await.map_err(Error::invalid)
 }
 
 /// Checks on this member the changes of a profile that an instance does not override.
@@ -63,7 +64,7 @@ pub(super) async fn check_inherited(
     let mut changes = changes.clone();
     changes.keys.retain(|key| !row.config.contains_key(key));
     changes.devices.retain(|name| !row.devices.contains_key(name));
-    check_on_host(&config, &devices, &changes).await
+    check_on_host(ctx, &config, &devices, &changes).await
 }
 
 /// Checks the snapshots that an instance receives from a backup or another instance. An administrator who restores one

@@ -17,7 +17,6 @@ use crate::db::tables::references;
 use crate::error::{Error, Result};
 use crate::peers::notify::{self, Notice};
 use base::id::InstanceId;
-use host::instance::{self, host_names};
 use host::network::{self, InstanceRules};
 use host::storage::volumes;
 use shared_api::config::Devices;
@@ -40,7 +39,7 @@ pub(super) async fn apply(ctx: &Context, id: InstanceId, former: Option<&Expande
         let resized = volumes::set_volume_size(&pool, &volume, size).await;
         resized.map_err(|error| host_error(&error))?;
     }
-    if instance::container(&ctx.dir, id).running().is_none() {
+    if !ctx.runtime.is_running(id) {
         return Ok(());
     }
     let found = addresses::refresh(ctx, found).await?;
@@ -49,8 +48,8 @@ pub(super) async fn apply(ctx: &Context, id: InstanceId, former: Option<&Expande
     let on_host = on_host(ctx, &found)?;
     // These are in place before a new interface is used.
     prepare_networks(ctx, &on_host).await?;
-    instance::change(&ctx.dir, &on_host).await.map_err(|error| host_error(&error))?;
-    host_names::release(&instance::container(&ctx.dir, id), id);
+    ctx.runtime.change(&on_host).await.map_err(|error| host_error(&error))?;
+    ctx.runtime.release_interfaces(id);
     Ok(())
 }
 
@@ -60,8 +59,7 @@ pub(super) async fn prepare_networks(
     ctx: &Context,
     instance: &host::instance::Instance,
 ) -> Result<()> {
-    let container = instance::container(&ctx.dir, instance.id);
-    host_names::reserve(&container, instance).map_err(|error| host_error(&error))?;
+    ctx.runtime.reserve_interfaces(instance).map_err(|error| host_error(&error))?;
     let mut leases = instance.leases().map_err(|error| host_error(&error))?;
     for lease in &mut leases {
         let found = ctx.db.read_local(|tx| NETWORKS.by_name(tx, lease.network.as_str())).await?;
@@ -79,7 +77,7 @@ pub(super) async fn prepare_networks(
 pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     let removed = network::set_rules(&ctx.dir, id, &InstanceRules::default()).await;
     removed.map_err(|error| host_error(&error))?;
-    host_names::release(&instance::container(&ctx.dir, id), id);
+    ctx.runtime.release_interfaces(id);
     Ok(())
 }
 

@@ -110,7 +110,7 @@ async fn apply_change(ctx: &Context, former: &Expanded) -> Result<()> {
         &usable::changed(&former.config, &config),
         &usable::changed(&former.devices, &devices),
     );
-    admission::check_on_host(&config, &devices, &changes).await?;
+    admission::check_on_host(ctx, &config, &devices, &changes).await?;
     apply::apply(ctx, id, Some(former)).await
 }
 

@@ -7,8 +7,7 @@ use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
 use crate::operations::Metadata;
 use crate::operations::sockets::Socket;
-use base::id::InstanceId;
-use host::instance::{self, Container, Streams};
+use host::instance::{Access, Streams};
 use serde_json::Value;
 use shared_api::instances::InstanceConsolePost;
 use shared_api::operations::Operation;
@@ -29,8 +28,8 @@ pub async fn open_console(
         }
         other => return Err(Error::invalid(format_args!("Unknown console type \"{other}\""))),
     }
-    let (id, container) = find(ctx, project, name).await?;
-    if container.running().is_none() {
+    let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;
+    if !ctx.runtime.is_running(id) {
         return Err(Error::invalid("Instance is not running"));
     }
     let metadata = |secrets: Vec<String>| {
@@ -43,24 +42,20 @@ pub async fn open_console(
     let operations = ctx.operations.clone();
     operations.spawn_with_sockets(task, 2, metadata, move |_, sockets| async move {
         let sockets = sockets.connected().await?;
-        let turn = ctx.consoles.begin(id).await;
-        let opened = instance::open_console(&container, size).await;
-        if opened.is_err() && container.running().is_none_or(|running| running.has_ended()) {
-            // It has stopped since the request.
-            return Ok(());
-        }
-        // The console is released when this is dropped, before the turn of the next client.
-        let (_console, streams, remote) = opened
-            .map_err(|error| Error::internal("Failed to open the console").caused_by(error))?;
+        let opened = async { ctx.runtime.access(id)?.open_console(size).await };
+        // The instance may have stopped since the request.
+        let failed =
+            |error: io::Error| Error::internal("Failed to open the console").caused_by(error);
+        let Some(console) = opened.await.map_err(failed)? else { return Ok(()) };
         let Ok::<[Socket; 2], _>([data, control]) = sockets.try_into() else {
             return Err(Error::internal("A socket is missing"));
         };
-        let Streams { input, output, .. } = streams;
+        let Streams { input, output, .. } = console.streams;
         tokio::select! {
             () = send(output, data.outgoing) => {}
             () = receive(data.incoming, input) => {}
-            () = obey(control, remote) => {}
-            () = turn.stop.cancelled() => {}
+            () = obey(control, console.remote) => {}
+            () = console.stop.cancelled() => {}
         }
         Ok(())
     })
@@ -68,26 +63,22 @@ pub async fn open_console(
 
 /// Returns the last output of the console of an instance of this member since its last start.
 pub async fn read_console_log(ctx: &Context, project: &str, name: &str) -> Result<Vec<u8>> {
-    log(ctx, project, name, Container::console_log).await
+    log(ctx, project, name, Access::console_log).await
 }
 
 /// Empties the log of the console of an instance of this member.
 pub async fn clear_console_log(ctx: &Context, project: &str, name: &str) -> Result<()> {
-    log(ctx, project, name, Container::clear_console_log).await
+    log(ctx, project, name, Access::clear_console_log).await
 }
 
 async fn log<T: Send + 'static>(
     ctx: &Context,
     project: &str,
     name: &str,
-    access: fn(&Container) -> io::Result<T>,
+    work: fn(&Access) -> io::Result<T>,
 ) -> Result<T> {
-    let (_, container) = find(ctx, project, name).await?;
-    let done = tokio::task::spawn_blocking(move || access(&container)).await;
-    done.context("access the log of the console")?.context("access the log of the console")
-}
-
-async fn find(ctx: &Context, project: &str, name: &str) -> Result<(InstanceId, Container)> {
     let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;
-    Ok((id, instance::container(&ctx.dir, id)))
+    let access = ctx.runtime.access(id);
+    let done = tokio::task::spawn_blocking(move || work(&access?)).await;
+    done.context("access the log of the console")?.context("access the log of the console")
 }

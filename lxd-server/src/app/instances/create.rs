@@ -342,7 +342,7 @@ impl Draft {
         });
         let (config, devices) = read.await?;
         let changes = if is_backup { Changes::default() } else { Changes::of(&config, &devices) };
-        admission::check_on_host(&config, &devices, &changes).await
+        admission::check_on_host(ctx, &config, &devices, &changes).await
     }
 
     /// Checks the limits of the project.

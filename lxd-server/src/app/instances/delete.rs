@@ -26,7 +26,7 @@ use std::io::ErrorKind;
 /// Deletes a stopped instance of this member.
 pub async fn delete(ctx: &Context, who: &Caller, project: &str, name: &str) -> Result<Operation> {
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
-    if instance::container(&ctx.dir, found.row.id).running().is_some() {
+    if ctx.runtime.is_running(found.row.id) {
         return Err(Error::invalid("Instance is running"));
     }
     let task = task("Deleting instance", project, name);
@@ -37,7 +37,7 @@ pub async fn delete(ctx: &Context, who: &Caller, project: &str, name: &str) -> R
         if found.config.get("security.protection.delete").is_some_and(|value| is_true(value)) {
             return Err(Error::invalid("Container is protected"));
         }
-        if instance::container(&ctx.dir, found.row.id).running().is_some() {
+        if ctx.runtime.is_running(found.row.id) {
             return Err(Error::invalid("Instance is running"));
         }
         delete_locked(&ctx, &found.row).await?;
@@ -144,8 +144,7 @@ impl InstanceData {
 /// Deletes everything that this host knows about an instance, except for its volumes.
 pub(super) async fn forget(ctx: &Context, id: InstanceId) -> Result<()> {
     apply::remove_rules(ctx, id).await?;
-    let records = ctx.dir.join("run").join(id.to_string());
-    match fs::remove_dir_all(records) {
+    match fs::remove_dir_all(instance::records(&ctx.dir, id)) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             return Err(error).context("delete the records of the instance");
         }

@@ -53,5 +53,5 @@ fn is_disposable(found: &Expanded) -> bool {
 }
 
 fn record(ctx: &Context, id: InstanceId) -> PathBuf {
-    instance::container(&ctx.dir, id).directory().join("disposable")
+    instance::records(&ctx.dir, id).join("disposable")
 }

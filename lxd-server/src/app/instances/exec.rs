@@ -9,8 +9,9 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::operations::sockets::Socket;
 use crate::operations::{Metadata, Progress};
-use host::instance::{self, Command, Exec, Exit, Running, Streams};
+use host::instance::{self, Access, Exec, Exit, Streams};
 use serde_json::{Value, json};
+use shared_api::config::Map;
 use shared_api::instances::InstanceExecPost;
 use shared_api::operations::Operation;
 use std::pin::pin;
@@ -30,24 +31,11 @@ pub async fn exec(
     request: InstanceExecPost,
 ) -> Result<Operation> {
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
-    let running = instance::container(&ctx.dir, found.row.id).running();
-    let running = running.ok_or_else(|| Error::invalid("Instance is not running"))?;
-    let mut environment: shared_api::config::Map = found
-        .config
-        .iter()
-        .filter_map(|(key, value)| {
-            Some((key.strip_prefix("environment.")?.to_owned(), value.clone()))
-        })
-        .collect();
-    environment.extend(request.environment.clone());
-    let program = Exec {
-        command: request.command.clone(),
-        environment,
-        user: request.user,
-        group: request.group,
-        cwd: Some(request.cwd.clone()).filter(|cwd| !cwd.is_empty()),
-        terminal: request.interactive,
-    };
+    if !ctx.runtime.is_running(found.row.id) {
+        return Err(Error::invalid("Instance is not running"));
+    }
+    let access = ctx.runtime.access(found.row.id).map_err(host_error)?;
+    let program = program(&found.config, &request);
     let task = task("Executing command", project, name);
     let context = Metadata::from_iter([("command".to_owned(), json!(request.command))]);
     ctx.events.lifecycle_in(
@@ -58,11 +46,11 @@ pub async fn exec(
         Some(context),
     );
     if !request.wait_for_websocket {
-        let container = instance::container(&ctx.dir, found.row.id);
+        let directory = instance::records(&ctx.dir, found.row.id);
         let records = request.record_output.then(|| logs::Recording::new(name));
         return ctx.operations.spawn(task, move |progress| async move {
-            let files = records.as_ref().map(|records| records.create(&container)).transpose()?;
-            let mut program = Command::start(&running, &program, files).map_err(host_error)?;
+            let files = records.as_ref().map(|records| records.create(&directory)).transpose()?;
+            let mut program = access.run(&program, files).map_err(host_error)?;
             let exit = program.wait().await.map_err(host_error)?;
             if let Some(records) = records {
                 progress.add_metadata("output", records.urls());
@@ -86,9 +74,28 @@ pub async fn exec(
     ctx.operations.spawn_with_sockets(task, count, metadata, move |progress, sockets| async move {
         // pylxd does not use the control socket.
         let (sockets, control) = sockets.connected_without_last().await?;
-        let exit = run(&running, &program, sockets, control, size).await?;
+        let exit = run(&access, &program, sockets, control, size).await?;
         finish(&progress, exit)
     })
+}
+
+/// Returns the program of a request, with the environment of the instance's configuration.
+fn program(config: &Map, request: &InstanceExecPost) -> Exec {
+    let variable = |(key, value): (&String, &String)| {
+        Some((key.strip_prefix("environment.")?.to_owned(), value.clone()))
+    };
+    Exec {
+        command: request.command.clone(),
+        environment: config
+            .iter()
+            .filter_map(variable)
+            .chain(request.environment.clone())
+            .collect(),
+        user: request.user,
+        group: request.group,
+        cwd: Some(request.cwd.clone()).filter(|cwd| !cwd.is_empty()),
+        terminal: request.interactive,
+    }
 }
 
 /// Reports the exit code as LXD does.
@@ -102,13 +109,13 @@ fn finish(progress: &Progress, exit: Exit) -> Result<()> {
 
 /// Runs the program with these sockets as its streams, and returns how it ended.
 async fn run(
-    running: &Running,
+    access: &Access,
     program: &Exec,
     sockets: Vec<Socket>,
     control: impl Future<Output = Option<Socket>> + Send + 'static,
     size: (u16, u16),
 ) -> Result<Exit> {
-    let (mut program, streams) = Command::connect(running, program, size).map_err(host_error)?;
+    let (mut program, streams) = access.connect(program, size).map_err(host_error)?;
     let remote = program.remote();
     let obey = async move {
         if let Some(control) = control.await {

@@ -8,11 +8,11 @@ use crate::app::model::names::instance_url;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::operations::Metadata;
-use base::id::InstanceId;
 use futures::Stream;
-use host::instance::{self, FileError, FileTree, Session, Sftp};
+use host::instance::{Access, FileError, Session, Sftp};
 pub use host::instance::{FileInfo, FileKind, FileRequest, NewFile};
 use std::io;
+use std::path::PathBuf;
 use tokio::io::AsyncRead;
 
 /// Describes a file of an instance of this member.
@@ -63,25 +63,23 @@ pub async fn change_file(
 
 /// Returns an SFTP session for the files of an instance of this member.
 pub async fn open_sftp(ctx: &Context, project: &str, name: &str) -> Result<Sftp> {
-    let (id, tree) = find(ctx, project, name).await?;
-    Ok(ctx.files.open_sftp(id, tree))
+    let (access, volume) = find(ctx, project, name).await?;
+    access.sftp(&volume).map_err(lost)
 }
 
 async fn open(ctx: &Context, project: &str, name: &str) -> Result<Session> {
-    let (id, tree) = find(ctx, project, name).await?;
-    ctx.files.open(id, tree).map_err(lost)
+    let (access, volume) = find(ctx, project, name).await?;
+    access.files(&volume).map_err(lost)
 }
 
-async fn find(ctx: &Context, project: &str, name: &str) -> Result<(InstanceId, FileTree)> {
+async fn find(ctx: &Context, project: &str, name: &str) -> Result<(Access, PathBuf)> {
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
     let (id, volume) = (found.row.id, on_host(ctx, &found)?.volume);
-    let container = instance::container(&ctx.dir, id);
     // Changes would not reach the new place.
-    if ctx.jobs.is_locked(&place_lock(id)) && container.running().is_none() {
+    if ctx.jobs.is_locked(&place_lock(id)) && !ctx.runtime.is_running(id) {
         return Err(Error::conflict("The instance is being moved"));
     }
-    let tree = instance::tree(&container, &volume);
-    Ok((id, tree.map_err(lost)?))
+    Ok((ctx.runtime.access(id).map_err(lost)?, volume))
 }
 
 fn publish(ctx: &Context, who: &Caller, event: &str, (project, name): (&str, &str), path: &str) {

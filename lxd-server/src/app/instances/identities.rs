@@ -7,7 +7,6 @@ use crate::db::tables::profiles::{self, Profile};
 use crate::db::tables::{addresses, instances, references};
 use crate::error::{Error, Result};
 use base::id::{InstanceId, ProjectId};
-use host::instance;
 use sha2::{Digest, Sha256};
 use shared_api::config::Map;
 use shared_api::instances::identity::{self, Identity, Kind};
@@ -75,7 +74,7 @@ pub(super) fn check_change(tx: &mut Tx<'_>, former: &Expanded, new: &Expanded) -
 pub(super) async fn check_start(ctx: &Context, found: &Expanded) -> Result<()> {
     for one in of(found).into_iter().filter(|one| one.kind == Kind::Mac) {
         let others = ctx.db.read_local(|tx| sharing(tx, found.row.id, &one)).await?;
-        if others.into_iter().any(|id| instance::container(&ctx.dir, id).running().is_some()) {
+        if others.into_iter().any(|id| ctx.runtime.is_running(id)) {
             return Err(Error::conflict(format_args!(
                 "{one} already defined on another NIC. To get a new one, run: {}",
                 one.remedy(&found.row.name)

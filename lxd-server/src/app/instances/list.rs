@@ -152,18 +152,16 @@ fn host_state(
     id: InstanceId,
     is_detailed: bool,
 ) -> (StatusCode, Option<InstanceState>) {
-    let container = instance::container(&ctx.dir, id);
-    let running = container.running();
-    let status = match &running {
-        None => StatusCode::Stopped,
-        Some(_) if container.is_frozen() => StatusCode::Frozen,
-        Some(_) => StatusCode::Running,
+    let status = match ctx.runtime.is_running(id) {
+        false => StatusCode::Stopped,
+        true if ctx.runtime.is_frozen(id) => StatusCode::Frozen,
+        true => StatusCode::Running,
     };
     if !is_detailed {
         return (status, None);
     }
-    // The container may end while its state is read.
-    let usage = running.as_ref().and_then(|_| container.usage().ok()).unwrap_or_default();
+    let running = ctx.runtime.inspect(id);
+    let (pid, usage) = running.as_ref().map(|one| (one.init.into(), one.usage)).unwrap_or_default();
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
     let state = InstanceState {
         status: status.text().to_owned(),
@@ -175,16 +173,15 @@ fn host_state(
             swap_usage: signed(usage.swap),
             swap_usage_peak: signed(usage.swap_peak),
         },
-        network: running.as_ref().map(networks),
-        pid: running.as_ref().map_or(0, |running| running.init.into()),
+        network: running.map(|running| networks(running.interfaces)),
+        pid,
         processes: signed(usage.processes),
         cpu: InstanceStateCpu { usage: signed(usage.cpu) },
     };
     (status, Some(state))
 }
 
-fn networks(running: &instance::Running) -> BTreeMap<String, InstanceStateNetwork> {
-    let interfaces = running.interfaces().unwrap_or_default();
+fn networks(interfaces: Vec<instance::Interface>) -> BTreeMap<String, InstanceStateNetwork> {
     interfaces.into_iter().map(|interface| (interface.name.clone(), network(interface))).collect()
 }
 

@@ -3,13 +3,13 @@
 use crate::app::model::expand;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
-use host::instance::{self, Container};
+use host::instance;
 use host::path::Directory;
 use serde_json::{Value, json};
 use shared_api::paths;
 use std::fs::File;
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 /// The files of liblxc. The log explains failed starts.
@@ -29,9 +29,9 @@ impl Recording {
         Self { instance: instance.to_owned(), names }
     }
 
-    pub(super) fn create(&self, container: &Container) -> Result<[File; 2]> {
+    pub(super) fn create(&self, directory: &Path) -> Result<[File; 2]> {
         let create = |name: &String| {
-            let path = container.directory().entry(name);
+            let path = directory.entry(name);
             File::create_new(path).context("create a file for the output")
         };
         let [output, errors] = &self.names;
@@ -84,7 +84,7 @@ pub async fn delete_log(ctx: &Context, project: &str, name: &str, file: &str) ->
 
 async fn directory(ctx: &Context, project: &str, name: &str) -> Result<PathBuf> {
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
-    Ok(instance::container(&ctx.dir, found.row.id).directory().to_owned())
+    Ok(instance::records(&ctx.dir, found.row.id))
 }
 
 fn check(file: &str) -> Result<&str> {

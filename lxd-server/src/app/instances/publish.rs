@@ -88,7 +88,7 @@ async fn pack(
     compression: &Compression,
     file: &Path,
 ) -> Result<()> {
-    let is_running = instance::container(&ctx.dir, found.row.id).running().is_some();
+    let is_running = ctx.runtime.is_running(found.row.id);
     if is_running && snapshot.is_none() {
         return Err(Error::invalid("Cannot export a running instance as an image"));
     }

@@ -13,7 +13,6 @@ use crate::db::tables::instances::Instance;
 use crate::db::tables::snapshots as table;
 use crate::error::{Error, Result};
 use crate::operations::Progress;
-use host::instance;
 use shared_api::operations::Operation;
 
 /// Replaces the files of a stopped instance of this member by those of the original. It gets the snapshots that it lacks, and
@@ -47,7 +46,7 @@ async fn replace(
             if found.row.node != ctx.node.id() {
                 return Err(Error::not_found("Instance not found"));
             }
-            if instance::container(&ctx.dir, id).running().is_some() {
+            if ctx.runtime.is_running(id) {
                 let text = "Failed getting exclusive access to instance: Instance is running";
                 return Err(Error::invalid(text));
             }
@@ -66,7 +65,7 @@ async fn replace(
             let claim = new.claim(job, &pool).await?;
             original.copy(ctx, &pool, (&claim, &new.names())).await?;
             // The helpers of the instance would still use the old files.
-            ctx.files.close(id).await;
+            ctx.runtime.close_files(id).await;
             new.activate(job, &pool).await?;
             for old in outdated {
                 announce_deletion(ctx, who, copy, &old.name);

@@ -39,7 +39,7 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
             if present.row.name != found.name {
                 return Err(Error::conflict("The instance was renamed in the meantime"));
             }
-            if instance::container(&ctx.dir, id).running().is_some() {
+            if ctx.runtime.is_running(id) {
                 return Err(Error::invalid("Renaming of running container not allowed"));
             }
             // An unfinished job refers to the volume by its present name.

@@ -19,7 +19,6 @@ use shared_api::config::{device, is_true};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -124,16 +123,15 @@ async fn start(ctx: &Context, one: &Expanded) -> bool {
 /// Resumes an instance, and returns whether it must be started.
 async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
     let id = one.row.id;
-    let container = instance::container(&ctx.dir, id);
-    let shutdown = records(ctx, id).join(SHUTDOWN);
-    if shutdown.exists() && container.running().is_some() {
+    let shutdown = instance::records(&ctx.dir, id).join(SHUTDOWN);
+    if shutdown.exists() && ctx.runtime.is_running(id) {
         // Its end would otherwise count as a shutdown from inside.
         tracing::warn!(instance = one.row.name, "Completing an interrupted shutdown");
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         stop_one(ctx, one).await?;
     }
-    if let Some(running) = container.running() {
-        watch::watch(ctx, id, running);
+    if ctx.runtime.is_running(id) {
+        watch::watch(ctx, id);
         // The daemon may have been killed before it had applied a change.
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         return apply::apply(ctx, id, None).await.and(Ok(false));
@@ -143,7 +141,7 @@ async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
         delete_records(ctx, id)?;
     }
     // Only a container that has stopped while the host was up leaves this record.
-    if container.ended().is_some() {
+    if ctx.runtime.ended(id).is_some() {
         return watch::clean_up(ctx, id).await.and(Ok(false));
     }
     match one.config.get("boot.autostart").filter(|value| !value.is_empty()) {
@@ -164,7 +162,7 @@ pub async fn stop_all(ctx: &Context) {
                 tracing::warn!(instance = name, "An instance is still running: {}", error.chain());
             }
             // Its helpers would keep the storage pool mounted.
-            ctx.files.close(one.row.id).await;
+            ctx.runtime.close_files(one.row.id).await;
         })
         .await;
     }
@@ -208,13 +206,13 @@ async fn stop_one(ctx: &Context, one: &Expanded) -> Result<()> {
     let (id, timeout) = (one.row.id, number(one, "boot.host_shutdown_timeout"));
     let timeout = timeout.and_then(|seconds| seconds.try_into().ok());
     let timeout = timeout.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs);
-    let container = instance::container(&ctx.dir, id);
-    let Some(running) = container.running() else { return Ok(()) };
-    fs::write(records(ctx, id).join(SHUTDOWN), "").context("record the shutdown of the host")?;
-    if state::halt(container.clone(), &running, Stop::Clean(Some(timeout))).await.is_err() {
-        let halted = state::halt(container, &running, Stop::Forced).await;
-        // systemd may have stopped it in the meantime.
-        halted.or_else(|error| if running.has_ended() { Ok(()) } else { Err(error) })?;
+    if !ctx.runtime.is_running(id) {
+        return Ok(());
+    }
+    fs::write(instance::records(&ctx.dir, id).join(SHUTDOWN), "")
+        .context("record the shutdown of the host")?;
+    if state::halt(ctx, id, Stop::Clean(Some(timeout))).await.is_err() {
+        state::halt(ctx, id, Stop::Forced).await?;
     }
     apply::remove_rules(ctx, id).await?;
     delete_records(ctx, id)
@@ -222,11 +220,7 @@ async fn stop_one(ctx: &Context, one: &Expanded) -> Result<()> {
 
 /// Deletes the records of a stopped container. Without them it counts as running when the host went down.
 fn delete_records(ctx: &Context, id: InstanceId) -> Result<()> {
-    fs::remove_dir_all(records(ctx, id)).context("delete the records of a container")
-}
-
-fn records(ctx: &Context, id: InstanceId) -> PathBuf {
-    ctx.dir.join("run").join(id.to_string())
+    fs::remove_dir_all(instance::records(&ctx.dir, id)).context("delete the records of a container")
 }
 
 /// Ends all containers of this host and deletes their records, because this server leaves its cluster.
@@ -236,9 +230,8 @@ pub async fn remove_all(ctx: &Context) -> Result<()> {
         let Some(id) = record.file_name().to_str().and_then(|name| name.parse().ok()) else {
             continue;
         };
-        let container = instance::container(&ctx.dir, id);
-        if let Some(running) = container.running() {
-            state::halt(container, &running, Stop::Forced).await?;
+        if ctx.runtime.is_running(id) {
+            state::halt(ctx, id, Stop::Forced).await?;
         }
         apply::remove_rules(ctx, id).await?;
         network::remove_leases(&ctx.dir, id).map_err(|error| host_error(&error))?;

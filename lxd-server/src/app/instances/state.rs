@@ -7,7 +7,7 @@ use super::{
 };
 use crate::access::Caller;
 use crate::app::data::dates;
-use crate::app::data::pause::{blocking, control_error};
+use crate::app::data::pause::{control, control_error};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::names::instance_url;
@@ -17,7 +17,7 @@ use crate::db::tables::instances;
 use crate::error::{Error, Kind, Result};
 use crate::operations::NewOperation;
 use base::id::InstanceId;
-use host::instance::{self, Container, Running, end_of, host_names};
+use host::instance::Control;
 use shared_api::instances::InstanceStatePut;
 use shared_api::operations::Operation;
 use std::time::Duration;
@@ -135,12 +135,10 @@ async fn run(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) -> 
 
 async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) -> Result<()> {
     let id = found.row.id;
-    let container = instance::container(&ctx.dir, id);
-    let mut is_killed = false;
-    if let (Action::Stop(Stop::Forced), Some(running)) = (action, container.running()) {
+    let is_killed = *action == Action::Stop(Stop::Forced) && ctx.runtime.is_running(id);
+    if is_killed {
         // A clean stop holds the lock for as long as the container takes.
-        halt(container.clone(), &running, Stop::Forced).await?;
-        is_killed = true;
+        halt(ctx, id, Stop::Forced).await?;
     }
     let _locked = match lock_here(ctx, id).await {
         // An ephemeral instance may have been deleted since it was killed.
@@ -150,7 +148,7 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
         locked => locked?,
     };
     let event = match action {
-        Action::Stop(_) if is_killed && container.running().is_none() => {
+        Action::Stop(_) if is_killed && !ctx.runtime.is_running(id) => {
             ephemeral::end(ctx, id).await?;
             ctx.local.set_running(id, false).await?;
             apply::remove_rules(ctx, id).await?;
@@ -171,19 +169,19 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
             "instance-restarted"
         }
         Action::Freeze => {
-            running(&container, "The container isn't running")?;
-            if container.is_frozen() {
+            require_running(ctx, id, "The container isn't running")?;
+            if ctx.runtime.is_frozen(id) {
                 return Err(Error::invalid("The container is already frozen"));
             }
-            blocking(container, Container::freeze).await?;
+            control(ctx, id, Control::Freeze).await?;
             "instance-paused"
         }
         Action::Unfreeze => {
-            running(&container, "The container isn't running")?;
-            if !container.is_frozen() {
+            require_running(ctx, id, "The container isn't running")?;
+            if !ctx.runtime.is_frozen(id) {
                 return Err(Error::invalid("The container is already running"));
             }
-            blocking(container, Container::unfreeze).await?;
+            control(ctx, id, Control::Unfreeze).await?;
             "instance-resumed"
         }
     };
@@ -199,17 +197,16 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns whether an instance is running, or was when the host went down.
 pub(in crate::app) async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
-    let container = instance::container(&ctx.dir, id);
-    match container.running() {
-        Some(_) => Ok(true),
-        None if container.ended().is_some() => Ok(false),
-        None => ctx.local.is_running(id).await,
+    match ctx.runtime.is_running(id) {
+        true => Ok(true),
+        false if ctx.runtime.ended(id).is_some() => Ok(false),
+        false => ctx.local.is_running(id).await,
     }
 }
 
 /// Starts an instance that the caller has locked, with its present configuration.
 pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
-    if instance::container(&ctx.dir, id).running().is_some() {
+    if ctx.runtime.is_running(id) {
         return Err(Error::invalid(ALREADY_RUNNING));
     }
     // Without a majority, this member may not know that the instance has moved.
@@ -226,38 +223,30 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     recovery::require_no_successor(ctx, &found.row).await?;
     let (found, _volumes) = volumes::attach(ctx, found).await?;
     let on_host = on_host(ctx, &found)?;
-    let container = instance::container(&ctx.dir, id);
-    ctx.files.close(id).await;
-    let applied = instance::apply_templates(&on_host, &container, &ctx.files).await;
-    applied.map_err(|error| host_error(&error))?;
-    host_names::wait_for_removal(&container, id).await;
+    ctx.runtime.prepare(&on_host).await.map_err(|error| host_error(&error))?;
     // With this record, the next daemon completes an interrupted start or removes its rules.
     ctx.local.set_running(id, true).await?;
     let started = async {
         apply::prepare_networks(ctx, &on_host).await?;
-        instance::start(&ctx.dir, &on_host).await.map_err(|error| host_error(&error))
+        ctx.runtime.start(&on_host).await.map_err(|error| host_error(&error))
     };
-    let running = match started.await {
-        Ok(running) => running,
-        Err(error) => {
-            // A container that has started too late still needs its filters.
-            if container.running().is_none() {
-                apply::remove_rules(ctx, id).await?;
-            }
-            ctx.local.set_running(id, false).await?;
-            return Err(error);
+    if let Err(error) = started.await {
+        // A container that has started too late still needs its filters.
+        if !ctx.runtime.is_running(id) {
+            apply::remove_rules(ctx, id).await?;
         }
-    };
-    watch::watch(ctx, id, running);
+        ctx.local.set_running(id, false).await?;
+        return Err(error);
+    }
+    watch::watch(ctx, id);
     Ok(())
 }
 
 /// Stops an instance that the caller has locked, and waits until all its processes have ended.
 pub(super) async fn stop(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
-    let container = instance::container(&ctx.dir, id);
-    let found = running(&container, "The instance is already stopped")?;
+    require_running(ctx, id, "The instance is already stopped")?;
     ctx.local.set_running(id, false).await?;
-    if let Err(error) = halt(container.clone(), &found, how).await {
+    if let Err(error) = halt(ctx, id, how).await {
         ctx.local.set_running(id, true).await?;
         return Err(error);
     }
@@ -270,28 +259,20 @@ pub(in crate::app) async fn stop_in_time(ctx: &Context, id: InstanceId) -> Resul
     if stop(ctx, id, Stop::Clean(Some(STOP_TIMEOUT))).await.is_ok() {
         return Ok(());
     }
-    match instance::container(&ctx.dir, id).running() {
-        Some(_) => stop(ctx, id, Stop::Forced).await,
-        None => Ok(()),
-    }
+    if ctx.runtime.is_running(id) { stop(ctx, id, Stop::Forced).await } else { Ok(()) }
 }
 
 /// Ends a container.
-pub(super) async fn halt(container: Container, running: &Running, how: Stop) -> Result<()> {
-    let ended = end_of(running).map_err(control_error)?;
-    if container.is_frozen() {
-        blocking(container.clone(), Container::unfreeze).await?;
+pub(super) async fn halt(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
+    let ended = ctx.runtime.end(id).map_err(control_error)?;
+    if ctx.runtime.is_frozen(id) {
+        control(ctx, id, Control::Unfreeze).await?;
     }
-    let limit = match how {
-        Stop::Forced => {
-            container.kill().map_err(control_error)?;
-            None
-        }
-        Stop::Clean(limit) => {
-            container.halt().map_err(control_error)?;
-            limit
-        }
+    let (action, limit) = match how {
+        Stop::Forced => (Control::Kill, None),
+        Stop::Clean(limit) => (Control::Halt, limit),
     };
+    control(ctx, id, action).await?;
     let ended = match limit {
         Some(limit) => timeout(limit, ended).await.map_err(|_| {
             let text = "Failed shutting down instance, status is \"Running\": shutting down the container failed";
@@ -302,6 +283,6 @@ pub(super) async fn halt(container: Container, running: &Running, how: Stop) -> 
     ended.map_err(control_error)
 }
 
-fn running(container: &Container, otherwise: &str) -> Result<Running> {
-    container.running().ok_or_else(|| Error::invalid(otherwise))
+fn require_running(ctx: &Context, id: InstanceId, otherwise: &str) -> Result<()> {
+    if ctx.runtime.is_running(id) { Ok(()) } else { Err(Error::invalid(otherwise)) }
 }

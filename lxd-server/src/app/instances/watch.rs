@@ -9,17 +9,13 @@ use crate::app::model::names::instance_url;
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::Result;
-use host::instance::{self, Running, Target, end_of};
+use host::instance::Target;
 
 /// Watches a running container in the background. Dropping the runtime ends that, and the next daemon watches it again.
-pub(super) fn watch(ctx: &Context, id: InstanceId, running: Running) {
-    let ctx = ctx.clone();
+pub(super) fn watch(ctx: &Context, id: InstanceId) {
+    let (ctx, end) = (ctx.clone(), ctx.runtime.end(id));
     tokio::spawn(async move {
-        let ended = match end_of(&running) {
-            Ok(ended) => ended.await,
-            Err(error) => Err(error),
-        };
-        if let Err(error) = ended {
+        if let Err(error) = async { end?.await }.await {
             // It has ended before it could be watched.
             tracing::debug!(%id, %error, "A container could not be watched");
         }
@@ -34,8 +30,7 @@ pub(super) fn watch(ctx: &Context, id: InstanceId, running: Running) {
 pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     // A job that stops, restarts or deletes the instance ends first.
     let _locked = ctx.jobs.lock([instance_lock(id)]).await;
-    let container = instance::container(&ctx.dir, id);
-    if ctx.stop.is_cancelled() || container.running().is_some() {
+    if ctx.stop.is_cancelled() || ctx.runtime.is_running(id) {
         return Ok(());
     }
     apply::remove_rules(ctx, id).await?;
@@ -48,7 +43,7 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
             ctx.events.lifecycle_in(&row.project, event, source, &who, None);
         };
         publish("instance-shutdown");
-        if container.ended().is_some_and(|ended| ended.target == Target::Reboot) {
+        if ctx.runtime.ended(id) == Some(Target::Reboot) {
             state::start(ctx, id).await?;
             publish("instance-restarted");
             return Ok(());

@@ -11,7 +11,6 @@ use crate::error::Result;
 use crate::operations::{NewOperation, Progress};
 use crate::peers::reconnect::perform;
 use crate::peers::{Method, lookup};
-use host::instance;
 use serde_json::json;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::operations::Operation;
@@ -52,7 +51,7 @@ async fn bring_all_back(ctx: &Context, progress: &Progress) -> Result<()> {
         .filter(|row| row.node == ctx.node.id() && !row.config.contains_key(EVACUATED_FROM))
     {
         let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
-        let is_stopped = instance::container(&ctx.dir, row.id).running().is_none();
+        let is_stopped = !ctx.runtime.is_running(row.id);
         if is_stopped
             && state::is_active(ctx, row.id).await?
             && let Err(error) = state::start(ctx, row.id).await
@@ -67,7 +66,7 @@ async fn bring_all_back(ctx: &Context, progress: &Progress) -> Result<()> {
 async fn bring_back(ctx: &Context, row: &Instance, own: &str) -> Result<()> {
     if row.node == ctx.node.id() {
         let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
-        if instance::container(&ctx.dir, row.id).running().is_none() {
+        if !ctx.runtime.is_running(row.id) {
             state::start(ctx, row.id).await?;
         }
     } else {

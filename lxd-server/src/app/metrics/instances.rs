@@ -5,7 +5,7 @@ use crate::db::tables::instances::{self, Instance};
 use crate::error::{Error, Result};
 use crate::metrics::openmetrics::{Label, Text};
 use host::facts;
-use host::instance::{self, DiskStatistics, Interface, Statistics};
+use host::instance::{self, DiskStatistics, Inspection, Interface, Runtime, Statistics};
 
 /// The kinds of memory. The last column has the names of the kernel, whose values are added up. They depend on the
 /// version of cgroups.
@@ -54,8 +54,8 @@ pub(super) async fn add(ctx: &Context, project: Option<&str>, text: &mut Text) -
     let node = ctx.node.id();
     let mut rows = ctx.db.read_local(|tx| instances::on_member(tx, node)).await?;
     rows.retain(|row| project.is_none_or(|project| row.project == project));
-    let root = ctx.dir.clone();
-    let read = move || rows.into_iter().filter_map(|row| usage(&root, row)).collect::<Vec<_>>();
+    let runtime = ctx.runtime.clone();
+    let read = move || rows.into_iter().filter_map(|row| usage(&*runtime, row)).collect::<Vec<_>>();
     let all = tokio::task::spawn_blocking(read).await;
     let all = all.map_err(|_| Error::internal("A task panicked"))?;
     cpu_and_processes(&all, text);
@@ -66,10 +66,9 @@ pub(super) async fn add(ctx: &Context, project: Option<&str>, text: &mut Text) -
 }
 
 /// Returns the usage of an instance, or `None` if it is not running or ends meanwhile.
-fn usage(root: &std::path::Path, row: Instance) -> Option<Usage> {
-    let container = instance::container(root, row.id);
-    let interfaces = container.running()?.interfaces().ok()?;
-    let (statistics, usage) = (container.statistics().ok()?, container.usage().ok()?);
+fn usage(runtime: &dyn Runtime, row: Instance) -> Option<Usage> {
+    let Inspection { usage, interfaces, .. } = runtime.inspect(row.id)?;
+    let statistics = runtime.statistics(row.id).ok()?;
     let instance::Usage { memory, swap, processes, .. } = usage;
     let of_host = facts::system().total_ram;
     let memory_total = statistics.memory_limit.map_or(of_host, |limit| limit.min(of_host));

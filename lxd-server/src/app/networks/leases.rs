@@ -13,7 +13,11 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 
 /// Returns the addresses of the instances of a member on a network.
-pub(super) fn addresses_on(tx: &mut Tx<'_>, node: u64, network: &Object) -> Result<HashSet<IpAddr>> {
+pub(super) fn addresses_on(
+    tx: &mut Tx<'_>,
+    node: u64,
+    network: &Object,
+) -> Result<HashSet<IpAddr>> {
     let mut rows = instances::on_member(tx, node)?;
     rows.retain(|row| row.state == State::Ready);
     let mut found = HashSet::new();
@@ -27,7 +31,11 @@ pub(super) fn addresses_on(tx: &mut Tx<'_>, node: u64, network: &Object) -> Resu
 }
 
 /// Returns the addresses that a project's instances have on a network.
-pub(super) fn leases(tx: &mut Tx<'_>, project: &str, network: &Object) -> Result<Vec<NetworkLease>> {
+pub(super) fn leases(
+    tx: &mut Tx<'_>,
+    project: &str,
+    network: &Object,
+) -> Result<Vec<NetworkLease>> {
     let mut leases = Vec::new();
     let rows = instances::list(tx, Some(project))?;
     for Expanded { row, devices, .. } in expand::expand_all(tx, rows)? {

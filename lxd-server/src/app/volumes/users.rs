@@ -11,7 +11,6 @@ use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::error::{Error, Result};
 use crate::jobs::Locked;
 use base::id::VolumeId;
-use host::instance;
 use shared_api::config::project::VOLUMES;
 use shared_api::config::{Devices, device, is_true};
 
@@ -52,7 +51,7 @@ pub(super) async fn require_stopped_users(ctx: &Context, id: VolumeId, action: &
             )));
         }
     }
-    let is_running = |id| instance::container(&ctx.dir, id).running().is_some();
+    let is_running = |id| ctx.runtime.is_running(id);
     if users.iter().filter_map(|user| user.instance).any(is_running) {
         return Err(Error::invalid(format_args!(
             "Cannot {action} custom volume used by running instances"

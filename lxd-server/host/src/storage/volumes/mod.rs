@@ -417,6 +417,10 @@ pub(super) fn sync(path: &Path) -> Result<(), Error> {
 /// Sets owner and mode of a volume and removes its description, whatever the image says.
 fn close(path: &Path) -> Result<(), Error> {
     super::descriptions::remove_foreign(path).map_err(Error::host("clean", path))?;
+    if !rustix::process::geteuid().is_root() {
+        // Without root, no container runs from the volume, and the daemon itself could not use a closed one.
+        return Ok(());
+    }
     chown(path, Some(0), Some(0)).map_err(Error::host("change the owner of", path))?;
     let mode = Permissions::from_mode(MODE);
     fs::set_permissions(path, mode).map_err(Error::host("change the mode of", path))

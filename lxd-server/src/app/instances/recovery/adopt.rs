@@ -18,7 +18,6 @@ use crate::db::tables::{places, projects};
 use crate::error::{self, Error, Result};
 use base::clock;
 use base::id::{InstanceId, SnapshotId, VolumeId};
-use host::instance::container;
 use host::storage::found;
 use host::storage::volumes::block;
 use serde::Serialize;
@@ -157,10 +156,10 @@ async fn insert(ctx: &Context, survey: &Survey, one: &Unknown) -> Result<Option<
         }
     });
     let Some(id) = written.await?.filter(|_| one.owner.is_none()) else { return Ok(None) };
-    let running = container(&ctx.dir, id).running();
-    ctx.local.set_running(id, running.is_some()).await?;
-    if let Some(running) = running {
-        watch::watch(ctx, id, running);
+    let is_running = ctx.runtime.is_running(id);
+    ctx.local.set_running(id, is_running).await?;
+    if is_running {
+        watch::watch(ctx, id);
     }
     Ok(Some(id))
 }

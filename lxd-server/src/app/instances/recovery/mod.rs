@@ -22,7 +22,6 @@ use crate::db::tables::volumes::Kind;
 use crate::error::{Error, Result};
 use crate::jobs::Object;
 use base::id::VolumeId;
-use host::instance::running_containers;
 use host::storage::Pool;
 use host::storage::descriptions::{self, Description};
 use host::storage::volumes::Volume;
@@ -116,9 +115,7 @@ pub(super) async fn require_no_successor(ctx: &Context, row: &Instance) -> Resul
 /// Returns whether the description in the volume of an instance is that of another one, which runs from it.
 fn has_successor(ctx: &Context, id: VolumeId, volume: &Path, description: &Description) -> bool {
     description.id.filter(|other| *other != id).is_some_and(|other| {
-        running_containers(&ctx.dir, |id| id == other.instance())
-            .iter()
-            .any(|one| one.volume == volume)
+        ctx.runtime.running(&|id| id == other.instance()).iter().any(|one| one.volume == volume)
     })
 }
 

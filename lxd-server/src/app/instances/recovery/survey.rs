@@ -10,7 +10,7 @@ use crate::db::tables::volumes::Kind;
 use crate::error::Result;
 use crate::jobs::Locked;
 use base::id::{InstanceId, VolumeId};
-use host::instance::{self, RunningContainer};
+use host::instance::RunningContainer;
 use host::storage::Pool;
 use host::storage::descriptions::{self, Description};
 use host::storage::found::{self, Found};
@@ -81,7 +81,7 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
     let node = ctx.node.id();
     let places = ctx.db.read_local(|tx| places::on_member(tx, node)).await?;
     let ids = HashSet::<VolumeId>::from_iter(places.iter().map(|place| place.id));
-    let containers = instance::running_containers(&ctx.dir, |id| !ids.contains(&id.volume()));
+    let containers = ctx.runtime.running(&|id| !ids.contains(&id.volume()));
     let mut survey = Survey { containers, ..Survey::default() };
     for pool in all {
         let found = match pools::problem(ctx, pool) {
@@ -98,7 +98,7 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
     }
     // A container can run under the id of an instance that had another name or pool.
     let is_any_unknown = !survey.unknown.is_empty();
-    let running = instance::running_containers(&ctx.dir, |_| is_any_unknown);
+    let running = ctx.runtime.running(&|_| is_any_unknown);
     for one in &mut survey.unknown {
         let (path, volume) = (one.path(), &one.found.volume);
         one.running = running.iter().find(|found| found.volume == path).map(|found| found.id);
@@ -147,7 +147,7 @@ impl Survey {
                 Unknown { pool, kind, project, name, found, owner, running, description, ids };
             self.unknown.push(unknown);
         }
-        let is_stopped = |id: &InstanceId| instance::container(&ctx.dir, *id).running().is_none();
+        let is_stopped = |id: &InstanceId| !ctx.runtime.is_running(*id);
         self.without_data
             .extend(places.values().map(|place| place.id.instance()).filter(is_stopped));
     }

@@ -34,7 +34,6 @@ use crate::peers::reconnect::{delegate, perform};
 use base::failpoint::reached;
 use base::id::{InstanceId, MoveId};
 use base::limits;
-use host::instance;
 use host::storage::volumes::Claim;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -126,7 +125,7 @@ pub async fn relocate(
             let text = "Target must be different than instance's current location";
             return if is_targeted { Err(Error::invalid(text)) } else { Ok(()) };
         }
-        if request.live && instance::container(&ctx.dir, row.id).running().is_some() {
+        if request.live && ctx.runtime.is_running(row.id) {
             return Err(no_live_migration());
         }
         let source = instance_url(&row.project, &new.name);
@@ -193,7 +192,7 @@ async fn start_moved(ctx: &Context, id: InstanceId) -> Result<()> {
     let started = ctx.jobs.run(ctx, "Starting instance", [place_lock(id)], async |_| {
         let Some(row) = ctx.db.read(|tx| instances::by_id(tx, id)).await? else { return Ok(()) };
         if row.node == ctx.node.id() {
-            let is_running = instance::container(&ctx.dir, id).running().is_some();
+            let is_running = ctx.runtime.is_running(id);
             return if is_running { Ok(()) } else { state::start(ctx, id).await };
         }
         let owner = lookup::existing(ctx, row.node).await?;
@@ -239,7 +238,7 @@ async fn run(
             let to = Place { node, pool: &new.pool, project: &row.project, name: &new.name };
             ctx.db.write_idempotent(|tx| moves::begin(tx, new.id, &to)).await?;
             reached("move: begun");
-            ctx.files.close(id).await;
+            ctx.runtime.close_files(id).await;
             let path = paths::internal_instance_move(id.get());
             let received = match member {
                 None => receive::receive(ctx, job, id, new, progress).await,
@@ -360,7 +359,7 @@ impl MovingData {
         });
         let (is_here, is_owner) = settled.await?;
         if !is_here && !is_owner {
-            ctx.files.close(*instance).await;
+            ctx.runtime.close_files(*instance).await;
             forget(ctx, *instance).await?;
         }
         Ok(is_here)

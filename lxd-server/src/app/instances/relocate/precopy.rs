@@ -72,7 +72,7 @@ impl Sender<'_> {
                 reached("move: copied");
                 self.stopped.cancel();
                 state::stop_in_time(ctx, id).await?;
-                ctx.files.close(id).await;
+                ctx.runtime.close_files(id).await;
                 reached("move: stopped");
                 Round::Last
             }

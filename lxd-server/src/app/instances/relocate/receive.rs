@@ -24,7 +24,6 @@ use crate::operations::{NewOperation, Progress};
 use crate::peers::lookup;
 use base::failpoint::reached;
 use base::id::InstanceId;
-use host::instance;
 use host::storage::volumes::{self, Claim};
 use shared_api::operations::Operation;
 
@@ -103,7 +102,7 @@ pub(super) async fn receive(
 /// Starts an instance that has arrived. If that fails, it returns to its former place, unless the data there was given up.
 async fn start_or_return(ctx: &Context, former: &Instance, new: &Move) -> Result<()> {
     let Err(error) = state::start(ctx, former.id).await else { return Ok(()) };
-    if instance::container(&ctx.dir, former.id).running().is_none() {
+    if !ctx.runtime.is_running(former.id) {
         let returned = ctx.db.write_idempotent(|tx| match moves::is_open(tx, new.return_id)? {
             true => moves::complete(tx, new.return_id, former.id, &place(former)),
             false => Ok(()),

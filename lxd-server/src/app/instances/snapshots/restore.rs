@@ -17,7 +17,6 @@ use crate::error::{Error, Kind, Result};
 use crate::jobs::{Finish, Outcome};
 use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId};
-use host::instance;
 use host::storage::volumes;
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
@@ -51,7 +50,7 @@ pub(in crate::app::instances) async fn restore(
             Ok(taken.id)
         });
         let snapshot = check.await?;
-        let is_running = instance::container(&ctx.dir, id).running().is_some();
+        let is_running = ctx.runtime.is_running(id);
         if is_running {
             state::stop(&ctx, id, Stop::Forced).await?;
         }
@@ -97,7 +96,7 @@ impl Finish for RestoreSnapshot {
         };
         let pool = available_pool(ctx, &found).await?;
         // Its helpers would still use the old files.
-        ctx.files.close(self.instance).await;
+        ctx.runtime.close_files(self.instance).await;
         let volume = instance_volume(&found.row.project, &found.row.name);
         let new = (root_size(&found.devices), self.snapshot.temporary());
         let replaced = volumes::restore_snapshot(&pool, &volume, &snapshot.name, new).await;

@@ -12,7 +12,6 @@ use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::Result;
 use base::clock;
-use host::instance;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -83,7 +82,7 @@ async fn take_due(ctx: &Context, last: DateTime, now: DateTime) -> Result<()> {
     for one in all.await? {
         let with_stopped = one.config.get("snapshots.schedule.stopped");
         let with_stopped = with_stopped.is_some_and(|value| is_true(value));
-        let is_running = || instance::container(&ctx.dir, one.row.id).running().is_some();
+        let is_running = || ctx.runtime.is_running(one.row.id);
         if schedule(&one.config).is_due(last, now) && (with_stopped || is_running()) {
             take_scheduled(ctx, &one).await;
         }

@@ -1,0 +1,86 @@
+//! The ways into a container: programs, the console and files.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use base::id::InstanceId;
+use containers::{Container, Exec, FileTree, Running};
+
+use super::console::{Consoles, OpenConsole};
+use super::files::{Files, Session, Sftp};
+use super::{Command, Streams, ids};
+
+/// The programs, console and files of an instance. It refers to the container that ran when it was created.
+pub struct Access {
+    id: InstanceId,
+    container: Container,
+    running: Option<Running>,
+    files: Files,
+    consoles: Consoles,
+}
+
+impl Access {
+    pub(super) fn new(
+        id: InstanceId,
+        container: Container,
+        files: Files,
+        consoles: Consoles,
+    ) -> Self {
+        Self { id, running: container.running(), container, files, consoles }
+    }
+
+    /// Starts a program without input. Its output and errors are written to `files`, or discarded.
+    pub fn run(&self, exec: &Exec, files: Option<[File; 2]>) -> io::Result<Command> {
+        Command::start(self.running()?, exec, files)
+    }
+
+    /// Starts a program and returns its streams. `size` has the columns and rows of its terminal, if it gets one.
+    pub fn connect(&self, exec: &Exec, size: (u16, u16)) -> io::Result<(Command, Streams)> {
+        Command::connect(self.running()?, exec, size)
+    }
+
+    /// Ends the present session on the console and begins another one. Returns `None` if the container has stopped.
+    pub async fn open_console(&self, size: (u16, u16)) -> io::Result<Option<OpenConsole>> {
+        match self.consoles.open(self.id, &self.container, size).await {
+            Err(_) if self.container.running().as_ref().is_none_or(Running::has_ended) => Ok(None),
+            opened => opened.map(Some),
+        }
+    }
+
+    /// Returns the last output of the console since the container was started.
+    pub fn console_log(&self) -> io::Result<Vec<u8>> {
+        self.container.console_log()
+    }
+
+    /// Empties the log of the console.
+    pub fn clear_console_log(&self) -> io::Result<()> {
+        self.container.clear_console_log()
+    }
+
+    /// Returns a session for one request about the files of the instance with this volume.
+    pub fn files(&self, volume: &Path) -> io::Result<Session> {
+        self.files.open(self.id, self.tree(volume)?)
+    }
+
+    /// Returns an SFTP session for the files of the instance with this volume.
+    pub fn sftp(&self, volume: &Path) -> io::Result<Sftp> {
+        Ok(self.files.open_sftp(self.id, self.tree(volume)?))
+    }
+
+    fn running(&self) -> io::Result<&Running> {
+        let stopped = || io::Error::new(io::ErrorKind::NotFound, "the container is not running");
+        self.running.as_ref().ok_or_else(stopped)
+    }
+
+    /// Returns the files that the container sees, or else those of its volume.
+    fn tree(&self, volume: &Path) -> io::Result<FileTree> {
+        if let Some(running) = &self.running {
+            return Ok(FileTree::Running(running.clone()));
+        }
+        let root = volume.join("rootfs");
+        let (shift, found) = (ids::shift(&root)?, fs::metadata(&root)?);
+        Ok(FileTree::Stopped { root, shift, identity: (found.dev(), found.ino()) })
+    }
+}

@@ -1,0 +1,156 @@
+//! The [`Runtime`] with real containers, which liblxc starts.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use async_trait::async_trait;
+use base::id::InstanceId;
+use containers::{Container, Running, Statistics, Target};
+use futures::FutureExt;
+use futures::future::{BoxFuture, ok};
+use shared_api::config::usable::Changes;
+use shared_api::config::{Devices, Map};
+
+use super::console::Consoles;
+use super::files::Files;
+use super::host_names::HostNames;
+use super::{Access, Control, Error, Inspection, Instance, RunningContainer, Runtime};
+use super::{GUEST_API, records, start, templates, trial};
+
+/// The containers of a daemon.
+pub struct Liblxc {
+    /// The daemon's directory.
+    root: PathBuf,
+    files: Files,
+    consoles: Consoles,
+    host_names: HostNames,
+}
+
+impl Liblxc {
+    /// Returns the containers of the daemon with this directory.
+    pub fn new(root: &Path) -> Self {
+        let (files, consoles, host_names) = Default::default();
+        Self { root: root.to_owned(), files, consoles, host_names }
+    }
+
+    fn container(&self, id: InstanceId) -> Container {
+        Container::new(&id.to_string(), &records(&self.root, id))
+    }
+
+    fn open(&self, id: InstanceId) -> Access {
+        Access::new(id, self.container(id), self.files.clone(), self.consoles.clone())
+    }
+}
+
+#[async_trait]
+impl Runtime for Liblxc {
+    fn is_running(&self, id: InstanceId) -> bool {
+        self.container(id).running().is_some()
+    }
+
+    fn is_frozen(&self, id: InstanceId) -> bool {
+        self.container(id).is_frozen()
+    }
+
+    fn ended(&self, id: InstanceId) -> Option<Target> {
+        self.container(id).ended().map(|ended| ended.target)
+    }
+
+    fn running(&self, is_wanted: &dyn Fn(InstanceId) -> bool) -> Vec<RunningContainer> {
+        let records = fs::read_dir(self.root.join("run")).into_iter().flatten().flatten();
+        let ids = records.filter_map(|record| record.file_name().to_str()?.parse().ok());
+        let running = ids.filter(|id| is_wanted(*id)).filter_map(|id| {
+            let container = self.container(id);
+            let init = container.running()?.init;
+            let volume = volume(container.directory()).unwrap_or_default();
+            Some(RunningContainer { id, init, volume })
+        });
+        let mut running = Vec::from_iter(running);
+        running.sort_unstable_by_key(|one| one.id);
+        running
+    }
+
+    fn inspect(&self, id: InstanceId) -> Option<Inspection> {
+        let container = self.container(id);
+        let running = container.running()?;
+        Some(Inspection {
+            init: running.init,
+            usage: container.usage().unwrap_or_default(),
+            interfaces: running.interfaces().unwrap_or_default(),
+        })
+    }
+
+    fn statistics(&self, id: InstanceId) -> io::Result<Statistics> {
+        self.container(id).statistics()
+    }
+
+    async fn check(
+        &self,
+        config: &Map,
+        devices: &Devices,
+        changes: &Changes,
+    ) -> Result<(), String> {
+        trial::check(config, devices, changes).await
+    }
+
+    async fn prepare(&self, instance: &Instance) -> Result<(), Error> {
+        self.files.close(instance.id).await;
+        templates::apply(instance, &self.open(instance.id)).await?;
+        self.host_names.wait_for_removal(&self.container(instance.id), instance.id).await;
+        Ok(())
+    }
+
+    fn reserve_interfaces(&self, instance: &Instance) -> Result<(), Error> {
+        self.host_names.reserve(&self.container(instance.id), instance)
+    }
+
+    fn release_interfaces(&self, id: InstanceId) {
+        self.host_names.release(&self.container(id), id);
+    }
+
+    async fn start(&self, instance: &Instance) -> Result<(), Error> {
+        start::start(&self.container(instance.id), instance, self.root.join(GUEST_API)).await
+    }
+
+    async fn change(&self, instance: &Instance) -> Result<(), Error> {
+        start::change(&self.container(instance.id), instance).await
+    }
+
+    async fn control(&self, id: InstanceId, action: Control) -> io::Result<()> {
+        let container = self.container(id);
+        let act = move || match action {
+            Control::Halt => container.halt(),
+            Control::Kill => container.kill().or_else(|error| {
+                let has_ended = container.running().as_ref().is_none_or(Running::has_ended);
+                if has_ended { Ok(()) } else { Err(error) }
+            }),
+            Control::Freeze => container.freeze(),
+            Control::Unfreeze => container.unfreeze(),
+        };
+        // Freezing waits for the kernel.
+        tokio::task::spawn_blocking(act).await?
+    }
+
+    fn end(&self, id: InstanceId) -> io::Result<BoxFuture<'static, io::Result<()>>> {
+        Ok(match self.container(id).running() {
+            Some(running) => containers::end_of(&running)?.boxed(),
+            None => ok(()).boxed(),
+        })
+    }
+
+    fn access(&self, id: InstanceId) -> io::Result<Access> {
+        Ok(self.open(id))
+    }
+
+    async fn close_files(&self, id: InstanceId) {
+        self.files.close(id).await;
+    }
+}
+
+/// Reads the volume of a container from the configuration with which it was started.
+fn volume(records: &Path) -> Option<PathBuf> {
+    let config = fs::read_to_string(records.join("lxc.conf")).ok()?;
+    let root = config.lines().find_map(|line| line.strip_prefix("lxc.rootfs.path = dir:"))?;
+    Path::new(root).parent().map(Path::to_owned)
+}

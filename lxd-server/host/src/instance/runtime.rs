@@ -1,0 +1,99 @@
+//! The interface through which the daemon runs instances. Tests replace the containers behind it.
+
+use std::io;
+use std::path::PathBuf;
+
+use async_trait::async_trait;
+use base::id::InstanceId;
+use containers::{Interface, Statistics, Target, Usage};
+use futures::future::BoxFuture;
+use shared_api::config::usable::Changes;
+use shared_api::config::{Devices, Map};
+
+use super::{Access, Error, Instance};
+
+/// The containers of one host. They outlive the daemon. Callers lock an instance before they start or change it.
+#[async_trait]
+pub trait Runtime: Send + Sync {
+    /// Returns whether an instance has a container, which may be frozen or about to end.
+    fn is_running(&self, id: InstanceId) -> bool;
+
+    /// Returns whether an instance is running, but frozen.
+    fn is_frozen(&self, id: InstanceId) -> bool;
+
+    /// Returns how a container has ended. There is no result if it was killed with the host, or if its
+    /// [records](super::records) were deleted.
+    fn ended(&self, id: InstanceId) -> Option<Target>;
+
+    /// Returns the running containers with a wanted id, sorted by id, whether the database lists them or not.
+    fn running(&self, is_wanted: &dyn Fn(InstanceId) -> bool) -> Vec<RunningContainer>;
+
+    /// Returns the process, usage and interfaces of an instance, or `None` if it is not running.
+    fn inspect(&self, id: InstanceId) -> Option<Inspection>;
+
+    /// Returns the detailed resource usage of a running instance.
+    fn statistics(&self, id: InstanceId) -> io::Result<Statistics>;
+
+    /// Returns the reason why changed keys and devices would prevent a start on this host. The configuration and the
+    /// devices include those of the profiles.
+    async fn check(&self, config: &Map, devices: &Devices, changes: &Changes)
+    -> Result<(), String>;
+
+    /// Applies the templates of a stopped instance, and waits until its last run has left nothing on the host.
+    async fn prepare(&self, instance: &Instance) -> Result<(), Error>;
+
+    /// Reserves the names that the interfaces of an instance have on the host, in addition to those that it has.
+    /// Firewall rules match these names, and are in place before the interfaces exist.
+    fn reserve_interfaces(&self, instance: &Instance) -> Result<(), Error>;
+
+    /// Releases the reserved names of an instance, except those of its running container.
+    fn release_interfaces(&self, id: InstanceId);
+
+    /// Starts a prepared instance whose interfaces are reserved, and returns once its first process runs.
+    async fn start(&self, instance: &Instance) -> Result<(), Error>;
+
+    /// Applies the limits and devices of a running instance. If a device fails, the container keeps its former ones.
+    async fn change(&self, instance: &Instance) -> Result<(), Error>;
+
+    /// Acts on the processes of a running instance. Does not wait for their end.
+    async fn control(&self, id: InstanceId, action: Control) -> io::Result<()>;
+
+    /// Returns a future for the end of the container that runs at the time of the call. Without one, it is ready.
+    fn end(&self, id: InstanceId) -> io::Result<BoxFuture<'static, io::Result<()>>>;
+
+    /// Returns the access to the programs, console and files of an instance.
+    fn access(&self, id: InstanceId) -> io::Result<Access>;
+
+    /// Ends the idle accesses to the files of an instance and its SFTP sessions, which keep its volume in use.
+    async fn close_files(&self, id: InstanceId);
+}
+
+/// An action on the processes of a container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Control {
+    /// Asks init to shut down.
+    Halt,
+    /// Kills all processes. A container that has ended in the meantime is no error.
+    Kill,
+    Freeze,
+    Unfreeze,
+}
+
+/// A container that runs.
+#[derive(Clone, Debug)]
+pub struct RunningContainer {
+    pub id: InstanceId,
+    /// The process id of its init on the host.
+    pub init: i32,
+    /// The directory of its volume.
+    pub volume: PathBuf,
+}
+
+/// The state of a running container. Parts are empty if it ends while they are read.
+#[derive(Debug, Default)]
+pub struct Inspection {
+    /// The process id of its init on the host.
+    pub init: i32,
+    pub usage: Usage,
+    pub interfaces: Vec<Interface>,
+}

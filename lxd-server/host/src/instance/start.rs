@@ -1,0 +1,86 @@
+//! Starts containers, and changes the limits and devices of running ones.
+
+use containers::{Container, IdKind, Spec};
+use shared_api::config::is_true;
+use std::os::unix::fs::chown;
+use std::path::PathBuf;
+
+use super::{Error, Instance, devices, ids, limits, reason, settings};
+use crate::programs::{self, Program};
+use crate::storage::open_to_instance;
+use base::limits::START_TIMEOUT;
+
+/// Starts the container of an instance, and returns once its first process runs.
+pub(super) async fn start(
+    container: &Container,
+    instance: &Instance,
+    guest_api: PathBuf,
+) -> Result<(), Error> {
+    let modules = instance.config.get("linux.kernel_modules").map_or("", String::as_str);
+    for module in modules.split(',').map(str::trim).filter(|module| !module.is_empty()) {
+        let loaded = Program::new("modprobe").args(["--use-blacklist", "--", module]).run().await;
+        loaded.map_err(|failed| Error::Module(module.to_owned(), failed))?;
+    }
+    let (prepared, found) = (container.clone(), instance.clone());
+    // Changing the owners of files can take long.
+    let work = tokio::task::spawn_blocking(move || prepare(&prepared, &found, guest_api));
+    work.await.expect("the work does not panic and is not cancelled")?;
+    let helper = Program::helper().map_err(Error::host("open the daemon's program"))?;
+    let helper = helper.args(container.start_arguments()).limit(START_TIMEOUT);
+    helper.run().await.map_err(|failed| Error::Start(reason(failed)))?;
+    container.running().map(drop).ok_or_else(|| Error::Start("it ended at once".to_owned()))
+}
+
+/// Applies the limits and devices of an instance to its running container. If a device fails, the container keeps its
+/// former ones.
+pub(super) async fn change(container: &Container, instance: &Instance) -> Result<(), Error> {
+    let limits = limits::all(instance)?;
+    container.set_limits(&limits).map_err(Error::host("change the limits"))?;
+    container.reconnect().map_err(Error::host("connect the network interfaces"))?;
+    let devices = devices::all(instance)?;
+    if devices == container.devices() {
+        return Ok(());
+    }
+    let devices = serde_json::to_vec(&devices).expect("plain data is valid JSON");
+    let helper = Program::helper().map_err(Error::host("open the daemon's program"))?;
+    let changed = helper.args(container.change_arguments()).stdin(devices).run().await;
+    changed.map(drop).map_err(|failed| Error::Change(reason(failed)))
+}
+
+/// Writes the configuration for the next start.
+fn prepare(container: &Container, instance: &Instance, guest_api: PathBuf) -> Result<(), Error> {
+    let rootfs = instance.volume.join("rootfs");
+    if !rootfs.is_dir() {
+        return Err(Error::NoRoot(rootfs));
+    }
+    let has_guest_api = instance.config.get("security.devlxd").is_none_or(|value| is_true(value));
+    let guest_api = Some(guest_api).filter(|_| has_guest_api);
+    let spec = Spec { guest_api, ..spec(container, instance, rootfs)? };
+    // Only the container's root may enter the volume.
+    let owner = spec.host_id(IdKind::User, 0);
+    chown(&instance.volume, Some(owner), None)
+        .map_err(Error::host("set the owner of the volume"))?;
+    open_to_instance(&instance.volume).map_err(Error::host("open the volume"))?;
+    let program = programs::own_path().map_err(Error::host("find the daemon's program"))?;
+    container.prepare(&spec, &program).map_err(Error::host("configure the container"))
+}
+
+fn spec(container: &Container, instance: &Instance, root: PathBuf) -> Result<Spec, Error> {
+    let Instance { config, .. } = instance;
+    let is_on = |key: &str| config.get(key).is_some_and(|value| is_true(value));
+    let ids = ids::choose(&root, container, config).map_err(Error::host("map user ids"))?;
+    let shared_ids = ids::shared(config, ids).map_err(Error::host("map user ids"))?;
+    Ok(Spec {
+        hostname: instance.name.clone(),
+        root,
+        ids,
+        shared_ids,
+        devices: devices::all(instance)?,
+        limits: limits::all(instance)?,
+        guest_api: None,
+        settings: settings(config)?,
+        nesting: is_on("security.nesting"),
+        apparmor: config.get("raw.apparmor").cloned().unwrap_or_default(),
+        raw: config.get("raw.lxc").cloned().unwrap_or_default(),
+    })
+}

@@ -1,0 +1,355 @@
+//! A [`Runtime`] without containers. It is stricter than the real one: a call that could damage an instance is a
+//! violation, which fails the test even if the daemon ignores the error.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use base::id::InstanceId;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use host::instance::{Access, Control, Error, Inspection, Instance, RunningContainer, Runtime};
+use host::instance::{Statistics, Target, records};
+use shared_api::config::usable::Changes;
+use shared_api::config::{Devices, Map};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// The record of a container that has ended while its host was up.
+const ENDED: &str = "ended";
+/// The process id of every init.
+const INIT: i32 = 4711;
+
+/// The containers of all hosts of a cluster.
+#[derive(Clone, Default)]
+pub(crate) struct Hosts(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    containers: BTreeMap<InstanceId, Container>,
+    violations: Vec<String>,
+}
+
+struct Container {
+    /// The directory of its daemon.
+    host: PathBuf,
+    instance: Instance,
+    /// The directories of its volumes. They stay open, so that no other directory gets one of their inodes.
+    volumes: Vec<(PathBuf, File)>,
+    is_frozen: bool,
+    ended: CancellationToken,
+    _running: DropGuard,
+}
+
+/// The containers of one host.
+pub(crate) struct Fake {
+    root: PathBuf,
+    hosts: Hosts,
+    local: Mutex<Local>,
+}
+
+#[derive(Default)]
+struct Local {
+    fault: Option<Fault>,
+    prepared: BTreeSet<InstanceId>,
+    reserved: BTreeSet<InstanceId>,
+    /// The starts and halts, such as `start web`.
+    calls: Vec<String>,
+}
+
+/// A misbehaviour of all containers of a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// The host rejects changes of this key.
+    Check(&'static str),
+    Start,
+    /// Changes of running containers with this key fail.
+    Change(&'static str),
+    /// Containers ignore the request to shut down.
+    Halt,
+}
+
+impl Hosts {
+    /// Adds the host whose daemon has this directory.
+    pub(crate) fn add(&self, root: &Path) -> Arc<Fake> {
+        Arc::new(Fake { root: root.to_owned(), hosts: self.clone(), local: Mutex::default() })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Fake {
+    /// Sets the fault of this host, or repairs it.
+    pub(super) fn set_fault(&self, fault: Option<Fault>) {
+        self.local().fault = fault;
+    }
+
+    /// Returns a running instance as it was started or changed last.
+    pub(super) fn instance(&self, name: &str) -> Option<Instance> {
+        let state = self.hosts.state();
+        let mut own = state.containers.values().filter(|one| one.host == self.root);
+        own.find(|one| one.instance.name == name).map(|one| one.instance.clone())
+    }
+
+    /// Returns the starts and halts since the last call.
+    pub(super) fn take_calls(&self) -> Vec<String> {
+        std::mem::take(&mut self.local().calls)
+    }
+
+    /// Returns whether names of interfaces are reserved.
+    pub(super) fn has_reservations(&self) -> bool {
+        !self.local().reserved.is_empty()
+    }
+
+    /// Ends a container from inside.
+    pub(super) fn exit(&self, name: &str, target: Target) {
+        self.finish(self.instance(name).expect("the instance runs").id, target).unwrap();
+    }
+
+    /// Ends all containers without a record, as a power failure does.
+    pub(super) fn cut_power(&self) {
+        let mut state = self.hosts.state();
+        let own = state.containers.values().filter(|one| one.host == self.root);
+        let lost = Vec::from_iter(own.flat_map(Container::lost_volumes));
+        state.violations.extend(lost);
+        state.containers.retain(|_, one| one.host != self.root);
+        drop(state);
+        *self.local() = Local::default();
+    }
+
+    /// Returns the violations on all hosts.
+    pub(super) fn violations(&self) -> Vec<String> {
+        self.hosts.state().violations.clone()
+    }
+
+    fn local(&self) -> MutexGuard<'_, Local> {
+        self.local.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Works on a container of this host, if it runs.
+    fn with<T>(&self, id: InstanceId, work: impl FnOnce(&mut Container) -> T) -> Option<T> {
+        self.hosts.state().containers.get_mut(&id).filter(|one| one.host == self.root).map(work)
+    }
+
+    fn violation(&self, instance: &Instance, reason: &str) -> Error {
+        let text = format!("{} {reason}", instance.name);
+        self.hosts.state().violations.push(text.clone());
+        Error::Start(text)
+    }
+
+    /// Opens the root volume and the custom volumes of an instance.
+    fn open_volumes(&self, instance: &Instance) -> Result<Vec<(PathBuf, File)>, Error> {
+        let sources = instance.devices.values().filter_map(|device| device.get("source"));
+        let custom = sources.map(PathBuf::from).filter(|path| path.starts_with(&self.root));
+        let all = custom.chain([instance.volume.clone()]);
+        let opened: io::Result<_> = all.map(|path| Ok((path.clone(), File::open(path)?))).collect();
+        opened.map_err(|_| self.violation(instance, "runs without one of its volumes"))
+    }
+
+    fn finish(&self, id: InstanceId, target: Target) -> io::Result<()> {
+        let mut state = self.hosts.state();
+        let Some(container) = state.containers.get(&id).filter(|one| one.host == self.root) else {
+            return Ok(());
+        };
+        let lost = Vec::from_iter(container.lost_volumes());
+        state.violations.extend(lost);
+        fs::write(records(&self.root, id).join(ENDED), serde_json::to_vec(&target)?)?;
+        state.containers.remove(&id);
+        Ok(())
+    }
+
+    /// Shuts a container down. Its last action is to write the file `halted`.
+    fn halt(&self, instance: &Instance) -> io::Result<()> {
+        self.local().calls.push(format!("halt {}", instance.name));
+        if self.local().fault == Some(Fault::Halt) {
+            return Ok(());
+        }
+        fs::write(instance.volume.join("rootfs/halted"), "yes")?;
+        self.finish(instance.id, Target::Stop)
+    }
+}
+
+impl Container {
+    /// Returns a violation for each volume that was deleted, renamed or replaced.
+    fn lost_volumes(&self) -> impl Iterator<Item = String> {
+        let inode = |found: io::Result<fs::Metadata>| found.ok().map(|found| found.ino());
+        let all = self.volumes.iter();
+        let lost = all.filter(move |(path, open)| inode(path.metadata()) != inode(open.metadata()));
+        lost.map(|(path, _)| format!("{} has lost {}", self.instance.name, path.display()))
+    }
+}
+
+#[async_trait]
+impl Runtime for Fake {
+    fn is_running(&self, id: InstanceId) -> bool {
+        self.with(id, |_| ()).is_some()
+    }
+
+    fn is_frozen(&self, id: InstanceId) -> bool {
+        self.with(id, |one| one.is_frozen).unwrap_or(false)
+    }
+
+    fn ended(&self, id: InstanceId) -> Option<Target> {
+        serde_json::from_slice(&fs::read(records(&self.root, id).join(ENDED)).ok()?).ok()
+    }
+
+    fn running(&self, is_wanted: &dyn Fn(InstanceId) -> bool) -> Vec<RunningContainer> {
+        let state = self.hosts.state();
+        let own = state.containers.values().filter(|one| one.host == self.root);
+        let wanted = own.map(|one| &one.instance).filter(|one| is_wanted(one.id));
+        wanted
+            .map(|one| RunningContainer { id: one.id, init: INIT, volume: one.volume.clone() })
+            .collect()
+    }
+
+    fn inspect(&self, id: InstanceId) -> Option<Inspection> {
+        self.with(id, |_| Inspection { init: INIT, ..Inspection::default() })
+    }
+
+    fn statistics(&self, id: InstanceId) -> io::Result<Statistics> {
+        self.with(id, |_| Statistics::default()).ok_or_else(not_running)
+    }
+
+    async fn check(&self, _: &Map, _: &Devices, changes: &Changes) -> Result<(), String> {
+        match self.local().fault {
+            Some(Fault::Check(key)) if changes.keys.iter().any(|changed| changed == key) => {
+                Err(format!("The host rejects {key}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn prepare(&self, instance: &Instance) -> Result<(), Error> {
+        self.local().prepared.insert(instance.id);
+        Ok(())
+    }
+
+    fn reserve_interfaces(&self, instance: &Instance) -> Result<(), Error> {
+        self.local().reserved.insert(instance.id);
+        Ok(())
+    }
+
+    fn release_interfaces(&self, id: InstanceId) {
+        if !self.is_running(id) {
+            self.local().reserved.remove(&id);
+        }
+    }
+
+    async fn start(&self, instance: &Instance) -> Result<(), Error> {
+        let (id, rootfs) = (instance.id, instance.volume.join("rootfs"));
+        let is_prepared = self.local().prepared.remove(&id);
+        if !is_prepared || !self.local().reserved.contains(&id) {
+            return Err(self.violation(instance, "starts without preparation"));
+        }
+        if self.hosts.state().containers.contains_key(&id) {
+            return Err(self.violation(instance, "starts although it runs on a member"));
+        }
+        let volumes = self.open_volumes(instance)?;
+        if !rootfs.is_dir() {
+            return Err(Error::NoRoot(rootfs));
+        }
+        fs::create_dir_all(records(&self.root, id)).unwrap();
+        // The record is missing before the first start.
+        let _ = fs::remove_file(records(&self.root, id).join(ENDED));
+        if self.local().fault == Some(Fault::Start) {
+            return Err(Error::Start("the host has a fault".to_owned()));
+        }
+        self.local().calls.push(format!("start {}", instance.name));
+        let (host, ended) = (self.root.clone(), CancellationToken::new());
+        let (instance, _running) = (instance.clone(), ended.clone().drop_guard());
+        let container = Container { host, instance, volumes, is_frozen: false, ended, _running };
+        self.hosts.state().containers.insert(id, container);
+        Ok(())
+    }
+
+    async fn change(&self, instance: &Instance) -> Result<(), Error> {
+        let fault = self.local().fault;
+        if matches!(fault, Some(Fault::Change(key)) if instance.config.contains_key(key)) {
+            return Err(Error::Change("The host has a fault".to_owned()));
+        }
+        let new = (instance.clone(), self.open_volumes(instance)?);
+        let changed = self.with(instance.id, |one| {
+            let lost = Vec::from_iter(one.lost_volumes());
+            (one.instance, one.volumes) = new;
+            lost
+        });
+        let lost = changed.ok_or_else(|| Error::Change(not_running().to_string()))?;
+        self.hosts.state().violations.extend(lost);
+        Ok(())
+    }
+
+    async fn control(&self, id: InstanceId, action: Control) -> io::Result<()> {
+        let found = self.with(id, |one| (one.instance.clone(), one.is_frozen));
+        match (action, found) {
+            (Control::Kill, _) => self.finish(id, Target::Stop),
+            (_, None) => Err(not_running()),
+            (Control::Halt, Some((instance, false))) => self.halt(&instance),
+            (Control::Halt | Control::Freeze, Some((instance, true))) => {
+                Err(io::Error::other(self.violation(&instance, "is frozen and cannot react")))
+            }
+            (Control::Freeze | Control::Unfreeze, Some(_)) => self
+                .with(id, |one| one.is_frozen = action == Control::Freeze)
+                .ok_or_else(not_running),
+        }
+    }
+
+    fn end(&self, id: InstanceId) -> io::Result<BoxFuture<'static, io::Result<()>>> {
+        let ended = self.with(id, |one| one.ended.clone().cancelled_owned());
+        Ok(futures::future::OptionFuture::from(ended).map(|_| Ok(())).boxed())
+    }
+
+    fn access(&self, _: InstanceId) -> io::Result<Access> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    async fn close_files(&self, _: InstanceId) {}
+}
+
+fn not_running() -> io::Error {
+    io::Error::new(io::ErrorKind::NotFound, "the container is not running")
+}
+
+/// Returns a prepared instance with a volume in the directory of a host.
+async fn prepared(host: &Fake) -> Instance {
+    let instance = Instance {
+        id: "7".parse().unwrap(),
+        name: "web".to_owned(),
+        architecture: "x86_64",
+        ephemeral: false,
+        volume: host.root.join("web"),
+        config: Map::new(),
+        devices: Devices::new(),
+    };
+    fs::create_dir_all(instance.volume.join("rootfs")).unwrap();
+    host.prepare(&instance).await.unwrap();
+    host.reserve_interfaces(&instance).unwrap();
+    instance
+}
+
+#[tokio::test]
+async fn dangerous_calls_are_violations() {
+    let (hosts, dir) = (Hosts::default(), tempfile::tempdir().unwrap());
+    let [one, two] = ["one", "two"].map(|name| hosts.add(&dir.path().join(name)));
+    let web = prepared(&one).await;
+    one.start(&web).await.unwrap();
+    one.start(&web).await.unwrap_err();
+    two.start(&prepared(&two).await).await.unwrap_err();
+    // The new directory has the name of the former one.
+    fs::remove_dir_all(&web.volume).unwrap();
+    prepared(&one).await;
+    one.control(web.id, Control::Kill).await.unwrap();
+    fs::remove_dir_all(&web.volume).unwrap();
+    one.start(&web).await.unwrap_err();
+    let expected = [
+        "web starts without preparation",
+        "web starts although it runs on a member",
+        &format!("web has lost {}", web.volume.display()),
+        "web runs without one of its volumes",
+    ];
+    assert_eq!(one.violations(), expected);
+}

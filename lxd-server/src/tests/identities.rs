@@ -1,0 +1,70 @@
+//! The values that tell instances apart: addresses, the UUID, and the id for cloud-init.
+
+use super::*;
+
+const CLOUD_INIT_ID: &str = "volatile.cloud-init.instance-id";
+const WEB: &str = "/1.0/instances/web";
+
+#[test]
+fn no_two_instances_get_the_same_identity() -> Outcome {
+    let [one] = cluster()?;
+    let nic = |hwaddr: &str| json!({"devices": {"eth0": {"type": "nic", "nictype": "p2p", "hwaddr": hwaddr}}});
+    one.patch("/1.0/profiles/default", nic(""))?;
+    one.init("web", config("volatile.eth0.host_name", "mine"))?;
+    let keys = ["volatile.eth0.hwaddr", "volatile.uuid", "volatile.eth0.host_name"];
+    let values = |name| keys.map(|key| one.key(name, key).unwrap());
+    let original = values("web");
+    one.import("/1.0/instances", "twin", &one.export(WEB, "b")?)?;
+    let given = Value::from_iter(keys.into_iter().zip(original.clone()));
+    one.init("given", json!({"config": given}))?;
+    for own in [values("twin"), values("given")] {
+        assert!(own.iter().zip(&original).all(|(own, other)| own != other), "{own:?}");
+    }
+    assert_eq!(values("web"), original);
+    let [mac, uuid, _] = &original;
+    for change in [config(keys[0], &mac.to_uppercase()), config(keys[1], uuid), nic(mac)] {
+        rejected(one.patch("/1.0/instances/given", change), "already defined on another instance");
+    }
+
+    // A copy keeps a fixed address, so it cannot run beside its original.
+    one.launch("fixed", nic("02:00:00:00:00:01"))?;
+    let mut copy = nic("02:00:00:00:00:01");
+    (copy["name"], copy["source"]) = ("copy".into(), json!({"type": "copy", "source": "fixed"}));
+    one.post("/1.0/instances", copy)?;
+    rejected(one.act("copy", "start"), "lxc config device unset copy eth0 hwaddr");
+    one.patch("/1.0/instances/copy", nic(""))?;
+    one.act("copy", "start")
+}
+
+#[test]
+fn cloud_init_only_gets_a_new_id_when_it_has_to_run_again() -> Outcome {
+    let [one] = cluster()?;
+    let (id, profile) = ("96358984-0eb2-495c-983b-b7e7b1689375", "/1.0/profiles/default");
+    one.init("web", config(CLOUD_INIT_ID, id))?;
+    one.snapshot(WEB, "")?;
+    let mut last = one.key("web", CLOUD_INIT_ID)?;
+    for (method, url, body, is_new) in [
+        ("PATCH", WEB, json!({"config": {"user.role": "db", "user.meta-data": "a"}}), false),
+        ("PATCH", WEB, config("cloud-init.user-data", "#cloud-config"), true),
+        ("PATCH", profile, config("user.role", "all"), false),
+        ("PATCH", profile, config("user.vendor-data", "#cloud-config"), true),
+        ("PUT", WEB, json!({"restore": "snap0"}), true),
+        ("PUT", WEB, json!({"restore": "snap0"}), false),
+    ] {
+        one.call(method, url, body.clone())?;
+        let former = std::mem::replace(&mut last, one.key("web", CLOUD_INIT_ID)?);
+        assert_eq!((former != last, last.len()), (is_new, id.len()), "{url} {body}");
+    }
+    one.copy("web", "copy", json!({}))?;
+    one.post(WEB, json!({"name": "renamed"}))?;
+    for name in ["copy", "renamed"] {
+        let own = one.key(name, CLOUD_INIT_ID)?;
+        assert!(own != last && own.len() == id.len(), "{name}: {own}");
+    }
+
+    // LXD only accepts UUIDs in this key, and serves the name without it.
+    one.patch("/1.0/instances/copy", config(CLOUD_INIT_ID, ""))?;
+    one.import("/1.0/instances", "named", &one.export("/1.0/instances/copy", "b")?)?;
+    assert_eq!(one.key("named", CLOUD_INIT_ID)?, "named");
+    Ok(())
+}

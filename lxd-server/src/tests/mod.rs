@@ -1,0 +1,36 @@
+//! Tests of whole clusters in this process. The daemons have real databases, connections and `dir` pools, but their
+//! containers are [fake](fake::Fake), so the tests need no root.
+
+mod client;
+mod configuration;
+mod evacuation;
+pub(crate) mod fake;
+mod identities;
+mod instances;
+mod member;
+mod moves;
+mod placement;
+mod restrictions;
+mod snapshots;
+mod volumes;
+
+pub(crate) use member::loopback;
+
+use client::{Client, Outcome, rejected};
+use fake::Fault;
+use member::{Member, cluster, wait_until_eq};
+use serde_json::{Value, json};
+
+/// The custom volumes of the two pools.
+const LOCAL: &str = "/1.0/storage-pools/local/volumes/custom";
+const OTHER: &str = "/1.0/storage-pools/other/volumes/custom";
+
+/// Returns the part of a request that sets one key.
+fn config(key: &str, value: &str) -> Value {
+    json!({"config": {key: value}})
+}
+
+/// Returns the part of a request that attaches a custom volume of the pool `local`.
+fn disk(volume: &str) -> Value {
+    json!({"devices": {"data": {"type": "disk", "pool": "local", "source": volume, "path": "/data"}}})
+}
