@@ -6,19 +6,15 @@ use ipnet::IpNet;
 use nix::sys::stat::{major, minor};
 use sha2::{Digest, Sha256};
 use shared_api::config::device::get;
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 
 use super::{Error, Instance, proxies};
 use crate::network::{Lease, parse_hwaddr};
 use crate::path::is_entry;
-
-/// The addresses of the host's end of routed interfaces, as in LXD.
-const HOST_IPV4: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 0, 1));
-const HOST_IPV6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1));
 
 /// Returns the devices of the container of an instance. The root disk is not one of them.
 pub(super) fn all(instance: &Instance) -> Result<containers::Devices, Error> {
@@ -94,14 +90,14 @@ pub(super) fn nic(instance: &Instance, name: &str, device: &Map) -> Result<Nic, 
         Some("physical") => Link::Physical { parent: parent()? },
         Some("routed") => Link::Routed {
             parent: get(device, "parent").map(str::to_owned),
-            families: [("ipv4", HOST_IPV4), ("ipv6", HOST_IPV6)]
+            families: ["ipv4", "ipv6"]
                 .into_iter()
-                .filter_map(|(family, host)| routes(device, family, host))
+                .filter_map(|family| routes(device, family))
                 .collect(),
         },
         _ => Link::Bridge {
             name: parent()?,
-            isolated: get(device, "security.port_isolation").is_some_and(is_true),
+            isolated: Effective::nic(device).is_on("security.port_isolation"),
         },
     };
     Ok(Nic {
@@ -129,21 +125,21 @@ fn subnets(list: &str) -> impl Iterator<Item = (IpAddr, u8)> {
 }
 
 /// Returns the fixed addresses of a routed interface, if it has any of this family.
-fn routes(device: &Map, family: &str, host: IpAddr) -> Option<Routes> {
-    let value = |key: &str| get(device, &format!("{family}.{key}"));
-    let addresses = value("address")?.split(',');
+fn routes(device: &Map, family: &str) -> Option<Routes> {
+    let (nic, key) = (Effective::nic(device), |name: &str| format!("{family}.{name}"));
+    let addresses = get(device, &key("address"))?.split(',');
     Some(Routes {
         addresses: addresses.filter_map(|address| address.trim().parse().ok()).collect(),
-        host: value("host_address").and_then(|host| host.parse().ok()).unwrap_or(host),
-        is_gateway: value("gateway") != Some("none"),
+        host: nic.parsed(&key("host_address")),
+        is_gateway: nic.get(&key("gateway")) != "none",
     })
 }
 
 /// Returns a disk, unless it is the root disk, or is optional and missing on this host.
 fn disk(device: &Map) -> Option<Disk> {
     let (source, path) = (get(device, "source")?, get(device, "path")?);
-    let is_on = |key: &str| get(device, key).is_some_and(is_true);
-    if !is_required(device) && !Path::new(source).exists() {
+    let is_on = |key: &str| Effective::disk(device).is_on(key);
+    if !is_on("required") && !Path::new(source).exists() {
         return None;
     }
     Some(Disk {
@@ -157,6 +153,7 @@ fn disk(device: &Map) -> Option<Disk> {
 
 /// Returns a device file, unless it is optional and missing on this host.
 fn node(name: &str, device: &Map) -> Result<Option<Node>, Error> {
+    let unix = Effective::unix(device);
     let block = get(device, "type") == Some("unix-block");
     let source = get(device, "source").or(get(device, "path")).unwrap_or_default();
     let number = |key: &str| get(device, key).and_then(|value| value.parse::<u32>().ok());
@@ -171,22 +168,17 @@ fn node(name: &str, device: &Map) -> Result<Option<Node>, Error> {
         number("major").or(device_number(major)).zip(number("minor").or(device_number(minor)));
     let Some((major, minor)) = numbers else {
         let reason = "The required device path doesn't exist and the major and minor settings are not specified";
-        return if is_required(device) { Err(failed(name, reason)) } else { Ok(None) };
+        return if unix.is_on("required") { Err(failed(name, reason)) } else { Ok(None) };
     };
-    let mode = get(device, "mode").and_then(|mode| u32::from_str_radix(mode, 8).ok());
     Ok(Some(Node {
         path: get(device, "path").unwrap_or(source).into(),
         block,
         major,
         minor,
-        mode: mode.unwrap_or(0o660),
-        uid: number("uid").unwrap_or_default(),
-        gid: number("gid").unwrap_or_default(),
+        mode: unix.mode("mode"),
+        uid: unix.parsed("uid"),
+        gid: unix.parsed("gid"),
     }))
-}
-
-fn is_required(device: &Map) -> bool {
-    get(device, "required").is_none_or(is_true)
 }
 
 /// Returns the name of an interface on the host. It is the same at every start.

@@ -5,7 +5,7 @@ use containers::{DiskLimit, Limits};
 use nix::sys::stat::{major, minor};
 use shared_api::config::device::{Rate, get, parse_rate};
 use shared_api::config::limits::{Allowance, Cpus, KernelLimit, Memory, ranges};
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 use shared_api::size::Size;
 use std::fs;
 use std::num::NonZero;
@@ -77,23 +77,22 @@ fn of(id: InstanceId, config: &Map) -> Limits {
     let get = |key: &str| config.get(key).map(String::as_str).filter(|value| !value.is_empty());
     let memory = get("limits.memory").and_then(|value| value.parse::<Memory>().ok());
     let memory = memory.map(|memory| memory.bytes(facts::system().total_ram));
-    let is_soft = get("limits.memory.enforce") == Some("soft");
-    let (share, cpu_quota) = match get("limits.cpu.allowance").and_then(|value| value.parse().ok())
-    {
-        Some(Allowance::Share(share)) => (Some(u64::from(share)), None),
-        Some(Allowance::Quota { time, period }) => {
-            (None, Some((u64::from(time) * 1000, u64::from(period) * 1000)))
+    let effective = Effective::instance(config);
+    let is_soft = effective.get("limits.memory.enforce") == "soft";
+    let (shares, cpu_quota) = match effective.parsed("limits.cpu.allowance") {
+        Allowance::Share(percent) => (SHARES * u64::from(percent) / 100, None),
+        Allowance::Quota { time, period } => {
+            (SHARES, Some((u64::from(time) * 1000, u64::from(period) * 1000)))
         }
-        None => (None, None),
     };
-    let priority = get("limits.cpu.priority").and_then(|value| value.parse::<u64>().ok());
-    let shares = (share.is_some() || priority.is_some()).then(|| {
-        (SHARES * share.unwrap_or(100) / 100).saturating_sub(10 - priority.unwrap_or(10).min(10))
+    let has_share = cpu_quota.is_none() && get("limits.cpu.allowance").is_some();
+    let shares = (has_share || get("limits.cpu.priority").is_some()).then(|| {
+        shares.saturating_sub(10 - effective.parsed::<u64>("limits.cpu.priority").min(10))
     });
     Limits {
         memory: memory.filter(|_| !is_soft),
         memory_soft: memory.map(|memory| if is_soft { memory } else { memory / 10 * 9 }),
-        swap: get("limits.memory.swap").map(is_true),
+        swap: get("limits.memory.swap").map(|_| effective.is_on("limits.memory.swap")),
         processes: get("limits.processes").and_then(|value| value.parse().ok()),
         cpus: get("limits.cpu").and_then(|value| Some(cpus(id, &value.parse().ok()?))),
         cpu_quota,

@@ -3,30 +3,25 @@
 use containers::{Address, Proxy, Side};
 use shared_api::config::device::get;
 use shared_api::config::proxy::{Endpoint, parse};
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 use std::net::SocketAddr;
 
 use crate::network::Forward;
 
 /// Returns whether the firewall forwards the connections of a proxy.
 pub(super) fn is_nat(device: &Map) -> bool {
-    get(device, "nat").is_some_and(is_true)
+    Effective::proxy(device).is_on("nat")
 }
 
 /// Returns a proxy without NAT.
 pub(super) fn proxy(device: &Map) -> Result<Proxy, String> {
-    let id = |key: &str| get(device, key).and_then(|id| id.parse().ok()).unwrap_or_default();
-    let mode = get(device, "mode").and_then(|mode| u32::from_str_radix(mode, 8).ok());
-    let listens_on = match get(device, "bind") {
-        None | Some("host") => Side::Host,
-        Some(_) => Side::Container,
-    };
+    let proxy = Effective::proxy(device);
     Ok(Proxy {
-        listens_on,
+        listens_on: if proxy.get("bind") == "host" { Side::Host } else { Side::Container },
         routes: routes(device)?,
-        header: get(device, "proxy_protocol").is_some_and(is_true),
-        socket: (id("uid"), id("gid"), mode.unwrap_or(0o644)),
-        user: (id("security.uid"), id("security.gid")),
+        header: proxy.is_on("proxy_protocol"),
+        socket: (proxy.parsed("uid"), proxy.parsed("gid"), proxy.mode("mode")),
+        user: (proxy.parsed("security.uid"), proxy.parsed("security.gid")),
     })
 }
 

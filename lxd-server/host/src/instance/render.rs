@@ -9,7 +9,7 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
-use shared_api::config::{Devices, Map, is_true};
+use shared_api::config::{Devices, Effective, Map};
 
 use super::Instance;
 use crate::programs::{Program, Status};
@@ -79,13 +79,13 @@ impl Job {
         jinja.add_function("config_get", move |key: &str, default: Option<Value>| {
             config.get(key).map_or(default.unwrap_or_default(), Value::from)
         });
-        let privileged = self.config.get("security.privileged");
+        let privileged = Effective::instance(&self.config).is_on("security.privileged");
         let subject = context! {
             name => self.name.clone(),
             type => "container",
             architecture => self.architecture.clone(),
             ephemeral => self.ephemeral.to_string(),
-            privileged => privileged.is_some_and(|value| is_true(value)).to_string(),
+            privileged => privileged.to_string(),
         };
         let values = context! {
             trigger => self.event.as_str(),

@@ -3,7 +3,7 @@
 use containers::{Link, Nic};
 use shared_api::config::device::get;
 use shared_api::config::nic::parse_rate;
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 use std::net::Ipv6Addr;
 
 use super::{Error, Instance, devices, proxies};
@@ -33,7 +33,7 @@ pub(super) fn of(instance: &Instance) -> Result<InstanceRules, Error> {
 
 /// Returns the restrictions of an interface, if it has any.
 fn filter(device: &Map, nic: &Nic) -> Option<Filter> {
-    let is_on = |key: &str| get(device, key).is_some_and(is_true);
+    let is_on = |key: &str| Effective::nic(device).is_on(key);
     let rate = |key: &str| get(device, "limits.max").or(get(device, key)).and_then(parse_rate);
     let (has_ipv4, has_ipv6) = (is_on("security.ipv4_filtering"), is_on("security.ipv6_filtering"));
     // An address is only worth something together with the MAC address.

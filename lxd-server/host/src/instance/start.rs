@@ -1,7 +1,7 @@
 //! Starts containers, and changes the limits and devices of running ones.
 
 use containers::{Container, IdKind, Spec};
-use shared_api::config::is_true;
+use shared_api::config::Effective;
 use std::os::unix::fs::chown;
 use std::path::PathBuf;
 
@@ -53,7 +53,7 @@ fn prepare(container: &Container, instance: &Instance, guest_api: PathBuf) -> Re
     if !rootfs.is_dir() {
         return Err(Error::NoRoot(rootfs));
     }
-    let has_guest_api = instance.config.get("security.devlxd").is_none_or(|value| is_true(value));
+    let has_guest_api = Effective::instance(&instance.config).is_on("security.devlxd");
     let guest_api = Some(guest_api).filter(|_| has_guest_api);
     let spec = Spec { guest_api, ..spec(container, instance, rootfs)? };
     // Only the container's root may enter the volume.
@@ -67,7 +67,6 @@ fn prepare(container: &Container, instance: &Instance, guest_api: PathBuf) -> Re
 
 fn spec(container: &Container, instance: &Instance, root: PathBuf) -> Result<Spec, Error> {
     let Instance { config, .. } = instance;
-    let is_on = |key: &str| config.get(key).is_some_and(|value| is_true(value));
     let ids = ids::choose(&root, container, config).map_err(Error::host("map user ids"))?;
     let shared_ids = ids::shared(config, ids).map_err(Error::host("map user ids"))?;
     Ok(Spec {
@@ -79,7 +78,7 @@ fn spec(container: &Container, instance: &Instance, root: PathBuf) -> Result<Spe
         limits: limits::all(instance)?,
         guest_api: None,
         settings: settings(config)?,
-        nesting: is_on("security.nesting"),
+        nesting: Effective::instance(config).is_on("security.nesting"),
         apparmor: config.get("raw.apparmor").cloned().unwrap_or_default(),
         raw: config.get("raw.lxc").cloned().unwrap_or_default(),
     })

@@ -4,7 +4,7 @@ use base::id::InstanceId;
 use containers::{Device, Trial};
 use shared_api::config::device::get;
 use shared_api::config::usable::Changes;
-use shared_api::config::{Devices, Map, is_true};
+use shared_api::config::{Devices, Effective, Map};
 use std::path::{Path, PathBuf};
 
 use super::{Instance, devices, ids, limits, no_apparmor, reason};
@@ -13,7 +13,7 @@ use crate::programs::Program;
 
 /// Returns the reason why the changes prevent a start. The configuration and the devices include those of the profiles.
 pub(super) async fn check(config: &Map, all: &Devices, changes: &Changes) -> Result<(), String> {
-    let is_privileged = get(config, "security.privileged").is_some_and(is_true);
+    let is_privileged = Effective::instance(config).is_on("security.privileged");
     let mut trial = Trial::default();
     let changed = changes.keys.iter().filter_map(|key| Some((key.as_str(), get(config, key)?)));
     for (key, value) in changed {
@@ -88,7 +88,7 @@ fn check_devices(config: &Map, all: &Devices, names: &[String]) -> Result<(), St
         devices: changed,
     };
     let is_plain = get(config, "raw.idmap").is_none()
-        && !get(config, "security.privileged").is_some_and(is_true);
+        && !Effective::instance(config).is_on("security.privileged");
     for (name, device) in devices::all(&instance).map_err(|error| error.to_string())? {
         let reason = match device {
             Device::Disk(disk) if !disk.source.exists() => {

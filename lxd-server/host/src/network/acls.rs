@@ -2,7 +2,7 @@
 //! within the network.
 
 use shared_api::config::device::get;
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 use shared_api::networks::NetworkAclRule;
 
 use super::firewall::{ICMP_TYPES, ICMPV6_TYPES_IN, ICMPV6_TYPES_OUT};
@@ -30,10 +30,10 @@ impl Access {
     pub(super) fn of(config: &Map) -> Option<Self> {
         get(config, "security.acls")?;
         let default = |direction: &str| {
-            let value =
-                |key: &str| get(config, &format!("security.acls.default.{direction}.{key}"));
-            let action = value("action").unwrap_or("reject").to_owned();
-            DefaultRule { action, is_logged: value("logged").is_some_and(is_true) }
+            let config = Effective::network(config);
+            let key = |name: &str| format!("security.acls.default.{direction}.{name}");
+            let action = config.get(&key("action")).to_owned();
+            DefaultRule { action, is_logged: config.is_on(&key("logged")) }
         };
         Some(Self { ingress: default("ingress"), egress: default("egress") })
     }

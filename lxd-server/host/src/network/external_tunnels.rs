@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use rtnetlink::packet_route::link::{InfoKind, LinkMessage};
 use rtnetlink::{LinkGre, LinkVxlan};
-use shared_api::config::{Map, device, tunnel};
+use shared_api::config::{Effective, Map, device, tunnel};
 
 use super::Error;
 use super::netlink::{Link, Netlink};
@@ -14,8 +14,6 @@ use super::plan::Plan;
 
 /// The default MTU of bridges with such tunnels, as in LXD.
 pub(super) const MTU: u32 = 1400;
-/// The default multicast address for VXLAN.
-const GROUP: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(239, 0, 0, 1));
 
 /// A tunnel to another host, or to all hosts with the same multicast address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,18 +48,19 @@ pub(super) fn all(name: &str, config: &Map) -> Vec<ExternalTunnel> {
 }
 
 fn parse(network: &str, tunnel: &str, config: &Map) -> Option<ExternalTunnel> {
-    let value = |key: &str| device::get(config, &format!("tunnel.{tunnel}.{key}"));
+    let key = |name: &str| format!("tunnel.{tunnel}.{name}");
+    let (effective, value) = (Effective::network(config), |name| device::get(config, &key(name)));
     let address = |key| value(key).and_then(|text| text.parse().ok());
     let (local, remote): (Option<IpAddr>, Option<IpAddr>) = (address("local"), address("remote"));
     let ends = match value("protocol")? {
         "gre" => Ends::Gre { remote: remote.filter(|_| local.is_some())? },
         _ => Ends::Vxlan {
-            id: value("id").and_then(|id| id.parse().ok()).unwrap_or(1),
+            id: effective.parsed(&key("id")),
             port: value("port").and_then(|port| port.parse().ok()),
             remote: remote.filter(|_| local.is_some()),
-            group: address("group").unwrap_or(GROUP),
+            group: effective.parsed(&key("group")),
             interface: value("interface").map(str::to_owned),
-            ttl: value("ttl").and_then(|ttl| ttl.parse().ok()).unwrap_or(1),
+            ttl: effective.parsed(&key("ttl")),
         },
     };
     Some(ExternalTunnel { name: format!("{network}-{tunnel}"), local, ends })

@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use sha2::{Digest, Sha256};
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 
 use super::acls::Access;
 use super::address::autoconfigured;
@@ -17,8 +17,6 @@ use super::{Error, Network, Traffic, Tunnel, Word};
 
 /// dnsmasq's configuration file in the directory of the network.
 pub(super) const CONF_FILE: &str = "dnsmasq.raw";
-/// The default domain of the names of instances.
-const DOMAIN: &str = "lxd";
 /// The default MTU of a bridge.
 pub(super) const MTU: u32 = 1500;
 
@@ -142,7 +140,7 @@ impl Plan {
             ipv6,
             ports: config.list("bridge.external_interfaces").map(str::to_owned).collect(),
             dns: Dns {
-                names: config.get("dns.mode") != Some("none"),
+                names: Effective::network(config.0).get("dns.mode") != "none",
                 is_dynamic: has_dynamic_names(&network.config),
                 domain: domain(&network.config)?,
                 search: config.words("dns.search")?,
@@ -171,7 +169,7 @@ impl Plan {
             dns: Dns {
                 names: false,
                 is_dynamic: false,
-                domain: DOMAIN.parse().expect("the default is a word"),
+                domain: Effective::network(&Map::new()).parsed("dns.domain"),
                 search: Vec::new(),
             },
             tunnel: None,
@@ -239,12 +237,12 @@ pub fn address_ranges(config: &Map, family: &str) -> Vec<(IpAddr, IpAddr)> {
 
 /// Returns whether instances can register names by DHCP.
 pub fn has_dynamic_names(config: &Map) -> bool {
-    Config(config).get("dns.mode") == Some("dynamic")
+    Effective::network(config).get("dns.mode") == "dynamic"
 }
 
 /// Returns the domain of the names of instances.
 pub(super) fn domain(config: &Map) -> Result<Word, Error> {
-    Config(config).word("dns.domain", DOMAIN)
+    Config(config).word("dns.domain")
 }
 
 fn v4(config: &Config) -> Result<Option<V4>, Error> {
@@ -254,7 +252,7 @@ fn v4(config: &Config) -> Result<Option<V4>, Error> {
             ranges if ranges.is_empty() => default_range_v4(address),
             ranges => ranges,
         },
-        expiry: config.word("ipv4.dhcp.expiry", "1h")?,
+        expiry: config.word("ipv4.dhcp.expiry")?,
         gateway: config.parsed("ipv4.dhcp.gateway")?,
     };
     Ok(Some(V4 {
@@ -270,13 +268,13 @@ fn v6(config: &Config) -> Result<Option<V6>, Error> {
     let Some(address) = config.address::<Ipv6Net>("ipv6.address")? else { return Ok(None) };
     let dhcp = if !config.is_enabled("ipv6.dhcp") {
         Dhcp6::Off
-    } else if config.get("ipv6.dhcp.stateful").is_some_and(is_true) {
+    } else if config.is_enabled("ipv6.dhcp.stateful") {
         Dhcp6::Stateful {
             ranges: match config.ranges("ipv6.dhcp.ranges")? {
                 ranges if ranges.is_empty() => default_range_v6(address),
                 ranges => ranges,
             },
-            expiry: config.word("ipv6.dhcp.expiry", "1h")?,
+            expiry: config.word("ipv6.dhcp.expiry")?,
         }
     } else {
         Dhcp6::Stateless
@@ -312,9 +310,8 @@ impl<'a> Config<'a> {
         self.0.get(key).map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    /// Returns a boolean that defaults to true.
     fn is_enabled(&self, key: &str) -> bool {
-        self.get(key).is_none_or(is_true)
+        Effective::network(self.0).is_on(key)
     }
 
     fn list(&self, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
@@ -325,8 +322,8 @@ impl<'a> Config<'a> {
         self.get(key).map(|value| value.parse().map_err(|_| invalid(key, value))).transpose()
     }
 
-    fn word(&self, key: &'static str, default: &str) -> Result<Word, Error> {
-        let value = self.get(key).unwrap_or(default);
+    fn word(&self, key: &'static str) -> Result<Word, Error> {
+        let value = Effective::network(self.0).get(key);
         value.parse().map_err(|_| invalid(key, value))
     }
 
@@ -351,11 +348,11 @@ impl<'a> Config<'a> {
         key: &'static str,
         address: &'static str,
     ) -> Result<Option<Nat<A>>, Error> {
-        if !self.get(key).is_some_and(is_true) {
+        if !self.is_enabled(key) {
             return Ok(None);
         }
-        let order = match self.get(&format!("{key}.order")) {
-            Some("after") => Order::After,
+        let order = match Effective::network(self.0).get(&format!("{key}.order")) {
+            "after" => Order::After,
             _ => Order::Before,
         };
         Ok(Some(Nat { address: self.parsed(address)?, order }))

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use nix::sys::statfs::{BTRFS_SUPER_MAGIC, statfs};
-use shared_api::config::Map;
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
+use shared_api::config::{Effective, Map};
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
@@ -20,8 +20,6 @@ use base::failpoint::reached;
 
 /// The directory in which udev links file systems by UUID. A `source` with this prefix also works without udev.
 pub(super) const BY_UUID: &str = "/dev/disk/by-uuid/";
-/// Default of `btrfs.mount_options`, as in LXD.
-const MOUNT_OPTIONS: &str = "user_subvol_rm_allowed";
 
 /// The size of file systems is a multiple of it.
 const SECTOR: u64 = 4096;
@@ -195,7 +193,7 @@ pub(super) fn mount_file_system(pool: &Pool) -> Result<(), Error> {
 }
 
 fn mount_at(pool: &Pool, device: &Path) -> Result<(), Error> {
-    let options = pool.get("btrfs.mount_options").unwrap_or(MOUNT_OPTIONS);
+    let options = Effective::pool(&pool.config).get("btrfs.mount_options");
     let program = Program::new("mount").args(["--types", "btrfs", "--options", options]);
     device::run(program.arg(device).arg(pool.path()))?;
     Ok(())

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::libc::O_EXCL;
-use shared_api::config::is_true;
+use shared_api::config::Effective;
 use shared_api::config::pool::WIPE;
 use tokio::runtime::Handle;
 
@@ -54,7 +54,7 @@ pub(super) fn prepare_source(pool: &Pool, path: &Path) -> Result<PathBuf, Error>
 }
 
 fn may_wipe(pool: &Pool) -> bool {
-    pool.get(WIPE).is_some_and(is_true)
+    Effective::pool(&pool.config).is_on(WIPE)
 }
 
 /// Returns an error if a block device is missing or in use: mounted, or a part of another device.

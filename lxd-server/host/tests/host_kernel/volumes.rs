@@ -36,7 +36,7 @@ pub(crate) fn claim(pool: &Pool, volume: &Volume) -> Claim {
 
 pub(crate) async fn take_snapshot(pool: &Pool, volume: &Volume, name: &str) {
     let claim = Claim::snapshots(pool, volume, [name]).unwrap();
-    volumes::create_snapshot(pool, &claim, name, TemporaryId::new(3)).await.unwrap();
+    volumes::create_snapshot(pool, &claim, name, id(3)).await.unwrap();
 }
 
 fn btrfs(args: &[&str], path: &Path) {
@@ -47,6 +47,10 @@ pub(crate) fn is_empty(folder: &Path) -> bool {
     fs::read_dir(folder).unwrap().next().is_none()
 }
 
+fn id(number: i64) -> TemporaryId {
+    TemporaryId::new(number)
+}
+
 #[test]
 fn volumes_are_created_copied_restored_and_deleted() {
     inside("volumes::volumes_are_created_copied_restored_and_deleted", |sandbox| async move {
@@ -54,17 +58,17 @@ fn volumes_are_created_copied_restored_and_deleted() {
         let original = describe(&sandbox.scratch().join("image/rootfs"));
         for driver in ["dir", "btrfs"] {
             let pool = pool(&sandbox, driver).await;
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), TemporaryId::new(1)))
+            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), id(1)))
                 .await
                 .unwrap();
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), TemporaryId::new(1)))
+            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), id(1)))
                 .await
                 .unwrap();
             let c1 = volumes::create_volume(
                 &pool,
                 &claim(&pool, &volume("c1")),
                 Origin::Image(IMAGE),
-                TemporaryId::new(2),
+                id(2),
             )
             .await
             .unwrap();
@@ -81,7 +85,7 @@ fn volumes_are_created_copied_restored_and_deleted() {
             let (second, third) = (volume("c2"), volume("c3"));
             let from = Origin::Snapshot(&second, "s3");
             let c3 =
-                volumes::create_volume(&pool, &claim(&pool, &third), from, TemporaryId::new(4))
+                volumes::create_volume(&pool, &claim(&pool, &third), from, id(4))
                     .await
                     .unwrap();
             fs::write(c3.join("rootfs/writable"), "").unwrap();
@@ -90,12 +94,12 @@ fn volumes_are_created_copied_restored_and_deleted() {
                 &pool,
                 &claim(&pool, &volume("c4")),
                 from,
-                TemporaryId::new(5),
+                id(5),
             )
             .await
             .unwrap();
             assert!(c4.join("rootfs/new").exists());
-            volumes::restore_snapshot(&pool, &volume("c2"), "s3", (None, TemporaryId::new(6)))
+            volumes::restore_snapshot(&pool, &volume("c2"), "s3", (None, id(6)))
                 .await
                 .unwrap();
             let c2 = pool.path().join("containers/c2");
@@ -105,10 +109,10 @@ fn volumes_are_created_copied_restored_and_deleted() {
             let taken = Claim::volume(&pool, &volume("c4"));
             assert!(taken.is_err() && c4.join("rootfs/new").exists());
             for name in ["c2", "c3", "c4", "c4"] {
-                volumes::delete_volume(&pool, &volume(name), TemporaryId::new(8)).await.unwrap();
+                volumes::delete_volume(&pool, &volume(name), id(8)).await.unwrap();
             }
             for name in ["s2", "s3", "s3"] {
-                volumes::delete_snapshot(&pool, &volume("c2"), name, TemporaryId::new(9))
+                volumes::delete_snapshot(&pool, &volume("c2"), name, id(9))
                     .await
                     .unwrap();
             }
@@ -127,7 +131,7 @@ fn a_claim_only_covers_names_without_data() {
         for driver in ["dir", "btrfs"] {
             let (pool, name) = (pool(&sandbox, driver).await, volume("c1"));
             let (whole, snapshots) = (claim(&pool, &name), name.snapshots_path(&pool.path()));
-            let root = volumes::create_volume(&pool, &whole, Origin::Empty, TemporaryId::new(1))
+            let root = volumes::create_volume(&pool, &whole, Origin::Empty, id(1))
                 .await
                 .unwrap();
             fs::create_dir_all(snapshots.join("foreign")).unwrap();
@@ -135,10 +139,10 @@ fn a_claim_only_covers_names_without_data() {
 
             let part = Claim::snapshots(&pool, &name, ["new"]).unwrap();
             assert!(
-                volumes::create_snapshot(&pool, &part, "other", TemporaryId::new(2)).await.is_err()
+                volumes::create_snapshot(&pool, &part, "other", id(2)).await.is_err()
             );
-            volumes::create_snapshot(&pool, &part, "new", TemporaryId::new(2)).await.unwrap();
-            part.discard(&pool, TemporaryId::new(3)).await.unwrap();
+            volumes::create_snapshot(&pool, &part, "new", id(2)).await.unwrap();
+            part.discard(&pool, id(3)).await.unwrap();
             assert_eq!(volumes::snapshot_names(&pool, &name).unwrap(), ["foreign"]);
             assert!(root.exists());
 
@@ -148,7 +152,7 @@ fn a_claim_only_covers_names_without_data() {
             assert!(snapshots.join("foreign").exists());
 
             // Snapshots without a volume occupy its name, too.
-            volumes::delete_volume(&pool, &name, TemporaryId::new(4)).await.unwrap();
+            volumes::delete_volume(&pool, &name, id(4)).await.unwrap();
             let error = Claim::volume(&pool, &name).unwrap_err().to_string();
             assert!(error.contains("c1/foreign") && error.contains("lxd recover"), "{error}");
         }
@@ -163,7 +167,7 @@ fn subvolumes_of_containers_are_deleted() {
             &pool,
             &claim(&pool, &volume("c1")),
             Origin::Empty,
-            TemporaryId::new(1),
+            id(1),
         )
         .await
         .unwrap();
@@ -173,7 +177,7 @@ fn subvolumes_of_containers_are_deleted() {
         let read_only = ["property", "set", "-t", "subvol"];
         let outer = c1.join("outer").display().to_string();
         run("btrfs", &[&read_only[..], &[&outer, "ro", "true"]].concat());
-        volumes::delete_volume(&pool, &volume("c1"), TemporaryId::new(1)).await.unwrap();
+        volumes::delete_volume(&pool, &volume("c1"), id(1)).await.unwrap();
         assert!(is_empty(&pool.path().join("containers")) && is_empty(&pool.path().join(".new")));
 
         // A pool in a directory of a btrfs file system is deleted with its volumes.
@@ -189,7 +193,7 @@ fn subvolumes_of_containers_are_deleted() {
             &inner,
             &unified(&sandbox),
             IMAGE,
-            (Quota::default(), TemporaryId::new(1)),
+            (Quota::default(), id(1)),
         )
         .await
         .unwrap();
@@ -212,7 +216,7 @@ fn unfinished_volumes_are_removed() {
                 &pool,
                 &claim(&pool, &volume("c1")),
                 Origin::Empty,
-                TemporaryId::new(1),
+                id(1),
             )
             .await
             .unwrap();
@@ -233,7 +237,7 @@ fn size_of_btrfs_volumes_is_limited() {
             &pool,
             &claim(&pool, &volume("c1")),
             Origin::Empty,
-            TemporaryId::new(1),
+            id(1),
         )
         .await
         .unwrap();
@@ -258,7 +262,7 @@ fn size_of_dir_volumes_is_rejected() {
             &pool,
             &claim(&pool, &volume("c1")),
             Origin::Empty,
-            TemporaryId::new(1),
+            id(1),
         )
         .await
         .unwrap();

@@ -16,7 +16,7 @@ use shared_api::instances::NEVER;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use uuid::Uuid;
+use tempfile::TempDir;
 
 /// The server's default for [`InstanceBackupsPost::compression_algorithm`].
 const COMPRESSION: &str = "backups.compression_algorithm";
@@ -24,7 +24,7 @@ const COMPRESSION: &str = "backups.compression_algorithm";
 /// An uploaded backup, which is deleted with this value.
 #[derive(Debug)]
 pub struct Upload {
-    directory: PathBuf,
+    directory: TempDir,
 }
 
 impl Upload {
@@ -35,13 +35,7 @@ impl Upload {
 
     /// Returns the file.
     pub fn path(&self) -> PathBuf {
-        self.directory.join("backup")
-    }
-}
-
-impl Drop for Upload {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.directory);
+        self.directory.path().join("backup")
     }
 }
 
@@ -99,13 +93,12 @@ pub(in crate::app) async fn store(
     write: impl AsyncFnOnce(&Path) -> Result<()>,
 ) -> Result<()> {
     let (new, place) = (unfinished(ctx)?, directory(ctx, id).entry(&backup.name));
-    let stored = write(&new).await.and_then(|()| {
-        write_info(&new, backup)?;
+    let stored = write(new.path()).await.and_then(|()| {
+        write_info(new.path(), backup)?;
         // Replaces the reserved directory.
-        fs::rename(&new, &place).context("store the backup")
+        fs::rename(new.path(), &place).context("store the backup")
     });
     if stored.is_err() {
-        let _ = fs::remove_dir_all(&new);
         let _ = fs::remove_dir(&place);
     }
     stored
@@ -150,8 +143,8 @@ pub(in crate::app) fn delete(ctx: &Context, path: &Path) -> Result<()> {
         return Ok(());
     }
     let new = unfinished(ctx)?;
-    fs::rename(path, &new).context("delete the backup")?;
-    fs::remove_dir_all(new).context("delete the backup")
+    fs::rename(path, new.path()).context("delete the backup")?;
+    new.close().context("delete the backup")
 }
 
 /// Deletes all backups of an instance or volume.
@@ -202,10 +195,10 @@ pub(in crate::app) fn check_name(name: &str) -> Result<()> {
 }
 
 /// Creates an empty directory for an unfinished backup or an upload.
-fn unfinished(ctx: &Context) -> Result<PathBuf> {
-    let path = ctx.dir.join("backups/.new").join(Uuid::new_v4().to_string());
-    fs::create_dir_all(&path).context("create a directory for the backup")?;
-    Ok(path)
+fn unfinished(ctx: &Context) -> Result<TempDir> {
+    let parent = ctx.dir.join("backups/.new");
+    let created = fs::create_dir_all(&parent).and_then(|()| TempDir::with_prefix_in("backup-", &parent));
+    created.context("create a directory for the backup")
 }
 
 fn write_info(directory: &Path, backup: &InstanceBackup) -> Result<()> {

@@ -12,7 +12,7 @@ use base::id::InstanceId;
 use host::network::address_ranges;
 use sha2::{Digest, Sha256};
 use shared_api::config::nic::bridge;
-use shared_api::config::{Devices, Map, device, is_true};
+use shared_api::config::{Devices, Effective, Map, device};
 use shared_api::instances::identity::Kind;
 use std::collections::HashSet;
 
@@ -123,7 +123,7 @@ fn network(tx: &mut Tx<'_>, family: &str, nic: &Map) -> Result<Option<Map>> {
     };
     let found = NETWORKS.by_name(tx, name)?.map(|network| network.config);
     Ok(found.filter(|config| {
-        device::get(config, &format!("{family}.dhcp")).is_none_or(is_true)
+        Effective::network(config).is_on(&format!("{family}.dhcp"))
             && !address_ranges(config, family).is_empty()
     }))
 }

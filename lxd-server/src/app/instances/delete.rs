@@ -18,7 +18,7 @@ use base::id::InstanceId;
 use host::storage::volumes::Volume;
 use host::{instance, network};
 use serde::{Deserialize, Serialize};
-use shared_api::config::is_true;
+use shared_api::config::Effective;
 use shared_api::operations::Operation;
 use std::fs;
 use std::io::ErrorKind;
@@ -34,7 +34,7 @@ pub async fn delete(ctx: &Context, who: &Caller, project: &str, name: &str) -> R
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
         let (_locked, found) = lock_named(&ctx, &found.row).await?;
-        if found.config.get("security.protection.delete").is_some_and(|value| is_true(value)) {
+        if Effective::instance(&found.config).is_on("security.protection.delete") {
             return Err(Error::invalid("Container is protected"));
         }
         if ctx.runtime.is_running(found.row.id) {

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::error::{ErrorContext, Result};
 use base::id::InstanceId;
 use host::instance;
-use shared_api::config::is_true;
+use shared_api::config::Effective;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -48,8 +48,7 @@ pub(super) async fn delete_ended(ctx: &Context, id: InstanceId) -> Result<()> {
 }
 
 fn is_disposable(found: &Expanded) -> bool {
-    let protection = found.config.get("security.protection.delete");
-    found.row.ephemeral && !protection.is_some_and(|value| is_true(value))
+    found.row.ephemeral && !Effective::instance(&found.config).is_on("security.protection.delete")
 }
 
 fn record(ctx: &Context, id: InstanceId) -> PathBuf {

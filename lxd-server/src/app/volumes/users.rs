@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::jobs::Locked;
 use base::id::VolumeId;
 use shared_api::config::project::VOLUMES;
-use shared_api::config::{Devices, device, is_true};
+use shared_api::config::{Devices, Effective, device};
 
 /// Number of users that an error names.
 const NAMED_USERS_MAX: usize = 3;
@@ -88,8 +88,7 @@ pub(in crate::app) async fn attach(
     for (name, volume) in attached.await? {
         let volume = usable(volume, &format!("Failed to start device \"{name}\""))?;
         super::pool(ctx, &volume.pool).await?;
-        let is_unmapped =
-            volume.config.get("security.unmapped").is_some_and(|value| is_true(value));
+        let is_unmapped = Effective::volume(&volume.config).is_on("security.unmapped");
         let path = pools::volume_path(ctx, &volume.pool, &volume.on_host());
         let disk = found.devices.entry(name).or_default();
         disk.remove("pool");

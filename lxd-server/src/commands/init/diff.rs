@@ -4,6 +4,7 @@ use super::plan::{Plan, Step};
 use serde_json::json;
 use shared_api::config::server::TRUST_PASSWORD;
 use shared_api::yaml;
+use similar::{Algorithm, capture_diff_slices};
 
 /// Formats a plan, with one section per object. Passwords and tokens are not shown.
 pub(super) fn render(plan: &Plan) -> String {
@@ -41,41 +42,11 @@ pub(in crate::commands) fn section(object: &str, old: &str, new: &str) -> String
     format!("--- {from}\n+++ {to}\n@@ -{before} +{after} @@\n{body}")
 }
 
-/// Returns removed, added and common lines with their signs, based on a longest common subsequence.
+/// Returns removed, added and common lines with their signs.
 fn diff_lines(old: &[&str], new: &[&str]) -> String {
-    let mut common = vec![vec![0; new.len() + 1]; old.len() + 1];
-    for (row, line) in old.iter().enumerate().rev() {
-        for (column, other) in new.iter().enumerate().rev() {
-            common[row][column] = match line == other {
-                true => common[row + 1][column + 1] + 1,
-                false => common[row + 1][column].max(common[row][column + 1]),
-            };
-        }
-    }
-    let (mut row, mut column, mut text) = (0, 0, String::new());
-    while row < old.len() || column < new.len() {
-        let (sign, line) = match (old.get(row), new.get(column)) {
-            (Some(line), Some(other)) if line == other => {
-                (row, column) = (row + 1, column + 1);
-                (' ', line)
-            }
-            (Some(line), other)
-                if other.is_none() || common[row + 1][column] >= common[row][column + 1] =>
-            {
-                row += 1;
-                ('-', line)
-            }
-            (_, Some(line)) => {
-                column += 1;
-                ('+', line)
-            }
-            (_, None) => break,
-        };
-        text.push(sign);
-        text.push_str(line);
-        text.push('\n');
-    }
-    text
+    let operations = capture_diff_slices(Algorithm::Myers, old, new);
+    let changes = operations.iter().flat_map(|operation| operation.iter_changes(old, new));
+    changes.map(|change| format!("{}{}\n", change.tag(), change.value())).collect()
 }
 
 #[cfg(test)]

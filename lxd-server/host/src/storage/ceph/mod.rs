@@ -7,8 +7,8 @@ pub(super) mod fs;
 pub(super) mod rbd;
 
 use serde_json::Value;
-use shared_api::config::Map;
 use shared_api::config::pool::{self, MEMBER_ID};
+use shared_api::config::{Effective, Map};
 use uuid::Uuid;
 
 use super::{Error, Pool, device};
@@ -45,8 +45,8 @@ fn member_id(pool: &Pool) -> &str {
 
 /// Returns the names of the Ceph cluster and of the user.
 fn login(pool: &Pool) -> (&str, &str) {
-    let get = |key| pool.get(&format!("{}.{key}", pool.driver));
-    (get("cluster_name").unwrap_or("ceph"), get("user.name").unwrap_or("admin"))
+    let get = |key| Effective::pool(&pool.config).get(&format!("{}.{key}", pool.driver));
+    (get("cluster_name"), get("user.name"))
 }
 
 /// Returns `ceph`, `rados` or `rbd` with the options for the cluster of a pool.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use nix::libc::{EBUSY, ENOENT, ENOTEMPTY, EPERM};
 use shared_api::config::pool::PRISTINE;
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 
 use super::{ceph, member_id, program, query, unless};
 use crate::programs::{Failed, Program, Status};
@@ -58,7 +58,7 @@ impl Manager for Images {
     fn create(&self) -> Result<(), Error> {
         let name = self.osd_pool();
         if self.list(name)?.is_none() {
-            let groups = self.0.get("ceph.osd.pg_num").unwrap_or("32");
+            let groups = Effective::pool(&self.0.config).get("ceph.osd.pg_num");
             ceph(&self.0, &["osd", "pool", "create", name, groups])?;
             self.rbd(&["pool", "init", name])?;
             reached("pool: formatted");
@@ -95,7 +95,10 @@ impl Manager for Images {
         let (own, others): (Vec<_>, Vec<_>) =
             images.lines().partition(|image| image.starts_with(&self.prefix()));
         own.iter().try_for_each(|image| self.delete_volume(image))?;
-        if self.0.get(PRISTINE).is_some_and(is_true) && others.is_empty() && self.is_empty()? {
+        if Effective::pool(&self.0.config).is_on(PRISTINE)
+            && others.is_empty()
+            && self.is_empty()?
+        {
             let delete = ["osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it"];
             if unless(EPERM, ceph(&self.0, &delete))?.is_none() {
                 tracing::warn!(name, "The Ceph cluster does not allow deleting the empty OSD pool");

@@ -8,7 +8,7 @@ use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::zones;
 use crate::error::Result;
 use host::dns::{Entry, Zone, reverse_name};
-use shared_api::config::{Map, device, is_true};
+use shared_api::config::{Effective, Map, device};
 use shared_api::zones::NetworkZone;
 use std::net::IpAddr;
 
@@ -57,9 +57,9 @@ fn network_entries(tx: &mut Tx<'_>, zone: &NetworkZone, network: &Object) -> Res
     if !is_forward && is_reverse == [false; 2] {
         return Ok(entries);
     }
-    let includes_nat = device::get(&zone.config, "network.nat").is_none_or(is_true);
+    let includes_nat = Effective::zone(&zone.config).is_on("network.nat");
     let has_nat =
-        ["ipv4.nat", "ipv6.nat"].map(|key| device::get(&network.config, key).is_some_and(is_true));
+        ["ipv4.nat", "ipv6.nat"].map(|key| Effective::network(&network.config).is_on(key));
     let gateways = state::gateways(network).into_iter();
     let gateways = gateways.map(|gateway| (gateway.hostname, gateway.address));
     for (host, address) in gateways.chain(dns::hosts(tx, network)?) {
