@@ -58,12 +58,8 @@ fn volumes_are_created_copied_restored_and_deleted() {
         let original = describe(&sandbox.scratch().join("image/rootfs"));
         for driver in ["dir", "btrfs"] {
             let pool = pool(&sandbox, driver).await;
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), id(1)))
-                .await
-                .unwrap();
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), id(1)))
-                .await
-                .unwrap();
+            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), id(1))).await.unwrap();
+            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), id(1))).await.unwrap();
             let c1 = volumes::create_volume(
                 &pool,
                 &claim(&pool, &volume("c1")),
@@ -85,23 +81,14 @@ fn volumes_are_created_copied_restored_and_deleted() {
             let (second, third) = (volume("c2"), volume("c3"));
             let from = Origin::Snapshot(&second, "s3");
             let c3 =
-                volumes::create_volume(&pool, &claim(&pool, &third), from, id(4))
-                    .await
-                    .unwrap();
+                volumes::create_volume(&pool, &claim(&pool, &third), from, id(4)).await.unwrap();
             fs::write(c3.join("rootfs/writable"), "").unwrap();
             let from = Origin::Volume(&second);
-            let c4 = volumes::create_volume(
-                &pool,
-                &claim(&pool, &volume("c4")),
-                from,
-                id(5),
-            )
-            .await
-            .unwrap();
-            assert!(c4.join("rootfs/new").exists());
-            volumes::restore_snapshot(&pool, &volume("c2"), "s3", (None, id(6)))
+            let c4 = volumes::create_volume(&pool, &claim(&pool, &volume("c4")), from, id(5))
                 .await
                 .unwrap();
+            assert!(c4.join("rootfs/new").exists());
+            volumes::restore_snapshot(&pool, &volume("c2"), "s3", (None, id(6))).await.unwrap();
             let c2 = pool.path().join("containers/c2");
             assert_eq!(describe(&c2.join("rootfs")), original, "{driver}");
             fs::write(c2.join("rootfs/writable"), "").unwrap();
@@ -112,9 +99,7 @@ fn volumes_are_created_copied_restored_and_deleted() {
                 volumes::delete_volume(&pool, &volume(name), id(8)).await.unwrap();
             }
             for name in ["s2", "s3", "s3"] {
-                volumes::delete_snapshot(&pool, &volume("c2"), name, id(9))
-                    .await
-                    .unwrap();
+                volumes::delete_snapshot(&pool, &volume("c2"), name, id(9)).await.unwrap();
             }
             volumes::delete_image(&pool, IMAGE).await.unwrap();
             for folder in [".new", "containers", "containers-snapshots", "images"] {
@@ -131,16 +116,12 @@ fn a_claim_only_covers_names_without_data() {
         for driver in ["dir", "btrfs"] {
             let (pool, name) = (pool(&sandbox, driver).await, volume("c1"));
             let (whole, snapshots) = (claim(&pool, &name), name.snapshots_path(&pool.path()));
-            let root = volumes::create_volume(&pool, &whole, Origin::Empty, id(1))
-                .await
-                .unwrap();
+            let root = volumes::create_volume(&pool, &whole, Origin::Empty, id(1)).await.unwrap();
             fs::create_dir_all(snapshots.join("foreign")).unwrap();
             assert!(Claim::snapshots(&pool, &name, ["new", "foreign"]).is_err());
 
             let part = Claim::snapshots(&pool, &name, ["new"]).unwrap();
-            assert!(
-                volumes::create_snapshot(&pool, &part, "other", id(2)).await.is_err()
-            );
+            assert!(volumes::create_snapshot(&pool, &part, "other", id(2)).await.is_err());
             volumes::create_snapshot(&pool, &part, "new", id(2)).await.unwrap();
             part.discard(&pool, id(3)).await.unwrap();
             assert_eq!(volumes::snapshot_names(&pool, &name).unwrap(), ["foreign"]);
@@ -163,14 +144,9 @@ fn a_claim_only_covers_names_without_data() {
 fn subvolumes_of_containers_are_deleted() {
     inside("volumes::subvolumes_of_containers_are_deleted", |sandbox| async move {
         let pool = pool(&sandbox, "btrfs").await;
-        let c1 = volumes::create_volume(
-            &pool,
-            &claim(&pool, &volume("c1")),
-            Origin::Empty,
-            id(1),
-        )
-        .await
-        .unwrap();
+        let c1 = volumes::create_volume(&pool, &claim(&pool, &volume("c1")), Origin::Empty, id(1))
+            .await
+            .unwrap();
         btrfs(&["subvolume", "create"], &c1.join("outer"));
         fs::create_dir(c1.join("outer/folder")).unwrap();
         btrfs(&["subvolume", "create"], &c1.join("outer/folder/inner\n subvolume"));
@@ -189,14 +165,9 @@ fn subvolumes_of_containers_are_deleted() {
         inner.config = [("source".to_owned(), source.display().to_string())].into();
         inner.config = storage::plan(&inner).await.unwrap();
         storage::create(&inner).await.unwrap();
-        volumes::unpack_image(
-            &inner,
-            &unified(&sandbox),
-            IMAGE,
-            (Quota::default(), id(1)),
-        )
-        .await
-        .unwrap();
+        volumes::unpack_image(&inner, &unified(&sandbox), IMAGE, (Quota::default(), id(1)))
+            .await
+            .unwrap();
         btrfs(&["subvolume", "create"], &source.join("foreign"));
         storage::delete(&inner).await.unwrap();
         btrfs(&["subvolume", "delete"], &source.join("foreign"));
@@ -212,14 +183,9 @@ fn unfinished_volumes_are_removed() {
             let new = pool.path().join(".new");
             // An interrupted copy, deletion and creation.
             fs::create_dir_all(new.join("1/rootfs")).unwrap();
-            volumes::create_volume(
-                &pool,
-                &claim(&pool, &volume("c1")),
-                Origin::Empty,
-                id(1),
-            )
-            .await
-            .unwrap();
+            volumes::create_volume(&pool, &claim(&pool, &volume("c1")), Origin::Empty, id(1))
+                .await
+                .unwrap();
             assert!(is_empty(&new));
             fs::rename(pool.path().join("containers/c1"), new.join("2")).unwrap();
             fs::create_dir_all(new.join("3/rootfs")).unwrap();
@@ -233,14 +199,9 @@ fn unfinished_volumes_are_removed() {
 fn size_of_btrfs_volumes_is_limited() {
     inside("volumes::size_of_btrfs_volumes_is_limited", |sandbox| async move {
         let pool = pool(&sandbox, "btrfs").await;
-        let c1 = volumes::create_volume(
-            &pool,
-            &claim(&pool, &volume("c1")),
-            Origin::Empty,
-            id(1),
-        )
-        .await
-        .unwrap();
+        let c1 = volumes::create_volume(&pool, &claim(&pool, &volume("c1")), Origin::Empty, id(1))
+            .await
+            .unwrap();
         volumes::set_volume_size(&pool, &volume("c1"), None).await.unwrap();
         assert_eq!(volumes::volume_usage(&pool, &volume("c1")).await.unwrap(), None);
         volumes::set_volume_size(&pool, &volume("c1"), Some(10 << 20)).await.unwrap();
@@ -258,14 +219,9 @@ fn size_of_btrfs_volumes_is_limited() {
 fn size_of_dir_volumes_is_rejected() {
     inside("volumes::size_of_dir_volumes_is_rejected", |sandbox| async move {
         let pool = pool(&sandbox, "dir").await;
-        volumes::create_volume(
-            &pool,
-            &claim(&pool, &volume("c1")),
-            Origin::Empty,
-            id(1),
-        )
-        .await
-        .unwrap();
+        volumes::create_volume(&pool, &claim(&pool, &volume("c1")), Origin::Empty, id(1))
+            .await
+            .unwrap();
         volumes::set_volume_size(&pool, &volume("c1"), None).await.unwrap();
         let error = volumes::set_volume_size(&pool, &volume("c1"), Some(1)).await.unwrap_err();
         let text = "Storage pool \"dir\" cannot limit the size of volumes; use a btrfs pool";
