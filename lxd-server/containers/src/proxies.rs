@@ -37,7 +37,7 @@ pub(crate) fn start(directory: &Path, running: &Running, name: &str, proxy: &Pro
     let streams = child.stdin.take().zip(child.stdout.take());
     let (input, mut output) = streams.ok_or(ErrorKind::BrokenPipe)?;
     serde_json::to_writer(input, &(running, proxy))?;
-    // It closes its output when it listens, or after the reason why it does not.
+    // The helper closes its output when it listens, or after the reason why it does not.
     let mut reason = String::new();
     output.read_to_string(&mut reason)?;
     if !reason.is_empty() {

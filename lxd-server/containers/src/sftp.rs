@@ -224,7 +224,7 @@ impl Session {
             (path.clone(), names.split_off(names.len().saturating_sub(ENTRIES_MAX)));
         let entry = |name: String| {
             let flags = OFlags::PATH | OFlags::NOFOLLOW;
-            // It may have been deleted in the meantime.
+            // The entry may have been deleted in the meantime.
             let file = self.files.resolve(&format!("{path}/{name}"), flags).ok()?;
             Some(Entry::new(name, self.attributes(&file).ok()?))
         };

@@ -121,7 +121,7 @@ async fn holder(
     })
 }
 
-/// Looks up a certificate that the local replica does not contain. Another member may have just added it to the trust
+/// Looks up a certificate that the local database replica does not contain. Another member may have just added it to the trust
 /// list, so this is a confirmed read.
 async fn find_unknown(
     state: &Authenticator,

@@ -1,5 +1,5 @@
 //! Stale reads. With `Cache-Control: max-stale` (RFC 9111) or `?max-stale`, a GET request is answered from this
-//! member's replica if the cluster cannot confirm the current state.
+//! member's database replica if the cluster cannot confirm the current state.
 
 use std::time::Duration;
 

@@ -40,7 +40,7 @@ pub struct FormerJoin {
     pub undo: Vec<FormerUndo>,
     /// The configuration of this host.
     pub config: Map,
-    /// The directory of the prepared replica, if there is one.
+    /// The directory of the prepared database replica, if there is one.
     pub directory: Option<String>,
     /// The members that may have received the request for the activation.
     pub asked: Vec<String>,

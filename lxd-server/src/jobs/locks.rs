@@ -20,7 +20,7 @@ pub struct Locked(#[expect(dead_code, reason = "held, not read")] Vec<OwnedMutex
 pub(super) struct Locks(Mutex<HashMap<Object, Weak<AsyncMutex<()>>>>);
 
 impl Object {
-    /// The membership and the replica of this server.
+    /// The membership and the database replica of this server.
     pub const MEMBERSHIP: Self = Self::only("the cluster membership of this server");
 
     /// Creates the lock name of an object that exists only once.

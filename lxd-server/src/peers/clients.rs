@@ -20,7 +20,7 @@ impl Clients {
             return Ok(client.clone());
         }
         if clients.len() >= limits::PEER_CLIENTS_MAX {
-            // Most belong to members that have left or to a previous certificate. Requests keep the client they use.
+            // The clients mostly belong to members that have left or to a previous certificate. Requests keep the client they use.
             clients.clear();
         }
         let client = Remote::new(address, fingerprint, own)?;

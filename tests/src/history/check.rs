@@ -246,7 +246,7 @@ mod tests {
         assert!(is_linearizable(&[&doubtful[..], &late[..]].concat()));
         let undone = [(4, 5, Get, found(B)), (6, 7, Get, found(A))];
         assert!(!is_linearizable(&[&doubtful[..], &undone[..]].concat()));
-        // It happens at most once,
+        // A write with an unknown result happens at most once,
         let twice = [(4, 5, Get, found(B)), (6, 7, Set(C), done()), (8, 9, Get, found(B))];
         assert!(!is_linearizable(&[&doubtful[..], &twice[..]].concat()));
         // and not before it was sent.

@@ -42,7 +42,7 @@ fn templates_are_applied_and_edited() -> Result<()> {
         lxc("exec web -- sh -c echo>/etc/hostname", "")?;
         lxc("restart web --force", "")?;
         ensure!(read("web", "/srv/new/role")? == "web start db&<1>\n");
-        // Its template is only for new instances.
+        // The template of the host name is only for new instances.
         ensure!(read("web", "/etc/hostname")? == "\n");
         lxc("stop web --force", "")?;
         lxc("copy web copy", "")?;

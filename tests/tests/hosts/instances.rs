@@ -101,7 +101,7 @@ fn containers_do_not_notice_a_killed_daemon() -> Result<()> {
     let (before, ends) =
         (state(host, "stays")?["pid"].clone(), state(host, "ends")?["pid"].clone());
     cluster.daemons.remove(0).kill()?;
-    // Its first process ends while no daemon is running.
+    // The first process of `ends` ends while no daemon is running.
     host.sh(&format!("kill -PWR {ends}"))?;
     wait_until("the container ends", LIMIT, || {
         host.sh("cat /run/lxd/run/*/ended").is_ok().then_some(())
@@ -120,7 +120,7 @@ fn a_forced_stop_does_not_wait_for_a_clean_one() -> Result<()> {
     let host = &rack.hosts[0];
     rack.serve_images()?;
     host.lxc(&["launch", "demo:busybox", "web"])?;
-    // Its first process no longer reacts.
+    // The first process of the container stops reacting.
     host.sh(&format!("kill -STOP {}", state(host, "web")?["pid"]))?;
     let mut clean = host.spawn(&mut host.client(Flavour::Ours, &["stop", "web"])?)?;
     wait_until("the clean stop has begun", LIMIT, || {

@@ -47,7 +47,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let (output, input) = streams.context("sshfs has no streams")?;
     let mut streams = tokio::io::join(output, input);
     let copied = tokio::select! {
-        // It ends when the directory is unmounted.
+        // sshfs ends when the directory is unmounted.
         ended = sshfs.wait() => {
             let status = ended.context("Failed to wait for sshfs")?;
             ensure!(status.success(), "sshfs failed with {status}");

@@ -77,7 +77,7 @@ impl Files {
         let _ = self.closed.send(id);
         let idle = self.lock().get_mut(&id).map(std::mem::take).unwrap_or_default();
         for Idle { mut helper, .. } in idle {
-            // It has ended already if this fails.
+            // The helper has ended already if this fails.
             let _ = helper.child.kill().await;
         }
     }

@@ -85,7 +85,7 @@ fn reload(network: &Path) {
     if orphan::is_dnsmasq_of(&Path::new("/proc").join(pid.trim()), &argument)
         && let Some(pid) = pid.trim().parse().ok().and_then(Pid::from_raw)
     {
-        // It has just ended if this fails. The next one reads all files.
+        // dnsmasq has just ended if this fails. The next one reads all files.
         let _ = kill_process(pid, Signal::HUP);
     }
 }

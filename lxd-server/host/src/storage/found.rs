@@ -28,7 +28,7 @@ pub async fn volumes(pool: &Pool) -> Result<Vec<Found>, Error> {
 /// its creation has failed.
 pub async fn endangered(pool: &Pool) -> Option<PathBuf> {
     match driver::of(pool).ok()? {
-        // Its deletion keeps all volumes.
+        // The deletion of such a pool keeps all volumes.
         driver::Kind::CephFs => return None,
         // The start of an incomplete pool could activate a foreign volume group or zpool with its name.
         driver::Kind::Managed(_) => {}

@@ -248,7 +248,7 @@ fn earlier_releases_get_the_files_of_subvolumes_or_an_error() {
         |sandbox| async move {
             let pool = pool(&sandbox, "btrfs").await;
             let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
-            // They pass all frames to tar.
+            // Earlier releases pass all frames to tar.
             let data = fixture.send(&[None], Format::Tar, Checksums::default()).await;
             let (mut rest, mut tarball) = (&data[..], Vec::new());
             while let Some((length, after)) = rest.split_first_chunk() {

@@ -22,7 +22,7 @@ pub(crate) async fn watch(member: Parts) {
     while writes.changed().await.is_ok() {
         let write = *writes.borrow_and_update();
         if write.last() <= last {
-            // It contained no entries.
+            // The write contained no entries.
             continue;
         }
         last = write.last();

@@ -103,7 +103,7 @@ impl Host {
         process.runtime.block_on(async {
             let behind = target.saturating_duration_since(Instant::now());
             if behind > Duration::from_millis(50) {
-                // It was suspended, so all timers of that time fire at once.
+                // The process was suspended, so all timers of that time fire at once.
                 advance(behind).await;
             }
             sleep_until(target).await;

@@ -67,7 +67,7 @@ fn a_snapshot_whose_stream_is_the_first_and_dies_silently_is_sent_again() {
     }
     let this =
         "simulation::tests::a_snapshot_whose_stream_is_the_first_and_dies_silently_is_sent_again";
-    // It depends on the seed which stream is connected first.
+    // The seed decides which stream is connected first.
     for seed in 1..=12 {
         child(this, seed).unwrap();
     }

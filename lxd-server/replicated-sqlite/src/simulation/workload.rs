@@ -78,7 +78,7 @@ pub(super) async fn run(db: &Db, number: u64, kind: &Kind, keys: u8, keyed: bool
         Err(Stop::OnPurpose) => Outcome::Failed,
         Err(Stop::Db(error)) => match error {
             Error::Unavailable { may_take_effect: true, .. } => Outcome::Unknown,
-            // It may have been committed, but the result was lost.
+            // The write may have been committed, but the result was lost.
             Error::Contended | Error::Io(_) => Outcome::Unknown,
             _ => Outcome::Failed,
         },

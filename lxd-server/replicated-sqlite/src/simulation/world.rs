@@ -379,7 +379,7 @@ impl World {
             self.until("a leader", |world| world.leader().is_some())?;
             let leader = self.leader().unwrap_or_default();
             let Some(db) = self.hosts[&leader].db() else { continue };
-            // Its view of the group may be outdated. When this write is committed, so are all earlier changes.
+            // The leader's view of the group may be outdated. When this write is committed, so are all earlier changes.
             if self.call(leader, |db| async move { db.write(nothing).await }.boxed()).is_ok() {
                 let group = db.0.member.store.progress().membership;
                 if group.get_joint_config().len() == 1 {

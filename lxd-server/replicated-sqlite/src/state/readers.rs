@@ -50,7 +50,7 @@ impl Readers {
         // This cannot fail, because the semaphore is never closed.
         let _all = self.0.permits.acquire_many(MAX).await;
         for connection in idle.into_iter().flatten() {
-            // It has only read, so there is nothing to lose.
+            // The connection has only read, so there is nothing to lose.
             let _ = connection.close();
         }
     }

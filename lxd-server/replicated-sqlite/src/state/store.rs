@@ -173,7 +173,7 @@ impl Store {
         let options =
             options(&files::state(self.dir(), self.generation())).pragma("busy_timeout", "0");
         let mut connection = Connection::open(&options).map_err(io)?;
-        // Most of the work is done while others write, the rest while nobody does.
+        // The checkpoint copies most pages while others write, and the rest while nobody does.
         connection.run_slow("PRAGMA wal_checkpoint(PASSIVE)", &[]).await.map_err(io)?;
         let _writers = self.writers().await?;
         let all = connection.run_slow("PRAGMA wal_checkpoint(TRUNCATE)", &[]).await.map_err(io)?;

@@ -90,7 +90,7 @@ fn replay_submission(
     Ok(match differs? {
         None if transcript.failed => Some(Verdict::Failed),
         None => None,
-        // It ran on the same version of the data, so running it again would not help.
+        // The transaction ran on the same version of the data, so running it again would not help.
         Some(step) if version.is_some() && version == submission.base => {
             let sql = transcript.steps.get(step).map_or("", |step| &step.sql);
             let reason = format!("two members see different results of the same statement: {sql}");

@@ -201,7 +201,7 @@ impl Link {
             Arc::new(Answers { last: AtomicU64::new(0), open, measured: Mutex::default() });
         let connection = Connection { frames, answers };
         self.answered();
-        // Its report from the last rejected stream no longer applies.
+        // The peer's report from the last rejected stream no longer applies.
         self.set_report(Report::default());
         self.state.send_replace(State::Up(connection.clone()));
         self.changed();

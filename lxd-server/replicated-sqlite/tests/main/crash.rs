@@ -169,7 +169,7 @@ async fn a_replica_that_cannot_be_rebuilt_stops_and_reports_why() {
     assert!(matches!(write, Err(Error::Stopped)), "{write:?}");
     // The others no longer count on it.
     within(leader.watch().wait_for(|status| !status.peers[&other].connected)).await.unwrap();
-    // It can still report its problem.
+    // The stopped member can still report its problem.
     db.set_problem(Some("the tables differ".to_owned()));
     let is_reported = |status: &replicated_sqlite::Status| status.peers[&other].problem.is_some();
     within(leader.watch().wait_for(is_reported)).await.unwrap();

@@ -40,7 +40,7 @@ async fn requests_fail_without_a_majority() {
         assert!(matches!(read, Err(Error::Unavailable { .. })), "{read:?}");
         let status = db.status();
         assert!(!status.quorum && status.peers.values().all(|peer| !peer.connected), "{status:?}");
-        // It knows that its data is from the time when the majority was lost.
+        // The member knows that its data is from the time when the majority was lost.
         let current = status.current.expect("the member had a leader");
         assert!((before..begun).contains(&current), "{before:?} {current:?} {begun:?}");
         // Local reads need no majority.

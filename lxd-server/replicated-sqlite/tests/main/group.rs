@@ -149,7 +149,7 @@ async fn the_group_continues_after_a_member_is_removed() {
     within(watch.wait_for(replicated_sqlite::Status::is_removed)).await.unwrap();
     assert!(db.has_removed(removed) && !db.has_removed(leader));
     assert!(!db.status().is_removed(), "the other member was not removed");
-    // It cannot rejoin with the same id, not even together with others.
+    // The removed member cannot rejoin with the same id, not even together with others.
     let again = within(db.add_learner(removed, cluster.address(removed))).await;
     assert!(matches!(again, Err(Error::Refused(_))), "{again:?}");
     let both = [(removed, "nowhere".to_owned()), (4, "nowhere".to_owned())];

@@ -324,7 +324,7 @@ async fn slow_closures_are_interrupted_without_affecting_others() {
                 let hold = |_: &mut Tx<'_>| {
                     let mut started = started.lock().unwrap();
                     started.0.take().map(|started| started.send(()));
-                    // It fails as soon as the sender is dropped.
+                    // Receiving fails as soon as the sender is dropped.
                     let _ = started.1.recv();
                     Ok::<_, Error>(())
                 };

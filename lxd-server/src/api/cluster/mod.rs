@@ -29,7 +29,7 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER_CERTIFICATE, put(put_certificate).needs(Action::Administer))
         .route(paths::CLUSTER_KEYS, post(rotate_keys).needs(Action::Administer))
         .route(paths::CLUSTER_UPGRADE, get(upgrade).needs(Action::Administer))
-        // Only the leader knows which replicas are up to date.
+        // Only the leader knows which database replicas are up to date.
         .route(paths::CLUSTER_ROLES, get(roles).needs(Action::View).at(Owner::Leader))
         .merge(groups::routes())
         .merge(history::routes())

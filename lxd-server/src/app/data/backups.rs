@@ -113,7 +113,7 @@ pub(in crate::app) fn list(ctx: &Context, id: VolumeId) -> Result<Vec<InstanceBa
     let mut backups = Vec::new();
     for entry in found {
         let path = entry.context("read the backups")?.path().join("info.json");
-        // It may have been deleted a moment ago.
+        // The backup may have been deleted a moment ago.
         let Ok(text) = fs::read(path) else { continue };
         backups.push(serde_json::from_slice::<InstanceBackup>(&text).context("read a backup")?);
     }
@@ -197,7 +197,8 @@ pub(in crate::app) fn check_name(name: &str) -> Result<()> {
 /// Creates an empty directory for an unfinished backup or an upload.
 fn unfinished(ctx: &Context) -> Result<TempDir> {
     let parent = ctx.dir.join("backups/.new");
-    let created = fs::create_dir_all(&parent).and_then(|()| TempDir::with_prefix_in("backup-", &parent));
+    let created =
+        fs::create_dir_all(&parent).and_then(|()| TempDir::with_prefix_in("backup-", &parent));
     created.context("create a directory for the backup")
 }
 

@@ -118,7 +118,7 @@ pub async fn remove_files(ctx: &Context, fingerprint: &str) -> Result<()> {
     if ctx.db.read(|tx| images::is_used(tx, fingerprint)).await? {
         return Ok(());
     }
-    // It may have been copied here while it was deleted.
+    // The image may have been copied here while it was deleted.
     let node = ctx.node.id();
     ctx.db.write_idempotent(|tx| images::forget_member(tx, fingerprint, node)).await?;
     for name in [fingerprint.to_owned(), format!("{fingerprint}.rootfs")] {

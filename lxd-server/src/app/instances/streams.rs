@@ -93,6 +93,6 @@ pub(super) async fn obey(socket: Socket, program: Remote) {
             tracing::debug!(%error, "A program could not be controlled");
         }
     }
-    // It may have ended already.
+    // The program may have ended already.
     let _ = program.signal(KILL);
 }

@@ -16,7 +16,7 @@ pub(super) fn watch(ctx: &Context, id: InstanceId) {
     let (ctx, end) = (ctx.clone(), ctx.runtime.end(id));
     tokio::spawn(async move {
         if let Err(error) = async { end?.await }.await {
-            // It has ended before it could be watched.
+            // The container has ended before it could be watched.
             tracing::debug!(%id, %error, "A container could not be watched");
         }
         if let Err(error) = clean_up(&ctx, id).await {
@@ -35,7 +35,7 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     }
     apply::remove_rules(ctx, id).await?;
     let row = ctx.db.read_local(|tx| instances::by_id(tx, id)).await?;
-    // It may have moved to another member.
+    // The instance may have moved to another member.
     let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
     if ctx.local.is_running(id).await? {
         let publish = |event| {

@@ -23,7 +23,7 @@ pub async fn reboot(ctx: &Context) -> Result<Operation> {
     let own = ctx.clone();
     ctx.operations.spawn(task, |_| async move {
         let _only = own.jobs.lock([MAINTENANCE]).await;
-        // It may have been restored in the meantime.
+        // The member may have been restored in the meantime.
         require_state(&own, State::Evacuated).await?;
         power::reboot().await.map_err(|error| host_error(&error))
     })

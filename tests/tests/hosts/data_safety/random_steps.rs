@@ -59,7 +59,7 @@ fn run(kind: Kind, seed: u64) -> Result<()> {
     let mut run = Run { rack: &rack, cluster, kind, random: Random(seed), model: Model::default() };
     for number in 1..=STEPS {
         run.disturb(number + STEPS)?;
-        // Most of the steps that would fail are replaced by others, unless foreign data is the reason.
+        // Steps that would fail are usually replaced by others, unless foreign data is the reason.
         let candidates = [(); 3].map(|()| run.choose());
         let known = run.model.without_foreign();
         let possible = candidates.into_iter().find(|step| known.after(*step).is_some());

@@ -226,7 +226,7 @@ impl Images {
         let snapshot = format!("{}@{id}", self.image(from));
         self.rbd(&["snap", "create", &snapshot])?;
         let cloned = self.create_image(&["clone", &snapshot], id);
-        // It disappears with the clone.
+        // The snapshot disappears with the clone.
         cloned.and(self.rbd(&["snap", "rm", &snapshot]))?;
         Ok(())
     }

@@ -55,7 +55,7 @@ async fn create(ctx: &Context, job: &mut Job, name: &MemberName, address: &str) 
     if let Err(error) = own.db.add_learner(own.membership.node, &address).await {
         tracing::warn!(%error, "The address of this member has not been recorded yet");
     }
-    // They are now ready for further members.
+    // The networks have to be ready for further members.
     everywhere::start_all::<Networks>(ctx).await;
     Ok(())
 }

@@ -50,7 +50,7 @@ async fn end_cluster(ctx: &Context) -> Result<()> {
     ctx.events.set_location(own.membership.node, "none");
     // The database is the same, so the previous handle is not closed.
     drop(replica::exchange(ctx, Arc::new(own.with_cluster(None))));
-    // They are no longer connected to those of other members.
+    // This disconnects the networks from those of other members.
     everywhere::start_all::<Networks>(ctx).await;
     tracing::info!("This server is standalone now");
     server_config::forget_cluster_address(ctx).await

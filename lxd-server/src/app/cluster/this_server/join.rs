@@ -64,7 +64,7 @@ pub(super) async fn join(
     });
     joined.await?;
     control_loop::wait_until_stable(ctx, SETTLE).await;
-    // They are now connected to those of the other members.
+    // This connects the networks to those of the other members.
     everywhere::start_all::<Networks>(ctx).await;
     Ok(())
 }

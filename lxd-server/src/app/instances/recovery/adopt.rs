@@ -199,7 +199,7 @@ fn insert_custom(tx: &mut Tx<'_>, one: &Unknown, row: &Volume, chosen: &Chosen) 
     let row = match present.into_iter().find(|present| present.node == row.node) {
         Some(present) => present,
         None => {
-            // Its stored backups are found by its former id.
+            // The stored backups of the volume are found by its former id.
             let id = match one.own_description().and_then(|description| description.id) {
                 Some(former) if !places::is_id_used(tx, former)? => former,
                 _ => row.id,

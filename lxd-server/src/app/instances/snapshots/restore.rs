@@ -95,7 +95,7 @@ impl Finish for RestoreSnapshot {
             return Ok(Outcome::Impossible(Error::not_found("InstanceSnapshot not found")));
         };
         let pool = available_pool(ctx, &found).await?;
-        // Its helpers would still use the old files.
+        // The file helpers of the instance would still use the old files.
         ctx.runtime.close_files(self.instance).await;
         let volume = instance_volume(&found.row.project, &found.row.name);
         let new = (root_size(&found.devices), self.snapshot.temporary());
