@@ -17,6 +17,7 @@ pub use replicated_sqlite::Tx;
 
 use crate::error::{Error, Kind, Result};
 use crate::release;
+use futures::FutureExt;
 use outage::Action;
 use replicated_sqlite::{Db, ExpectedSchema, MissingStep, Options, Table};
 use request_log::RequestScope;
@@ -172,7 +173,7 @@ impl Database {
         F: Fn(&mut Tx<'_>) -> Result<T> + Send + Sync,
         T: Send + 'static,
     {
-        self.write_erased(&erase(&work)).await.map(restore)
+        self.write_erased(&erase(&work)).boxed().await.map(restore)
     }
 
     async fn write_erased(&self, work: &Work<'_>) -> Result<Erased> {
@@ -203,7 +204,7 @@ impl Database {
         F: Fn(&mut Tx<'_>) -> Result<T> + Send + Sync,
         T: Send + 'static,
     {
-        self.read_erased(&erase(&work)).await.map(restore)
+        self.read_erased(&erase(&work)).boxed().await.map(restore)
     }
 
     async fn read_erased(&self, work: &Work<'_>) -> Result<Erased> {
@@ -233,7 +234,7 @@ impl Database {
         F: Fn(&mut Tx<'_>) -> Result<T> + Send + Sync,
         T: Send + 'static,
     {
-        self.read_local_erased(&erase(&work)).await.map(restore)
+        self.read_local_erased(&erase(&work)).boxed().await.map(restore)
     }
 
     async fn read_local_erased(&self, work: &Work<'_>) -> Result<Erased> {
@@ -245,7 +246,8 @@ impl Database {
 /// The result of a closure without its type.
 ///
 /// The database code is therefore compiled once instead of for each of several hundred closures, which would take most
-/// of the build time and a tenth of the binary.
+/// of the build time and a tenth of the binary. Its futures are boxed for the same reason: the compiler would
+/// otherwise examine them again for each function that awaits them, however indirectly.
 type Erased = Box<dyn Any + Send>;
 type Work<'a> = dyn Fn(&mut Tx<'_>) -> Result<Erased> + Send + Sync + 'a;
 

@@ -14,6 +14,7 @@ pub use locks::{Locked, Object};
 use crate::context::Context;
 use crate::db::Local;
 use crate::error::Result;
+use futures::FutureExt;
 use job::Record;
 use locks::Locks;
 use std::collections::BTreeSet;
@@ -74,7 +75,8 @@ impl Jobs {
         steps: impl AsyncFnOnce(&mut Job) -> Result<T>,
     ) -> Result<T> {
         let objects = BTreeSet::from_iter(objects);
-        let locked = self.lock_after_unfinished(ctx, &objects).await?;
+        // The boxes keep these futures out of those of all callers, which shortens the build.
+        let locked = self.lock_after_unfinished(ctx, &objects).boxed().await?;
         let record = Record::new(description, objects);
         let mut job = Job::new(self.clone(), ctx.clone(), record, locked);
         let done = match steps(&mut job).await {
@@ -83,7 +85,7 @@ impl Jobs {
         };
         match done {
             Ok(value) => Ok(value),
-            Err(error) => Err(job.fail(error).await),
+            Err(error) => Err(job.fail(error).boxed().await),
         }
     }
 
