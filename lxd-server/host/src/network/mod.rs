@@ -345,7 +345,8 @@ async fn repair(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
 }
 
 async fn apply_rules(plan: &Plan) -> Result<(), Error> {
-    let (chains, tables) = tokio::join!(firewall::apply(plan), apply_tables(plan));
+    let chains = firewall::script(plan);
+    let (chains, tables) = tokio::join!(chains.run(), apply_tables(plan));
     chains.and(tables)
 }
 
@@ -423,7 +424,8 @@ async fn remove_dir(dir: &Path) -> Result<(), Error> {
 #[cfg(test)]
 pub(super) fn all_text(network: &Network) -> Result<String, Error> {
     let plan = Plan::of(network)?;
-    let mut script = tunnel::script(&plan);
+    let mut script = firewall::script(&plan);
+    script += tunnel::script(&plan);
     script += traffic::script(&plan);
     Ok(format!("{}\n{}", script.text()?, dnsmasq_syntax::args(&plan, None).join("\n")))
 }

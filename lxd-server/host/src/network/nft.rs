@@ -145,7 +145,12 @@ pub(super) fn delete_table(family: &str, table: &str) -> Script {
 
 /// Returns whether a table exists.
 pub(super) async fn has_table(family: &str, table: &str) -> bool {
-    Program::new("nft").args(["list", "table", family, table]).run().await.is_ok()
+    list(&["table", family, table]).await.is_ok()
+}
+
+/// Returns the text of a table or chain, which these words name. Fails if it does not exist.
+pub(super) async fn list(words: &[&str]) -> Result<String, Error> {
+    Ok(Program::new("nft").arg("list").args(words).run().await?)
 }
 
 /// Returns an address as a number, for comparisons with raw parts of a packet.

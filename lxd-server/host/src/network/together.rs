@@ -85,7 +85,7 @@ async fn plans(netlink: &Netlink, networks: &[&Network]) -> Result<Vec<Plan>, Er
 
 async fn apply_rules(plans: &[Plan]) -> Result<(), Error> {
     // The chains come first, because nft is faster while the tables are missing.
-    firewall::apply_all(plans).await?;
+    Script::lines(plans.iter().map(firewall::script)).run().await?;
     let mut script = Script::default();
     for plan in plans {
         script += tunnel::script(plan);
