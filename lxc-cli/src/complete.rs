@@ -1,6 +1,7 @@
 //! Shell completion. The scripts in `completions/` run `lxc __complete WORD…` with the words up to the cursor. Each
 //! line of the output is a candidate: its text, a tab, and a description.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -124,7 +125,10 @@ impl Names {
             "remote:" => remotes(&ctx, kind)?,
             "key" => keys(noun).map(|key| described(name(key), key)).collect(),
             "key=value" => pairs(noun, current),
-            "driver" => config::pool::DRIVERS.map(CompletionCandidate::new).into(),
+            "driver" => config::pool::DRIVERS
+                .iter()
+                .map(|driver| CompletionCandidate::new(driver.name))
+                .collect(),
             _ => match (kind.strip_prefix("[remote:]"), current.split_once(':')) {
                 (Some(kind), Some((remote, _))) => {
                     let objects = objects(&ctx, remote, noun, kind)?.into_iter();
@@ -165,18 +169,18 @@ fn keys(noun: &str) -> impl Iterator<Item = &'static Key> {
         "cluster" => vec![config::member::KEYS],
         "config" => vec![config::server::KEYS, config::instance::KEYS],
         "load-balancer" => vec![config::load_balancer::KEYS],
-        "network" => vec![config::network::BRIDGE, config::network::MACVLAN],
+        "network" => config::network::ALL.to_vec(),
         "profile" => vec![config::instance::KEYS],
         "project" => vec![config::project::KEYS],
-        "storage" => {
-            use config::pool::{BTRFS, CEPH, CEPHFS, COMMON, DIR, LVM, ZFS};
-            vec![COMMON, BTRFS, CEPH, CEPHFS, DIR, LVM, ZFS]
-        }
+        "storage" => config::pool::ALL.to_vec(),
         "volume" => vec![config::volume::KEYS],
         "zone" => vec![config::zone::KEYS],
         _ => Vec::new(),
     };
-    tables.into_iter().flatten().filter(|key| key.usage != Usage::Unsupported)
+    // Several drivers can have the same key.
+    let mut names = BTreeSet::new();
+    let supported = tables.into_iter().flatten().filter(|key| key.usage != Usage::Unsupported);
+    supported.filter(move |key| names.insert(key.name))
 }
 
 /// Returns the name of a key, without the variable part of names such as `user.*`.

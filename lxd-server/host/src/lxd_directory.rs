@@ -58,7 +58,7 @@ impl LxdDirectory {
 
     /// Returns the directory with the volumes of a storage pool. A btrfs file system is mounted read-only.
     pub async fn open_pool(&self, name: &str, driver: &str, source: &str) -> io::Result<PathBuf> {
-        if !matches!(driver, "dir" | "btrfs") {
+        if !shared_api::config::pool::capabilities(driver).is_importable {
             return Err(io::Error::other("Only pools of type dir and btrfs can be read"));
         }
         // If LXD's directory was moved away, its former paths belong to this daemon.

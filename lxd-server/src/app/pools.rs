@@ -16,35 +16,13 @@ use host::path::Directory;
 use host::storage::volumes::{self, Volume};
 use host::storage::{self, found};
 use shared_api::config::Map;
-use shared_api::config::pool::{self, CEPHFS_DRIVER, INITIAL_SOURCE, MEMBER_ID, WIPE};
+use shared_api::config::pool::{self, FIXED, INITIAL_SOURCE, LOCATION};
 use shared_api::config::usable;
 use shared_api::name::PoolName;
 use shared_api::paths;
 use shared_api::size::Size;
 use shared_api::storage::{Pool, PoolResources, PoolsPost, Usage};
 use std::path::PathBuf;
-
-/// Keys that only apply when a pool is created, except that the size of a pool in a file can grow.
-const FIXED: [&str; 9] = [
-    "btrfs.mount_options",
-    "ceph.osd.pg_num",
-    "cephfs.fscache",
-    MEMBER_ID,
-    "lvm.thinpool_name",
-    "lvm.vg_name",
-    "size",
-    WIPE,
-    "zfs.pool_name",
-];
-
-/// The shared keys with the location of a pool in Ceph, which cannot change either.
-const LOCATION: [&str; 5] = [
-    "ceph.cluster_name",
-    "ceph.osd.data_pool_name",
-    "ceph.osd.pool_name",
-    "cephfs.cluster_name",
-    "cephfs.path",
-];
 
 /// The kind "storage pool".
 pub struct Pools;
@@ -56,6 +34,7 @@ impl ObjectKind for Pools {
         url: paths::STORAGE_POOLS,
         internal_url: |name| paths::internal_storage_pool(name),
         is_member_specific: pool::is_member_key,
+        needs_definition: |_| true,
         check: |_, driver, config| {
             pool::validate(driver, config).map_err(|error| error.to_string())
         },
@@ -83,7 +62,7 @@ impl ObjectKind for Pools {
         if driver.is_empty() {
             return Err(Error::invalid("No driver provided"));
         }
-        pool::check_driver(&driver).map_err(Error::invalid)?;
+        pool::driver(&driver).map_err(Error::invalid)?;
         usable::check_keys(&config).map_err(Error::invalid)?;
         // The server sets this key itself.
         config.retain(|key, value| !value.is_empty() && key != INITIAL_SOURCE);
@@ -228,7 +207,7 @@ pub fn require_usable(tx: &mut Tx<'_>, name: &str) -> Result<()> {
 /// Returns an error if a pool only supports custom volumes.
 pub fn require_instance_support(tx: &mut Tx<'_>, name: &str) -> Result<()> {
     match POOLS.by_name(tx, name)? {
-        Some(pool) if pool.kind == CEPHFS_DRIVER => {
+        Some(pool) if !pool::capabilities(&pool.kind).holds_instances => {
             Err(Error::invalid("Storage pool does not support instance type"))
         }
         _ => Ok(()),
@@ -259,7 +238,7 @@ pub async fn mount(ctx: &Context, pool: &storage::Pool) -> Result<()> {
 /// take a minute.
 fn require_reachable(ctx: &Context, pool: &storage::Pool) -> Result<()> {
     match ctx.problems.of_object(&Pools::RULES.url_of(pool.name.as_str())) {
-        Some(reason) if pool::is_remote(&pool.driver) => Err(Error::invalid(format_args!(
+        Some(reason) if pool.capabilities().is_remote => Err(Error::invalid(format_args!(
             "Storage pool \"{}\" unavailable on this server: {reason}",
             pool.name
         ))),

@@ -111,9 +111,10 @@ pub(super) fn urls(object: &Object) -> [String; 2] {
     urls.map(|url| paths::with_query(&url, &query))
 }
 
-/// Sets the addresses that a bridge lacks to `none`, because the server would choose them.
+/// Sets the addresses that a network lacks to `none`, because the server would choose them.
 pub(super) fn fix_addresses(object: &mut Object) {
-    if object.kind == Kind::Network && object.text("type") == "bridge" {
+    if object.kind == Kind::Network && host::network::capabilities(object.text("type")).has_subnets
+    {
         for key in ["ipv4.address", "ipv6.address"] {
             object.config.entry(key.to_owned()).or_insert_with(|| "none".to_owned());
         }

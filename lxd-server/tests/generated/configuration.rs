@@ -66,18 +66,17 @@ fn sections() -> Vec<Section> {
 }
 
 fn storage_and_networks() -> Vec<Section> {
-    vec![
-        Section::new(
-            "Storage pools",
-            "Set them with `lxc storage create` or `lxc storage set POOL KEY=VALUE`. Keys that begin with `volume.` apply to custom volumes that are created later.",
-            pool::COMMON,
-        ),
-        Section::new("Storage pools of type btrfs", "", pool::BTRFS),
-        Section::new("Storage pools of type ceph", "", pool::CEPH),
-        Section::new("Storage pools of type cephfs", "", pool::CEPHFS),
-        Section::new("Storage pools of type dir", "", pool::DIR),
-        Section::new("Storage pools of type lvm", "", pool::LVM),
-        Section::new("Storage pools of type zfs", "", pool::ZFS),
+    let of_type =
+        |noun: &str, name: &str, keys| Section::new(&format!("{noun} of type {name}"), "", keys);
+    let mut drivers = pool::DRIVERS.to_vec();
+    drivers.sort_by_key(|driver| driver.name);
+    let mut sections = vec![Section::new(
+        "Storage pools",
+        "Set them with `lxc storage create` or `lxc storage set POOL KEY=VALUE`. Keys that begin with `volume.` apply to custom volumes that are created later.",
+        pool::COMMON,
+    )];
+    sections.extend(drivers.iter().map(|one| of_type("Storage pools", one.name, one.keys)));
+    sections.extend([
         Section::new(
             "Storage volumes",
             "Set them with `lxc storage volume create` or `lxc storage volume set POOL VOLUME KEY=VALUE`.",
@@ -88,8 +87,10 @@ fn storage_and_networks() -> Vec<Section> {
             "Set them with `lxc network create` or `lxc network set NETWORK KEY=VALUE`.",
             network::BRIDGE,
         ),
-        Section::new("Networks of type macvlan", "", network::MACVLAN),
-        Section::new("Networks of type physical", "", network::PHYSICAL),
+    ]);
+    let others = network::TYPES.iter().filter(|kind| kind.name != network::DEFAULT_TYPE);
+    sections.extend(others.map(|kind| of_type("Networks", kind.name, kind.keys)));
+    sections.extend([
         Section::new(
             "Load balancers",
             "Set them with `lxc network load-balancer create` or `lxc network load-balancer set NETWORK ADDRESS KEY=VALUE`.",
@@ -100,7 +101,8 @@ fn storage_and_networks() -> Vec<Section> {
             "Set them with `lxc network zone create` or `lxc network zone set ZONE KEY=VALUE`.",
             zone::KEYS,
         ),
-    ]
+    ]);
+    sections
 }
 
 /// Returns the page.

@@ -17,7 +17,8 @@ const ACCESSORS: [&str; 3] = ["load_balancer.rs", "network.rs", "pool.rs"];
 const CONSTANTS: [&str; 5] =
     ["../instances/identity.rs", "instance.rs", "pool.rs", "project.rs", "server.rs"];
 /// Keys that the code reads by a pattern: guests receive all keys of cloud-init, and Ceph's begin with the driver.
-const PATTERNS: [(&str, &str); 4] = [
+const PATTERNS: [(&str, &str); 5] = [
+    ("cephfs.cluster_name", "*.cluster_name"),
     ("cephfs.user.name", "*.user.name"),
     ("cloud-init.network-config", "cloud-init.*"),
     ("cloud-init.user-data", "cloud-init.*"),

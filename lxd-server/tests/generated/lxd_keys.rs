@@ -25,7 +25,7 @@ fn keys_of_lxd_are_accepted_or_listed_as_unsupported() {
 fn error(kind: &str, key: &str, value: &str) -> Option<String> {
     let config = &Map::from([(key.to_owned(), value.to_owned())]);
     let checked = match kind {
-        "bridge" | "macvlan" | "physical" => network::validate("net", kind, config),
+        _ if network::LXD_TYPES.contains(&kind) => network::validate("net", kind, config),
         "volume" => volume::validate("data", config),
         "zone" => zone::validate(config),
         driver => pool::validate(driver, config),

@@ -41,7 +41,7 @@ impl<'a> Effective<'a> {
 
     /// Reads the configuration of a network of any type.
     pub fn network(config: &'a Map) -> Self {
-        Self { config, tables: &[network::BRIDGE, network::MACVLAN, network::PHYSICAL] }
+        Self { config, tables: network::ALL }
     }
 
     pub fn load_balancer(config: &'a Map) -> Self {

@@ -173,22 +173,13 @@ mod tests {
             instance::KEYS,
             load_balancer::KEYS,
             member::KEYS,
-            network::BRIDGE,
-            network::MACVLAN,
-            network::PHYSICAL,
-            pool::COMMON,
-            pool::BTRFS,
-            pool::CEPH,
-            pool::CEPHFS,
-            pool::DIR,
-            pool::LVM,
-            pool::ZFS,
             project::KEYS,
             restrictions::KEYS,
             server::KEYS,
             zone::KEYS,
         ];
-        for key in tables.into_iter().flatten().filter(|key| key.usage != Usage::Unsupported) {
+        let tables = tables.into_iter().chain([network::ALL, pool::ALL].concat());
+        for key in tables.flatten().filter(|key| key.usage != Usage::Unsupported) {
             assert!((3..60).contains(&key.description.len()), "{}", key.name);
         }
     }

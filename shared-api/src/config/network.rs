@@ -1,4 +1,4 @@
-//! The keys of networks.
+//! The types of networks, with their keys.
 
 use super::acl::ACTIONS;
 use super::check::{
@@ -7,6 +7,52 @@ use super::check::{
 use super::keys::Type::{Boolean, OneOf, Text};
 use super::keys::{Key, Problem, Scope, key, unsupported, validate as check_keys};
 use super::{Invalid, Map, device, tunnel};
+
+/// The type of a network whose request or job record names none.
+pub const DEFAULT_TYPE: &str = "bridge";
+
+/// All types that LXD has.
+pub const LXD_TYPES: [&str; 5] = ["bridge", "macvlan", "sriov", "ovn", "physical"];
+
+/// A type of network.
+#[derive(Clone, Copy, Debug)]
+pub struct NetworkType {
+    /// The name, as in the field `type` of networks.
+    pub name: &'static str,
+    /// The keys of its networks.
+    pub keys: &'static [Key],
+    unsupported: &'static [Key],
+    /// Checks keys that depend on each other. The first argument is the name of the network.
+    check: fn(&str, &Map) -> Result<(), Invalid>,
+}
+
+/// The supported types.
+pub const TYPES: &[NetworkType] = &[
+    NetworkType { name: "bridge", keys: BRIDGE, unsupported: UNSUPPORTED, check: check_bridge },
+    NetworkType {
+        name: "macvlan",
+        keys: MACVLAN,
+        unsupported: MACVLAN_UNSUPPORTED,
+        check: |_, _| Ok(()),
+    },
+    NetworkType {
+        name: "physical",
+        keys: PHYSICAL,
+        unsupported: PHYSICAL_UNSUPPORTED,
+        check: |_, _| Ok(()),
+    },
+];
+
+/// The keys of all types. The unsupported ones come last, because another type may support them.
+pub const ALL: &[&[Key]] = &{
+    let (mut tables, mut row) = ([BRIDGE; 2 * TYPES.len()], 0);
+    while row < TYPES.len() {
+        tables[row] = TYPES[row].keys;
+        tables[TYPES.len() + row] = TYPES[row].unsupported;
+        row += 1;
+    }
+    tables
+};
 
 /// The keys of bridges.
 pub const BRIDGE: &[Key] = &[
@@ -91,7 +137,7 @@ const GVRP: Key = key("gvrp", Boolean, "false", "Whether to register the VLAN wi
 const VLAN: Key = key("vlan", Text(vlan), "", "VLAN on the parent to connect the instances to");
 
 /// The keys of networks of type `macvlan`.
-pub const MACVLAN: &[Key] = &[
+const MACVLAN: &[Key] = &[
     GVRP,
     key("mtu", Text(mtu), "", "MTU of the instances' interfaces, instead of the parent's"),
     key("parent", Text(interface), "", "Interface on the host").local(),
@@ -103,7 +149,7 @@ const MACVLAN_UNSUPPORTED: &[Key] =
     &[unsupported("maas.subnet.ipv4"), unsupported("maas.subnet.ipv6")];
 
 /// The keys of networks of type `physical`.
-pub const PHYSICAL: &[Key] = &[
+const PHYSICAL: &[Key] = &[
     GVRP,
     key("mtu", Text(mtu), "", "MTU of the interface while an instance uses it"),
     key("parent", Text(interface), "", "Interface on the host").local(),
@@ -142,8 +188,7 @@ pub fn has_tunnel(config: &Map) -> bool {
 
 /// Returns the keys that have their own value on each member.
 pub fn member_keys() -> impl Iterator<Item = &'static str> {
-    let keys = [BRIDGE, UNSUPPORTED, MACVLAN].into_iter().flatten();
-    keys.filter(|key| key.scope == Scope::Local).map(|key| key.name)
+    ALL.iter().copied().flatten().filter(|key| key.scope == Scope::Local).map(|key| key.name)
 }
 
 /// Returns whether a key has its own value on each member.
@@ -154,21 +199,27 @@ pub fn is_member_key(key: &str) -> bool {
 /// Checks the configuration of a network of type `kind`. Keys of the cluster and of a member may be
 /// mixed.
 pub fn validate(name: &str, kind: &str, config: &Map) -> Result<(), Invalid> {
-    let tables = match kind {
-        "bridge" => [BRIDGE, UNSUPPORTED],
-        "macvlan" => [MACVLAN, MACVLAN_UNSUPPORTED],
-        "physical" => [PHYSICAL, PHYSICAL_UNSUPPORTED],
-        _ => return Err(Invalid::new("Unknown driver")),
-    };
-    check_keys(&tables, config).map_err(|problem| match problem {
+    let found = TYPES.iter().find(|found| found.name == kind);
+    let kind = found.ok_or_else(|| Invalid::new("Unknown driver"))?;
+    check_values(name, &[kind.keys, kind.unsupported], config)?;
+    (kind.check)(name, config)
+}
+
+/// Checks member-specific keys of a network whose type is unknown.
+pub fn validate_member_keys(name: &str, config: &Map) -> Result<(), Invalid> {
+    check_values(name, ALL, config)
+}
+
+fn check_values(name: &str, tables: &[&'static [Key]], config: &Map) -> Result<(), Invalid> {
+    check_keys(tables, config).map_err(|problem| match problem {
         Problem::Unknown(key, suggestion) => Invalid::new(format_args!(
             "Invalid option for network \"{name}\" option \"{key}\"{suggestion}"
         )),
         Problem::Invalid(key, reason) => invalid(name, key, &reason),
-    })?;
-    if kind != "bridge" {
-        return Ok(());
-    }
+    })
+}
+
+fn check_bridge(name: &str, config: &Map) -> Result<(), Invalid> {
     if device::get(config, "bridge.hwaddr").is_some() && has_tunnel(config) {
         let reason = "Members that are connected need different MAC addresses";
         return Err(invalid(name, "bridge.hwaddr", reason));

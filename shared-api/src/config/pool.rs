@@ -1,4 +1,4 @@
-//! The keys of storage pools.
+//! The drivers of storage pools, with their capabilities and their keys.
 
 use super::check::{Checked, any, boolean, ensure, expiry, is_true, list, one_of, uint32};
 use super::keys::Type::{Boolean, OneOf, Size, Text};
@@ -19,11 +19,132 @@ pub const MEMBER_ID: &str = "volatile.member_id";
 /// The key that records whether an OSD pool was created for its storage pool.
 pub const PRISTINE: &str = "volatile.pool.pristine";
 
-/// The driver that only has custom volumes, which the instances of all members can use.
-pub const CEPHFS_DRIVER: &str = "cephfs";
+/// Keys that only apply when a pool is created, except that the size of a pool in a file can grow.
+pub const FIXED: [&str; 9] = [
+    "btrfs.mount_options",
+    "ceph.osd.pg_num",
+    "cephfs.fscache",
+    MEMBER_ID,
+    "lvm.thinpool_name",
+    "lvm.vg_name",
+    "size",
+    WIPE,
+    "zfs.pool_name",
+];
+
+/// The shared keys with the location of a remote pool, which cannot change either.
+pub const LOCATION: [&str; 5] = [
+    "ceph.cluster_name",
+    "ceph.osd.data_pool_name",
+    "ceph.osd.pool_name",
+    "cephfs.cluster_name",
+    "cephfs.path",
+];
+
+/// A storage driver.
+#[derive(Clone, Copy, Debug)]
+pub struct Driver {
+    /// The name, as in the field `driver` of pools.
+    pub name: &'static str,
+    /// The keys of its pools, in addition to [`COMMON`].
+    pub keys: &'static [Key],
+    /// Its features.
+    pub capabilities: Capabilities,
+}
+
+/// The features of a storage driver. Callers ask for them instead of comparing the name of the driver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Capabilities {
+    /// A pool can contain the root volumes of instances.
+    pub holds_instances: bool,
+    /// Custom volumes can be block devices.
+    pub holds_block_volumes: bool,
+    /// A new pool can format a block device or a loop file.
+    pub formats_devices: bool,
+    /// All members use the same storage, which they reach over the network.
+    pub is_remote: bool,
+    /// The instances of all members can use each custom volume, whose member only manages it.
+    pub shares_volumes: bool,
+    /// A member can clone the volumes of the other members instead of receiving their data.
+    pub clones_across_members: bool,
+    /// Volumes are btrfs subvolumes, which have their own format of streams and can be compressed by a mount option.
+    pub has_subvolumes: bool,
+    /// Files may need less space than their size, regardless of mount options.
+    pub compresses: bool,
+    /// All volumes share a fixed number of inodes.
+    pub shares_inodes: bool,
+    /// `lxd import-lxd` can read the pools of LXD.
+    pub is_importable: bool,
+}
+
+/// The features that a driver has unless its row in [`DRIVERS`] says otherwise.
+const BASIC: Capabilities = Capabilities {
+    holds_instances: true,
+    holds_block_volumes: true,
+    formats_devices: false,
+    is_remote: false,
+    shares_volumes: false,
+    clones_across_members: false,
+    has_subvolumes: false,
+    compresses: false,
+    shares_inodes: false,
+    is_importable: false,
+};
 
 /// The supported drivers. Dialogs offer the first one that the host supports as the default.
-pub const DRIVERS: [&str; 6] = ["btrfs", "zfs", "lvm", "dir", "ceph", CEPHFS_DRIVER];
+pub const DRIVERS: &[Driver] = &[
+    Driver {
+        name: "btrfs",
+        keys: BTRFS,
+        capabilities: Capabilities {
+            formats_devices: true,
+            has_subvolumes: true,
+            is_importable: true,
+            ..BASIC
+        },
+    },
+    Driver {
+        name: "zfs",
+        keys: ZFS,
+        capabilities: Capabilities { formats_devices: true, compresses: true, ..BASIC },
+    },
+    Driver {
+        name: "lvm",
+        keys: LVM,
+        capabilities: Capabilities { formats_devices: true, ..BASIC },
+    },
+    Driver {
+        name: "dir",
+        keys: DIR,
+        capabilities: Capabilities { shares_inodes: true, is_importable: true, ..BASIC },
+    },
+    Driver {
+        name: "ceph",
+        keys: CEPH,
+        capabilities: Capabilities { is_remote: true, clones_across_members: true, ..BASIC },
+    },
+    Driver {
+        name: "cephfs",
+        keys: CEPHFS,
+        capabilities: Capabilities {
+            holds_instances: false,
+            holds_block_volumes: false,
+            is_remote: true,
+            shares_volumes: true,
+            ..BASIC
+        },
+    },
+];
+
+/// The keys of all drivers.
+pub const ALL: &[&[Key]] = &{
+    let (mut tables, mut row) = ([COMMON; DRIVERS.len() + 1], 0);
+    while row < DRIVERS.len() {
+        tables[row + 1] = DRIVERS[row].keys;
+        row += 1;
+    }
+    tables
+};
 
 /// The keys of pools of any driver.
 pub const COMMON: &[Key] = &[
@@ -50,14 +171,14 @@ pub const COMMON: &[Key] = &[
 ];
 
 /// The additional keys of btrfs pools.
-pub const BTRFS: &[Key] = &[
+const BTRFS: &[Key] = &[
     key("btrfs.mount_options", Text(any), "user_subvol_rm_allowed", "Mount options"),
     key("size", Size, "", "Size of the loop file").local(),
     key(WIPE, Boolean, "false", "Whether to wipe the device in source before using it").local(),
 ];
 
 /// The additional keys of pools of RBD images.
-pub const CEPH: &[Key] = &[
+const CEPH: &[Key] = &[
     key("ceph.cluster_name", Text(word), "ceph", "Name of the Ceph cluster"),
     key("ceph.osd.data_pool_name", Text(word), "", "Existing OSD pool for the data of images"),
     key("ceph.osd.pg_num", Text(uint32), "32", "Placement groups of a new OSD pool"),
@@ -75,7 +196,7 @@ pub const CEPH: &[Key] = &[
 ];
 
 /// The additional keys of pools in a Ceph file system.
-pub const CEPHFS: &[Key] = &[
+const CEPHFS: &[Key] = &[
     key("cephfs.cluster_name", Text(word), "ceph", "Name of the Ceph cluster"),
     key("cephfs.fscache", Boolean, "false", "Whether to cache files on the host with cachefilesd"),
     key("cephfs.path", Text(path), "", "File system and directory, by default the source"),
@@ -85,7 +206,7 @@ pub const CEPHFS: &[Key] = &[
 ];
 
 /// The additional keys of directory pools.
-pub const DIR: &[Key] = &[BANDWIDTH, COMPRESSION];
+const DIR: &[Key] = &[BANDWIDTH, COMPRESSION];
 
 /// The keys for transfers, which LXD makes with rsync.
 const BANDWIDTH: Key =
@@ -100,7 +221,7 @@ const MOUNT_OPTIONS: Key =
     key("volume.block.mount_options", Text(any), "discard", "Mount options of volumes");
 
 /// The additional keys of LVM pools.
-pub const LVM: &[Key] = &[
+const LVM: &[Key] = &[
     key("lvm.thinpool_name", Text(name), "LXDThinPool", "Thin pool in the volume group").local(),
     key("lvm.use_thinpool", Text(only_true), "true", "Whether to use a thin pool; only `true`")
         .fixed(),
@@ -119,7 +240,7 @@ pub const LVM: &[Key] = &[
 ];
 
 /// The additional keys of ZFS pools.
-pub const ZFS: &[Key] = &[
+const ZFS: &[Key] = &[
     key("size", Size, "", "Size of the file").local(),
     key(WIPE, Boolean, "false", "Whether to wipe the device in source before using it").local(),
     key("zfs.clone_copy", Text(only_true), "true", "Whether copies share data; only `true`")
@@ -131,21 +252,6 @@ pub const ZFS: &[Key] = &[
     unsupported("volume.zfs.reserve_space"),
     unsupported("volume.zfs.use_refquota"),
 ];
-
-/// The keys of all drivers.
-pub(super) const ALL: &[&[Key]] = &[COMMON, BTRFS, CEPH, CEPHFS, DIR, LVM, ZFS];
-
-/// Returns the additional keys of a driver.
-fn specific(driver: &str) -> &'static [Key] {
-    match driver {
-        "btrfs" => BTRFS,
-        "ceph" => CEPH,
-        CEPHFS_DRIVER => CEPHFS,
-        "lvm" => LVM,
-        "zfs" => ZFS,
-        _ => DIR,
-    }
-}
 
 /// Checks a name that is passed to the tools of LVM or ZFS.
 fn name(value: &str) -> Checked {
@@ -179,10 +285,22 @@ fn only_true(value: &str) -> Checked {
     ensure(is_true(value), || "Only \"true\" is supported by this server".to_owned())
 }
 
+/// Returns the driver with this name, if it is supported.
+pub fn driver(name: &str) -> Result<&'static Driver, Invalid> {
+    DRIVERS.iter().find(|driver| driver.name == name).ok_or_else(|| {
+        let supported = Vec::from_iter(DRIVERS.iter().map(|driver| driver.name)).join(", ");
+        Invalid::new(format_args!("Unknown driver \"{name}\" (supported: {supported})"))
+    })
+}
+
+/// Returns the features of the driver with this name, or the basic ones if it is unknown.
+pub fn capabilities(name: &str) -> Capabilities {
+    driver(name).map_or(BASIC, |driver| driver.capabilities)
+}
+
 /// Returns the keys that have their own value on each member.
 pub fn member_keys() -> impl Iterator<Item = &'static str> {
-    let keys = ALL.iter().copied().flatten();
-    keys.filter(|key| key.scope == Scope::Local).map(|key| key.name)
+    ALL.iter().copied().flatten().filter(|key| key.scope == Scope::Local).map(|key| key.name)
 }
 
 /// Returns whether a key has its own value on each member.
@@ -196,34 +314,20 @@ pub fn bandwidth(config: &Map) -> Option<NonZeroU64> {
 }
 
 /// Returns whether transfers from a pool to other members are compressed.
-pub fn is_compressed(driver: &str, config: &Map) -> bool {
-    specific(driver).iter().any(|key| key.name == COMPRESSION.name)
+pub fn is_compressed(driver_name: &str, config: &Map) -> bool {
+    driver(driver_name)
+        .is_ok_and(|driver| driver.keys.iter().any(|key| key.name == COMPRESSION.name))
         && Effective::pool(config).is_on(COMPRESSION.name)
 }
 
-/// Returns whether all members use the same storage for a pool with this driver.
-pub fn is_remote(driver: &str) -> bool {
-    matches!(driver, "ceph" | CEPHFS_DRIVER)
-}
-
-/// Checks that a driver is supported.
-pub fn check_driver(driver: &str) -> Result<(), Invalid> {
-    if DRIVERS.contains(&driver) {
-        return Ok(());
-    }
-    let supported = DRIVERS.join(", ");
-    Err(Invalid::new(format_args!("Unknown driver \"{driver}\" (supported: {supported})")))
-}
-
 /// Checks the configuration of a pool. Keys of the cluster and of a member may be mixed.
-pub fn validate(driver: &str, config: &Map) -> Result<(), Invalid> {
-    check_driver(driver)?;
-    check_options(&[COMMON, specific(driver)], config)
+pub fn validate(driver_name: &str, config: &Map) -> Result<(), Invalid> {
+    check_options(&[COMMON, driver(driver_name)?.keys], config)
 }
 
 /// Checks member-specific keys of a pool whose driver is unknown.
 pub fn validate_member_keys(config: &Map) -> Result<(), Invalid> {
-    check_options(&[COMMON, BTRFS, LVM, ZFS], config)
+    check_options(ALL, config)
 }
 
 #[cfg(test)]
@@ -290,6 +394,13 @@ mod tests {
             unknown.to_string(),
             "Unknown driver \"nosuch\" (supported: btrfs, zfs, lvm, dir, ceph, cephfs)"
         );
+    }
+
+    #[test]
+    fn fixed_keys_exist() {
+        for name in FIXED.into_iter().chain(LOCATION) {
+            assert!(ALL.iter().copied().flatten().any(|key| key.name == name), "{name}");
+        }
     }
 
     #[test]

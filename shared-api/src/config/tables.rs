@@ -21,16 +21,7 @@ pub fn tables() -> Vec<Table> {
         ("forward", forward::KEYS),
         ("load balancer", load_balancer::KEYS),
         ("member", member::KEYS),
-        ("network bridge", network::BRIDGE),
-        ("network macvlan", network::MACVLAN),
-        ("network physical", network::PHYSICAL),
         ("pool", pool::COMMON),
-        ("pool btrfs", pool::BTRFS),
-        ("pool ceph", pool::CEPH),
-        ("pool cephfs", pool::CEPHFS),
-        ("pool dir", pool::DIR),
-        ("pool lvm", pool::LVM),
-        ("pool zfs", pool::ZFS),
         ("project", project::KEYS),
         ("restrictions", restrictions::KEYS),
         ("server", server::KEYS),
@@ -38,18 +29,17 @@ pub fn tables() -> Vec<Table> {
         ("zone", zone::KEYS),
         ("zone record", zone::RECORD_KEYS),
     ];
-    let plain = plain.map(|(object, keys)| Table {
-        object: object.to_owned(),
+    let plain = plain.map(|(object, keys)| (object.to_owned(), keys));
+    let networks = network::TYPES.iter().map(|kind| (format!("network {}", kind.name), kind.keys));
+    let pools = pool::DRIVERS.iter().map(|driver| (format!("pool {}", driver.name), driver.keys));
+    let supported = plain.into_iter().chain(networks).chain(pools).map(|(object, keys)| Table {
+        object,
         keys: keys.iter().filter(|key| key.usage != Usage::Unsupported).collect(),
     });
     let keys = effect::instance_keys().chain(instance::OWN_KEYS).collect();
     let devices =
         effect::device_keys().map(|(kind, keys)| Table { object: format!("device {kind}"), keys });
-    plain
-        .into_iter()
-        .chain([Table { object: "instance".to_owned(), keys }])
-        .chain(devices)
-        .collect()
+    supported.chain([Table { object: "instance".to_owned(), keys }]).chain(devices).collect()
 }
 
 /// Returns the keys of these tables that a configuration sets although they have no effect.

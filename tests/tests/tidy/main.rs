@@ -11,6 +11,7 @@ mod layers;
 mod layout;
 mod leftovers;
 mod links;
+mod names;
 mod prose;
 mod quotes;
 mod sizes;
@@ -40,6 +41,7 @@ fn the_repository_is_tidy() {
         leftovers::words,
         leftovers::sleeps,
         links::links,
+        names::drivers,
         quotes::quotes,
         sizes::files,
         sizes::functions,

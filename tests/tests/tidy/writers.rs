@@ -11,8 +11,8 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
     ),
     (
         &["Program::new(\"nft\")", ".with_checked_text("],
-        &["host/src/network/nft.rs", "host/src/network/firewall.rs"],
-        "nft receives scripts from nft!, or JSON from firewall.rs",
+        &["host/src/network/nft.rs"],
+        "nft only receives scripts from nft!",
     ),
     (
         &["\"--dhcp-", "\"--interface", "\"--listen-address"],

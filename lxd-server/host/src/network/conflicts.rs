@@ -29,7 +29,7 @@ pub async fn check(network: &Network) -> Result<(), Error> {
 
 /// Checks that no other interface of this host has an address in the network's subnets, because its neighbours would
 /// become unreachable once the network exists.
-pub async fn check_subnets(network: &Network) -> Result<(), Error> {
+pub(super) async fn check_subnets(network: &Network) -> Result<(), Error> {
     let plan = Plan::of(network)?;
     let netlink = Netlink::open()?;
     let (links, addresses) = (netlink.links().await?, netlink.addresses().await?);
@@ -45,14 +45,6 @@ pub async fn check_subnets(network: &Network) -> Result<(), Error> {
         }
     }
     Ok(())
-}
-
-/// Checks that the parent of a network without a bridge exists.
-pub async fn check_parent(name: &str) -> Result<(), Error> {
-    match Netlink::open()?.link(name).await? {
-        Some(_) => Ok(()),
-        None => Err(Error::NoParent(name.to_owned())),
-    }
 }
 
 /// Returns whether a port is bound on all addresses of this host, by trying to bind it on a random loopback address.

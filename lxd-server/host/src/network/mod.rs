@@ -1,4 +1,4 @@
-//! Host side of networks: bridges with addresses, NAT, DHCP and DNS.
+//! Host side of networks: a [`NetworkDriver`] for each type, and bridges with addresses, NAT, DHCP and DNS.
 //!
 //! Networks keep working while the daemon restarts. Dropping a [`Running`] changes nothing on the host, and the next
 //! [`start`] takes over the network.
@@ -9,6 +9,7 @@ mod bridge;
 mod conflicts;
 mod dnsmasq;
 mod dnsmasq_syntax;
+mod drivers;
 mod external_tunnels;
 mod firewall;
 mod forwards;
@@ -30,8 +31,9 @@ mod tunnel;
 mod vlan;
 
 pub use address::{autoconfigured, choose, fill};
-pub use conflicts::{check, check_parent, check_subnets};
+pub use conflicts::check;
 pub use dnsmasq_syntax::Word;
+pub use drivers::{Capabilities, DRIVERS, NetworkDriver, capabilities, driver};
 pub use forwards::all_targets;
 pub use instance_rules::{Filter, Forward, InstanceRules, set_rules};
 pub use interfaces::{Address, Bridge, Counters, Interface, State, addresses, interfaces, state};
@@ -41,7 +43,7 @@ pub use names::set_names;
 pub use plan::{address_ranges, has_dynamic_names, parse_hwaddr};
 pub use supervisor::Networks;
 pub use traffic::Traffic;
-pub use tunnel::{Segment, Tunnel, check_address, forget_location};
+pub use tunnel::{Segment, Tunnel, forget_location};
 pub use vlan::Vlan;
 
 use std::io;
@@ -61,7 +63,7 @@ use plan::Plan;
 /// A network that the daemon manages on this host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// The name of the network, and of its bridge.
+    /// The name of the network, and of its bridge if it has one.
     pub name: NetworkName,
     /// The shared and the member-specific keys. `auto` addresses must have been replaced.
     pub config: Map,
@@ -130,6 +132,9 @@ pub enum Error {
     /// The parent of a network does not exist.
     #[error("Parent interface {0:?} not found")]
     NoParent(String),
+    /// The network with this name needs a parent, but has none.
+    #[error("Invalid value for network \"{0}\" option \"parent\": Required value")]
+    ParentUnset(NetworkName),
     /// The address in `tunnel.cluster.local` belongs to another host.
     #[error("No interface of this host has the address {0}")]
     NoAddress(IpAddr),

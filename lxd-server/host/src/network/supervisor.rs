@@ -17,7 +17,7 @@ pub struct Networks(Mutex<BTreeMap<String, Running>>);
 
 impl Networks {
     /// Creates a network. If that fails, it is removed again.
-    pub async fn create(&self, network: &Network) -> Result<(), Error> {
+    pub(super) async fn create(&self, network: &Network) -> Result<(), Error> {
         let mut running = self.0.lock().await;
         let created = super::create(network).await?;
         running.insert(network.name.to_string(), created);
@@ -25,7 +25,7 @@ impl Networks {
     }
 
     /// Starts a network, or applies its current configuration if it is running. Returns whether that has changed.
-    pub async fn start(&self, network: &Network) -> Result<bool, Error> {
+    pub(super) async fn start(&self, network: &Network) -> Result<bool, Error> {
         let mut running = self.0.lock().await;
         if let Some(current) = running.get_mut(network.name.as_str()) {
             return super::update(current, network).await;
@@ -36,7 +36,7 @@ impl Networks {
     }
 
     /// Starts those networks that do not run yet, much faster than one after the other. Networks that fail stay stopped.
-    pub async fn start_together(&self, networks: &[Network]) -> Result<(), Error> {
+    pub(super) async fn start_together(&self, networks: &[Network]) -> Result<(), Error> {
         let mut running = self.0.lock().await;
         let is_stopped = |network: &&Network| !running.contains_key(network.name.as_str());
         let stopped: Vec<_> = networks.iter().filter(is_stopped).collect();
@@ -47,7 +47,7 @@ impl Networks {
     }
 
     /// Removes a network and its files. Missing parts are ignored.
-    pub async fn delete(&self, network: &Network) -> Result<(), Error> {
+    pub(super) async fn delete(&self, network: &Network) -> Result<(), Error> {
         let mut running = self.0.lock().await;
         let current = running.remove(network.name.as_str());
         super::delete(network, current).await

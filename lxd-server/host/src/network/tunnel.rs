@@ -77,7 +77,7 @@ pub(super) async fn link_mtu(netlink: &Netlink, address: IpAddr) -> Result<Optio
 }
 
 /// Checks that the host has the address that a configuration selects for the tunnel.
-pub async fn check_address(config: &Map) -> Result<(), Error> {
+pub(super) async fn check_address(config: &Map) -> Result<(), Error> {
     let Some(address) = Tunnel::chosen_address(config) else { return Ok(()) };
     let exists =
         Netlink::open()?.addresses().await?.iter().any(|entry| entry.net.addr() == address);

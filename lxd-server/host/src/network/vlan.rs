@@ -15,7 +15,7 @@ use super::{Error, sysctl};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vlan {
     /// The name of its interface. Unlike `PARENT.ID`, it is never too long and never that of an administrator's interface.
-    pub name: String,
+    pub(super) name: String,
     parent: String,
     id: u16,
     gvrp: bool,
@@ -34,7 +34,7 @@ impl Vlan {
     ///
     /// # Errors
     /// [`Error::VlanInUse`] if the VLAN has another interface, or one in a container.
-    pub async fn create(&self) -> Result<(), Error> {
+    pub(super) async fn create(&self) -> Result<(), Error> {
         let netlink = Netlink::open()?;
         let parent = netlink.link(&self.parent).await?;
         let parent = parent.ok_or_else(|| Error::NoParent(self.parent.clone()))?;
@@ -53,13 +53,13 @@ impl Vlan {
     }
 
     /// Brings the interface up, without IPv6 addresses for the host.
-    pub async fn activate(&self) -> Result<(), Error> {
+    pub(super) async fn activate(&self) -> Result<(), Error> {
         sysctl::disable_ipv6(&self.name)?;
         Netlink::open()?.set_up(&self.name).await
     }
 
     /// Deletes the interface, if it exists.
-    pub async fn delete(&self) -> Result<(), Error> {
+    pub(super) async fn delete(&self) -> Result<(), Error> {
         let netlink = Netlink::open()?;
         let Some(link) = netlink.link(&self.name).await? else { return Ok(()) };
         netlink.delete(&link).await

@@ -1,17 +1,17 @@
-//! The supported storage drivers, chosen by name.
+//! The code of each storage driver, chosen by its name. Its capabilities are in [`shared_api::config::pool::DRIVERS`].
 
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
 use shared_api::config::Map;
-use shared_api::config::pool::is_remote;
+use shared_api::config::pool::capabilities;
 use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 
-use super::managed::{self, Managed};
+use super::managed::{self, Managed, NewManager};
 use super::state::Start;
-use super::{Error, Pool, Resources, blocking, btrfs, ceph, dir, mount, volumes};
+use super::{Error, Pool, Resources, blocking, btrfs, ceph, dir, lvm, mount, volumes, zfs};
 use crate::programs::Program;
 
 /// A driver that works on this host, as `GET /1.0` lists it.
@@ -29,7 +29,7 @@ pub struct Driver {
 pub async fn supported() -> &'static [Driver] {
     static SUPPORTED: OnceCell<Vec<Driver>> = OnceCell::const_new();
     let found = SUPPORTED.get_or_init(|| async {
-        let driver = |name, version| Driver { name, version, remote: is_remote(name) };
+        let driver = |name, version| Driver { name, version, remote: capabilities(name).is_remote };
         let dir = driver("dir", "1".to_owned());
         let (btrfs, rbd, cephfs, lvm, zfs) = tokio::join!(
             btrfs_version(),
@@ -65,11 +65,14 @@ pub(super) enum Kind {
 
 /// Returns the driver of a pool.
 pub(super) fn of(pool: &Pool) -> Result<Kind, Error> {
+    let managed = |new: NewManager| Ok(Kind::Managed(Arc::new(Managed::new(pool, new))));
     match pool.driver.as_str() {
         "btrfs" => Ok(Kind::Btrfs),
         "dir" => Ok(Kind::Dir),
         "cephfs" => Ok(Kind::CephFs),
-        "ceph" | "lvm" | "zfs" => Ok(Kind::Managed(Arc::new(Managed::of(pool)))),
+        "ceph" => managed(|pool| Box::new(ceph::rbd::Images(pool))),
+        "lvm" => managed(|pool| Box::new(lvm::ThinPool(pool))),
+        "zfs" => managed(|pool| Box::new(zfs::Dataset(pool))),
         _ => Err(Error::UnknownDriver),
     }
 }
@@ -273,4 +276,35 @@ async fn btrfs_version() -> Option<String> {
 fn kernel_has_btrfs() -> bool {
     let supported = fs::read_to_string("/proc/filesystems").unwrap_or_default();
     supported.split_whitespace().any(|name| name == "btrfs")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use shared_api::config::pool::DRIVERS;
+
+    fn named(driver: &str) -> Result<Kind, Error> {
+        let (name, root) = ("one".parse().unwrap(), "/lxd".into());
+        of(&Pool { name, driver: driver.to_owned(), config: Map::new(), root })
+    }
+
+    #[test]
+    fn every_driver_in_the_table_has_matching_code() {
+        for driver in DRIVERS {
+            let (kind, can) = (named(driver.name).unwrap(), driver.capabilities);
+            assert_eq!(matches!(kind, Kind::Btrfs), can.has_subvolumes, "{}", driver.name);
+            assert_eq!(matches!(kind, Kind::CephFs), can.shares_volumes, "{}", driver.name);
+        }
+        assert!(matches!(named("nosuch"), Err(Error::UnknownDriver)));
+    }
+
+    #[test]
+    fn each_volume_manager_has_its_own_key_for_recovery() {
+        for (driver, key) in
+            [("ceph", None), ("lvm", Some("lvm.vg_name")), ("zfs", Some("zfs.pool_name"))]
+        {
+            let Ok(Kind::Managed(managed)) = named(driver) else { panic!("{driver}") };
+            assert_eq!(managed.name_key(), key);
+        }
+    }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
 
+use super::driver::Kind;
 use super::managed::Source;
 use super::state::Start;
 use super::{Error, Pool, blocking, btrfs, device, dir, driver, file, mount};
@@ -35,19 +36,19 @@ pub async fn open(pool: &Pool, others: &[Pool]) -> Result<Pool, Error> {
 /// Completes the keys of a pool and mounts it. `mounted` is the source of the present mount at its directory.
 fn attach(pool: &mut Pool, mounted: Option<&str>) -> Result<(), Error> {
     let (source, file) = (pool.get("source").map(PathBuf::from), file::path(pool));
-    match (pool.driver.as_str(), source) {
-        ("dir", source) => attach_directory(pool, source, mounted),
-        ("btrfs", None) => attach_btrfs(pool, &file, mounted),
-        ("btrfs", Some(source)) if source == file || device::is_block(&source) => {
+    let unsupported = rejected(format!("Pools of type {} cannot be recovered yet", pool.driver));
+    match (driver::of(pool)?, source) {
+        (Kind::Dir, source) => attach_directory(pool, source, mounted),
+        (Kind::Btrfs, None) => attach_btrfs(pool, &file, mounted),
+        (Kind::Btrfs, Some(source)) if source == file || device::is_block(&source) => {
             attach_btrfs(pool, &source, mounted)
         }
-        ("btrfs", Some(source)) if source.is_dir() && !btrfs::is_btrfs(&source)? => {
+        (Kind::Btrfs, Some(source)) if source.is_dir() && !btrfs::is_btrfs(&source)? => {
             Err(Error::NotBtrfs(source.display().to_string()))
         }
-        ("btrfs", source) => attach_directory(pool, source, mounted),
-        ("lvm", _) => attach_managed(pool, "lvm.vg_name"),
-        ("zfs", _) => attach_managed(pool, "zfs.pool_name"),
-        (driver, _) => Err(rejected(format!("Pools of type {driver} cannot be recovered yet"))),
+        (Kind::Btrfs, source) => attach_directory(pool, source, mounted),
+        (Kind::Managed(managed), _) => attach_managed(pool, managed.name_key().ok_or(unsupported)?),
+        (Kind::CephFs, _) => Err(unsupported),
     }
 }
 

@@ -3,7 +3,6 @@
 use std::cmp::Ordering;
 use std::path::Path;
 
-use shared_api::config::pool::is_remote;
 use shared_api::size::Size;
 
 use super::managed::POOL;
@@ -31,7 +30,7 @@ impl Ext4<'_> {
     pub(super) fn mount(&self, at: &Path) -> Result<(), Error> {
         let options = self.pool.get("volume.block.mount_options").unwrap_or(MOUNT_OPTIONS);
         // systemd has to unmount it before it stops the network.
-        let network = if is_remote(&self.pool.driver) { ",_netdev" } else { "" };
+        let network = if self.pool.capabilities().is_remote { ",_netdev" } else { "" };
         let options = format!("{options},noinit_itable{network}");
         let program = Program::new("mount").args(["--types", "ext4", "--options", &options]);
         device::run(program.arg(&self.device).arg(at))?;

@@ -15,6 +15,8 @@ use crate::programs::{Failed, Program};
 use base::failpoint::reached;
 use base::limits;
 
+/// The key with the name of the volume group.
+const NAME_KEY: &str = "lvm.vg_name";
 /// The default of `lvm.thinpool_name`, as in LXD.
 const THIN_POOL: &str = "LXDThinPool";
 
@@ -24,7 +26,7 @@ pub(super) struct ThinPool(pub(super) Pool);
 impl ThinPool {
     /// Returns the name of the volume group.
     fn group(&self) -> &str {
-        self.0.get("lvm.vg_name").unwrap_or(self.0.name.as_str())
+        self.0.get(NAME_KEY).unwrap_or(self.0.name.as_str())
     }
 
     /// Returns the name of a logical volume for LVM's programs.
@@ -75,7 +77,11 @@ impl ThinPool {
 
 impl Manager for ThinPool {
     fn plan(&self) -> Result<Map, Error> {
-        Source::plan(&self.0, "lvm.vg_name")
+        Source::plan(&self.0, NAME_KEY)
+    }
+
+    fn name_key(&self) -> Option<&'static str> {
+        Some(NAME_KEY)
     }
 
     fn check(&self) -> Result<(), Error> {

@@ -14,7 +14,7 @@ use shared_api::config::pool::{INITIAL_SOURCE, WIPE, validate};
 use uuid::Uuid;
 
 use super::state::Start;
-use super::{Error, Pool, Resources, ceph, device, dir, driver, file, lvm, mount, zfs};
+use super::{Error, Pool, Resources, device, dir, driver, file, mount};
 
 /// The directory of a pool with a closed directory for each volume, in which it is mounted.
 const MOUNTS: &str = ".mounts";
@@ -94,6 +94,11 @@ pub(super) trait Manager: Send + Sync {
     /// data of another pool.
     fn check(&self) -> Result<(), Error>;
 
+    /// Returns the key with the name of the volume group or zpool, if an existing pool can be recovered by that name.
+    fn name_key(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns the prefix of the ids of this member's volumes.
     fn prefix(&self) -> String {
         String::new()
@@ -140,29 +145,31 @@ pub(super) trait Manager: Send + Sync {
     fn limit_volume(&self, id: &str, at: &Path, bytes: Option<u64>) -> Result<(), Error>;
 }
 
+/// A function that returns the volume manager of a pool.
+pub(super) type NewManager = fn(Pool) -> Box<dyn Manager>;
+
 /// A pool with its volume manager.
 pub(super) struct Managed {
     pool: Pool,
     manager: Box<dyn Manager>,
+    new_manager: NewManager,
 }
 
 impl Managed {
-    /// Returns a pool of type `ceph`, `lvm` or `zfs`.
-    pub(super) fn of(pool: &Pool) -> Self {
-        let manager: Box<dyn Manager> = match pool.driver.as_str() {
-            "ceph" => Box::new(ceph::rbd::Images(pool.clone())),
-            "lvm" => Box::new(lvm::ThinPool(pool.clone())),
-            _ => Box::new(zfs::Dataset(pool.clone())),
-        };
-        Self { pool: pool.clone(), manager }
+    pub(super) fn new(pool: &Pool, new_manager: NewManager) -> Self {
+        Self { pool: pool.clone(), manager: new_manager(pool.clone()), new_manager }
+    }
+
+    pub(super) fn name_key(&self) -> Option<&'static str> {
+        self.manager.name_key()
     }
 
     pub(super) fn plan(&self) -> Result<Map, Error> {
-        let Self { pool, manager } = self;
+        let Self { pool, manager, new_manager } = self;
         driver::require(&pool.driver)?;
         dir::check_free(pool)?;
         let config = manager.plan()?;
-        Self::of(&Pool { config: config.clone(), ..pool.clone() }).manager.check()?;
+        new_manager(Pool { config: config.clone(), ..pool.clone() }).check()?;
         Ok(config)
     }
 

@@ -27,7 +27,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use shared_api::config::pool::is_remote;
+use shared_api::config::pool::{Capabilities, capabilities};
 use shared_api::config::{Invalid, Map};
 use shared_api::name::PoolName;
 
@@ -52,6 +52,11 @@ impl Pool {
     /// Returns the mount point, `storage-pools/NAME` below the daemon's directory.
     pub fn path(&self) -> PathBuf {
         self.root.join("storage-pools").join(self.name.as_str())
+    }
+
+    /// Returns the features of the pool's driver.
+    pub fn capabilities(&self) -> Capabilities {
+        capabilities(&self.driver)
     }
 
     /// Returns the pool for a new volume of this size in bytes, if it is known. Some drivers need it before the data.
@@ -291,7 +296,8 @@ pub async fn resources(pool: &Pool) -> Result<Resources, Error> {
 
 /// Returns the disk usage of a mounted pool for periodic checks. That of a remote pool may be some minutes old.
 pub async fn recent_resources(pool: &Pool) -> Result<Resources, Error> {
-    let age = if is_remote(&pool.driver) { limits::CEPH_USAGE_INTERVAL } else { Duration::ZERO };
+    let age =
+        if pool.capabilities().is_remote { limits::CEPH_USAGE_INTERVAL } else { Duration::ZERO };
     measure(pool, age).await
 }
 

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use shared_api::config::pool::is_remote;
 use tokio::sync::Mutex;
 
 use super::{Error, Pool, Resources, blocking};
@@ -44,7 +43,7 @@ impl<V: Default + Send + 'static> PerPool<V> {
             let (pool, mut value) = (pool.clone(), value.lock_owned().await);
             blocking(move || work(&pool, &mut value)).await
         };
-        if !is_remote(&pool.driver) {
+        if !pool.capabilities().is_remote {
             return done.await;
         }
         tokio::time::timeout(limits::CEPH_COMMAND_TIMEOUT, done).await.map_err(Error::NoResponse)?

@@ -14,6 +14,8 @@ use crate::programs::{Failed, Program};
 use base::failpoint::reached;
 use base::limits;
 
+/// The key with the name of the zpool or dataset.
+const NAME_KEY: &str = "zfs.pool_name";
 /// The property of datasets that were created for a pool.
 const PROPERTY: &str = "lxd:pool";
 
@@ -26,7 +28,7 @@ pub(super) struct Dataset(pub(super) Pool);
 impl Dataset {
     /// Returns the name of the zpool or of an existing dataset in which the pool's dataset is.
     fn parent(&self) -> &str {
-        self.0.get("zfs.pool_name").unwrap_or(self.0.name.as_str())
+        self.0.get(NAME_KEY).unwrap_or(self.0.name.as_str())
     }
 
     fn dataset(&self) -> String {
@@ -52,7 +54,11 @@ impl Dataset {
 
 impl Manager for Dataset {
     fn plan(&self) -> Result<Map, Error> {
-        Source::plan(&self.0, "zfs.pool_name")
+        Source::plan(&self.0, NAME_KEY)
+    }
+
+    fn name_key(&self) -> Option<&'static str> {
+        Some(NAME_KEY)
     }
 
     fn check(&self) -> Result<(), Error> {

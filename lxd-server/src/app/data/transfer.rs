@@ -131,7 +131,7 @@ impl Fetch<'_> {
 
     /// Returns the best format for a new volume in this pool.
     pub(in crate::app) async fn format(&self, ctx: &Context, pool: &Pool) -> Result<Format> {
-        if pool.driver == "ceph" && self.pool == pool.name.as_str() {
+        if pool.capabilities().clones_across_members && self.pool == pool.name.as_str() {
             return Ok(Format::Clones);
         }
         let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;

@@ -1,8 +1,8 @@
 //! Creation of objects. In a cluster, an object is first defined for each member and then created on all of them.
-//! Bridges need no member-specific keys, so their definition is optional.
+//! The definition is optional for types that need no member-specific keys.
 
 use super::delete;
-use super::kind::{ObjectKind, Rules, is_bridge};
+use super::kind::{ObjectKind, Rules};
 use super::reconcile::apply_to_host;
 use crate::context::Context;
 use crate::db::tables::members::{self, Member};
@@ -179,7 +179,7 @@ fn begin(
     let mut members = members::without_witnesses(tx)?;
     members.retain(|member| member.state != members::State::Joining);
     let Some(object) = rules.tables.by_name(tx, &requested.name)? else {
-        if members.len() > 1 && !is_bridge(&requested.kind) {
+        if members.len() > 1 && (rules.needs_definition)(&requested.kind) {
             return Err(Error::invalid(format_args!(
                 "{} not pending on any node (use --target <node> first)",
                 rules.short

@@ -12,6 +12,7 @@ use crate::error::{Error, Kind, Result};
 use crate::jobs::{self, Job};
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
+use shared_api::config::network::DEFAULT_TYPE;
 use std::future::{Future, ready};
 
 /// A kind of object that every member has. All kinds share the use cases of this folder.
@@ -124,8 +125,8 @@ pub trait ObjectKind: Send + Sync + 'static {
 pub struct HostObject {
     /// The name of the object.
     pub name: String,
-    /// The driver of a pool, or the type of a network. Bridges are recorded without it.
-    #[serde(rename = "driver", alias = "type", default, skip_serializing_if = "is_bridge")]
+    /// The driver of a pool, or the type of a network. The default type is not recorded.
+    #[serde(rename = "driver", alias = "type", default, skip_serializing_if = "is_default")]
     pub kind: String,
     /// The shared and the member-specific keys.
     pub config: Map,
@@ -139,8 +140,8 @@ impl HostObject {
     }
 }
 
-pub(in crate::app) fn is_bridge(kind: &str) -> bool {
-    kind == "bridge"
+fn is_default(kind: &str) -> bool {
+    kind == DEFAULT_TYPE
 }
 
 /// The rules of one kind of object, and LXD's terms for it.
@@ -155,6 +156,8 @@ pub struct Rules {
     pub internal_url: fn(&str) -> String,
     /// Returns whether a key is member-specific.
     pub is_member_specific: fn(&str) -> bool,
+    /// Returns whether an object with this driver or type has to be defined for each member before it is created.
+    pub needs_definition: fn(&str) -> bool,
     /// Validates the keys of an object by its name and its driver or type.
     pub check: fn(&str, &str, &Map) -> Result<(), String>,
     /// The noun in messages, such as `storage pool`.

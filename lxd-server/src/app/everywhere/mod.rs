@@ -37,6 +37,7 @@ mod tests {
         url: "",
         internal_url: str::to_owned,
         is_member_specific: |key| key == "source",
+        needs_definition: |_| true,
         check: |_, _, config| match config.contains_key("bogus") {
             true => Err("Invalid option \"bogus\"".to_owned()),
             false => Ok(()),

@@ -1,14 +1,13 @@
-//! Network interfaces on managed networks without a bridge.
+//! The connection of network interfaces to their managed networks on this member.
 
 use crate::app::model::expand::Expanded;
 use crate::context::Context;
 use crate::db::tables::objects::NETWORKS;
 use crate::error::Result;
-use host::network::Vlan;
-use shared_api::config::device::get;
-use shared_api::config::{Map, device};
+use host::network::driver;
+use shared_api::config::device::{self, get};
 
-/// Replaces the networks without a bridge by their parents on this member.
+/// Gives interfaces the keys that the drivers of their networks need on this member, such as the parent.
 pub(super) async fn resolve(ctx: &Context, found: Expanded) -> Result<Expanded> {
     if device::networks(&found.devices).next().is_none() {
         return Ok(found);
@@ -18,24 +17,13 @@ pub(super) async fn resolve(ctx: &Context, found: Expanded) -> Result<Expanded> 
         let mut found = found.clone();
         for nic in found.devices.values_mut() {
             let Some(name) = get(nic, "network") else { continue };
-            if let Some(network) = NETWORKS.by_name(tx, name)?.filter(|one| one.kind != "bridge") {
-                let config = network.config_on(node);
-                on_parent(nic, &network.kind, &config);
-                if let Some(vlan) = Vlan::of(&network.name, &config) {
-                    nic.insert("parent".to_owned(), vlan.name);
-                }
+            if let Some(network) = NETWORKS.by_name(tx, name)?
+                && let Some(driver) = driver(&network.kind)
+            {
+                driver.resolve_nic(&network.name, &network.config_on(node), nic);
             }
         }
         Ok(found)
     });
     read.await
-}
-
-fn on_parent(nic: &mut Map, kind: &str, network: &Map) {
-    nic.remove("network");
-    nic.insert("nictype".to_owned(), kind.to_owned());
-    for key in ["parent", "mtu"] {
-        let value = get(network, key).map(|value| (key.to_owned(), value.to_owned()));
-        nic.extend(value);
-    }
 }

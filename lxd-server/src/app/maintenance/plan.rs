@@ -19,7 +19,7 @@ use crate::error::{Error, Result};
 use futures::{StreamExt, stream};
 use host::storage::volumes;
 use shared_api::cluster::EvacuationStep;
-use shared_api::config::pool::CEPHFS_DRIVER;
+use shared_api::config::pool::capabilities;
 use shared_api::config::{Map, device};
 
 /// Instances whose data is measured at the same time.
@@ -78,7 +78,7 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
         rows.retain(|row| row.state == State::Ready);
         let (mut candidates, mut steps) = (candidates.clone(), Vec::new());
         let mut shared = POOLS.list(tx)?;
-        shared.retain(|pool| pool.kind == CEPHFS_DRIVER);
+        shared.retain(|pool| capabilities(&pool.kind).shares_volumes);
         for instance in expand::expand_all(tx, rows)? {
             let policy = Policy::of(tx, &Caller::Daemon, &instance.row.project)?;
             let suits = |member: &Candidate| {

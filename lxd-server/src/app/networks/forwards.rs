@@ -285,7 +285,7 @@ fn find(
 /// Returns a network that can have `feature`, which is named in the error.
 pub(in crate::app) fn find_network(tx: &mut Tx<'_>, name: &str, feature: &str) -> Result<Object> {
     let network = Networks::RULES.find(tx, name)?;
-    if network.kind == "bridge" {
+    if host::network::capabilities(&network.kind).has_forwards {
         return Ok(network);
     }
     let text = format!("Network driver \"{}\" does not support {feature}", network.kind);

@@ -27,17 +27,13 @@ use crate::db::tables::references;
 use crate::error::{Error, Kind, Result};
 use crate::jobs::{Job, Undo};
 use base::failpoint::reached;
-use host::network::{self, Interface, Traffic, Vlan};
+use host::network::{self, Interface, NetworkDriver, Traffic, Vlan};
 use serde::{Deserialize, Serialize};
+use shared_api::config::network::LXD_TYPES;
 use shared_api::config::{self, Map, device};
 use shared_api::name::NetworkName;
 use shared_api::networks::{Network, NetworksPost};
 use shared_api::paths;
-
-/// LXD's types of networks.
-const TYPES: [&str; 5] = ["bridge", "macvlan", "sriov", "ovn", "physical"];
-/// The types that this server implements.
-const SUPPORTED: [&str; 3] = ["bridge", "macvlan", "physical"];
 
 /// The kind "network".
 pub struct Networks;
@@ -49,6 +45,7 @@ impl ObjectKind for Networks {
         url: paths::NETWORKS,
         internal_url: |name| paths::internal_network(name),
         is_member_specific: config::network::is_member_key,
+        needs_definition: |kind| network::capabilities(kind).needs_parent,
         check: |name, kind, config| {
             config::network::validate(name, kind, config).map_err(|error| error.to_string())
         },
@@ -69,14 +66,7 @@ impl ObjectKind for Networks {
     fn validate(request: NetworksPost) -> Result<Requested> {
         let NetworksPost { mut config, description, name, kind } = request;
         let name: NetworkName = name.parse().map_err(Error::invalid)?;
-        let kind = if kind.is_empty() { "bridge".to_owned() } else { kind };
-        if !TYPES.contains(&kind.as_str()) {
-            return Err(Error::invalid("Unknown driver"));
-        }
-        if !SUPPORTED.contains(&kind.as_str()) {
-            let text = format!("Networks of type \"{kind}\" are not implemented");
-            return Err(Error::new(Kind::NotImplemented, text));
-        }
+        let kind = driver(&kind)?.name().to_owned();
         config.retain(|_, value| !value.is_empty());
         Ok(Requested { name: name.into(), kind, description, config })
     }
@@ -113,10 +103,7 @@ impl ObjectKind for Networks {
 
     /// Sets defaults, and chooses subnets for `auto`.
     async fn complete(new: &Requested) -> Result<Map> {
-        if new.kind != "bridge" {
-            return Ok(new.config.clone());
-        }
-        network::fill(new.config.clone()).await.map_err(|error| host_error(&error))
+        driver(&new.kind)?.complete(new.config.clone()).await.map_err(|error| host_error(&error))
     }
 
     /// Chooses subnets for `auto`.
@@ -152,49 +139,28 @@ impl ObjectKind for Networks {
         forwards::check_all(tx, network)
     }
 
-    /// Rejects names, ports and subnets that the host uses.
     async fn plan(ctx: &Context, object: &HostObject) -> Result<Map> {
-        if !has_bridge(object) {
-            check_parent(object).await?;
-            return Ok(object.config.clone());
-        }
         let network = separate(ctx, object)?;
-        network::check(&network).await.map_err(|error| host_error(&error))?;
-        network::check_subnets(&network).await.map_err(|error| host_error(&error))?;
+        driver(&object.kind)?.check(&network).await.map_err(|error| host_error(&error))?;
         Ok(network.config)
     }
 
     async fn create(ctx: &Context, network: &HostObject) -> Result<()> {
-        if let Some(vlan) = Vlan::of(&network.name, &network.config) {
-            vlan.create().await.map_err(|error| host_error(&error))?;
-            return Self::start(ctx, network).await;
-        }
-        if !has_bridge(network) {
-            return check_parent(network).await;
-        }
-        let created = ctx.networks.create(&on_host(ctx, network).await?).await;
+        let (driver, planned) = (driver(&network.kind)?, on_host(ctx, network).await?);
+        let created = driver.create(&ctx.networks, &planned).await;
         reached("network: created");
         created.map_err(|error| host_error(&error))
     }
 
     async fn start(ctx: &Context, network: &HostObject) -> Result<()> {
-        if let Some(vlan) = Vlan::of(&network.name, &network.config) {
-            return start_vlan(&vlan, &network.kind).await.map_err(|error| host_error(&error));
-        }
-        match network.kind.as_str() {
-            // While an instance uses the interface, the host does not have it.
-            "physical" => return Ok(()),
-            _ if !has_bridge(network) => return check_parent(network).await,
-            _ => {}
-        }
-        let started = ctx.networks.start(&on_host(ctx, network).await?).await;
+        let (driver, planned) = (driver(&network.kind)?, on_host(ctx, network).await?);
+        let started = driver.start(&ctx.networks, &planned).await;
         if started.map_err(|error| host_error(&error))? {
             // The caller may have locked an instance.
             let (ctx, name) = (ctx.clone(), network.name.clone());
             tokio::spawn(async move { instances::apply_network(&ctx, &name).await });
         }
-        // Without the address, the bridge only serves the instances of this member.
-        network::check_address(&network.config).await.map_err(|error| host_error(&error))
+        driver.check_connection(&planned).await.map_err(|error| host_error(&error))
     }
 
     async fn start_together(ctx: &Context) {
@@ -204,21 +170,21 @@ impl ObjectKind for Networks {
         // Networks may have been deleted or changed in the meantime.
         let mut objects = stored::<Self>(ctx).await;
         objects.retain(|one| exists_on(one, node) && before.iter().any(|old| old.name == one.name));
-        let mut bridges: Vec<_> = objects.iter().map(|one| HostObject::of(one, node)).collect();
-        bridges.retain(has_bridge);
-        let planned: Vec<_> = bridges.iter().map(|bridge| on_host(ctx, bridge)).collect();
-        let planned = futures::future::join_all(planned).await;
-        let networks: Vec<_> = planned.into_iter().flatten().collect();
-        if let Err(error) = ctx.networks.start_together(&networks).await {
-            tracing::warn!("Starting the networks one by one: {}", host_error(&error).chain());
+        let objects: Vec<_> = objects.iter().map(|one| HostObject::of(one, node)).collect();
+        for driver in network::DRIVERS {
+            let own = objects.iter().filter(|one| one.kind == driver.name());
+            let planned: Vec<_> = own.map(|one| on_host(ctx, one)).collect();
+            let planned = futures::future::join_all(planned).await;
+            let networks: Vec<_> = planned.into_iter().flatten().collect();
+            if let Err(error) = driver.start_together(&ctx.networks, &networks).await {
+                tracing::warn!("Starting the networks one by one: {}", host_error(&error).chain());
+            }
         }
     }
 
     async fn delete(ctx: &Context, network: &HostObject) -> Result<()> {
-        if let Some(vlan) = Vlan::of(&network.name, &network.config) {
-            return vlan.delete().await.map_err(|error| host_error(&error));
-        }
-        ctx.networks.delete(&separate(ctx, network)?).await.map_err(|error| host_error(&error))
+        let (driver, network) = (driver(&network.kind)?, separate(ctx, network)?);
+        driver.delete(&ctx.networks, &network).await.map_err(|error| host_error(&error))
     }
 
     async fn take_over(
@@ -245,14 +211,20 @@ impl Undo for RestoreNetwork {
     }
 }
 
-/// Returns whether a network has a bridge. The others only name an interface, their parent.
-fn has_bridge(network: &HostObject) -> bool {
-    ["", "bridge"].contains(&network.kind.as_str())
+/// Returns the driver of a type of network.
+fn driver(kind: &str) -> Result<&'static dyn NetworkDriver> {
+    network::driver(kind).ok_or_else(|| match LXD_TYPES.contains(&kind) {
+        true => {
+            let text = format!("Networks of type \"{kind}\" are not implemented");
+            Error::new(Kind::NotImplemented, text)
+        }
+        false => Error::invalid("Unknown driver"),
+    })
 }
 
-/// Checks that no other network uses the interface of one of type `physical` on any member, except with another VLAN.
+/// Checks that no other network uses a parent that instances take from the host, except with another VLAN.
 fn check_exclusive_parent(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
-    if network.kind != "physical" {
+    if !network::capabilities(&network.kind).takes_parent {
         return Ok(());
     }
     let others = NETWORKS.list(tx)?;
@@ -272,24 +244,6 @@ fn check_exclusive_parent(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
         }
     }
     Ok(())
-}
-
-async fn start_vlan(vlan: &Vlan, kind: &str) -> Result<(), network::Error> {
-    match vlan.create().await {
-        // An instance may have the interface, and brings it up.
-        Ok(()) | Err(network::Error::VlanInUse(..)) if kind == "physical" => Ok(()),
-        Ok(()) => vlan.activate().await,
-        failed => failed,
-    }
-}
-
-async fn check_parent(network: &HostObject) -> Result<()> {
-    let HostObject { name, config, .. } = network;
-    let parent = device::get(config, "parent").ok_or_else(|| {
-        let text = "option \"parent\": Required value";
-        Error::invalid(format_args!("Invalid value for network \"{name}\" {text}"))
-    })?;
-    network::check_parent(parent).await.map_err(|error| host_error(&error))
 }
 
 /// Returns a network as this host has it.

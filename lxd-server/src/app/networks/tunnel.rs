@@ -1,7 +1,7 @@
 //! The connection of a network to the same network on the other members.
 
 use super::addresses::choose;
-use crate::app::everywhere::kind::{HostObject, is_bridge};
+use crate::app::everywhere::kind::HostObject;
 use crate::app::model::member;
 use crate::context::Context;
 use crate::db::Tx;
@@ -9,18 +9,16 @@ use crate::db::tables::addresses::{self, MEMBER_KEY, Owner};
 use crate::db::tables::members::{self, Member};
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::error::{Error, Result};
-use host::network::{Segment, Tunnel};
+use host::network::{Tunnel, driver};
 use shared_api::address::Address;
-use shared_api::config::network::has_tunnel;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Mutex, PoisonError};
 
 /// Returns the connection of a network on this member, or `None` if it is separate from that of the others.
 pub(in crate::app) async fn tunnel(ctx: &Context, network: &HostObject) -> Result<Option<Tunnel>> {
-    if !member::is_clustered(ctx) || !has_tunnel(&network.config) {
-        return Ok(None);
-    }
+    let segment = driver(&network.kind).and_then(|one| one.segment(&network.name, &network.config));
+    let Some(segment) = segment.filter(|_| member::is_clustered(ctx)) else { return Ok(None) };
     let read = ctx.db.read_local(|tx| {
         Ok((members::without_witnesses(tx)?, NETWORKS.by_name(tx, &network.name)?))
     });
@@ -34,16 +32,12 @@ pub(in crate::app) async fn tunnel(ctx: &Context, network: &HostObject) -> Resul
     // A tunnel uses one version of IP.
     let peers = peers.await.into_iter().flatten().filter(|peer| peer.is_ipv4() == local.is_ipv4());
     let address = own_address(ctx, network).await;
-    let segment = Segment::of(&network.name, &network.config);
     Ok(Some(Tunnel { segment, local, peers: peers.collect(), address }))
 }
 
 /// Checks that the packets of a network differ from those of all others.
 pub(in crate::app) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
-    let segment = |one: &Object| {
-        (is_bridge(&one.kind) && has_tunnel(&one.config))
-            .then(|| Segment::of(&one.name, &one.config))
-    };
+    let segment = |one: &Object| driver(&one.kind)?.segment(&one.name, &one.config);
     let Some(own) = segment(network) else { return Ok(()) };
     match NETWORKS
         .list(tx)?

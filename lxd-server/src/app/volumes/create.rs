@@ -26,7 +26,6 @@ use base::id::VolumeId;
 use host::storage::volumes::{self, Claim, Origin as HostOrigin, Part};
 use host::storage::{self, Pool};
 use serde::{Deserialize, Serialize};
-use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::config::{Map, volume};
 use shared_api::name::VolumeName;
 use shared_api::operations::Operation;
@@ -167,9 +166,11 @@ pub(super) fn check_size(tx: &mut Tx<'_>, stored: &Volume) -> Result<()> {
 /// Creates the row and the files of a volume, or neither.
 pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Result<()> {
     let pool = pool(ctx, &draft.pool).await?;
-    let row = Volume { is_shared: pool.driver == CEPHFS_DRIVER, ..draft.row(ctx.node.id()) };
-    if row.is_block && row.is_shared {
-        return Err(Error::invalid("Storage pools of type cephfs do not support block volumes"));
+    let driver = pool.capabilities();
+    let row = Volume { is_shared: driver.shares_volumes, ..draft.row(ctx.node.id()) };
+    if row.is_block && !driver.holds_block_volumes {
+        let text = format!("Storage pools of type {} do not support block volumes", pool.driver);
+        return Err(Error::invalid(text));
     }
     let pool = pool.with_volume_size(capacity(&row));
     let objects = [volume_lock(draft.id), name_lock(&row.on_host())];

@@ -77,7 +77,7 @@ fn check_type(object: &Object) -> Result<()> {
         Kind::Network | Kind::Acl | Kind::Zone if !object.project.is_empty() => {
             "It is only supported in the project \"default\""
         }
-        Kind::Pool if has_source || !matches!(object.text("driver"), "dir" | "btrfs") => {
+        Kind::Pool if has_source || !pool::capabilities(object.text("driver")).is_importable => {
             "Its source contains the data of LXD. Create a pool with this name in another place: lxc storage create"
         }
         _ => return Ok(()),
@@ -103,10 +103,10 @@ fn check_conflict(object: &Object, current: &Object, problems: &mut Problems) ->
     }))
 }
 
-/// Rejects a new bridge with the name of an interface of the host.
+/// Rejects a new network whose interface would have the name of one of the host.
 async fn check_interface(client: &Client, object: &Object) -> Result<()> {
     let name = &object.name;
-    if object.text("type") != "bridge"
+    if !host::network::capabilities(object.text("type")).has_interface
         || client.find::<Value>(&paths::network(name)).await?.is_none()
     {
         return Ok(());

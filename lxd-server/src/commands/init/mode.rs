@@ -4,7 +4,7 @@ use crate::args;
 use crate::error::{Error, Result};
 
 use shared_api::address::{Address, PORT};
-use shared_api::config::pool::{DRIVERS, is_remote};
+use shared_api::config::pool::{self, capabilities};
 use shared_api::init;
 
 /// The source of the preseed, or the request to print one.
@@ -81,12 +81,12 @@ fn has_pool_flags(arguments: &args::Init) -> bool {
 
 fn choices(arguments: &args::Init) -> Result<Choices> {
     let driver = arguments.storage_backend.as_deref().unwrap_or("dir");
-    let supported = DRIVERS.contains(&driver) && !is_remote(driver);
+    let supported = pool::driver(driver).is_ok() && !capabilities(driver).is_remote;
     let network = arguments.network_address.is_some();
     for (wrong, text) in [
         (!supported, format!("The requested backend '{driver}' isn't supported by lxd init")),
         (
-            driver == "dir" && has_pool_flags(arguments),
+            !capabilities(driver).formats_devices && has_pool_flags(arguments),
             format!(
                 "None of --storage-pool, --storage-create-device or --storage-create-loop may be used with the '{driver}' backend"
             ),

@@ -8,7 +8,7 @@ use crate::error::{Error, ErrorContext, Result};
 use base::id::VolumeId;
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::Map;
-use shared_api::config::pool::CEPHFS_DRIVER;
+use shared_api::config::pool::DRIVERS;
 use shared_api::volumes::{BLOCK, FILESYSTEM};
 use sqlx::{AssertSqlSafe, Row};
 
@@ -60,14 +60,21 @@ impl Volume {
     }
 }
 
+/// Returns the condition for storage pools whose volumes are shared.
+fn is_shared() -> String {
+    let sharing = DRIVERS.iter().filter(|driver| driver.capabilities.shares_volumes);
+    format!("driver IN ('{}')", Vec::from_iter(sharing.map(|driver| driver.name)).join("', '"))
+}
+
 /// Returns a query for volumes that meet a condition. Reserved places of moving instances are not volumes.
 fn select(condition: &str) -> String {
+    let is_shared = is_shared();
     format!(
         "SELECT storage_volumes.id, type, storage_pools.name, projects.name, storage_volumes.name, node_id,
             nodes.name, storage_volumes.description, storage_volumes.state,
             (SELECT json_group_object(key, value) FROM storage_volumes_config
             WHERE storage_volume_id = storage_volumes.id),
-            driver = '{CEPHFS_DRIVER}'
+            {is_shared}
         FROM storage_volumes
             JOIN storage_pools ON storage_pools.id = storage_pool_id
             JOIN projects ON projects.id = project_id
@@ -174,19 +181,25 @@ pub fn delete(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
 
 /// Makes another member the manager of a member's shared volumes.
 pub fn hand_over_shared(tx: &mut Tx<'_>, from: u64, to: u64) -> Result<()> {
-    let update = "UPDATE storage_volumes SET node_id = ?
-        WHERE node_id = ? AND storage_pool_id IN (SELECT id FROM storage_pools WHERE driver = ?)";
-    let update = sqlx::query(update).bind(signed(to)?).bind(signed(from)?).bind(CEPHFS_DRIVER);
+    let update = format!(
+        "UPDATE storage_volumes SET node_id = ?
+        WHERE node_id = ? AND storage_pool_id IN (SELECT id FROM storage_pools WHERE {})",
+        is_shared()
+    );
+    let update = sqlx::query(AssertSqlSafe(update)).bind(signed(to)?).bind(signed(from)?);
     tx.execute(update).context("hand over the shared volumes").map(drop)
 }
 
 /// Returns an error if a shared volume has the name of one that another member manages.
 fn require_unique(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
-    let others = "SELECT 1 FROM storage_volumes AS own
+    let others = format!(
+        "SELECT 1 FROM storage_volumes AS own
             JOIN storage_volumes AS other USING (storage_pool_id, project_id, type, name)
             JOIN storage_pools ON storage_pools.id = own.storage_pool_id
-        WHERE own.id = ? AND other.id != own.id AND driver = ?";
-    let others = tx.fetch_all(sqlx::query(others).bind(id).bind(CEPHFS_DRIVER));
+        WHERE own.id = ? AND other.id != own.id AND {}",
+        is_shared()
+    );
+    let others = tx.fetch_all(sqlx::query(AssertSqlSafe(others)).bind(id));
     if others.context("check the name of the volume")?.is_empty() { Ok(()) } else { Err(exists()) }
 }
 

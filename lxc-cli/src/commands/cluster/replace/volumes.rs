@@ -7,7 +7,7 @@ use anyhow::ensure;
 use reqwest::Method;
 use serde_json::json;
 use shared_api::cluster::Member;
-use shared_api::config::pool::CEPHFS_DRIVER;
+use shared_api::config::pool::capabilities;
 use shared_api::paths;
 use shared_api::storage::Pool;
 use shared_api::volumes::{CUSTOM, Volume, VolumePost, VolumeSource, VolumesPost};
@@ -122,7 +122,7 @@ impl Replacement<'_> {
         let mut found = Vec::new();
         for pool in self.client.get::<Vec<Pool>>(&path).await? {
             // All members can use its volumes, and they remain when a member is removed.
-            if pool.driver == CEPHFS_DRIVER {
+            if capabilities(&pool.driver).shares_volumes {
                 continue;
             }
             let path = in_all_projects(&paths::storage_volumes(&pool.name));

@@ -36,7 +36,6 @@ use base::id::TemporaryId;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
-use shared_api::config::pool::CEPHFS_DRIVER;
 
 use super::driver;
 use super::{Error, Pool, blocking, ceph};
@@ -439,5 +438,9 @@ fn unfinished(pool: &Pool, name: &impl Display) -> PathBuf {
 }
 
 fn unfinished_folder(pool: &Pool) -> PathBuf {
-    if pool.driver == CEPHFS_DRIVER { ceph::fs::unfinished(pool) } else { pool.path().join(NEW) }
+    if pool.capabilities().shares_volumes {
+        ceph::fs::unfinished(pool)
+    } else {
+        pool.path().join(NEW)
+    }
 }

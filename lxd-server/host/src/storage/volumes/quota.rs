@@ -57,8 +57,7 @@ impl Quota {
 pub(super) async fn of_pool(pool: &Pool) -> Result<Room, Error> {
     let found = storage::resources(pool).await?;
     let part = |free: u64| free / 100 * limits::UNPACKED_POOL_PERCENT_MAX;
-    // Other drivers create inodes as needed, or have them for each volume.
-    let has_inodes = pool.driver == "dir" && found.inodes_total > 0;
+    let has_inodes = pool.capabilities().shares_inodes && found.inodes_total > 0;
     let files = if has_inodes { part(found.inodes_total - found.inodes_used) } else { u64::MAX };
     Ok(room(pool, "the free space of the storage pool", part(found.space_available))
         .with_files(files))
@@ -74,5 +73,6 @@ fn may_compress(pool: &Pool) -> bool {
     // A pool in a directory has the options of a mount that the daemon does not know.
     let compresses = |mount: &str| mount.contains(" btrfs ") && mount.contains(",compress");
     let mounts = || fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    pool.driver == "zfs" || pool.driver == "btrfs" && mounts().lines().any(compresses)
+    let driver = pool.capabilities();
+    driver.compresses || driver.has_subvolumes && mounts().lines().any(compresses)
 }

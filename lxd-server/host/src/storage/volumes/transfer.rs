@@ -9,6 +9,7 @@ use base::id::TemporaryId;
 use futures::StreamExt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use shared_api::config::pool::capabilities;
 use tokio::io::AsyncWrite;
 use tokio::process::ChildStdout;
 use tokio_util::io::ReaderStream;
@@ -89,12 +90,11 @@ impl Format {
 
     /// Returns the best format for data from a pool with this driver.
     pub fn between(source: &str, target: &Pool) -> Self {
-        match (source, target.driver.as_str()) {
-            // The tools only find the volume before in a whole file system.
-            ("btrfs", "btrfs") if storage::btrfs::is_file_system(target) => Self::Changes,
-            ("btrfs", "btrfs") => Self::Subvolumes,
-            _ => Self::Tar,
+        if !capabilities(source).has_subvolumes || !target.capabilities().has_subvolumes {
+            return Self::Tar;
         }
+        // The tools only find the volume before in a whole file system.
+        if storage::btrfs::is_file_system(target) { Self::Changes } else { Self::Subvolumes }
     }
 }
 

@@ -26,7 +26,6 @@ use host::storage::Pool;
 use host::storage::descriptions::{self, Description};
 use host::storage::volumes::Volume;
 use serde::{Deserialize, Serialize};
-use shared_api::config::pool::CEPHFS_DRIVER;
 use shared_api::storage::PoolsPost;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -119,9 +118,9 @@ fn has_successor(ctx: &Context, id: VolumeId, volume: &Path, description: &Descr
     })
 }
 
-/// Returns whether the volumes of a pool are described and recovered. Those of all members are in one `cephfs` pool.
+/// Returns whether the volumes of a pool are described and recovered. Shared volumes do not show their member.
 fn is_supported(pool: &Pool) -> bool {
-    pool.driver != CEPHFS_DRIVER
+    !pool.capabilities().shares_volumes
 }
 
 /// Returns the volume of an instance or custom volume.

@@ -134,7 +134,7 @@ fn check_value(key: &MemberConfigKey, value: &str) -> Result<String, String> {
     let config = Map::from([(key.key.clone(), value.to_owned())]);
     let checked = match key.entity.as_str() {
         "storage-pool" => config::pool::validate_member_keys(&config),
-        _ => config::network::validate(&key.name, "bridge", &config),
+        _ => config::network::validate_member_keys(&key.name, &config),
     };
     checked.map(|()| value.to_owned()).map_err(|error| error.to_string())
 }
@@ -146,4 +146,26 @@ fn is_cut(text: &str) -> bool {
 
 fn aborted() -> Error {
     Error::invalid("User aborted configuration")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_parent_of_a_network_can_be_chosen() {
+        let key = MemberConfigKey {
+            entity: "network".to_owned(),
+            name: "lan".to_owned(),
+            key: "parent".to_owned(),
+            value: String::new(),
+            description: String::new(),
+        };
+        assert_eq!(check_value(&key, "eth1"), Ok("eth1".to_owned()));
+        let error = check_value(&key, "a/b").unwrap_err();
+        assert!(
+            error.starts_with("Invalid value for network \"lan\" option \"parent\""),
+            "{error}"
+        );
+    }
 }

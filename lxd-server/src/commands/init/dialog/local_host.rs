@@ -44,7 +44,12 @@ impl<'a> LocalHost<'a> {
         Ok(Facts {
             name: facts::name(),
             address: addresses.first().map(ToString::to_string),
-            drivers: DRIVERS.iter().copied().filter(is_supported).map(str::to_owned).collect(),
+            drivers: DRIVERS
+                .iter()
+                .map(|driver| driver.name)
+                .filter(is_supported)
+                .map(str::to_owned)
+                .collect(),
             btrfs: on_btrfs.then(|| directory.display().to_string()),
             file_size: storage::default_size(&directory).context(action)?.bytes() >> 30,
         })

@@ -5,6 +5,7 @@ use super::{Dialog, Host, Terminal};
 use crate::commands::init::automatic;
 use crate::error::Result;
 use shared_api::config::Map;
+use shared_api::config::pool::capabilities;
 use shared_api::init;
 use shared_api::name::PoolName;
 
@@ -57,7 +58,10 @@ impl<T: Terminal, H: Host> Dialog<'_, T, H> {
 
     async fn new_pool(&mut self, name: String) -> Result<()> {
         let driver = self.driver()?;
-        let config = if driver == "dir" { Map::new() } else { self.source(&driver, &name).await? };
+        let config = match capabilities(&driver).formats_devices {
+            true => self.source(&driver, &name).await?,
+            false => Map::new(),
+        };
         self.add_device("root", automatic::root(&name));
         let pool = init::Pool { name, driver, config, ..init::Pool::default() };
         self.preseed.storage_pools = vec![pool];
@@ -88,7 +92,9 @@ impl<T: Terminal, H: Host> Dialog<'_, T, H> {
     /// Asks for the source or the size of a pool, and returns it as a configuration key.
     async fn source(&mut self, driver: &str, name: &str) -> Result<Map> {
         let key = |key: &str, value: String| Map::from([(key.to_owned(), value)]);
-        if let Some(directory) = self.facts.btrfs.clone().filter(|_| driver == "btrfs") {
+        if let Some(directory) =
+            self.facts.btrfs.clone().filter(|_| capabilities(driver).has_subvolumes)
+        {
             let question = format!(
                 "Would you like to create a new btrfs subvolume under {directory}? (yes/no) [default=yes]: "
             );
