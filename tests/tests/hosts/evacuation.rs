@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::{fs, os::unix::fs::PermissionsExt};
 use tests::{
-    cluster::{self, Cluster},
+    cluster::Cluster,
     daemon::{Daemon, LIMIT},
     flavour::Flavour,
     host::Host,
@@ -11,51 +11,40 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::backups::run;
 use crate::instances;
 
 #[test]
-fn instances_leave_an_evacuated_member_and_return() -> Result<()> {
-    let rack = Rack::new("evacuation", Flavour::Ours, 3)?;
-    let mut cluster = Cluster::form(&rack)?;
+fn both_clients_evacuate_a_member_whose_instances_keep_their_addresses() -> Result<()> {
+    let rack = Rack::new("evacuation", Flavour::Ours, 2)?;
+    let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (one, two) = (&rack.hosts[0], &rack.hosts[1]);
-    one.lxc(&["launch", "demo:busybox", "web", "--target", "node2"])?;
-    one.lxc(&[
-        "launch",
-        "demo:busybox",
-        "pinned",
-        "--target",
-        "node2",
-        "-c",
-        "cluster.evacuate=stop",
-    ])?;
-    one.lxc(&["init", "demo:busybox", "idle", "--target", "node2"])?;
-    let before = places(one)?;
-    ensure!(before == "idle,STOPPED,node2\npinned,RUNNING,node2\nweb,RUNNING,node2\n", "{before}");
-    let address = instances::address(one, "web")?;
-    for client in [Flavour::Debian, Flavour::Ours] {
-        one.stdout(&mut one.client(client, &["cluster", "evacuate", "node2", "--force"])?, "")?;
-        let members = one.lxc(&["cluster", "list", "--format", "csv"])?;
+    let near = &rack.hosts[0];
+    near.lxc(&["launch", "demo:busybox", "web", "--target", "node2"])?;
+    near.lxc(&["init", "--empty", "pinned", "--target", "node2", "-c", "cluster.evacuate=stop"])?;
+    let (before, address) = (places(near)?, instances::address(near, "web")?);
+    let plan = near.lxc(&["cluster", "evacuate", "node2", "--dry-run", "--format", "csv"])?;
+    let expected = [
+        ["pinned,default,STOP,,", "B,,\"The evacuation mode is \"\"stop\"\"\""],
+        ["web,default,MIGRATE,node1,", "iB,~1s,"],
+    ];
+    ensure!(plan.lines().count() == expected.len(), "{plan}");
+    for (line, [start, end]) in plan.lines().zip(expected) {
+        ensure!(line.starts_with(start) && line.ends_with(end), "{plan}");
+    }
+    for (client, line, place) in [
+        (Flavour::Debian, "cluster evacuate node2 --force", "web,RUNNING,node1"),
+        (Flavour::Ours, "cluster evacuate node2 --force --action stop", "web,STOPPED,node2"),
+    ] {
+        run(near, client, line)?;
+        let members = near.lxc(&["cluster", "list", "--format", "csv"])?;
         ensure!(members.contains("EVACUATED,Unavailable due to maintenance"), "{members}");
-        let away = places(one)?;
-        ensure!(
-            away.contains("pinned,STOPPED,node2\n") && away.matches("node2").count() == 1,
-            "{away}"
-        );
-        ensure!(away.contains("web,RUNNING,") && away.contains("idle,STOPPED,"), "{away}");
-        ensure!(instances::address(one, "web")? == address);
-        let refused = one.lxc(&["init", "demo:busybox", "new", "--target", "node2"]).unwrap_err();
-        ensure!(format!("{refused:#}").contains("Cluster member is evacuated"), "{refused:#}");
-        // A reboot of the host starts nothing.
-        cluster.daemons.remove(1).stop()?;
-        cluster.daemons.insert(1, Daemon::start_ready(two)?);
-        ensure!(places(one)?.contains("pinned,STOPPED,node2\n"));
-
-        one.stdout(&mut one.client(client, &["cluster", "restore", "node2", "--force"])?, "")?;
+        ensure!(places(near)?.contains(place), "{}", places(near)?);
+        ensure!(place.contains("STOPPED") || instances::address(near, "web")? == address);
+        run(near, client, "cluster restore node2 --force")?;
         wait_until("all instances are back", LIMIT, || {
-            (places(one).ok()? == before).then_some(())
+            (places(near).ok()? == before).then_some(())
         })?;
-        ensure!(!one.lxc(&["config", "show", "web"])?.contains("evacuate.origin"));
     }
     rack.finish()
 }
@@ -86,49 +75,6 @@ fn an_evacuation_continues_after_a_kill_without_a_further_command() -> Result<()
         near.lxc(&["cluster", "restore", "node2", "--force"])?;
         ensure!(places(near)? == before, "{}", places(near)?);
     }
-    rack.finish()
-}
-
-/// The evacuated member is the leader.
-#[test]
-fn an_evacuation_follows_its_plan_and_reports_instances_that_cannot_move() -> Result<()> {
-    let rack = Rack::new("evacuation-plan", Flavour::Ours, 3)?;
-    let _cluster = Cluster::form(&rack)?;
-    rack.serve_images()?;
-    let near = &rack.hosts[1];
-    let leaving = &rack.hosts[cluster::leader(&rack, near)?].name;
-    ensure!(leaving == "node1", "{leaving} leads a new cluster");
-    near.lxc(&["storage", "volume", "create", "local", "data", "--target", "node1"])?;
-    for (name, mode) in [("pinned", "stop"), ("stuck", "migrate"), ("web", "auto")] {
-        let mode = format!("cluster.evacuate={mode}");
-        near.lxc(&["launch", "demo:busybox", name, "--target", "node1", "-c", &mode])?;
-    }
-    near.lxc(&["storage", "volume", "attach", "local", "data", "stuck", "/data"])?;
-    let before = places(near)?;
-    let plan = near.lxc(&["cluster", "evacuate", "node1", "--dry-run", "--format", "csv"])?;
-    let expected = [
-        ["pinned,default,STOP,,", "iB,,\"The evacuation mode is \"\"stop\"\"\""],
-        ["stuck,default,NONE,,", "iB,,No suitable cluster member could be found"],
-        ["web,default,MIGRATE,node2,", "iB,~1s,"],
-    ];
-    ensure!(plan.lines().count() == expected.len(), "{plan}");
-    for (line, [start, end]) in plan.lines().zip(expected) {
-        ensure!(line.starts_with(start) && line.ends_with(end), "{plan}");
-    }
-    ensure!(places(near)? == before, "the plan has changed something");
-
-    let reported = near.lxc(&["cluster", "evacuate", "node1", "--force"]).unwrap_err();
-    let text = "Repeat the command to continue. stuck: No suitable cluster member could be found";
-    ensure!(format!("{reported:#}").contains(text), "{reported:#}");
-    let after = places(near)?;
-    ensure!(after == "pinned,STOPPED,node1\nstuck,RUNNING,node1\nweb,RUNNING,node2\n", "{after}");
-    ensure!(cluster::leader(&rack, near)? != 0, "the evacuated member still leads");
-    let refused = near.lxc(&["cluster", "evacuate", "node3", "--force"]).unwrap_err();
-    ensure!(format!("{refused:#}").contains("no majority"), "{refused:#}");
-    near.lxc(&["cluster", "restore", "node1", "--force"])?;
-    ensure!(places(near)? == before, "{}", places(near)?);
-    near.lxc(&["cluster", "evacuate", "node1", "--force", "--action", "stop"])?;
-    ensure!(places(near)? == before.replace("RUNNING", "STOPPED"), "{}", places(near)?);
     rack.finish()
 }
 

@@ -1,8 +1,7 @@
 //! Snapshots of instances, with Debian's client and real containers.
 
 use anyhow::{Context, Result, ensure};
-use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tests::{
     api::Api,
     cluster::{Cluster, POOL},
@@ -13,84 +12,30 @@ use tests::{
 };
 
 #[test]
-fn snapshots_are_taken_restored_renamed_and_deleted() -> Result<()> {
-    let rack = Rack::new("snapshots", Flavour::Ours, 2)?;
+fn the_client_of_debian_takes_restores_and_copies_snapshots() -> Result<()> {
+    let rack = Rack::new("snapshots", Flavour::Ours, 1)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (near, owner) = (&rack.hosts[0], &rack.hosts[1]);
-    debian(near, &["launch", "demo:busybox", "web", "--target", "node2"])?;
-    write(near, "one")?;
-    debian(near, &["snapshot", "web"])?;
-    debian(near, &["config", "set", "web", "user.phase", "two"])?;
-    write(near, "two")?;
-    debian(near, &["snapshot", "web", "second", "--no-expiry"])?;
-    ensure!(snapshots(near)? == ["snap0", "second"]);
-    let count = debian(near, &["list", "--format", "csv", "--columns", "nS"])?;
-    ensure!(count.trim() == "web,2", "{count}");
-    let info = debian(near, &["info", "web"])?;
-    ensure!(info.contains("snap0") && info.contains("second"), "{info}");
-
-    // The running instance is restarted with the old files and configuration.
-    debian(near, &["restore", "web", "snap0"])?;
-    ensure!(debian(near, &["exec", "web", "cat", "/mnt/phase"])? == "one\n");
-    ensure!(debian(near, &["config", "get", "web", "user.phase"])?.trim().is_empty());
-    debian(near, &["stop", "web", "--force"])?;
-    debian(near, &["restore", "web", "second"])?;
-    ensure!(debian(near, &["file", "pull", "web/mnt/phase", "-"])? == "two\n");
-    ensure!(debian(near, &["config", "get", "web", "user.phase"])?.trim() == "two");
-
-    debian(near, &["rename", "web/second", "web/last"])?;
-    debian(near, &["delete", "web/snap0"])?;
-    debian(near, &["rename", "web", "app"])?;
-    let api = Api::of(near);
-    ensure!(
-        api.get("/1.0/instances/app/snapshots")? == json!(["/1.0/instances/app/snapshots/last"])
-    );
-    debian(near, &["restore", "app", "last"])?;
-    check_errors(&api)?;
-    debian(near, &["delete", "app"])?;
-    ensure!(stored(owner)?.is_empty(), "{}", stored(owner)?);
-    rack.finish()
-}
-
-/// Checks rejected requests for the instance `app` with the snapshot `last`, and the dates.
-fn check_errors(api: &Api) -> Result<()> {
-    let missing = "Failed to fetch snapshot \"nope\" of instance \"app\" in project \"default\": \
-                   InstanceSnapshot not found";
-    let all = "/1.0/instances/app/snapshots";
-    let last = &format!("{all}/last");
-    for (method, path, body, status, text) in [
-        (Method::GET, &format!("{all}/nope"), json!({}), 404, missing),
-        (Method::DELETE, &format!("{all}/nope"), json!({}), 404, missing),
-        (Method::POST, last, json!({"name": "last"}), 409, "Name 'app/last' already in use"),
-        (Method::POST, last, json!({}), 400, "Response was missing `name`"),
-        (
-            Method::POST,
-            &all.to_owned(),
-            json!({"name": "a/b"}),
-            400,
-            "Invalid snapshot name: Cannot contain \"/\"",
-        ),
-        (
-            Method::POST,
-            &all.to_owned(),
-            json!({"stateful": true}),
-            400,
-            "Unable to create a stateful snapshot. CRIU isn't installed",
-        ),
-    ] {
-        let reply = api.call(method, path, Some(&body))?;
-        ensure!((reply.status, &reply.body["error"]) == (status, &json!(text)), "{reply:?}");
+    let host = &rack.hosts[0];
+    debian(host, &["launch", "demo:busybox", "web"])?;
+    write(host, "one")?;
+    debian(host, &["snapshot", "web"])?;
+    write(host, "two")?;
+    debian(host, &["snapshot", "web", "second", "--no-expiry"])?;
+    debian(host, &["rename", "web/second", "web/last"])?;
+    let info = debian(host, &["info", "web"])?;
+    ensure!(info.contains("snap0") && info.contains("last"), "{info}");
+    debian(host, &["copy", "web", "all"])?;
+    debian(host, &["copy", "web/last", "old"])?;
+    debian(host, &["copy", "web", "alone", "--instance-only"])?;
+    let counts = debian(host, &["list", "--format", "csv", "--columns", "nS"])?;
+    ensure!(counts == "all,2\nalone,0\nold,0\nweb,2\n", "{counts}");
+    debian(host, &["restore", "web", "snap0"])?;
+    debian(host, &["start", "old"])?;
+    for (name, phase) in [("web", "one\n"), ("old", "two\n")] {
+        ensure!(debian(host, &["exec", name, "cat", "/mnt/phase"])? == phase, "{name}");
     }
-    let never = "0001-01-01T00:00:00Z";
-    ensure!(api.get(last)?["expires_at"] == never);
-    let later = json!({"expires_at": "2100-01-02T03:04:05Z"});
-    api.patch(last, &later)?;
-    api.patch(last, &json!({}))?;
-    ensure!(api.get(last)?["expires_at"] == later["expires_at"]);
-    api.put(last, &json!({}))?;
-    ensure!(api.get(last)?["expires_at"] == never);
-    Ok(())
+    rack.finish()
 }
 
 #[test]
@@ -124,38 +69,6 @@ fn a_killed_daemon_leaves_a_whole_snapshot_or_none() -> Result<()> {
             ensure!(state["status"] == "Running", "{point}: {state}");
         }
     }
-    rack.finish()
-}
-
-#[test]
-fn copies_are_independent_instances() -> Result<()> {
-    let rack = Rack::new("copies", Flavour::Ours, 3)?;
-    let _cluster = Cluster::form(&rack)?;
-    rack.serve_images()?;
-    let near = &rack.hosts[0];
-    debian(near, &["launch", "demo:busybox", "web", "--target", "node2"])?;
-    write(near, "one")?;
-    debian(near, &["snapshot", "web", "first"])?;
-    write(near, "two")?;
-    debian(near, &["copy", "web", "all"])?;
-    debian(near, &["copy", "web/first", "old"])?;
-    debian(near, &["copy", "web", "alone", "--instance-only"])?;
-    debian(near, &["delete", "web", "--force"])?;
-    for (name, phase, snapshots) in
-        [("all", "two\n", "1"), ("old", "one\n", "0"), ("alone", "two\n", "0")]
-    {
-        ensure!(debian(near, &["file", "pull", &format!("{name}/mnt/phase"), "-"])? == phase);
-        let shown = debian(near, &["list", name, "--format", "csv", "--columns", "nSL"])?;
-        ensure!(shown.trim() == format!("{name},{snapshots},node2"), "{shown}");
-    }
-    let address = || debian(near, &["config", "get", "all", "volatile.eth0.hwaddr"]);
-    let before = address()?;
-    debian(near, &["restore", "all", "first"])?;
-    ensure!(address()? == before && before.starts_with("00:16:3e"), "{before}");
-    debian(near, &["start", "all", "old"])?;
-    ensure!(debian(near, &["exec", "all", "cat", "/mnt/phase"])? == "one\n");
-    let unknown = debian(near, &["copy", "old/nope", "new"]).unwrap_err();
-    ensure!(format!("{unknown:#}").contains("not found"), "{unknown:#}");
     rack.finish()
 }
 

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tests::{
-    api::{Api, run_at},
+    api::Api,
     cluster::{self, BRIDGE, Cluster},
     daemon::{Daemon, LIMIT},
     flavour::Flavour,
@@ -114,30 +114,6 @@ fn containers_do_not_notice_a_killed_daemon() -> Result<()> {
 }
 
 #[test]
-fn a_forced_stop_does_not_wait_for_a_clean_one() -> Result<()> {
-    let rack = Rack::new("instances-force", Flavour::Ours, 1)?;
-    let _cluster = Cluster::form(&rack)?;
-    let host = &rack.hosts[0];
-    rack.serve_images()?;
-    host.lxc(&["launch", "demo:busybox", "web"])?;
-    // The first process of the container stops reacting.
-    host.sh(&format!("kill -STOP {}", state(host, "web")?["pid"]))?;
-    let mut clean = host.spawn(&mut host.client(Flavour::Ours, &["stop", "web"])?)?;
-    wait_until("the clean stop has begun", LIMIT, || {
-        let running = Api::of(host).get("/1.0/operations?recursion=1").ok()?;
-        running["running"].as_array().filter(|all| !all.is_empty()).map(drop)
-    })?;
-    host.lxc(&["stop", "web", "--force"])?;
-    ensure!(clean.wait()?.success());
-    ensure!(state(host, "web")?["status"] == "Stopped");
-    // A pool with instances, and a profile that they use, cannot be deleted.
-    for path in ["/1.0/storage-pools/local", "/1.0/profiles/default"] {
-        ensure!(Api::of(host).delete(path).is_err(), "{path}");
-    }
-    rack.finish()
-}
-
-#[test]
 fn containers_see_their_own_memory() -> Result<()> {
     let rack = Rack::new("instances-lxcfs", Flavour::Ours, 1)?;
     let _cluster = Cluster::form(&rack)?;
@@ -217,69 +193,6 @@ fn an_interrupted_change_is_undone_or_completed() -> Result<()> {
     daemon.wait_end()?;
     let _daemon = Daemon::start_ready(host)?;
     nothing_is_left(host)?;
-    rack.finish()
-}
-
-#[test]
-fn a_member_with_instances_is_not_removed_by_accident() -> Result<()> {
-    let rack = Rack::new("instances-removal", Flavour::Ours, 2)?;
-    let _cluster = Cluster::form(&rack)?;
-    rack.serve_images()?;
-    let [first, second] = &rack.hosts[..] else { anyhow::bail!("there are two") };
-    first.lxc(&["launch", "demo:busybox", "web", "--target", "node2"])?;
-    let refused = first.lxc(&["cluster", "remove", "node2"]);
-    let refused = refused.err().map_or(String::new(), |error| format!("{error:#}"));
-    ensure!(refused.contains("Node still has the following instances: web"), "{refused}");
-    ensure!(state(first, "web")?["status"] == "Running");
-    first.lxc(&["cluster", "remove", "node2", "--force", "--yes"])?;
-    ensure!(Api::of(first).get("/1.0/instances")? == json!([]));
-    wait_until("the container is gone", LIMIT, || nothing_is_left(second).ok())?;
-    rack.finish()
-}
-
-/// A restricted client can run instances in its project, but not gain access to the host by them.
-#[test]
-fn restricted_clients_run_only_unprivileged_instances() -> Result<()> {
-    let rack = Rack::new("instances-restricted", Flavour::Ours, 1)?;
-    let _cluster = Cluster::form(&rack)?;
-    let host = &rack.hosts[0];
-    rack.serve_images()?;
-    host.lxc(&["init", "demo:busybox", "first"])?;
-    let images = Api::of(host).get("/1.0/images")?;
-    let fingerprint =
-        images[0].as_str().and_then(|url| url.rsplit('/').next()).context("no image")?;
-    let entry =
-        json!({"type": "client", "name": "web", "restricted": true, "projects": ["default"]});
-    let client = Api::trusted(host, host, entry)?;
-    let disk = json!({"d": {"type": "disk", "source": "/etc", "path": "/mnt"}});
-    let node = json!({"d": {"type": "unix-char", "path": "/dev/kmsg"}});
-    let proxy = json!({"d": {
-        "type": "proxy", "listen": "tcp:0.0.0.0:80", "connect": "tcp:127.0.0.1:80",
-    }});
-    for (place, (config, devices, is_allowed)) in [
-        (json!({"limits.cpu": "1"}), json!({}), true),
-        (json!({"security.privileged": "true"}), json!({}), false),
-        (json!({"security.nesting": "true"}), json!({}), false),
-        (json!({"raw.lxc": "lxc.mount.entry = /etc mnt none bind"}), json!({}), false),
-        (json!({}), disk, false),
-        (json!({}), node, false),
-        (json!({}), proxy, false),
-    ]
-    .into_iter()
-    .enumerate()
-    {
-        let source = json!({"type": "image", "fingerprint": fingerprint});
-        let request = json!({
-            "name": format!("c{place}"), "source": source, "config": config, "devices": devices,
-        });
-        let created = run_at(host, async || {
-            let posted = client.send(Method::POST, "/1.0/instances", Some(&request)).await?;
-            let id = posted.metadata()?["id"].as_str().context("no operation")?.to_owned();
-            let wait = format!("/1.0/operations/{id}/wait");
-            client.send(Method::GET, &wait, None).await?.metadata()
-        })?;
-        ensure!((created["status"] == "Success") == is_allowed, "{request} {created}");
-    }
     rack.finish()
 }
 

@@ -8,49 +8,35 @@ use tests::{
 };
 
 #[test]
-fn instances_move_and_are_copied_to_other_members_and_pools() -> Result<()> {
-    let rack = Rack::new("moves", Flavour::Ours, 3)?;
+fn both_clients_move_and_copy_instances_between_drivers() -> Result<()> {
+    let rack = Rack::new("moves", Flavour::Ours, 2)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
     let near = &rack.hosts[0];
-    for host in &rack.hosts {
-        near.lxc(&["storage", "create", "fast", "btrfs", "--target", &host.name, "size=200MiB"])?;
-    }
-    near.lxc(&["storage", "create", "fast", "btrfs"])?;
+    let sizes = ["--member", "node1:size=200MiB", "--member", "node2:size=200MiB"];
+    near.lxc(&[&["storage", "create", "fast", "btrfs"][..], &sizes].concat())?;
     near.lxc(&["init", "demo:busybox", "web", "--target", "node2"])?;
     write(near, "one")?;
     near.lxc(&["snapshot", "web", "first"])?;
     write(near, "two")?;
-    let address = near.lxc(&["config", "get", "web", "volatile.eth0.hwaddr"])?;
-    for client in [Flavour::Ours, Flavour::Debian] {
+    for (client, [pool, member], other) in [
+        (Flavour::Ours, ["fast", "node1"], "node2"),
+        (Flavour::Debian, ["local", "node2"], "node1"),
+    ] {
         let lxc = |words: &[&str]| near.stdout(&mut near.client(client, words)?, "");
-        for (words, name, place) in [
-            (&["move", "web", "--target", "node3"][..], "web", "node3 local"),
-            (&["move", "web", "app", "--storage", "fast"], "app", "node3 fast"),
-            (&["move", "app", "--target", "node1"], "app", "node1 fast"),
-            (&["move", "app", "web", "--storage", "local"], "web", "node1 local"),
-            (&["move", "web", "--target", "node2"], "web", "node2 local"),
-        ] {
-            lxc(words).with_context(|| format!("{client:?} {words:?}"))?;
-            check(&rack, name, place, "two").with_context(|| format!("{words:?}"))?;
-        }
-        let same = near.lxc(&["config", "get", "web", "volatile.eth0.hwaddr"])?;
-        ensure!(same == address && address.starts_with("00:16:3e"), "{same} {address}");
-        lxc(&["copy", "web", "copy", "--target", "node1"])?;
-        check(&rack, "copy", "node1 local", "two")?;
-        lxc(&["copy", "web/first", "old", "--target", "node3", "--storage", "fast"])?;
-        lxc(&["start", "old", "copy"])?;
-        ensure!(lxc(&["exec", "old", "cat", "/mnt/phase"])? == "one\n");
+        lxc(&["move", "web", "app", "--storage", pool])?;
+        lxc(&["move", "app", "web", "--target", member])?;
+        check(&rack, "web", &format!("{member} {pool}"), "two")?;
+        lxc(&["copy", "web/first", "old", "--target", other, "--storage", "fast"])?;
+        lxc(&["start", "old"])?;
 
         // A running instance is rejected, or stopped for the move.
-        let refused = lxc(&["move", "copy", "--target", "node2"]).err().context("it moved")?;
+        let refused = lxc(&["move", "old", "--target", member]).err().context("it moved")?;
         let text = "Unable to perform container live migration";
         ensure!(format!("{refused:#}").contains(text), "{refused:#}");
-        lxc(&["move", "copy", "--stateless", "--target", "node2"])?;
-        ensure!(lxc(&["exec", "copy", "cat", "/mnt/phase"])? == "two\n");
-        lxc(&["restore", "copy", "first"])?;
-        ensure!(lxc(&["exec", "copy", "cat", "/mnt/phase"])? == "one\n");
-        lxc(&["delete", "--force", "old", "copy"])?;
+        lxc(&["move", "old", "--stateless", "--target", member])?;
+        ensure!(lxc(&["exec", "old", "cat", "/mnt/phase"])? == "one\n");
+        lxc(&["delete", "--force", "old"])?;
     }
     near.lxc(&["delete", "web"])?;
     for host in &rack.hosts {

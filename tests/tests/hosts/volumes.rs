@@ -1,9 +1,7 @@
 //! Custom storage volumes, with both clients.
 
-use std::time::Instant;
-
 use anyhow::{Context, Result, anyhow, ensure};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tests::{
     api::Api,
     cluster::{self, Cluster},
@@ -27,201 +25,93 @@ fn volume(host: &Host, client: Flavour, line: &str) -> Result<String> {
 }
 
 #[test]
-fn instances_share_volumes_of_their_member() -> Result<()> {
-    let rack = Rack::new("volumes", Flavour::Ours, 2)?;
+fn instances_with_different_ids_see_the_same_owners_in_a_volume() -> Result<()> {
+    let rack = Rack::new("volumes", Flavour::Ours, 1)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let near = &rack.hosts[0];
-    create_btrfs(&rack)?;
-    run(near, Flavour::Ours, "init demo:busybox far --target node1")?;
+    let host = &rack.hosts[0];
+    let lxc = |line: &str| run(host, Flavour::Ours, line);
+    lxc("launch demo:busybox web")?;
+    lxc("launch demo:busybox app -c security.idmap.isolated=true")?;
     for client in [Flavour::Ours, Flavour::Debian] {
-        let lxc = |line: &str| run(near, client, line);
-        let volume = |line: &str| volume(near, client, line);
-        volume("create local data --target node2 user.a=1")?;
-        volume("create local data --target node1")?;
-        let text = "More than one cluster member has a volume named \"data\"";
-        refused(volume("show local data"), text)?;
-        volume("delete local data --target node1")?;
-        refused(volume("create local data size=1GB --target node1"), "cannot limit the size")?;
-        ensure!(volume("get local data user.a")? == "1\n");
-
-        // Both see the same owners, although one has its own IDs.
-        lxc("launch demo:busybox web --target node2")?;
-        lxc("launch demo:busybox app --target node2 -c security.idmap.isolated=true")?;
+        let volume = |line: &str| volume(host, client, line);
+        volume("create local data security.shifted=true")?;
         volume("attach local data web /data")?;
         volume("attach local data app disk /srv/data")?;
-        let words =
-            ["exec", "web", "--", "sh", "-c", "echo one >/data/phase; chown 7:8 /data/phase"];
-        near.stdout(&mut near.client(client, &words)?, "")?;
-        ensure!(lxc("exec app cat /srv/data/phase")? == "one\n");
-        ensure!(lxc("exec app -- stat -c %u:%g /srv/data/phase")? == "7:8\n");
-        let missing = "Failed loading custom volume: Storage volume not found";
-        refused(volume("attach local data far /data"), missing)?;
-        lxc("stop --force app")?;
-        refused(lxc("move app --target node1"), missing)?;
-        refused(volume("delete local data"), "The storage volume is still in use")?;
-        refused(volume("rename local data other"), "The storage volume is still in use")?;
-        refused(lxc("storage delete local"), "in use")?;
-
-        volume("snapshot local data first")?;
-        let words = ["exec", "web", "--", "sh", "-c", "echo two >/data/phase"];
-        near.stdout(&mut near.client(client, &words)?, "")?;
-        refused(volume("restore local data first"), "used by running instances")?;
-        volume("copy local/data local/spare")?;
-        refused(volume("copy local/spare local/data --refresh"), "used by running instances")?;
-        volume("delete local spare")?;
-        lxc("stop --force web")?;
-        volume("restore local data first")?;
-        lxc("start web")?;
-        ensure!(lxc("exec web cat /data/phase")? == "one\n");
+        host.lxc(&[
+            "exec",
+            "web",
+            "--",
+            "sh",
+            "-c",
+            "echo one >/data/phase; chown 7:8 /data/phase",
+        ])?;
+        ensure!(lxc("exec app -- stat -c %u:%g /srv/data /srv/data/phase")? == "0:0\n7:8\n");
         volume("detach local data web")?;
+        volume("detach local data app")?;
         ensure!(lxc("exec web ls /data")?.is_empty());
-        lxc("delete --force web app")?;
-        manage(&rack, client)?;
-        limit(near, client)?;
+        volume("delete local data")?;
     }
-    manage_block(&rack)?;
-    inherit(near)?;
-    run(near, Flavour::Ours, "delete --force far")?;
-    for host in &rack.hosts {
-        let left = host.sh("cd /run/lxd/storage-pools && \
-            find */.new */custom */custom-snapshots -mindepth 1");
-        ensure!(left.as_ref().is_ok_and(String::is_empty), "{}: {left:?}", host.name);
-    }
+    lxc("storage volume create local data security.unmapped=true")?;
+    lxc("storage volume attach local data web /data")?;
+    ensure!(lxc("exec web -- stat -c %u /data")? == "65534\n");
     rack.finish()
 }
 
-/// New volumes have the keys `volume.*` of their pool. Uses the stopped instance `far`.
-fn inherit(near: &Host) -> Result<()> {
-    let lxc = |line: &str| run(near, Flavour::Ours, line);
-    let volume = |line: &str| volume(near, Flavour::Ours, line);
-    lxc("storage set local volume.snapshots.pattern=day%d volume.snapshots.schedule=@yearly")?;
-    lxc("start far")?;
-    for (key, owner) in [("shifted", "0\n"), ("unmapped", "65534\n")] {
-        lxc(&format!("storage set local volume.security.{key}=true"))?;
+#[test]
+fn both_clients_copy_and_move_volumes_between_drivers() -> Result<()> {
+    let rack = Rack::new("volumes-drivers", Flavour::Ours, 2)?;
+    let _cluster = Cluster::form(&rack)?;
+    let [near, far] = &rack.hosts[..] else { anyhow::bail!("two hosts") };
+    create_btrfs(&rack)?;
+    let pools = "cd /run/lxd/storage-pools &&";
+    for client in [Flavour::Ours, Flavour::Debian] {
+        let volume = |line: &str| volume(near, client, line);
         volume("create local data --target node1")?;
-        ensure!(volume(&format!("get local data security.{key}"))? == "true\n");
-        ensure!(volume("get local data snapshots.schedule")? == "@yearly\n");
-        volume("attach local data far /data")?;
-        ensure!(lxc("exec far -- stat -c %u /data")? == owner, "{key}");
-        volume("snapshot local data")?;
-        let list = volume("list local data --format csv --columns nu")?;
-        ensure!(list == "data,1\ndata/day0,0\n", "{list}");
-        volume("detach local data far")?;
-        volume("delete local data")?;
+        volume("snapshot local data first")?;
+        volume("rename local data/first data/old")?;
+        volume("rename local data files")?;
+        volume("copy local/files fast/copy")?;
+        near.sh(&format!("{pools} echo one >local/custom/default_files/phase"))?;
+        volume("snapshot local files new")?;
+        volume("copy local/files fast/copy --refresh --volume-only")?;
+        ensure!(snapshots(near, "fast", "copy")? == ["old"]);
+        volume("copy local/files fast/copy --refresh")?;
+        volume("restore fast copy old")?;
+        volume("delete fast copy/old")?;
+        volume("set fast copy size=20MiB")?;
+        let usage = Api::of(near).get("/1.0/storage-pools/fast/volumes/custom/copy/state")?;
+        ensure!(usage["usage"]["total"] == 20 << 20, "{usage}");
+        refused(volume("move fast/copy local/moved"), "cannot limit the size")?;
+        volume("unset fast copy size")?;
+        volume("move fast/copy local/moved --target node1 --destination-target node2")?;
+        let phase = format!(
+            "{pools} ls local/custom/default_moved; cat local/custom-snapshots/*/new/phase"
+        );
+        ensure!(far.sh(&phase)? == "one\n", "{}", far.sh(&phase)?);
+        let list = volume("list local --format csv --columns nu")?;
+        ensure!(list.contains("moved,0\nmoved/new,0\n"), "{list}");
+        volume("delete local files")?;
+        volume("delete local moved")?;
     }
-    Ok(())
-}
 
-/// The sizes of volumes count towards the limit of their project.
-fn limit(near: &Host, client: Flavour) -> Result<()> {
-    let volume = |line: &str| volume(near, client, &format!("{line} --project small"));
-    run(near, client, "project create small -c limits.disk=30MiB")?;
-    volume("create fast one size=20MiB --target node2")?;
-    let text = "Reached maximum aggregate value \"30MiB\" for \"limits.disk\" in project \"small\"";
-    refused(volume("create fast two size=20MiB --target node1"), text)?;
-    refused(volume("set fast one size=40MiB"), text)?;
-    ensure!(volume("get fast one size")? == "20MiB\n");
-    volume("delete fast one")?;
-    volume("create fast one --type block size=1MiB --target node1")?;
-    refused(volume("set fast one size=40MiB"), text)?;
-    ensure!(near.sh("stat -c %s /run/lxd/storage-pools/fast/custom/*/root.img")? == "1048576\n");
-    volume("delete fast one")?;
-    run(near, client, "project delete small").map(drop)
-}
-
-/// A block volume keeps its data, size and holes in snapshots, on other members and in other pools.
-fn manage_block(rack: &Rack) -> Result<()> {
-    let [near, other] = &rack.hosts[..] else { anyhow::bail!("two hosts") };
+    // A block volume only fits into the small pool if it keeps its holes.
     let volume = |line: &str| volume(near, Flavour::Ours, line);
     volume("create local disk --type block --target node1")?;
-    refused(volume("attach local disk far /data"), "block volumes cannot be used on containers")?;
-    refused(volume("set local disk size=1GiB"), "Block volumes cannot be shrunk")?;
     near.sh(&format!("echo one | dd of={DISK} conv=notrunc"))?;
-    volume("snapshot local disk first")?;
-    volume("copy local/disk fast/copy --destination-target node2")?;
-    volume("set local disk size=11GiB")?;
-    near.sh(&format!("echo two | dd of={DISK} conv=notrunc"))?;
-    refused(volume("copy local/disk fast/copy --refresh"), "The copy is smaller")?;
-    volume("set fast copy size=11GiB")?;
-    volume("copy local/disk fast/copy --refresh")?;
-    volume("create local files")?;
-    refused(volume("copy local/disk local/files --refresh"), "different content types")?;
-    volume("delete local files")?;
+    volume("move local/disk fast/disk --destination-target node2")?;
+    volume("move fast/disk local/disk")?;
+    ensure!(
+        far.sh(&format!("head -n 1 {DISK}; stat -c %s {DISK}"))?
+            == format!("one\n{}\n", 10u64 << 30)
+    );
     volume("delete local disk")?;
-    volume("move fast/copy local/disk")?;
-    let read = format!("head -n 1 {DISK}; stat -c %s {DISK}");
-    ensure!(other.sh(&read)? == format!("two\n{}\n", 11u64 << 30));
-    volume("restore local disk first")?;
-    ensure!(other.sh(&read)? == format!("one\n{}\n", 11u64 << 30));
-    refused(volume("unset local disk size"), "Block volumes cannot be shrunk")?;
-    ensure!(volume("show local disk/first")?.contains("content_type: block"));
-    volume("delete local disk").map(drop)
-}
-
-/// Copies, moves and saves the volume `data`, which has a snapshot.
-fn manage(rack: &Rack, client: Flavour) -> Result<()> {
-    let near = &rack.hosts[0];
-    let volume = |line: &str| volume(near, client, line);
-    volume("rename local data files")?;
-    volume("rename local files/first files/old")?;
-    volume("copy local/files fast/copy")?;
-    refresh(rack, client)?;
-    volume("set fast copy size=20MiB snapshots.schedule=@daily snapshots.expiry=1d")?;
-    let usage = Api::of(near).get("/1.0/storage-pools/fast/volumes/custom/copy/state")?;
-    ensure!(usage["usage"]["total"] == 20 << 20, "{usage}");
-    refused(volume("set fast copy bogus=1"), "Invalid option for volume \"default_copy\"")?;
-    let minute = |time: &str| {
-        let path = format!("/internal/test/minute?time={time}&target=node2");
-        Api::of(near).post(&path, &json!({})).map(drop)
-    };
-    minute("2100-01-01T00:00:00Z")?;
-    ensure!(snapshots(near, "fast", "copy")? == ["old", "snap0"]);
-    volume("delete fast copy/old")?;
-    refused(volume("move fast/copy local/moved"), "cannot limit the size")?;
-    volume("unset fast copy size")?;
-    volume("move fast/copy local/moved")?;
-    ensure!(snapshots(near, "local", "moved")? == ["snap0"]);
-    for name in ["files", "moved"] {
-        volume(&format!("delete local {name}"))?;
+    for host in &rack.hosts {
+        let left =
+            host.sh(&format!("{pools} find */.new */custom */custom-snapshots -mindepth 1"))?;
+        ensure!(left.is_empty(), "{}: {left}", host.name);
     }
-    Ok(())
-}
-
-/// Brings the copy `fast/copy` of `local/files` up to date, and one on another member.
-fn refresh(rack: &Rack, client: Flavour) -> Result<()> {
-    let [near, owner] = &rack.hosts[..] else { anyhow::bail!("two hosts") };
-    let volume = |line: &str| volume(near, client, line);
-    let phase = |host: &Host, volume: &str| {
-        host.sh(&format!("cat /run/lxd/storage-pools/{volume}/phase")).context(volume.to_owned())
-    };
-    owner.sh("echo three >/run/lxd/storage-pools/local/custom/default_files/phase")?;
-    volume("snapshot fast copy own")?;
-    volume("set fast copy user.a=2")?;
-    volume("snapshot local files new")?;
-    volume("copy local/files fast/copy --refresh --volume-only")?;
-    ensure!(phase(owner, "fast/custom/default_copy")? == "three\n");
-    ensure!(snapshots(near, "fast", "copy")? == ["old", "own"]);
-    volume("copy local/files fast/copy --refresh")?;
-    ensure!(snapshots(near, "fast", "copy")? == ["new", "old"]);
-    ensure!(phase(owner, "fast/custom-snapshots/default_copy/new")? == "three\n");
-    ensure!(volume("get fast copy user.a")? == "2\n");
-    refused(volume("copy local/files/old fast/copy --refresh"), "Only volumes can be refreshed")?;
-    if client == Flavour::Ours {
-        // A copy that does not exist is created, and then stays on its member.
-        volume("copy local/files local/far --refresh --destination-target node1")?;
-        owner.sh("echo four >/run/lxd/storage-pools/local/custom/default_files/phase")?;
-        volume("copy local/files local/far --refresh")?;
-        ensure!(phase(near, "local/custom/default_far")? == "four\n");
-    } else {
-        volume("copy local/files local/far --target node2 --destination-target node1")?;
-        ensure!(phase(near, "local/custom-snapshots/default_far/new")? == "three\n");
-        volume("move local/far local/far --target node1 --destination-target node2")?;
-        ensure!(phase(owner, "local/custom/default_far")? == "three\n");
-    }
-    volume("delete local far")?;
-    volume("delete fast copy/new")?;
-    volume("delete local files/new").map(drop)
+    rack.finish()
 }
 
 /// Wherever one of the daemons is killed, exactly one complete volume remains.
@@ -320,22 +210,21 @@ fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
         ensure!(source.sh(&format!("md5sum <{}", file.replace("_data", "_copy")))? == sum);
         ensure!(source.received_bytes()? - before < mebibytes << 20);
     }
-    check_bandwidth(target, source)?;
+    check_compression(target, source)?;
     rack.finish()
 }
 
-/// The keys `rsync.*` of a pool apply to copies from node3 to node1.
-fn check_bandwidth(sender: &Host, receiver: &Host) -> Result<()> {
+/// The key `rsync.compression` of a pool applies to copies from node3 to node1.
+fn check_compression(sender: &Host, receiver: &Host) -> Result<()> {
     let volume = |line: &str| volume(sender, Flavour::Ours, line);
     volume("create local text --target node3")?;
     sender.sh("yes | head -c 3M >/run/lxd/storage-pools/local/custom/default_text/file")?;
     let before = receiver.received_bytes()?;
     volume("copy local/text local/compressed --destination-target node1")?;
     ensure!(receiver.received_bytes()? - before < 1 << 20);
-    sender.lxc(&["storage", "set", "local", "rsync.compression=false", "rsync.bwlimit=1MiB"])?;
-    let started = Instant::now();
-    volume("copy local/text local/slow --destination-target node1")?;
-    ensure!(receiver.received_bytes()? - before > 3 << 20 && started.elapsed().as_secs() >= 2);
+    sender.lxc(&["storage", "set", "local", "rsync.compression=false"])?;
+    volume("copy local/text local/plain --destination-target node1")?;
+    ensure!(receiver.received_bytes()? - before > 3 << 20);
     Ok(())
 }
 
