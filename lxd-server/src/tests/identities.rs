@@ -8,7 +8,7 @@ const WEB: &str = "/1.0/instances/web";
 #[test]
 fn no_two_instances_get_the_same_identity() -> Outcome {
     let [one] = cluster()?;
-    let nic = |hwaddr: &str| json!({"devices": {"eth0": {"type": "nic", "nictype": "p2p", "hwaddr": hwaddr}}});
+    let nic = |hwaddr: &str| json!({"devices": {"eth0": {"type": "nic", "nictype": "bridged", "parent": "br0", "hwaddr": hwaddr}}});
     one.patch("/1.0/profiles/default", nic(""))?;
     one.init("web", config("volatile.eth0.host_name", "mine"))?;
     let keys = ["volatile.eth0.hwaddr", "volatile.uuid", "volatile.eth0.host_name"];

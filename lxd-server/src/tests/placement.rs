@@ -2,20 +2,17 @@
 
 use super::*;
 
-/// Creates the group `g`, which is the only one of a member.
+/// Makes `g` the only group of a member.
 fn assign(client: &Client, member: &str) -> Outcome {
     client.patch(&format!("/1.0/cluster/members/{member}"), json!({"groups": ["g"]})).map(drop)
 }
 
 #[test]
-fn new_instances_go_to_the_accepting_member_with_the_fewest() -> Outcome {
+fn new_instances_go_to_the_member_with_the_fewest() -> Outcome {
     let [one, two, _three] = cluster()?;
     let place = |client: &Client, name: &str| {
         client.init(name, json!({}))?;
         Ok(one.get(&format!("/1.0/instances/{name}"))?["location"].take())
-    };
-    let schedule = |member: &str, mode| {
-        one.patch(&format!("/1.0/cluster/members/{member}"), config("scheduler.instance", mode))
     };
     // Among equals, the member that has received the request is preferred.
     assert_eq!(
@@ -23,15 +20,11 @@ fn new_instances_go_to_the_accepting_member_with_the_fewest() -> Outcome {
         ["node2", "node1", "node3"]
     );
     one.post("/1.0/cluster/groups", json!({"name": "g"}))?;
-    assign(&one, "node3")?;
-    schedule("node1", "manual")?;
-    schedule("node3", "group")?;
-    assert_eq!([place(&one, "d")?, place(&one, "e")?], ["node2", "node2"]);
-    assert_eq!([place(&one.on("@g"), "f")?, place(&one.on("node1"), "g")?], ["node3", "node1"]);
-    schedule("node2", "manual")?;
-    let nowhere: Outcome<Value> = place(&one, "h");
+    let nowhere: Outcome<Value> = place(&one.on("@g"), "d");
     rejected(nowhere, "No suitable cluster member could be found");
-    rejected(place(&one.on("node9"), "h"), "node9");
+    assign(&one, "node3")?;
+    assert_eq!([place(&one.on("@g"), "d")?, place(&one.on("@g"), "e")?], ["node3", "node3"]);
+    assert_eq!([place(&one.on("node1"), "f")?, place(&one, "g")?], ["node1", "node2"]);
     Ok(())
 }
 

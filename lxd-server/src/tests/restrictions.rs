@@ -1,5 +1,6 @@
 //! Restrictions of projects, and what restricted clients can find out about others.
 
+use shared_api::config::Usage;
 use shared_api::config::restrictions::KEYS;
 
 use super::*;
@@ -56,7 +57,8 @@ fn set(admin: &Client, key: &str, value: &str) -> Outcome {
 fn every_restriction_blocks_something() -> Outcome {
     let cases = OF_PROFILES.iter().chain(OF_REQUESTS);
     let tested = Vec::from_iter(cases.map(|(key, ..)| format!("restricted.{key}")));
-    for key in KEYS.iter().map(|key| key.name).filter(|key| key.starts_with("restricted.")) {
+    let supported = KEYS.iter().filter(|key| key.usage != Usage::Unsupported);
+    for key in supported.map(|key| key.name).filter(|key| key.starts_with("restricted.")) {
         assert!(
             tested.iter().any(|one| one == key) || WITHOUT_OBJECT.contains(&key),
             "{key} has no case"

@@ -92,7 +92,7 @@ fn copies_are_independent_instances() -> Outcome {
     one.copy("web", "all", json!({}))?;
     one.copy("web/first", "old", json!({}))?;
     one.copy("web", "alone", json!({"instance_only": true}))?;
-    rejected(one.copy("web", "live", json!({"live": true})), "live migration");
+    rejected(one.on("node1").copy("web", "live", json!({"live": true})), "live migration");
     rejected(one.copy("old/nope", "new", json!({})), "not found");
     // The original was only paused while it was copied.
     assert_eq!(
