@@ -3,13 +3,14 @@
 //! Errors of other crates are converted only by [`ErrorContext::context`], so a missing file never becomes a 404.
 
 use serde::{Deserialize, Serialize};
+use shared_api::reason::Reason;
 use std::error::Error as StdError;
 use std::fmt;
 
 /// A `Result` with the daemon's error type.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-type Source = Box<dyn StdError + Send + Sync>;
+type Cause = Box<dyn StdError + Send + Sync>;
 
 /// The kind of an error, which callers may branch on. `http/error.rs` maps kinds to HTTP statuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,15 +46,22 @@ pub enum Kind {
 pub struct Error {
     /// The kind, which callers may branch on.
     pub kind: Kind,
+    /// The specific reason, if callers branch on more than the kind.
+    pub reason: Option<Reason>,
     /// The message for the user.
     pub message: String,
-    source: Option<Source>,
+    source: Option<Cause>,
 }
 
 impl Error {
     /// Creates an error with a message for the user.
     pub fn new(kind: Kind, message: impl fmt::Display) -> Self {
-        Self { kind, message: message.to_string(), source: None }
+        Self { kind, reason: None, message: message.to_string(), source: None }
+    }
+
+    /// Creates an error that callers recognise by its reason, also on other members.
+    pub fn because(kind: Kind, reason: Reason) -> Self {
+        Self { reason: Some(reason), ..Self::new(kind, reason) }
     }
 
     /// Creates a [`Kind::Invalid`] error.
@@ -88,12 +96,12 @@ impl Error {
 
     /// Adds the cause, for the log.
     #[must_use]
-    pub fn caused_by(mut self, source: impl Into<Source>) -> Self {
+    pub fn caused_by(mut self, source: impl Into<Cause>) -> Self {
         self.source = Some(source.into());
         self
     }
 
-    /// Prepends the failed action to the message. The kind and the source stay.
+    /// Prepends the failed action to the message. The kind, the reason and the source stay.
     #[must_use]
     pub fn prefix(mut self, action: impl fmt::Display) -> Self {
         self.message = format!("{action}: {}", self.message);
@@ -131,13 +139,9 @@ pub trait ErrorContext<T> {
     fn context(self, action: impl fmt::Display) -> Result<T>;
 }
 
-impl<T, E: Into<Source>> ErrorContext<T> for std::result::Result<T, E> {
+impl<T, E: Into<Cause>> ErrorContext<T> for std::result::Result<T, E> {
     fn context(self, action: impl fmt::Display) -> Result<T> {
-        self.map_err(|source| Error {
-            kind: Kind::Internal,
-            message: format!("Failed to {action}"),
-            source: Some(source.into()),
-        })
+        self.map_err(|source| Error::internal(format_args!("Failed to {action}")).caused_by(source))
     }
 }
 

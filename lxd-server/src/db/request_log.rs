@@ -28,7 +28,7 @@ pub struct RequestScope {
 }
 
 /// The outcome of a request's final write: success, or an error.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 struct Outcome(Option<(Kind, String)>);
 
 impl RequestScope {
@@ -94,10 +94,7 @@ impl RequestScope {
         let first = db.write_idempotent(|tx| self.once(tx, END, &work)).await?;
         self.knows_end.store(true, Ordering::Relaxed);
         // An error of this run is returned itself, because it still has its cause.
-        match (first.into_result(), ended) {
-            (Err(first), Err(own)) if first.message == own.message => Err(own),
-            (first, _) => first,
-        }
+        if first == end { ended } else { first.into_result() }
     }
 
     /// Runs the closure and records its result. If there is a recorded result, returns that instead.

@@ -1,6 +1,7 @@
 //! Long work with another member that continues after an interruption of the network.
 
 use super::lookup::OtherMember;
+use super::remote::reported;
 use super::{ConnectError, Method};
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind, Result};
@@ -94,6 +95,6 @@ async fn follow(
     match operation.status_code {
         StatusCode::Success => Ok(()),
         StatusCode::Cancelled => Err(Error::conflict("The operation was cancelled")),
-        _ => Err(Error::invalid(operation.err)),
+        _ => Err(reported(Kind::Invalid, &operation.err)),
     }
 }

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use shared_api::paths;
+use shared_api::reason::Reason;
 use std::io;
 use std::sync::Arc;
 use tokio::io::AsyncRead;
@@ -181,7 +182,7 @@ impl Remote {
             return Ok(body.get("metadata").cloned().unwrap_or_default());
         }
         let text = body.get("error").and_then(Value::as_str).unwrap_or_default();
-        Err(Error::new(kind(status), text))
+        Err(reported(kind(status), text))
     }
 
     /// Returns the error for a member that disconnected during a request.
@@ -193,6 +194,13 @@ impl Remote {
         tracing::debug!(address = self.address, ?error, "A request to a server failed");
         ConnectError::of(error).at(&self.address)
     }
+}
+
+/// Returns the error that another member has reported. Members send only its text, from which this restores the reason.
+pub(super) fn reported(kind: Kind, text: &str) -> Error {
+    let mut error = Error::new(kind, text);
+    error.reason = Reason::of(text);
+    error
 }
 
 fn kind(status: StatusCode) -> Kind {

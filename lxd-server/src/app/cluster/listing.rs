@@ -50,8 +50,9 @@ pub async fn members(ctx: &Context) -> Result<Vec<Member>> {
     let members = rows.into_iter().filter(|member| member.state != State::Joining);
     let shown = members.map(|member| {
         let is_behind = !member.witness && missed.contains(&member.id.cast_signed());
+        let is_operational = trouble(&member, &status, now).is_none();
         let mut shown = show(member, &status, now);
-        if is_behind && shown.message == OPERATIONAL {
+        if is_behind && is_operational {
             "Applying changes of storage pools and networks".clone_into(&mut shown.message);
         }
         shown
@@ -129,33 +130,40 @@ pub(super) fn show(member: members::Member, status: &Status, now: Timestamp) -> 
     }
 }
 
-/// Returns the status of a member and its message. Problems that the member reports itself take precedence over the
-/// database. So does this member's own view while there is no quorum.
+/// Returns the status of a member and its message.
 fn state(member: &members::Member, status: &Status, now: Timestamp) -> (&'static str, String) {
+    trouble(member, status, now).unwrap_or_else(|| ("Online", OPERATIONAL.to_owned()))
+}
+
+/// Returns the status and message of a member that is not fully operational. Problems that the member reports itself take
+/// precedence over the database. So does this member's own view while there is no quorum.
+fn trouble(
+    member: &members::Member,
+    status: &Status,
+    now: Timestamp,
+) -> Option<(&'static str, String)> {
     if member.state == State::Evacuated {
-        return ("Evacuated", "Unavailable due to maintenance".to_owned());
+        return Some(("Evacuated", "Unavailable due to maintenance".to_owned()));
     }
     let peer = status.peers.get(&member.id);
     let own = status.problem.as_ref().filter(|_| member.id == status.node);
     if let Some(problem) = own.or(peer.and_then(|peer| peer.problem.as_ref())) {
-        return ("Offline", problem.clone());
+        return Some(("Offline", problem.clone()));
     }
     let is_unreachable = status.is_unreachable();
     if is_unreachable && member.id == status.node {
         let message = format!("The {UNREACHABLE} {}", member.address);
-        return ("Offline", message);
+        return Some(("Offline", message));
     }
     if !status.quorum && !is_unreachable {
-        return observed_state(member, status, now);
+        return Some(observed_state(member, status, now));
     }
     let state = if member.online { "Online" } else { "Offline" };
     if peer.is_some_and(|peer| !peer.connected && peer.calls) {
-        return (state, format!("Running, but {UNREACHABLE} {}", member.address));
+        return Some((state, format!("Running, but {UNREACHABLE} {}", member.address)));
     }
-    match member.heartbeat.filter(|_| !member.online) {
-        Some(last) => ("Offline", no_heartbeat_since(last, now)),
-        None => ("Online", OPERATIONAL.to_owned()),
-    }
+    let last = member.heartbeat.filter(|_| !member.online)?;
+    Some(("Offline", no_heartbeat_since(last, now)))
 }
 
 /// Returns the status of a member as this member observes it. Without a quorum, the database cannot be updated.

@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::tokens::{self, End, FAILURE_DOMAIN, Join, Token};
 use crate::db::tables::{config, members};
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use base::clock;
 use base::failpoint::reached;
 use jiff::Timestamp;
@@ -23,6 +23,7 @@ use shared_api::expiry::Expiry;
 use shared_api::name::MemberName;
 use shared_api::operations::Operation;
 use shared_api::paths;
+use shared_api::reason::Reason;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
@@ -31,7 +32,7 @@ use uuid::Uuid;
 /// Lifetime of a token if `cluster.join_token_expiry` is not set.
 const EXPIRY_DEFAULT: &str = "3H";
 /// LXD's error for all invalid tokens. Details are reported only to clients with the correct secret.
-const UNKNOWN: &str = "No matching cluster join operation found";
+const UNKNOWN: Reason = Reason::UnknownToken;
 
 /// The credential of a joining server.
 pub enum Credential {
@@ -186,7 +187,7 @@ pub async fn admit(
         match rejection {
             None => ctx.state::<Attempts>().succeeded(source),
             // Only secrets that never belonged to a token count as guesses.
-            Some(rejection) if rejection.message == UNKNOWN => {
+            Some(rejection) if rejection.reason == Some(UNKNOWN) => {
                 ctx.state::<Attempts>().failed(source, "join token");
             }
             Some(_) => {}
@@ -204,7 +205,7 @@ fn verify(tx: &mut Tx<'_>, presented: &JoinToken, bearer: &str, now: Timestamp) 
         |stored: &Token| bool::from(stored.secret.as_bytes().ct_eq(presented.secret.as_bytes()));
     let Some(stored) = stored.filter(same) else {
         return Err(Error::forbidden(match tokens::end_of(tx, &presented.secret)? {
-            None => UNKNOWN.to_owned(),
+            None => return Err(Error::because(Kind::Forbidden, UNKNOWN)),
             Some(End { name, at, .. }) if name.is_empty() => {
                 format!("{UNKNOWN}: the token was revoked or replaced by a newer one on {at:.0}")
             }
