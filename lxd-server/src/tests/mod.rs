@@ -4,6 +4,7 @@
 mod client;
 mod configuration;
 mod evacuation;
+mod failed_moves;
 pub(crate) mod fake;
 mod identities;
 mod instances;

@@ -2,6 +2,7 @@
 //! returns the violations in a list of files, with a test next to it.
 
 mod access;
+mod errors;
 mod files;
 mod floors;
 mod imports;
@@ -27,6 +28,7 @@ fn the_repository_is_tidy() {
     let files = files::all();
     assert!(files.iter().any(|file| file.path == "lxd-server/src/main.rs"), "sources are found");
     let rules: &[Rule] = &[
+        errors::texts,
         floors::floors,
         access::callers,
         access::paths,

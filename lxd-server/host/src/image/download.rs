@@ -104,9 +104,15 @@ impl Client {
         url: &str,
         path: &Path,
         hash: &mut Sha256,
-        progress: impl FnMut(u64),
+        mut progress: impl FnMut(u64),
     ) -> Result<(), Error> {
-        store(self.get(url).await?, path, hash, progress).await
+        let mut received = 0;
+        let inspect = |chunk: &[u8]| {
+            hash.update(chunk);
+            received += chunk.len() as u64;
+            progress(received);
+        };
+        store(self.get(url).await?, path, inspect).await
     }
 
     /// Returns a JSON document of at most [`limits::IMAGE_INDEX_BYTES_MAX`].
@@ -131,23 +137,19 @@ impl Client {
     }
 }
 
-/// Streams a response into a file of mode 0600 and adds its data to `hash`. `progress` is called with the number of bytes.
+/// Streams a response into a file of mode 0600. `inspect` is called with the data that has been written.
 pub async fn store(
     mut response: Response,
     path: &Path,
-    hash: &mut Sha256,
-    mut progress: impl FnMut(u64),
+    mut inspect: impl FnMut(&[u8]),
 ) -> Result<(), Error> {
     let url = response.url().to_string();
     let failed = || Error::file("write", path);
     let mut file = File::create(path).await.map_err(failed())?;
     file.set_permissions(Permissions::from_mode(0o600)).await.map_err(failed())?;
-    let mut received = 0;
     while let Some(chunk) = response.chunk().await.map_err(|error| server(&url, &error))? {
-        hash.update(&chunk);
         file.write_all(&chunk).await.map_err(failed())?;
-        received += chunk.len() as u64;
-        progress(received);
+        inspect(&chunk);
     }
     // A power failure must not damage an image that the database lists.
     file.sync_all().await.map_err(failed())

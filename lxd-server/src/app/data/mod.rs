@@ -1,10 +1,12 @@
-//! The data of volumes, for instances and custom volumes alike: transfers, snapshots, refreshes and backup files.
+//! The data of volumes, for instances and custom volumes alike: transfers, moves, snapshots, refreshes and backup files.
 
 pub mod backups;
 pub mod claims;
 pub mod dates;
 pub mod delete;
 pub mod moved_backups;
+pub mod moves;
+pub mod original;
 pub mod pause;
 pub mod precopy;
 pub mod replacement;

@@ -3,6 +3,7 @@
 use super::backups::{self, directory};
 use crate::app::model::errors::host_error;
 use crate::context::Context;
+use crate::db::tables::volumes::{Kind, Volume};
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::Method;
 use crate::peers::lookup::OtherMember;
@@ -10,25 +11,34 @@ use base::id::VolumeId;
 use host::image::download;
 use host::path::Directory;
 use host::storage::volumes;
-use sha2::{Digest, Sha256};
 use shared_api::backups::{InstanceBackup, VolumeBackup};
 use shared_api::paths;
 use std::fs;
 use std::path::Path;
 
+/// Stores the backups of a moving volume on this host, as those of the volume `to`. `owner` is `None` for this member.
+pub(super) async fn fetch(
+    ctx: &Context,
+    volume: &Volume,
+    owner: Option<&OtherMember>,
+    to: VolumeId,
+) -> Result<()> {
+    match owner {
+        Some(member) => Holder { member, volume }.fetch(ctx, to).await,
+        None if volume.id == to => Ok(()),
+        None => link(ctx, volume.id, to).await,
+    }
+}
+
 /// The member with the backups of a moving instance or volume. They are read through its public API, which members of
 /// all releases have.
-pub(in crate::app) struct Holder<'a> {
-    pub member: &'a OtherMember,
-    pub project: &'a str,
-    /// The pool of a custom volume, or `None` for an instance.
-    pub pool: Option<&'a str>,
-    pub name: &'a str,
+struct Holder<'a> {
+    member: &'a OtherMember,
+    volume: &'a Volume,
 }
 
 impl Holder<'_> {
-    /// Stores the backups on this host as those of the instance or volume with this id.
-    pub(in crate::app) async fn fetch(&self, ctx: &Context, id: VolumeId) -> Result<()> {
+    async fn fetch(&self, ctx: &Context, id: VolumeId) -> Result<()> {
         for backup in self.list().await? {
             let write = async |new: &Path| self.download(&backup, &new.join("backup")).await;
             let stored = keep(ctx, id, &backup, write).await;
@@ -38,11 +48,11 @@ impl Holder<'_> {
     }
 
     async fn list(&self) -> Result<Vec<InstanceBackup>> {
-        let remote = &self.member.remote;
-        let Some(pool) = self.pool else {
-            return remote.get(&self.url(&paths::instance_backups(self.name))).await;
-        };
-        let url = self.url(&paths::storage_volume_backups(pool, self.name));
+        let (remote, Volume { kind, pool, name, .. }) = (&self.member.remote, self.volume);
+        if *kind == Kind::Container {
+            return remote.get(&self.url(&paths::instance_backups(name))).await;
+        }
+        let url = self.url(&paths::storage_volume_backups(pool, name));
         let stored = |backup: VolumeBackup| InstanceBackup {
             name: backup.name,
             created_at: backup.created_at,
@@ -55,28 +65,31 @@ impl Holder<'_> {
     }
 
     async fn download(&self, backup: &InstanceBackup, file: &Path) -> Result<()> {
-        let url = self.url(&match self.pool {
-            Some(pool) => paths::storage_volume_backup_export(pool, self.name, &backup.name),
-            None => paths::instance_backup_export(self.name, &backup.name),
+        let Volume { kind, pool, name, .. } = self.volume;
+        let url = self.url(&match kind {
+            Kind::Custom => paths::storage_volume_backup_export(pool, name, &backup.name),
+            Kind::Container => paths::instance_backup_export(name, &backup.name),
         });
         let remote = &self.member.remote;
         let sent = remote.forward(Method::GET, &url, Default::default(), Default::default());
         let response = sent.await.map_err(|reason| reason.at(&remote.address))?;
         let response = response.error_for_status().context("copy the backup")?;
-        let saved = download::store(response, file, &mut Sha256::new(), |_| {}).await;
+        let saved = download::store(response, file, |_| {}).await;
         saved.map_err(|error| host_error(&error))
     }
 
     fn url(&self, path: &str) -> String {
-        let mut query = vec![("project", self.project), ("recursion", "1")];
-        // Other members can have volumes with the same name.
-        query.extend(self.pool.map(|_| ("target", self.member.name.as_str())));
+        let mut query = vec![("project", self.volume.project.as_str()), ("recursion", "1")];
+        if self.volume.kind == Kind::Custom {
+            // Other members can have volumes with the same name.
+            query.push(("target", &self.member.name));
+        }
         paths::with_query(path, &query)
     }
 }
 
 /// Gives the backups of a volume of this host to another one as well.
-pub(in crate::app) async fn link(ctx: &Context, from: VolumeId, to: VolumeId) -> Result<()> {
+async fn link(ctx: &Context, from: VolumeId, to: VolumeId) -> Result<()> {
     for backup in backups::list(ctx, from)? {
         let file = directory(ctx, from).entry(&backup.name).join("backup");
         let write =

@@ -1,10 +1,17 @@
 //! The rounds in which the receiver of a move requests the data of a running instance.
 
-use super::transfer::DataRequest;
-use crate::error::{Error, Result};
-use base::id::MoveId;
+use super::moves::cancelled;
+use super::transfer::{DataRequest, Fetch, Purpose};
+use crate::app::model::errors::host_error;
+use crate::context::Context;
+use crate::error::Result;
+use base::id::{MoveId, TemporaryId};
+use base::limits;
+use host::storage::volumes::{Checksums, Claim, Format, Incoming};
+use host::storage::{self, Pool};
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 
@@ -19,10 +26,59 @@ impl Precopies {
     /// Passes a request to the job of a move.
     pub(in crate::app) fn request(&self, id: MoveId, request: Request) -> Result<()> {
         let passed = self.lock().get(&id).and_then(|job| job.try_send(request).ok());
-        passed.ok_or_else(|| Error::conflict("The move was cancelled"))
+        passed.ok_or_else(cancelled)
     }
 
     pub(in crate::app) fn lock(&self) -> MutexGuard<'_, HashMap<MoveId, mpsc::Sender<Request>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Creates a volume with the data of a running instance, which its owner stops for the last round of the move `id`.
+pub(super) async fn fetch(
+    ctx: &Context,
+    id: MoveId,
+    mut data: Fetch<'_>,
+    pool: &Pool,
+    claim: &Claim,
+) -> Result<()> {
+    let host = |error: storage::Error| host_error(&error);
+    let format = match data.format(ctx, pool).await? {
+        format @ (Format::Changes | Format::Clones) => format,
+        Format::Subvolumes | Format::Tar | Format::Patches => Format::Tar,
+    };
+    if let (Format::Tar, [snapshots @ .., _]) = (format, data.names)
+        && snapshots.len() > 1
+    {
+        // In a stream of their own, their common data is only sent once.
+        let (parts, purpose) = (snapshots.to_vec(), Purpose::Move(id));
+        Fetch { parts, names: snapshots, purpose, ..data }.into_volume(ctx, pool, claim).await?;
+        (data.parts, data.names) = (vec![None], &[None]);
+    }
+    let mut incoming = Incoming::new(pool, claim, format).map_err(host)?;
+    let received = async {
+        let (mut previous, mut is_last) = (Duration::MAX, false);
+        for round in 1..=limits::PRECOPY_ROUNDS_MAX {
+            is_last |= round == limits::PRECOPY_ROUNDS_MAX;
+            data.purpose = Purpose::Precopy { id, is_last };
+            let (started, stream) = (Instant::now(), TemporaryId::random());
+            let from = data.open(ctx, stream, format, Checksums::default()).await?;
+            match round {
+                1 => incoming.receive(data.names, stream, from).await.map_err(host)?,
+                _ => incoming.update(stream, from).await.map_err(host)?,
+            }
+            if is_last {
+                break;
+            }
+            let took = started.elapsed();
+            // Clones take the same time in every round.
+            is_last = format == Format::Clones
+                || took < limits::PRECOPY_ROUND_GOAL
+                || took > previous / 4 * 3;
+            (previous, data.parts) = (took, vec![None]);
+        }
+        Ok(())
+    };
+    let received = received.await;
+    received.and(incoming.delete().await.map_err(host))
 }

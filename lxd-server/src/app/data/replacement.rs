@@ -3,6 +3,7 @@
 //! Everything new is first received as temporary snapshots. The copy only changes when all of them are complete.
 
 use super::claims::{self, User, error};
+use super::original::Original;
 use super::snapshots::Contents;
 use crate::app::pools::{mounted_pool, no_pool};
 use crate::context::Context;
@@ -13,6 +14,7 @@ use base::failpoint::reached;
 use base::id::SnapshotId;
 use host::storage::Pool;
 use host::storage::volumes::{self, Claim, Volume, temporary};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -63,16 +65,19 @@ impl Replacement {
         })
     }
 
-    /// Returns the names under which the new snapshots, and then the files, have to be received.
-    pub(in crate::app) fn names(&self) -> Vec<Option<String>> {
+    /// Receives the new snapshots, and then the files, as temporary snapshots that the job claims.
+    pub(in crate::app) async fn receive<C: DeserializeOwned + Send + Sync + 'static>(
+        &self,
+        ctx: &Context,
+        job: &mut Job,
+        pool: &Pool,
+        original: &Original<C>,
+    ) -> Result<()> {
         let ids = self.new.iter().map(|new| new.id).chain([self.files.id]);
-        ids.map(|id| Some(temporary(id))).collect()
-    }
-
-    /// Claims [`Self::names`] for a job.
-    pub(in crate::app) async fn claim(&self, job: &mut Job, pool: &Pool) -> Result<Claim> {
-        let names = self.names().into_iter().flatten().collect();
-        claims::snapshots(job, pool, (&self.files.volume, names), User::Nobody).await
+        let names = Vec::from_iter(ids.map(temporary));
+        let received = Vec::from_iter(names.iter().cloned().map(Some));
+        let claim = claims::snapshots(job, pool, (&self.files.volume, names), User::Nobody).await?;
+        original.data(&received).into_volume(ctx, pool, &claim).await
     }
 
     /// Changes the volume after everything was received. From its first step on, this is completed even after a crash.

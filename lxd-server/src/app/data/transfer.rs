@@ -2,16 +2,15 @@
 //! id of the instance.
 
 use super::precopy::Precopies;
-use super::{moved_backups, pause};
+use super::{moved_backups, moves, pause};
 use crate::app::model::errors::host_error;
 use crate::app::model::locks::{data_lock, instance_lock, volume_lock};
 use crate::app::model::names::instance_volume;
 use crate::app::model::volume_users;
 use crate::app::pools::{mounted_pool, no_pool};
 use crate::context::Context;
-use crate::db::tables::moves;
 use crate::db::tables::objects::POOLS;
-use crate::db::tables::snapshots::{self, Snapshot};
+use crate::db::tables::snapshots;
 use crate::db::tables::volumes::{self as table, Kind};
 use crate::error::{Error, ErrorContext, Result};
 use crate::jobs::Locked;
@@ -67,7 +66,7 @@ pub(in crate::app) enum Purpose {
 }
 
 /// The data that a new volume receives.
-pub(in crate::app) struct Fetch<'a> {
+pub(super) struct Fetch<'a> {
     /// The id of the volume with the data.
     pub volume: VolumeId,
     /// The pool of that volume.
@@ -83,7 +82,7 @@ pub(in crate::app) struct Fetch<'a> {
 }
 
 /// A volume of this member whose files are read.
-pub(in crate::app) struct Source {
+pub(in crate::app) struct LocalVolume {
     id: VolumeId,
     pub(in crate::app) volume: Volume,
     /// The instances whose processes can change its files.
@@ -93,14 +92,9 @@ pub(in crate::app) struct Source {
 impl Fetch<'_> {
     /// Creates a volume with the data, and its snapshots. An existing volume only receives snapshots, without the data that
     /// it already has.
-    pub(in crate::app) async fn into_volume(
-        self,
-        ctx: &Context,
-        pool: &Pool,
-        claim: &Claim,
-    ) -> Result<()> {
+    pub(super) async fn into_volume(self, ctx: &Context, pool: &Pool, claim: &Claim) -> Result<()> {
         if self.owner.is_none() && self.pool == pool.name.as_str() {
-            let (source, _) = Source::find(ctx, self.volume, &self.parts).await?;
+            let (source, _) = LocalVolume::find(ctx, self.volume, &self.parts).await?;
             source.copy(ctx, pool, claim, self.parts.iter().zip(self.names)).await?;
             return match self.purpose {
                 Purpose::Copy { .. } => Ok(()),
@@ -153,7 +147,7 @@ impl Fetch<'_> {
     }
 
     /// Requests the data as a stream with a new id. `base` describes the files to which patches are applied.
-    pub(in crate::app) async fn open(
+    pub(super) async fn open(
         &self,
         ctx: &Context,
         id: TemporaryId,
@@ -198,7 +192,7 @@ impl Fetch<'_> {
     }
 }
 
-impl Source {
+impl LocalVolume {
     /// Returns the volume of an instance.
     pub(in crate::app) fn instance(id: InstanceId, project: &str, name: &str) -> Self {
         Self { id: id.volume(), volume: instance_volume(project, name), users: vec![id] }
@@ -270,9 +264,13 @@ impl Source {
     }
 }
 
-/// Returns the names of snapshots, and then `None` for their volume.
-pub(in crate::app) fn parts<C>(snapshots: &[Snapshot<C>]) -> Vec<Option<String>> {
-    snapshots.iter().map(|snapshot| Some(snapshot.name.clone())).chain([None]).collect()
+/// Returns the parts of a transfer or backup: the names of snapshots, and then the source of the volume's contents. That is
+/// another snapshot, or `None` for the volume itself.
+pub(in crate::app) fn parts<'a>(
+    snapshots: impl IntoIterator<Item = &'a String>,
+    contents: Option<String>,
+) -> Vec<Option<String>> {
+    snapshots.into_iter().cloned().map(Some).chain([contents]).collect()
 }
 
 /// Offers the data of a volume of this member to another one. The volume is locked until everything is sent.
@@ -300,10 +298,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
             Some(locked)
         }
         Purpose::Precopy { .. } => None,
-        Purpose::Move(id) => {
-            let is_open = ctx.db.read(|tx| moves::is_open(tx, id)).await?;
-            is_open.then_some(None).ok_or_else(|| Error::conflict("The move was cancelled"))?
-        }
+        Purpose::Move(id) => moves::require_open(ctx, id).await.map(|()| None)?,
     };
     streams::offer(ctx, receiver, stream, open(ctx, id, request, base, locked).await?);
     Ok(())
@@ -312,8 +307,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
 /// Returns whether a volume of this member or one of its snapshots contains btrfs subvolumes.
 pub async fn has_subvolumes(ctx: &Context, id: VolumeId) -> Result<bool> {
     let names = ctx.db.read(|tx| snapshots::names(tx, id)).await?;
-    let parts = Vec::from_iter(names.into_iter().map(Some).chain([None]));
-    Ok(find_subvolume(ctx, id, &parts).await?.is_some())
+    Ok(find_subvolume(ctx, id, &parts(&names, None)).await?.is_some())
 }
 
 async fn find_subvolume(
@@ -321,7 +315,7 @@ async fn find_subvolume(
     id: VolumeId,
     parts: &[Option<String>],
 ) -> Result<Option<PathBuf>> {
-    let (source, pool) = Source::find(ctx, id, parts).await?;
+    let (source, pool) = LocalVolume::find(ctx, id, parts).await?;
     volumes::find_subvolume(&pool, &source.volume, parts).await.map_err(|error| host_error(&error))
 }
 
@@ -357,7 +351,7 @@ async fn open(
     if let Purpose::Precopy { id, .. } = request.purpose {
         return ctx.state::<Precopies>().request(id, (request, to)).map(|()| from);
     }
-    let (source, pool) = Source::find(ctx, id, &request.parts).await?;
+    let (source, pool) = LocalVolume::find(ctx, id, &request.parts).await?;
     let ctx = ctx.clone();
     tokio::spawn(async move {
         let _locked = locked;
@@ -372,7 +366,7 @@ async fn open(
 
 async fn send(
     ctx: &Context,
-    source: &Source,
+    source: &LocalVolume,
     pool: &Pool,
     (request, base): (&DataRequest, Checksums),
     mut to: DuplexStream,
@@ -405,12 +399,12 @@ async fn send(
 /// at once. Temporary copies are named after `id`.
 pub(in crate::app) async fn read_volumes(
     ctx: &Context,
-    source: &Source,
+    source: &LocalVolume,
     pool: &Pool,
     (parts, id): (&[Option<String>], TemporaryId),
     read: impl AsyncFnOnce(&volumes::Outgoing) -> Result<()>,
 ) -> Result<()> {
-    let Source { users, volume, .. } = source;
+    let LocalVolume { users, volume, .. } = source;
     let prepare = async {
         let prepared = volumes::prepare(pool, volume, parts, id).await;
         prepared.map_err(|error| host_error(&error))

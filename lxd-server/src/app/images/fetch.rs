@@ -204,7 +204,7 @@ async fn copy_through(
             continue;
         }
         let response = response.error_for_status().context("copy the image from a member")?;
-        let saved = download::store(response, path, &mut hash, |_| {}).await;
+        let saved = download::store(response, path, |chunk| hash.update(chunk)).await;
         saved.map_err(|error| host_error(&error))?;
     }
     if format!("{:x}", hash.finalize()) != fingerprint {

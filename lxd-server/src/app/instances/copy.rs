@@ -1,19 +1,16 @@
 //! Copies of instances and snapshots, also of those of other members and in other pools.
 
 use crate::access::{Action, Entity, authorize};
-use crate::app::data::transfer::{Fetch, Purpose, parts};
-use crate::app::model::expand::{self, Expanded};
+use crate::app::data::original::Original;
+use crate::app::data::transfer::Purpose;
+use crate::app::model::expand;
 use crate::app::model::locks::instance_lock;
 use crate::app::model::projects::Place;
 use crate::context::Context;
-use crate::db::tables::snapshots::{self as table, Snapshot};
+use crate::db::tables::snapshots::Saved;
 use crate::error::{Error, Result};
-use crate::jobs::Locked;
 use crate::operations::Progress;
-use crate::peers::lookup::{self, OtherMember};
-use base::id::{InstanceId, SnapshotId};
-use host::storage::Pool;
-use host::storage::volumes::Claim;
+use base::id::InstanceId;
 use shared_api::instances::InstanceSource;
 
 /// The instance or snapshot that a client wants to copy.
@@ -28,19 +25,6 @@ pub(super) struct Wanted {
     live: bool,
     /// Whether an existing copy is brought up to date.
     pub(super) refresh: bool,
-}
-
-/// An existing instance or snapshot. It is locked until the copy is complete.
-pub(super) struct Original {
-    instance: Expanded,
-    snapshot: Option<String>,
-    /// The snapshots to copy, with new ids.
-    pub(super) snapshots: Vec<Snapshot>,
-    live: bool,
-    /// Its owner, or `None` if that is this member. Other members lock it themselves while they send its data.
-    owner: Option<OtherMember>,
-    progress: Progress,
-    _locked: Locked,
 }
 
 impl Wanted {
@@ -63,13 +47,13 @@ impl Wanted {
         Ok(Self { project, name, snapshot, has_snapshots, live, refresh })
     }
 
-    /// Finds the original for the instance with the id `copy`. An existing one is locked, too.
+    /// Finds the original for the instance with the id `copy`. It stays locked, and so does a copy that is refreshed.
     pub(super) async fn find(
         &self,
         ctx: &Context,
         copy: InstanceId,
         progress: &Progress,
-    ) -> Result<Original> {
+    ) -> Result<Original<Saved>> {
         let Self { project, name, .. } = self;
         let found = ctx.db.read(|tx| expand::find(tx, project, name)).await.map_err(|error| {
             error.prefix(format_args!(
@@ -80,63 +64,27 @@ impl Wanted {
         if id == copy {
             return Err(Error::invalid("The instance is its own copy"));
         }
-        let owner = match found.row.node == ctx.node.id() {
-            true => None,
-            false => lookup::by_id(ctx, found.row.node).await?,
-        };
-        let both =
-            [owner.is_none().then(|| instance_lock(id)), self.refresh.then(|| instance_lock(copy))];
+        let is_here = found.row.node == ctx.node.id();
+        let both = [is_here.then(|| instance_lock(id)), self.refresh.then(|| instance_lock(copy))];
         let locked = ctx.jobs.lock(both.into_iter().flatten()).await;
-        let read = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, table::of_instance(tx, id)?)));
-        let (instance, mut snapshots) = read.await?;
-        if instance.row.node != found.row.node {
+        let purpose = Purpose::Copy { live: self.live };
+        let original = Original::<Saved>::read(ctx, id.volume(), copy.volume(), purpose, progress);
+        let mut original = original.await?.ok_or_else(|| Error::not_found("Instance not found"))?;
+        if original.row.node != found.row.node {
             return Err(Error::conflict("The instance has moved to another member"));
         }
         if let Some(wanted) = &self.snapshot
-            && !snapshots.iter().any(|snapshot| snapshot.name == *wanted)
+            && !original.has_snapshot(wanted)
         {
             return Err(super::snapshots::missing(project, name, wanted));
         }
-        snapshots.retain(|_| self.has_snapshots);
-        for snapshot in &mut snapshots {
-            (snapshot.id, snapshot.volume) = (SnapshotId::random(), copy.volume());
+        original.snapshot.clone_from(&self.snapshot);
+        original.snapshots.retain(|_| self.has_snapshots);
+        for snapshot in &mut original.snapshots {
             // Addresses and UUIDs belong to one instance.
             let config = &mut snapshot.saved.config;
             config.retain(|key, _| !key.starts_with("volatile.") || key == "volatile.base_image");
         }
-        let (snapshot, live) = (self.snapshot.clone(), self.live);
-        Ok(Original {
-            instance,
-            snapshot,
-            snapshots,
-            live,
-            owner,
-            progress: progress.clone(),
-            _locked: locked,
-        })
-    }
-}
-
-impl Original {
-    /// Copies the snapshots and then the files to claimed `names`, of which `None` is a new volume. A running instance is
-    /// paused, unless a snapshot is copied.
-    pub(super) async fn copy(
-        &self,
-        ctx: &Context,
-        target: &Pool,
-        (claim, names): (&Claim, &[Option<String>]),
-    ) -> Result<()> {
-        let mut parts = parts(&self.snapshots);
-        parts[self.snapshots.len()].clone_from(&self.snapshot);
-        let data = Fetch {
-            volume: self.instance.row.id.volume(),
-            pool: &self.instance.row.pool,
-            owner: self.owner.as_ref(),
-            parts,
-            names,
-            purpose: Purpose::Copy { live: self.live },
-            progress: &self.progress,
-        };
-        data.into_volume(ctx, target, claim).await
+        Ok(original.holding(Some(locked)))
     }
 }

@@ -5,6 +5,7 @@ use super::delete::ReleaseInstance;
 use super::{addresses, admission, copy, identities, refresh, task, values};
 use crate::access::Caller;
 use crate::app::data::claims::{self, User};
+use crate::app::data::original::Original;
 use crate::app::data::transfer::parts;
 use crate::app::images::{self, Selector, Server};
 use crate::app::model::errors::host_error;
@@ -19,7 +20,7 @@ use crate::app::volumes::check_attached;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self as table, New, State};
-use crate::db::tables::snapshots::Snapshot;
+use crate::db::tables::snapshots::{Saved, Snapshot};
 use crate::db::tables::{
     images as image_table, profiles as profile_table, projects as project_table, snapshots,
 };
@@ -44,7 +45,7 @@ use uuid::Uuid;
 
 /// The origin of the root file system, as a client describes it.
 #[derive(Clone, Debug)]
-enum Source {
+enum RequestedOrigin {
     Image(Selector),
     Server(Server),
     Copy(copy::Wanted),
@@ -55,7 +56,7 @@ enum Source {
 pub(super) enum Origin {
     /// An image, by fingerprint.
     Image(String),
-    Copy(Box<copy::Original>),
+    Copy(Box<Original<Saved>>),
     Backup(Box<Restored>),
     Empty,
 }
@@ -84,7 +85,7 @@ pub async fn create(
     place: Place<'_>,
     mut request: InstancesPost,
 ) -> Result<Operation> {
-    let mut source = Source::parse(&request.source, &place)?;
+    let mut source = RequestedOrigin::parse(&request.source, &place)?;
     match request.kind.as_str() {
         "" | "container" => {}
         "virtual-machine" => return Err(Error::invalid("Virtual machines are not supported")),
@@ -99,7 +100,7 @@ pub async fn create(
     }
     let _: InstanceName = request.name.parse().map_err(Error::invalid)?;
     ctx.db.read(|tx| projects::home(tx, place.project)).await?;
-    if let Source::Copy(wanted) = &mut source
+    if let RequestedOrigin::Copy(wanted) = &mut source
         && wanted.refresh
     {
         let copy = ctx.db.read(|tx| table::by_name(tx, place.project, &request.name)).await?;
@@ -111,7 +112,7 @@ pub async fn create(
     let draft = Draft::new(&place, request);
     let (ctx, operations) = (ctx.clone(), ctx.operations.clone());
     let mut task = task("Creating instance", &draft.project, &draft.name);
-    task.may_cancel = matches!(source, Source::Copy(_));
+    task.may_cancel = matches!(source, RequestedOrigin::Copy(_));
     operations.spawn(task, move |progress| async move {
         let origin = source.resolve(&ctx, &draft, &progress).await?;
         build(&ctx, &draft, &origin).await?;
@@ -195,9 +196,7 @@ impl Origin {
     ) -> Result<()> {
         let host = |error: storage::Error| host_error(&error);
         let origin = match self {
-            Self::Copy(original) => {
-                return original.copy(ctx, pool, (claim, &parts(&original.snapshots))).await;
-            }
+            Self::Copy(original) => return original.fetch(ctx, pool, claim).await,
             Self::Image(fingerprint) => {
                 let object = Object::named("image", &format!("{fingerprint} in {}", pool.name));
                 let _unpacking = ctx.jobs.lock([object]).await;
@@ -212,9 +211,8 @@ impl Origin {
                 volumes::Origin::Image(fingerprint)
             }
             Self::Backup(backup) => {
-                let names = backup.snapshots.iter().map(|snapshot| Some(snapshot.name.clone()));
-                let parts =
-                    names.chain([None]).map(|snapshot| Part { snapshot, ..Part::default() });
+                let parts = parts(backup.snapshots.iter().map(|snapshot| &snapshot.name), None);
+                let parts = parts.into_iter().map(|snapshot| Part { snapshot, ..Part::default() });
                 let (parts, file) = (Vec::from_iter(parts), backup.upload.path());
                 let restored = volumes::restore_backup(pool, claim, &file, &parts, (quota, id));
                 return Box::pin(restored).await.map_err(host);
@@ -225,7 +223,7 @@ impl Origin {
     }
 }
 
-impl Source {
+impl RequestedOrigin {
     fn parse(source: &InstanceSource, place: &Place<'_>) -> Result<Self> {
         let InstanceSource { kind, alias, fingerprint, server, properties, .. } = source;
         match kind.as_str() {

@@ -2,7 +2,7 @@
 
 use super::{available_pool, lock_here, on_host};
 use crate::access::{Action, Entity, authorize};
-use crate::app::data::transfer::{Source, read_volumes};
+use crate::app::data::transfer::{LocalVolume, read_volumes};
 use crate::app::images::{self, Alias, Upload};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
@@ -99,7 +99,7 @@ async fn pack(
         return Err(Error::invalid(text));
     }
     let (pool, parts) = (available_pool(ctx, found).await?, [snapshot]);
-    let source = Source::instance(found.row.id, &found.row.project, &found.row.name);
+    let source = LocalVolume::instance(found.row.id, &found.row.project, &found.row.name);
     let packed =
         read_volumes(ctx, &source, &pool, (&parts, TemporaryId::random()), async |volumes| {
             for volume in &volumes.directories() {

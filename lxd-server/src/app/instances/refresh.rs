@@ -62,8 +62,7 @@ async fn replace(
                 (available_pool(ctx, &found).await?, instance_volume(&copy.project, &copy.name));
             let size = root_size(&found.devices);
             let new = Replacement::new(&pool, (&volume, size), &original.snapshots, &outdated)?;
-            let claim = new.claim(job, &pool).await?;
-            original.copy(ctx, &pool, (&claim, &new.names())).await?;
+            new.receive(ctx, job, &pool, &original).await?;
             // The helpers of the instance would still use the old files.
             ctx.runtime.close_files(id).await;
             new.activate(job, &pool).await?;

@@ -20,6 +20,7 @@ use base::id::InstanceId;
 use host::instance::Control;
 use shared_api::instances::InstanceStatePut;
 use shared_api::operations::Operation;
+use shared_api::reason::Reason;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -190,8 +191,6 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
     Ok(())
 }
 
-/// The error for the start of a running instance.
-pub(super) const ALREADY_RUNNING: &str = "The instance is already running";
 /// Time that a running instance has to stop before it is moved or its host is evacuated.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -207,7 +206,7 @@ pub(in crate::app) async fn is_active(ctx: &Context, id: InstanceId) -> Result<b
 /// Starts an instance that the caller has locked, with its present configuration.
 pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     if ctx.runtime.is_running(id) {
-        return Err(Error::invalid(ALREADY_RUNNING));
+        return Err(Error::because(Kind::Invalid, Reason::AlreadyRunning));
     }
     // Without a majority, this member may not know that the instance has moved.
     if ctx.jobs.is_unfinished(&place_lock(id)) {

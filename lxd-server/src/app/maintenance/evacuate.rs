@@ -4,7 +4,7 @@ use super::plan::{self, Action, Step};
 use super::{Failures, MAINTENANCE, report, require_state};
 use crate::access::Caller;
 use crate::app::cluster;
-use crate::app::instances::relocate::{self, Move};
+use crate::app::instances::relocate::{Move, Relocation};
 use crate::app::instances::state;
 use crate::app::model::locks::instance_lock;
 use crate::app::model::schema;
@@ -113,7 +113,8 @@ async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress
             set_origin(ctx, row).await?;
             let new = Move::to_member(ctx, row).await?;
             let who = Caller::Daemon;
-            let moved = relocate::transfer(ctx, &who, *id, Some(&target), (new, progress)).await;
+            let moved = Relocation { who: &who, instance: *id, receiver: Some(&target), progress };
+            let moved = moved.run(ctx, new).await;
             let is_own = row.config.get(EVACUATED_FROM).is_none_or(|origin| *origin == row.member);
             if moved.is_err() && !is_active && is_own {
                 // The restoration starts instances that are still here with this key.

@@ -7,7 +7,7 @@ use super::{Subject, task};
 use crate::app::data::backups::{self, Upload};
 use crate::app::data::dates::stored;
 use crate::app::data::snapshot_names;
-use crate::app::data::transfer::{Source, read_volumes};
+use crate::app::data::transfer::{LocalVolume, parts, read_volumes};
 use crate::app::model::errors::host_error;
 use crate::app::model::locks::volume_lock;
 use crate::app::model::names::located;
@@ -86,9 +86,8 @@ pub async fn create_backup(
                 progress.unless_cancelled(ctx.jobs.lock([volume_lock(volume.id)])).await?;
             let mut taken = ctx.db.read(|tx| table::of_volume(tx, volume.id)).await?;
             taken.retain(|_| !backup.instance_only);
-            let names = taken.iter().map(|taken| Some(taken.name.clone()));
-            let parts = Vec::from_iter(names.chain([None]));
-            let (source, pool) = Source::find(&ctx, volume.id, &parts).await?;
+            let parts = parts(taken.iter().map(|taken| &taken.name), None);
+            let (source, pool) = LocalVolume::find(&ctx, volume.id, &parts).await?;
             let index = index(&volume, taken, &pool.driver);
             let written = read_volumes(
                 &ctx,

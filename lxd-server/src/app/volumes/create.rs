@@ -1,12 +1,11 @@
 //! Creating volumes: empty, as copies, and from backups.
 
-use super::copy::{self, Original};
 use super::data::{ReleaseVolume, capacity, limit, quota, resize};
-use super::{Subject, home, migration, pool, refresh};
+use super::{Subject, copy, home, migration, pool, refresh, relocate};
 use crate::access::Caller;
 use crate::app::data::backups::Upload;
 use crate::app::data::claims::{self, User};
-use crate::app::data::transfer::parts;
+use crate::app::data::original::Original;
 use crate::app::model::errors::host_error;
 use crate::app::model::locks::{name_lock, volume_lock};
 use crate::app::model::names::located;
@@ -48,7 +47,7 @@ pub(super) struct Draft {
 /// The initial contents of a volume.
 pub(super) enum Origin {
     Empty,
-    Copy(Box<Original>),
+    Copy(Box<Original<SavedVolume>>),
     Backup { upload: Upload, parts: Vec<Part>, snapshots: Vec<Snapshot<SavedVolume>> },
 }
 
@@ -204,7 +203,7 @@ pub(super) fn announce(ctx: &Context, who: &Caller, new: &Draft, member: &str) {
 impl Origin {
     /// Returns whether a project gets an additional volume.
     fn adds_to(&self, project: &str) -> bool {
-        !matches!(self, Self::Copy(original) if original.stays_in(project))
+        !matches!(self, Self::Copy(original) if original.is_moving() && original.row.project == project)
     }
 
     /// Creates the data of a volume, and limits its size.
@@ -224,8 +223,7 @@ impl Origin {
                 resize(ctx, row).await
             }
             Self::Copy(original) => {
-                original.fetch_backups(ctx).await?;
-                original.fetch(ctx, pool, (claim, &parts(&original.snapshots))).await?;
+                original.fetch(ctx, pool, claim).await?;
                 resize(ctx, row).await
             }
             Self::Backup { upload, parts, .. } => {
@@ -252,8 +250,10 @@ impl Origin {
             Self::Backup { snapshots, .. } => snapshots,
         };
         snapshots.iter().try_for_each(|snapshot| snapshots::insert(tx, snapshot))?;
-        if let Self::Copy(original) = self {
-            original.release(tx)?;
+        if let Self::Copy(original) = self
+            && original.is_moving()
+        {
+            relocate::give_up(tx, original.row.id)?;
         }
         table::set_state(tx, id, State::Ready)
     }

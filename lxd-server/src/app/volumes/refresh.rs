@@ -1,12 +1,14 @@
 //! Bringing a copy of a volume up to date: `lxc storage volume copy --refresh`.
 
-use super::copy::{Original, find_source};
+use super::copy::{find_source, gone};
 use super::data::{block_size, quota, restore_size};
 use super::snapshots::announce_deletion;
 use super::users::require_stopped_users;
 use super::{Subject, pool, reload_named, task};
 use crate::access::Caller;
+use crate::app::data::original::Original;
 use crate::app::data::replacement::{Replacement, compare};
+use crate::app::data::transfer::Purpose;
 use crate::app::model::locks::volume_lock;
 use crate::context::Context;
 use crate::db::tables::snapshots;
@@ -70,7 +72,8 @@ async fn replace(
     let replaced = ctx.jobs.run(ctx, "Refreshing storage volume", objects, async |job| {
         let copy = reload_named(ctx, named).await?;
         require_stopped_users(ctx, id, "refresh").await?;
-        let mut original = Original::read(ctx, original, id, progress).await?;
+        let original = Original::read(ctx, original, id, Purpose::Copy { live: false }, &progress);
+        let mut original = original.await?.ok_or_else(gone)?;
         let present = ctx.db.read(|tx| snapshots::of_volume(tx, id)).await?;
         let mut outdated = compare(&mut original.snapshots, &present);
         if source.volume_only {
@@ -79,8 +82,7 @@ async fn replace(
         }
         let (pool, volume) = (pool(ctx, &copy.pool).await?, copy.on_host());
         let new = Replacement::new(&pool, (&volume, quota(&copy)), &original.snapshots, &outdated)?;
-        let claim = new.claim(job, &pool).await?;
-        original.fetch(ctx, &pool, (&claim, &new.names())).await?;
+        new.receive(ctx, job, &pool, &original).await?;
         new.activate(job, &pool).await?;
         for old in outdated {
             announce_deletion(ctx, who, &copy, &old.name);

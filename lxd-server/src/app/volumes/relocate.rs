@@ -1,31 +1,30 @@
-//! Moving volumes to other members, pools and projects.
+//! Moving volumes to other members, pools and projects, with the protocol of `data/moves.rs`.
 //!
-//! The new member creates a copy. One write makes the copy available and gives up the original, which its member then deletes.
-//! So after a crash of either, exactly one of them is ready, and the other one is deleted.
+//! The receiver creates a copy with a new id. The write that makes the copy ready also gives up the original.
 
 use super::change::rename;
-use super::copy::{VolumeCopy, create_copy};
+use super::copy::{VolumeCopy, create_copy, gone};
 use super::create::{Draft, announce};
 use super::data::VolumeData;
 use super::users::require_unused;
 use super::{RENAMED, Subject, given_or, reload, task};
-use crate::app::data::claims;
+use crate::app::data::moves::{Departure, Location, OldPlace, settle};
 use crate::app::model::locks::volume_lock;
 use crate::app::model::names::located;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::Result;
-use crate::jobs::Undo;
+use crate::jobs::{Job, Undo};
 use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
-use crate::peers::reconnect::delegate;
-use base::failpoint::reached;
-use base::id::VolumeId;
+use base::id::{MoveId, VolumeId};
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::volumes::{CUSTOM, VolumePost};
+use tokio_util::sync::CancellationToken;
 
 /// Moves a volume of this member. `target` is the new member, or `None` if that does not change.
 pub async fn relocate(
@@ -58,10 +57,10 @@ pub async fn relocate(
         }
         let has_snapshots = !request.volume_only;
         let (source, snapshot, is_move) = (row.id, None, true);
-        let copy = VolumeCopy { draft: draft.clone(), source, snapshot, has_snapshots, is_move };
-        transfer(&ctx, copy, member.as_ref(), progress).await?;
+        let copy = VolumeCopy { draft, source, snapshot, has_snapshots, is_move };
+        transfer(&ctx, &copy, member.as_ref(), &progress).await?;
         let location = member.map_or(row.member.clone(), |member| member.name);
-        announce(&ctx, &who, &draft, &location);
+        announce(&ctx, &who, &copy.draft, &location);
         let old = paths::storage_volume(&row.pool, CUSTOM, &row.name);
         let source = located(old, &row.project, &row.member);
         ctx.events.lifecycle_in(&row.project, "storage-volume-deleted", source, &who, None);
@@ -69,33 +68,35 @@ pub async fn relocate(
     })
 }
 
+/// Gives up the original of a move, in the write that makes its copy ready. Its member deletes it then.
+pub(super) fn give_up(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
+    table::by_id(tx, id)?.filter(|present| present.state == State::Ready).ok_or_else(gone)?;
+    require_unused(tx, id)?;
+    table::set_state(tx, id, State::Deleting)
+}
+
 async fn transfer(
     ctx: &Context,
-    copy: VolumeCopy,
-    member: Option<&OtherMember>,
-    progress: Progress,
+    copy: &VolumeCopy,
+    receiver: Option<&OtherMember>,
+    progress: &Progress,
 ) -> Result<()> {
     let id = copy.source;
     let moved = ctx.jobs.run(ctx, "Moving storage volume", [volume_lock(id)], async |job| {
         reload(ctx, id).await?;
         ctx.db.read(|tx| require_unused(tx, id)).await?;
-        if copy.has_snapshots {
-            claims::require_known(ctx, id).await?;
-        }
-        let end = EndMove { source: id, copy: copy.draft.id };
-        job.undo(&end).await?;
-        let received = match member {
-            None => create_copy(ctx, copy, progress).await,
-            Some(member) => {
-                delegate(ctx, member, (paths::INTERNAL_VOLUMES, &copy), &progress).await
-            }
+        let departure = Departure {
+            id: MoveId::to(copy.draft.id),
+            volume: id,
+            has_snapshots: copy.has_snapshots,
+            old: EndMove { source: id, copy: copy.draft.id },
+            receiver,
+            path: paths::INTERNAL_VOLUMES,
+            request: copy,
+            progress,
+            urgent: &CancellationToken::new(),
         };
-        reached("volume: moved");
-        // The answer may have been lost after the volume had moved.
-        match (received, end.settle(ctx).await?) {
-            (Err(error), false) => Err(error),
-            _ => Ok(()),
-        }
+        departure.run(ctx, job).await.map(drop)
     });
     moved.await
 }
@@ -111,25 +112,43 @@ impl Undo for EndMove {
     const NAME: &'static str = "end move of storage volume";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        self.settle(ctx).await.map(drop)
+        settle(ctx, &self).await.map(drop)
     }
 }
 
-impl EndMove {
-    /// Returns whether the volume has moved.
-    async fn settle(self, ctx: &Context) -> Result<bool> {
-        let settled = ctx.db.write_idempotent(|tx| {
+impl OldPlace for EndMove {
+    type Request = VolumeCopy;
+
+    const ANSWERED: &'static str = "volume: moved";
+
+    /// The receiver reserves the new place, by the row of its copy.
+    async fn begin(&self, _: &Context, _: &VolumeCopy, _: u64) -> Result<()> {
+        Ok(())
+    }
+
+    async fn receive_here(
+        &self,
+        ctx: &Context,
+        _: &mut Job,
+        copy: &VolumeCopy,
+        progress: &Progress,
+    ) -> Result<()> {
+        create_copy(ctx, copy, progress).await
+    }
+
+    async fn close(&self, ctx: &Context) -> Result<Location> {
+        let closed = ctx.db.write_idempotent(|tx| {
             let source = table::by_id(tx, self.source)?;
             if source.is_none_or(|source| source.state != State::Ready) {
-                return Ok(true);
+                return Ok(Location::Elsewhere);
             }
-            // Its member deletes it when it notices that, or when it starts.
-            table::set_state(tx, self.copy, State::Deleting).map(|()| false)
+            // The receiver deletes the copy when it notices that state, or when it starts.
+            table::set_state(tx, self.copy, State::Deleting).map(|()| Location::Here)
         });
-        let has_moved = settled.await?;
-        if has_moved {
-            VolumeData(self.source).delete(ctx).await?;
-        }
-        Ok(has_moved)
+        closed.await
+    }
+
+    async fn delete(&self, ctx: &Context) -> Result<()> {
+        VolumeData(self.source).delete(ctx).await
     }
 }

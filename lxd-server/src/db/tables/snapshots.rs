@@ -55,11 +55,16 @@ pub fn insert_volume(tx: &mut Tx<'_>, instance: InstanceId, pool: &str) -> Resul
 
 /// Returns the snapshots of an instance in the order in which they were taken.
 pub fn of_instance(tx: &mut Tx<'_>, instance: InstanceId) -> Result<Vec<Snapshot>> {
-    all(tx, sqlx::query(AssertSqlSafe(select("storage_volume_id = ?"))).bind(instance))
+    of(tx, instance.volume())
 }
 
 /// Returns the snapshots of a custom volume in the order in which they were taken.
 pub fn of_volume(tx: &mut Tx<'_>, volume: VolumeId) -> Result<Vec<Snapshot<SavedVolume>>> {
+    of(tx, volume)
+}
+
+/// Returns the snapshots of either kind of volume in the order in which they were taken.
+pub fn of<C: DeserializeOwned>(tx: &mut Tx<'_>, volume: VolumeId) -> Result<Vec<Snapshot<C>>> {
     all(tx, sqlx::query(AssertSqlSafe(select("storage_volume_id = ?"))).bind(volume))
 }
 

@@ -3,7 +3,7 @@
 use super::backup_url;
 use crate::access::Caller;
 use crate::app::data::backups::{check_name, compression, reserve, store};
-use crate::app::data::transfer::{Source, read_volumes};
+use crate::app::data::transfer::{LocalVolume, parts, read_volumes};
 use crate::app::instances::{available_pool, get, identities, lock_here, on_host, task};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
@@ -67,8 +67,8 @@ async fn write(
 ) -> Result<()> {
     let pool = available_pool(ctx, found).await?;
     let index = index(ctx, found, &pool.driver, backup.instance_only).await?;
-    let parts = Vec::from_iter(index.snapshots.iter().cloned().map(Some).chain([None]));
-    let source = Source::instance(found.row.id, &found.row.project, &found.row.name);
+    let parts = parts(&index.snapshots, None);
+    let source = LocalVolume::instance(found.row.id, &found.row.project, &found.row.name);
     let written =
         read_volumes(ctx, &source, &pool, (&parts, TemporaryId::random()), async |volumes| {
             let contents = Contents { index: index.clone(), volumes: volumes.directories() };

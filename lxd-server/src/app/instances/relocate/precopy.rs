@@ -5,18 +5,16 @@
 
 use crate::app::data::pause;
 use crate::app::data::precopy::{Precopies, Request};
-use crate::app::data::transfer::{Fetch, Purpose, Source};
+use crate::app::data::transfer::{LocalVolume, Purpose};
 use crate::app::instances::state;
 use crate::app::model::errors::host_error;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::jobs::Job;
 use base::failpoint::reached;
-use base::id::{InstanceId, MoveId, TemporaryId};
-use base::limits;
-use host::storage::volumes::{self, Checksums, Claim, Format, Incoming, Round, Sent};
-use host::storage::{self, Pool};
-use std::time::{Duration, Instant};
+use base::id::{InstanceId, MoveId};
+use host::storage;
+use host::storage::volumes::{self, Round, Sent};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -66,7 +64,7 @@ impl Sender<'_> {
         ended: &CancellationToken,
     ) -> Result<()> {
         let (ctx, id) = (self.ctx, self.instance);
-        let (source, pool) = Source::find(ctx, id.volume(), &request.parts).await?;
+        let (source, pool) = LocalVolume::find(ctx, id.volume(), &request.parts).await?;
         let round = match request.purpose {
             Purpose::Precopy { is_last: true, .. } => {
                 reached("move: copied");
@@ -90,53 +88,6 @@ impl Sender<'_> {
             Some(done) => done.map_err(host),
         }
     }
-}
-
-/// Creates a volume with the data of a running instance, which its owner stops for the last round of the move `id`.
-pub(super) async fn fetch(
-    ctx: &Context,
-    id: MoveId,
-    mut data: Fetch<'_>,
-    (pool, claim): (&Pool, &Claim),
-) -> Result<()> {
-    let format = match data.format(ctx, pool).await? {
-        format @ (Format::Changes | Format::Clones) => format,
-        Format::Subvolumes | Format::Tar | Format::Patches => Format::Tar,
-    };
-    if let (Format::Tar, [snapshots @ .., _]) = (format, data.names)
-        && snapshots.len() > 1
-    {
-        // In a stream of their own, their common data is only sent once.
-        let (parts, purpose) = (snapshots.to_vec(), Purpose::Move(id));
-        Fetch { parts, names: snapshots, purpose, ..data }.into_volume(ctx, pool, claim).await?;
-        (data.parts, data.names) = (vec![None], &[None]);
-    }
-    let mut incoming = Incoming::new(pool, claim, format).map_err(host)?;
-    let received = async {
-        let (mut previous, mut is_last) = (Duration::MAX, false);
-        for round in 1..=limits::PRECOPY_ROUNDS_MAX {
-            is_last |= round == limits::PRECOPY_ROUNDS_MAX;
-            data.purpose = Purpose::Precopy { id, is_last };
-            let (started, stream) = (Instant::now(), TemporaryId::random());
-            let from = data.open(ctx, stream, format, Checksums::default()).await?;
-            match round {
-                1 => incoming.receive(data.names, stream, from).await.map_err(host)?,
-                _ => incoming.update(stream, from).await.map_err(host)?,
-            }
-            if is_last {
-                break;
-            }
-            let took = started.elapsed();
-            // Clones take the same time in every round.
-            is_last = format == Format::Clones
-                || took < limits::PRECOPY_ROUND_GOAL
-                || took > previous / 4 * 3;
-            (previous, data.parts) = (took, vec![None]);
-        }
-        Ok(())
-    };
-    let received = received.await;
-    received.and(incoming.delete().await.map_err(host))
 }
 
 fn host(error: storage::Error) -> Error {

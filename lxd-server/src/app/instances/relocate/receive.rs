@@ -1,9 +1,10 @@
 //! The side of a move that receives the instance, becomes its owner and starts it.
 
-use super::{ArrivingData, Move, MovingData, place_lock, precopy, with_pool};
+use super::{Move, MovingData, place_lock, with_pool};
 use crate::app::data::claims;
-use crate::app::data::moved_backups::Holder;
-use crate::app::data::transfer::{Fetch, Purpose, parts};
+use crate::app::data::moves::{Location, OldPlace, cancelled};
+use crate::app::data::original::Original;
+use crate::app::data::transfer::Purpose;
 use crate::app::instances::snapshots::restored;
 use crate::app::instances::state;
 use crate::app::instances::values::check_privileges;
@@ -16,15 +17,15 @@ use crate::app::volumes::check_attached;
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::moves::{self, Place};
-use crate::db::tables::snapshots;
+use crate::db::tables::snapshots::{self, Saved};
 use crate::db::{Tx, new_id};
 use crate::error::Result;
-use crate::jobs::Job;
+use crate::jobs::{Job, Undo};
 use crate::operations::{NewOperation, Progress};
-use crate::peers::lookup;
 use base::failpoint::reached;
 use base::id::InstanceId;
 use host::storage::volumes::{self, Claim};
+use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 
 /// Receives an instance that moves to this member.
@@ -45,6 +46,24 @@ pub fn receive_instance(ctx: &Context, id: InstanceId, new: Move) -> Result<Oper
     })
 }
 
+/// The data of a moving instance at its new place on this host.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ArrivingData {
+    place: MovingData,
+    claim: Claim,
+}
+
+impl Undo for ArrivingData {
+    const NAME: &'static str = "end arrival";
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        match self.place.close(ctx).await? {
+            Location::Here => Ok(()),
+            Location::Elsewhere => claims::discard(ctx, &self.place.pool, &self.claim).await,
+        }
+    }
+}
+
 /// Receives an instance that the caller has locked.
 pub(super) async fn receive(
     ctx: &Context,
@@ -53,9 +72,7 @@ pub(super) async fn receive(
     new: &Move,
     progress: &Progress,
 ) -> Result<()> {
-    let read = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, snapshots::of_instance(tx, id)?)));
-    let (found, mut snapshots) = read.await?;
-    snapshots.retain(|_| new.has_snapshots);
+    let found = ctx.db.read(|tx| expand::by_id(tx, id)).await?;
     if new.owner != ctx.node.id() {
         check_privileges(&found.config)?;
     }
@@ -65,35 +82,23 @@ pub(super) async fn receive(
     let claim = Claim::volume(&pool, &volume).map_err(claims::error)?;
     let place = MovingData::new(new, &found.row, &new.pool, &new.name);
     job.undo(&ArrivingData { place, claim: claim.clone() }).await?;
-    let owner = match new.owner == ctx.node.id() {
-        true => None,
-        false => Some(lookup::existing(ctx, new.owner).await?),
+    let purpose = match new.is_active {
+        true => Purpose::Precopy { id: new.id, is_last: false },
+        false => Purpose::Move(new.id),
     };
-    if let Some(member) = &owner {
-        let Instance { project, name, .. } = &found.row;
-        Holder { member, project, pool: None, name }.fetch(ctx, id.volume()).await?;
-    }
-    let parts = parts(&snapshots);
-    let data = Fetch {
-        volume: id.volume(),
-        pool: &found.row.pool,
-        owner: owner.as_ref(),
-        names: &parts.clone(),
-        parts,
-        purpose: Purpose::Move(new.id),
-        progress,
-    };
-    match new.is_active {
-        true => precopy::fetch(ctx, new.id, data, (&pool, &claim)).await?,
-        false => data.into_volume(ctx, &pool, &claim).await?,
-    }
+    let original =
+        Original::<Saved>::read(ctx, id.volume(), id.volume(), purpose, progress).await?;
+    let mut original =
+        original.filter(|found| found.row.node == new.owner).ok_or_else(cancelled)?;
+    original.snapshots.retain(|_| new.has_snapshots);
+    original.fetch(ctx, &pool, &claim).await?;
     if let Some(size) = root_size(&found.devices) {
         let limited = volumes::set_volume_size(&pool, &volume, Some(size)).await;
         limited.map_err(|error| host_error(&error))?;
     }
     reached("move: received");
     let (node, device) = (ctx.node.id(), new_id());
-    ctx.db.write_idempotent(|tx| complete(tx, (id, new), node, device)).await?;
+    ctx.db.write_idempotent(|tx| hand_over(tx, id, new, node, device)).await?;
     reached("move: completed");
     ctx.local.set_last_used(id, &new.last_used).await?;
     if new.is_active { start_or_return(ctx, &found.row, new).await } else { Ok(()) }
@@ -113,7 +118,7 @@ async fn start_or_return(ctx: &Context, former: &Instance, new: &Move) -> Result
 }
 
 /// Makes this member the owner, and adapts the root disks of the instance and its snapshots to the new pool.
-fn complete(tx: &mut Tx<'_>, (id, new): (InstanceId, &Move), node: u64, device: i64) -> Result<()> {
+fn hand_over(tx: &mut Tx<'_>, id: InstanceId, new: &Move, node: u64, device: i64) -> Result<()> {
     let found = expand::by_id(tx, id)?;
     let (project, pool) = (&found.row.project, new.pool.as_str());
     check_attached(tx, node, project, &found.devices)?;

@@ -1,0 +1,67 @@
+//! Starting an instance that was stopped for a move, at its old or its new place.
+
+use super::place_lock;
+use crate::app::instances::state;
+use crate::context::Context;
+use crate::db::tables::instances;
+use crate::error::{Error, Kind, Result};
+use crate::jobs::Undo;
+use crate::peers::reconnect::perform;
+use crate::peers::{Method, lookup};
+use base::id::InstanceId;
+use base::limits;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use shared_api::paths;
+use shared_api::reason::Reason;
+use tokio::time::timeout;
+
+/// Starts an instance that was stopped for a move, after a failure or a crash.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct StartMoved(pub(super) InstanceId);
+
+impl Undo for StartMoved {
+    const NAME: &'static str = "start moved instance";
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        if !*ctx.ready.borrow() {
+            return Err(Error::unavailable("Storage and networks have not been started yet"));
+        }
+        match start_moved(ctx, self.0).await {
+            Err(error)
+                if [Kind::Unavailable, Kind::Unreachable].contains(&error.kind)
+                    || ctx.jobs.is_unfinished(&place_lock(self.0)) =>
+            {
+                Err(error)
+            }
+            Err(error) => {
+                let id = self.0;
+                tracing::warn!(%id, "A moved instance was not started: {}", error.chain());
+                Ok(())
+            }
+            Ok(()) => Ok(()),
+        }
+    }
+}
+
+/// Starts an instance that has moved or not, unless it is running.
+pub(super) async fn start_moved(ctx: &Context, id: InstanceId) -> Result<()> {
+    // An unfinished move ends first.
+    let started = ctx.jobs.run(ctx, "Starting instance", [place_lock(id)], async |_| {
+        let Some(row) = ctx.db.read(|tx| instances::by_id(tx, id)).await? else { return Ok(()) };
+        if row.node == ctx.node.id() {
+            let is_running = ctx.runtime.is_running(id);
+            return if is_running { Ok(()) } else { state::start(ctx, id).await };
+        }
+        let owner = lookup::existing(ctx, row.node).await?;
+        let query = [("project", row.project.as_str())];
+        let path = paths::with_query(&paths::instance_state(&row.name), &query);
+        let start = perform(ctx, &owner, (Method::PUT, &path), json!({"action": "start"}));
+        // The owner may be waiting for this job, to move the instance back.
+        match timeout(limits::START_TIMEOUT, start).await.map_err(|_| owner.remote.lost())? {
+            Err(error) if error.reason == Some(Reason::AlreadyRunning) => Ok(()),
+            started => started,
+        }
+    });
+    started.await
+}

@@ -1,0 +1,175 @@
+//! The side of a move that gives the instance away.
+
+use super::restart::{StartMoved, start_moved};
+use super::{Move, place_lock, precopy, receive, with_pool};
+use crate::access::Caller;
+use crate::app::data::delete::delete_volumes;
+use crate::app::data::moves::{Departure, Handover, Location, OldPlace, settle};
+use crate::app::instances::delete::forget;
+use crate::app::instances::{create, require_here, state};
+use crate::app::model::expand;
+use crate::app::model::locks::{data_lock, instance_lock};
+use crate::app::model::names::instance_volume;
+use crate::app::model::policy::Policy;
+use crate::app::volumes::check_attached;
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::instances::{self, Instance};
+use crate::db::tables::moves::{self, Place};
+use crate::error::Result;
+use crate::jobs::{Job, Undo};
+use crate::operations::Progress;
+use crate::peers::lookup::OtherMember;
+use base::failpoint::reached;
+use base::id::{InstanceId, MoveId};
+use serde::{Deserialize, Serialize};
+use shared_api::paths;
+use tokio_util::sync::CancellationToken;
+
+/// An instance of this member that is to be moved.
+#[derive(Clone, Copy)]
+pub(in crate::app) struct Relocation<'a> {
+    pub who: &'a Caller,
+    pub instance: InstanceId,
+    /// The new member, or `None` if only the pool changes.
+    pub receiver: Option<&'a OtherMember>,
+    pub progress: &'a Progress,
+}
+
+impl Relocation<'_> {
+    /// Moves the instance. A running one stops for its last changes and starts again, wherever it is then.
+    pub(in crate::app) async fn run(self, ctx: &Context, mut new: Move) -> Result<()> {
+        let id = self.instance;
+        let moved = ctx.jobs.run(ctx, "Moving instance", [instance_lock(id)], async |job| {
+            require_here(ctx, id).await?;
+            new.is_active = state::is_active(ctx, id).await?;
+            let stopped = CancellationToken::new();
+            let moved = Box::pin(self.move_data(ctx, &new, &stopped));
+            if !new.is_active {
+                return moved.await;
+            }
+            job.undo(&StartMoved(id)).await?;
+            precopy::Sender { ctx, job, instance: id, stopped: &stopped }.serve(new.id, moved).await
+        });
+        moved.await
+    }
+
+    /// Moves the data in a separate job, which ends before the instance may start. `stopped` is cancelled when a running
+    /// instance stops.
+    async fn move_data(self, ctx: &Context, new: &Move, stopped: &CancellationToken) -> Result<()> {
+        let Self { instance, receiver, progress, .. } = self;
+        let node = receiver.map_or(ctx.node.id(), |member| member.id);
+        let objects = [data_lock(instance.volume()), place_lock(instance)];
+        let moved = ctx.jobs.run(ctx, "Moving data of instance", objects, async |job| {
+            let row = ctx.db.read(|tx| self.check(tx, node, &new.pool)).await?;
+            let departure = Departure {
+                id: new.id,
+                volume: instance.volume(),
+                has_snapshots: new.has_snapshots,
+                old: MovingData::new(new, &row, &row.pool, &row.name),
+                receiver,
+                path: &paths::internal_instance_move(instance.get()),
+                request: new,
+                progress,
+                urgent: stopped,
+            };
+            departure.run(ctx, job).await
+        });
+        match moved.await? {
+            Handover::Unconfirmed if new.is_active => start_moved(ctx, instance).await,
+            Handover::Unconfirmed | Handover::Confirmed => Ok(()),
+        }
+    }
+
+    /// Checks the instance at its new place, and returns it as it is.
+    fn check(self, tx: &mut Tx<'_>, node: u64, pool: &str) -> Result<Instance> {
+        let mut found = expand::by_id(tx, self.instance)?;
+        check_attached(tx, node, &found.row.project, &found.devices)?;
+        if node != found.row.node {
+            Policy::of(tx, self.who, &found.row.project)?.check_member(tx, node)?;
+        }
+        let present = found.row.clone();
+        if let Some(devices) = with_pool(&found, pool) {
+            found.devices.extend(devices.clone());
+            found.row.devices = devices;
+            create::check_change(tx, self.who, &found)?;
+        }
+        Ok(present)
+    }
+}
+
+/// The data of a moving instance at one of its two places, which is on this host.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MovingData {
+    id: MoveId,
+    /// The id of the move that returns the instance if it does not start.
+    #[serde(default)]
+    return_id: MoveId,
+    instance: InstanceId,
+    project: String,
+    pub(super) pool: String,
+    name: String,
+}
+
+impl MovingData {
+    pub(super) fn new(new: &Move, row: &Instance, pool: &str, name: &str) -> Self {
+        let [project, pool, name] = [row.project.as_str(), pool, name].map(str::to_owned);
+        Self { id: new.id, return_id: new.return_id, instance: row.id, project, pool, name }
+    }
+}
+
+impl Undo for MovingData {
+    const NAME: &'static str = "end move";
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        settle(ctx, &self).await.map(drop)
+    }
+}
+
+impl OldPlace for MovingData {
+    type Request = Move;
+
+    const ANSWERED: &'static str = "move: answered";
+
+    async fn begin(&self, ctx: &Context, new: &Move, node: u64) -> Result<()> {
+        let to = Place { node, pool: &new.pool, project: &self.project, name: &new.name };
+        ctx.db.write_idempotent(|tx| moves::begin(tx, self.id, &to)).await?;
+        reached("move: begun");
+        ctx.runtime.close_files(self.instance).await;
+        Ok(())
+    }
+
+    async fn receive_here(
+        &self,
+        ctx: &Context,
+        job: &mut Job,
+        new: &Move,
+        progress: &Progress,
+    ) -> Result<()> {
+        receive::receive(ctx, job, self.instance, new, progress).await
+    }
+
+    /// Also deletes the records and backups of an instance that belongs to another member.
+    async fn close(&self, ctx: &Context) -> Result<Location> {
+        let Self { id, return_id, instance, project, pool, name } = self;
+        let place = Place { node: ctx.node.id(), pool, project, name };
+        let closed = ctx.db.write_idempotent(|tx| {
+            moves::cancel(tx, *id)?;
+            moves::cancel(tx, *return_id)?;
+            let owner = instances::by_id(tx, *instance)?.map(|row| row.node);
+            let is_here = moves::is_at(tx, &place)?;
+            Ok((if is_here { Location::Here } else { Location::Elsewhere }, owner))
+        });
+        let (location, owner) = closed.await?;
+        if location == Location::Elsewhere && owner != Some(place.node) {
+            ctx.runtime.close_files(*instance).await;
+            forget(ctx, *instance).await?;
+        }
+        Ok(location)
+    }
+
+    async fn delete(&self, ctx: &Context) -> Result<()> {
+        let volume = instance_volume(&self.project, &self.name);
+        delete_volumes(ctx, &self.pool, &volume, self.instance.volume()).await
+    }
+}
