@@ -21,6 +21,8 @@ use crate::transport::peer::Peers;
 use crate::transport::runtime::paced;
 use crate::transport::{Network, Transport};
 use crate::types::{MemberIdentity, NodeId, Verdict};
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +51,26 @@ impl Db {
         network: impl Network,
         options: &Options,
     ) -> Result<Self, Error> {
-        let options = options.scaled();
+        Self::start_boxed(dir, identity, Transport::new(network), options.scaled()).await
+    }
+
+    /// Generic and async functions are compiled in the crate that calls them. This one is neither, so that Raft is
+    /// compiled here, and not again with each change of the application.
+    fn start_boxed(
+        dir: &Path,
+        identity: MemberIdentity,
+        transport: Transport,
+        options: Options,
+    ) -> BoxFuture<'_, Result<Self, Error>> {
+        Self::start(dir, identity, transport, options).boxed()
+    }
+
+    async fn start(
+        dir: &Path,
+        identity: MemberIdentity,
+        transport: Transport,
+        options: Options,
+    ) -> Result<Self, Error> {
         std::fs::create_dir_all(dir)?;
         let metrics = Arc::new(Recorder::default());
         let (log, last_run) = LogStore::open(dir, metrics.clone()).await?;
@@ -62,8 +83,7 @@ impl Db {
         };
         let mut machine = StateMachine::new(store.clone(), log.clone(), metrics.clone());
         machine.restore().await?;
-        let (links, resets) =
-            Links::new(identity.clone(), Transport::new(network), options.clone());
+        let (links, resets) = Links::new(identity.clone(), transport, options.clone());
         let (config, peers) = (Arc::new(config(&identity, &options)?), Peers(links.clone()));
         let raft = Box::pin(Raft::new(identity.node, config, peers, log.clone(), machine));
         let raft = paced(links.pace().clone(), raft).await.map_err(io)?;

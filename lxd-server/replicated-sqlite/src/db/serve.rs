@@ -5,13 +5,14 @@ use crate::group::parts::Parts;
 use crate::state::apply::Raft;
 use crate::state::snapshot::{self, Snapshot};
 use crate::transaction::queue::{Task, Transaction, WriterRequest};
-use crate::transport::frame;
 use crate::transport::wire::{
     Append, Appended, Hello, Purpose, Request, Response, SnapshotHead, SnapshotResult, Welcome,
 };
+use crate::transport::{Duplex, frame};
 use crate::types::{LogId, NodeId, Submission, Types, Verdict, Vote};
-use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream;
+use futures::{FutureExt, StreamExt};
 use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
@@ -39,14 +40,22 @@ impl Db {
         from: NodeId,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     ) {
+        self.serve_boxed(from, Box::new(stream)).await;
+    }
+
+    /// Is neither generic nor async, so that the server is compiled in this crate.
+    fn serve_boxed(&self, from: NodeId, stream: Box<dyn Duplex>) -> BoxFuture<'static, ()> {
         let server = Server { member: self.0.member.clone(), writer: self.0.writer.clone() };
         let mut closed = self.0.closed.subscribe();
-        tokio::select! {
-            served = server.serve(from, stream) => if let Err(error) = served {
-                tracing::debug!(from, %error, "A stream of another member has ended");
-            },
-            _ = closed.wait_for(|closed| *closed) => {}
+        async move {
+            tokio::select! {
+                served = server.serve(from, stream) => if let Err(error) = served {
+                    tracing::debug!(from, %error, "A stream of another member has ended");
+                },
+                _ = closed.wait_for(|closed| *closed) => {}
+            }
         }
+        .boxed()
     }
 }
 
