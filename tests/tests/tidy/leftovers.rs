@@ -50,12 +50,23 @@ pub(crate) fn sleeps(files: &[File]) -> Vec<String> {
     violations
 }
 
+/// Rejects measurements of time in the tests on hosts, whose results would depend on the load of the machine.
+pub(crate) fn clocks(files: &[File]) -> Vec<String> {
+    let tests = files.iter().filter(|file| file.path.starts_with("tests/tests/hosts/"));
+    let timed = tests.filter(|file| file.text.contains("Instant::now"));
+    timed
+        .map(|file| format!("{}: limits of time belong in tests/src/faults/times.rs", file.path))
+        .collect()
+}
+
 #[test]
 fn leftovers_are_rejected() {
     use crate::check;
     for word in WORDS {
         check(words, "lxc-cli/src/ui.rs", &format!("// {word} later\n"), 1);
     }
+    check(clocks, "tests/tests/hosts/x.rs", "let start = Instant::now();", 1);
+    check(clocks, "tests/src/faults/times.rs", "let start = Instant::now();", 0);
     let sleep = concat!("thread::sl", "eep(second);\n");
     check(sleeps, "lxd-server/src/x.rs", sleep, 0);
     check(sleeps, "lxd-server/src/x.rs", &format!("#[cfg(test)]\nmod tests {{ {sleep} }}"), 1);

@@ -42,6 +42,7 @@ fn the_repository_is_tidy() {
         layout::generated,
         leftovers::words,
         leftovers::sleeps,
+        leftovers::clocks,
         links::links,
         names::drivers,
         quotes::quotes,
