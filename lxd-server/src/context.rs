@@ -1,6 +1,5 @@
 //! The parts of the daemon, shared by all use cases.
 
-use crate::app::model::problems::Problems;
 use crate::db::{Database, Local};
 use crate::events::Events;
 use crate::jobs::Jobs;
@@ -8,6 +7,7 @@ use crate::listen::Listeners;
 use crate::metrics::requests::Requests;
 use crate::operations::Operations;
 use crate::peers::Node;
+use crate::tasks::Tasks;
 use crate::tls;
 use host::dns;
 use host::instance::Runtime;
@@ -40,6 +40,8 @@ pub struct Parts {
     pub node: Arc<Node>,
     /// Work that changes this host and the database.
     pub jobs: Jobs,
+    /// Work that is repeated in the background.
+    pub tasks: Tasks,
     /// Work that continues after its request was answered.
     pub operations: Operations,
     /// The event stream and its listeners.
@@ -52,8 +54,6 @@ pub struct Parts {
     pub dns: dns::Server,
     /// The containers of this host.
     pub runtime: Arc<dyn Runtime>,
-    /// Objects of this host that are not as they should be.
-    pub problems: Problems,
     /// Statistics of API requests.
     pub requests: Requests,
     /// Time at which the daemon started.

@@ -8,9 +8,7 @@ use crate::app::data::backups;
 use crate::app::instances::Guests;
 use crate::app::maintenance::evacuate;
 use crate::app::model::member;
-use crate::app::model::problems::Problems;
-use crate::app::networks::Networks;
-use crate::app::networks::dns::publish_names;
+use crate::app::networks::{self, Networks};
 use crate::app::pools::{self, Pools};
 use crate::app::{actions, everywhere, images, instances, volumes, warnings};
 use crate::args::{self, Global, Witness};
@@ -27,6 +25,7 @@ use crate::logging;
 use crate::metrics::requests::Requests;
 use crate::operations::Operations;
 use crate::peers::{self, Node, Replica};
+use crate::tasks::{self, Stage, Task, Tasks};
 use crate::tls;
 #[cfg(debug_assertions)]
 use base::failpoint;
@@ -48,7 +47,11 @@ const HANDOVER: Duration = Duration::from_secs(3);
 /// Time for which unfinished jobs of an earlier run may delay the start.
 const RECOVERY: Duration = Duration::from_secs(10);
 
-/// Number of threads for the tasks of a witness. One for each core would only take memory.
+/// The names of the tasks that only [`Startup`] wakes.
+const JOB_RECOVERY: &str = "job-recovery";
+const UNUSED_REPLICAS: &str = "unused-replicas";
+
+/// Number of threads for the futures of a witness. One for each core would only take memory.
 const WITNESS_THREADS: usize = 2;
 
 /// Runs the daemon until it is stopped. `witness` contains the arguments of `lxd witness`.
@@ -126,21 +129,43 @@ async fn serve(ctx: Context, group: Option<&str>) -> Result<Context> {
     let identify = move |stream: &UnixStream| guests.identify(stream);
     let socket = bind_guests(&dir.join(GUEST_API).join("sock"))?;
     ctx.listeners.serve_guests(socket, api::guest_router(ctx.clone()), identify);
+    add_tasks(&ctx);
     server_config::listen(&ctx).await?;
-    tokio::spawn(cluster::run_control_loop(ctx.clone()));
-    tokio::spawn(runs::expire_requests(ctx.clone()));
-    tokio::spawn(cluster::recover_stopped_replica(ctx.clone()));
-    tokio::spawn(cluster::watch_for_removal(ctx.clone()));
-    tokio::spawn(cluster::run_certificate_loop(ctx.clone()));
-    tokio::spawn(cluster::follow_key_rotations(ctx.clone()));
-    tokio::spawn(cluster::publish_new_address(ctx.clone()));
-    tokio::spawn(cluster::history::record(ctx.clone()));
-    tokio::spawn(cluster::log_changes(ctx.clone()));
-    tokio::spawn(cluster::keep_daily_backups(ctx.clone()));
-    tokio::spawn(restore(ctx.clone()));
+    ctx.tasks.reach(Stage::Serving);
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tracing::info!(directory = %dir.display(), "The daemon has started");
     Ok(ctx)
+}
+
+/// Adds all background work. The names appear in the metrics and in `lxc cluster doctor`.
+fn add_tasks(ctx: &Context) {
+    use Stage::{Mounted, Ready, Serving};
+    let all = &ctx.tasks;
+    all.add(ctx, Serving, "startup", |_| Startup);
+    all.add(ctx, Serving, JOB_RECOVERY, |_| JobRecovery);
+    all.add(ctx, Serving, UNUSED_REPLICAS, |_| cluster::UnusedReplicas);
+    all.add(ctx, Serving, tasks::LISTEN, |_| server_config::LateAddresses);
+    all.add(ctx, Serving, tasks::NEW_ADDRESS, |_| cluster::AddressPublisher);
+    all.add(ctx, Serving, tasks::NETWORK_USERS, |_| instances::NetworkUsers);
+    all.add(ctx, Serving, "control-loop", |_| cluster::ControlLoop::default());
+    all.add(ctx, Serving, "replica-recovery", |_| cluster::ReplicaRecovery::default());
+    all.add(ctx, Serving, "removal", |_| cluster::RemovalWatch::default());
+    all.add(ctx, Serving, "cluster-certificate", |_| cluster::CertificateSwitch);
+    all.add(ctx, Serving, "key-rotation", cluster::KeyRotation::new);
+    all.add(ctx, Serving, "cluster-log", |_| cluster::ChangeLog::default());
+    all.add(ctx, Serving, "history", |_| cluster::history::Recorder);
+    all.add(ctx, Serving, "daily-backup", |_| cluster::DailyBackup);
+    all.add(ctx, Serving, "request-expiry", |_| runs::Expiry);
+    all.add(ctx, Mounted, "volume-descriptions", instances::Descriptions::new);
+    all.add(ctx, Ready, "storage-pools", |_| everywhere::Reconciliation::<Pools>::default());
+    all.add(ctx, Ready, "networks", |_| everywhere::Reconciliation::<Networks>::default());
+    all.add(ctx, Ready, "load-balancers", |_| networks::load_balancers::HealthChecks);
+    all.add(ctx, Ready, "dns-names", networks::dns::Names::new);
+    all.add(ctx, Ready, "autostart", |_| instances::LateStarts);
+    all.add(ctx, Ready, "schedules", |_| instances::Schedules::default());
+    all.add(ctx, Ready, "image-maintenance", |_| images::Maintenance::default());
+    all.add(ctx, Ready, "image-copies", images::Copies::new);
+    all.add(ctx, Ready, "warnings", |_| warnings::Recorder::default());
 }
 
 /// Opens all parts of the daemon, before anything is served.
@@ -163,6 +188,7 @@ async fn open(dir: &Path, events: Events, runtime: Arc<dyn Runtime>) -> Result<C
     }
     let node = Node::new(replica.clone(), &tls)?;
     let jobs = Jobs::open(actions::ACTIONS, &local).await?;
+    let stop = CancellationToken::new();
     Ok(Context::new(Parts {
         dir: dir.to_owned(),
         host,
@@ -171,18 +197,18 @@ async fn open(dir: &Path, events: Events, runtime: Arc<dyn Runtime>) -> Result<C
         tls,
         node,
         jobs,
+        tasks: Tasks::new(stop.clone()),
         operations: Operations::new(events.clone()),
         events,
         listeners: Listeners::default(),
         networks: network::Networks::default(),
         dns: dns::Server::default(),
         runtime,
-        problems: Problems::default(),
         requests: Requests::default(),
         started: Instant::now(),
         options,
         ready: watch::Sender::new(false),
-        stop: CancellationToken::new(),
+        stop,
     }))
 }
 
@@ -246,49 +272,50 @@ fn no_other_copy(database: &Path, error: &Error) -> Error {
     ))
 }
 
-/// Completes unfinished jobs of an earlier run, then applies the pools and networks in the database to this host. After
-/// that, the daemon is ready.
-async fn restore(ctx: Context) {
-    ctx.db.wait_until_supported().await;
-    backups::clean_backups(&ctx);
-    recover_jobs(&ctx).await;
-    let replica = ctx.node.replica();
-    if replica.is_placeholder() {
-        cluster::rejoin(&ctx, &replica).await;
-    }
-    tokio::spawn(cluster::remove_unused_replicas(ctx.clone()));
-    everywhere::start_all::<Pools>(&ctx).await;
-    everywhere::start_all::<Networks>(&ctx).await;
-    if let Err(error) = images::forget_downloads(&ctx).await {
-        tracing::warn!("Unfinished downloads are still recorded: {}", error.chain());
-    }
-    volumes::resume(&ctx).await;
-    instances::resume(&ctx).await;
-    tokio::spawn(everywhere::reconcile_loop::<Pools>(ctx.clone()));
-    tokio::spawn(everywhere::reconcile_loop::<Networks>(ctx.clone()));
-    let own = ctx.clone();
-    tokio::spawn(async move {
-        tokio::select! {
-            () = own.networks.check_backends() => {}
-            () = own.stop.cancelled() => {}
+/// The task that completes unfinished jobs of an earlier run, then applies the pools, networks and instances in the database
+/// to this host. After that, the daemon is ready.
+struct Startup;
+
+impl Task<Context> for Startup {
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        if *ctx.ready.borrow() {
+            return Ok(());
         }
-    });
-    tokio::spawn(publish_names(ctx.clone()));
-    tokio::spawn(instances::follow_schedules(ctx.clone()));
-    tokio::spawn(images::maintain(ctx.clone()));
-    tokio::spawn(images::replicate(ctx.clone()));
-    tokio::spawn(warnings::record(ctx.clone()));
-    ctx.ready.send_replace(true);
-    evacuate::resume_evacuation(&ctx).await;
+        ctx.db.wait_until_supported().await;
+        backups::clean_backups(ctx);
+        // The recovery continues in the background, for example while other members do not respond.
+        if tokio::time::timeout(RECOVERY, ctx.tasks.run_once(JOB_RECOVERY)).await.is_err() {
+            tracing::warn!("Jobs of an earlier run are still in progress");
+        }
+        let replica = ctx.node.replica();
+        if replica.is_placeholder() {
+            cluster::rejoin(ctx, &replica).await;
+        }
+        ctx.tasks.wake(UNUSED_REPLICAS);
+        everywhere::start_all::<Pools>(ctx).await;
+        everywhere::start_all::<Networks>(ctx).await;
+        if let Err(error) = images::forget_downloads(ctx).await {
+            tracing::warn!("Unfinished downloads are still recorded: {}", error.chain());
+        }
+        volumes::resume(ctx).await;
+        ctx.tasks.reach(Stage::Mounted);
+        instances::resume(ctx).await;
+        ctx.tasks.reach(Stage::Ready);
+        ctx.ready.send_replace(true);
+        evacuate::resume_evacuation(ctx).await;
+        Ok(())
+    }
 }
 
-/// Completes or rolls back the jobs of an earlier run. If that takes long, for example because other members do not
-/// respond, it continues in the background.
-async fn recover_jobs(ctx: &Context) {
-    let own = ctx.clone();
-    let recovery = tokio::spawn(async move { own.jobs.recover(&own).await });
-    if tokio::time::timeout(RECOVERY, recovery).await.is_err() {
-        tracing::warn!("Jobs of an earlier run are still in progress");
+/// The task that completes or rolls back the jobs of an earlier run of the daemon.
+struct JobRecovery;
+
+impl Task<Context> for JobRecovery {
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        ctx.jobs.recover(ctx).await;
+        Ok(())
     }
 }
 
@@ -329,5 +356,6 @@ pub async fn stop(ctx: &Context, reason: StopReason) {
     cluster::history::write(ctx, Vec::new()).await;
     ctx.db.replica().close().await;
     ctx.local.close().await;
+    ctx.tasks.abort().await;
     tracing::info!("The daemon has stopped");
 }

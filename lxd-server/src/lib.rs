@@ -21,6 +21,7 @@ pub mod metrics;
 pub mod operations;
 pub mod peers;
 pub mod release;
+pub mod tasks;
 pub mod tls;
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{self, Map, network, pool};
 use crate::fingerprint::Fingerprint;
 use crate::storage::{PoolResources, Usage};
+use crate::tasks::TaskStatus;
 use crate::{null, token};
 
 /// A part of the message of a member that runs, but that others cannot connect to.
@@ -224,6 +225,9 @@ pub struct Health {
     /// The end of the certificate that the member presents to clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_expires_at: Option<Timestamp>,
+    /// The background tasks by name. Only administrators receive them, and earlier releases have none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tasks: BTreeMap<String, TaskStatus>,
 }
 
 /// A request to evacuate, reboot or restore a member.

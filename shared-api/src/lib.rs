@@ -32,6 +32,7 @@ pub mod simplestreams;
 pub mod size;
 pub mod sql;
 pub mod storage;
+pub mod tasks;
 pub mod terminal;
 pub mod token;
 pub mod upgrades;

@@ -18,5 +18,6 @@ pub mod namespace;
 pub mod program;
 pub mod rack;
 pub mod releases;
+pub mod tasks;
 pub mod terminal;
 pub mod wait;

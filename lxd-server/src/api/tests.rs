@@ -22,6 +22,7 @@ mod resources;
 mod restrictions;
 mod routes;
 mod sql;
+mod tasks;
 mod trust;
 
 use super::router;

@@ -5,6 +5,7 @@ use crate::app::everywhere::kind::{HostObject, ObjectKind, Rules, exists_on};
 use crate::app::everywhere::reconcile::stored;
 use crate::app::everywhere::view::View;
 use crate::app::model::errors::host_error;
+use crate::app::model::problems;
 use crate::app::model::users::Users;
 use crate::context::Context;
 use crate::db::Tx;
@@ -237,7 +238,7 @@ pub async fn mount(ctx: &Context, pool: &storage::Pool) -> Result<()> {
 /// Returns an error if a remote pool could not be started. Only the reconciliation tries again, because each attempt can
 /// take a minute.
 fn require_reachable(ctx: &Context, pool: &storage::Pool) -> Result<()> {
-    match ctx.problems.of_object(&Pools::RULES.url_of(pool.name.as_str())) {
+    match problems::of(ctx).of_object(&Pools::RULES.url_of(pool.name.as_str())) {
         Some(reason) if pool.capabilities().is_remote => Err(Error::invalid(format_args!(
             "Storage pool \"{}\" unavailable on this server: {reason}",
             pool.name

@@ -3,6 +3,7 @@
 mod ignored_keys;
 
 use super::cluster;
+use crate::app::model::problems;
 use crate::app::model::problems::unavailable;
 use crate::app::model::{member, projects};
 use crate::app::pools;
@@ -11,6 +12,7 @@ use crate::db::tables::members::{self, State};
 use crate::db::tables::warnings::{self, Condition};
 use crate::db::tables::{images, instances};
 use crate::error::{self, Error, Result};
+use crate::tasks::Task;
 use base::clock;
 use host::instance;
 use jiff::ToSpan;
@@ -19,10 +21,8 @@ use shared_api::{health, paths};
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Interval at which members check their conditions.
-const INTERVAL: Duration = Duration::from_secs(5);
-/// Number of intervals between two comparisons of the clocks, which need a request to each member.
-const CLOCK_INTERVALS: usize = 3;
+/// Number of runs between two comparisons of the clocks, which need a request to each member.
+const CLOCK_RUNS: usize = 3;
 /// Percentages of a storage pool's space or inodes at which it is reported.
 const SPACE_MODERATE: u64 = 80;
 const SPACE_HIGH: u64 = 95;
@@ -72,45 +72,62 @@ fn missing() -> Error {
     Error::not_found("Warning not found")
 }
 
-/// Records the conditions of this member until the daemon stops.
-pub async fn record(ctx: Context) {
-    let (mut recorded, mut clocks) = (None, Vec::new());
-    for interval in (0..CLOCK_INTERVALS).cycle() {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {}
-        }
-        let leads = ctx.db.replica().status().leads();
+/// The task that records the conditions of this member.
+#[derive(Default)]
+pub struct Recorder {
+    runs: usize,
+    clocks: Vec<Condition>,
+    recorded: Option<Observed>,
+}
+
+#[derive(PartialEq)]
+struct Observed {
+    /// The node id, which changes when a server joins a cluster.
+    node: u64,
+    leads: bool,
+    conditions: Vec<Condition>,
+}
+
+impl Task<Context> for Recorder {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let (node, leads) = (ctx.node.id(), ctx.db.replica().status().leads());
         if !leads {
-            clocks.clear();
-        } else if interval == 0 {
-            clocks = wrong_clocks(&ctx).await;
+            self.clocks.clear();
+        } else if self.runs.is_multiple_of(CLOCK_RUNS) {
+            self.clocks = wrong_clocks(ctx).await;
         }
-        // A server gets a new id when it joins a cluster.
-        let present = (ctx.node.id(), leads, [conditions(&ctx).await, clocks.clone()].concat());
-        if recorded.as_ref() == Some(&present) {
-            continue;
+        self.runs += 1;
+        let conditions = [conditions(ctx).await, self.clocks.clone()].concat();
+        let present = Observed { node, leads, conditions };
+        if self.recorded.as_ref() != Some(&present) {
+            record(ctx, &present).await?;
+            self.recorded = Some(present);
         }
-        let (node, leads, conditions) = &present;
-        let id = |condition: &Condition| (Uuid::new_v4().to_string(), condition.clone());
-        let conditions: Vec<_> = conditions.iter().map(id).collect();
-        let now = clock::now();
-        let oldest = now - 24.hours();
-        let written = ctx.db.write_idempotent(|tx| {
-            warnings::delete_resolved(tx, &oldest.to_string())?;
-            if *leads {
-                // A former leader may be offline itself.
-                LEADER.iter().try_for_each(|kind| warnings::resolve_elsewhere(tx, *node, kind))?;
-            }
-            warnings::replace(tx, *node, &conditions, &now.to_string())
-        });
-        match written.await {
-            Ok(()) => recorded = Some(present),
-            // It is repeated.
-            Err(error) if error.kind == error::Kind::Unavailable => {}
-            Err(error) => tracing::error!("Warnings were not recorded: {}", error.chain()),
-        }
+        Ok(())
     }
+}
+
+async fn record(ctx: &Context, Observed { node, leads, conditions }: &Observed) -> Result<()> {
+    let id = |condition: &Condition| (Uuid::new_v4().to_string(), condition.clone());
+    let conditions: Vec<_> = conditions.iter().map(id).collect();
+    let now = clock::now();
+    let oldest = now - 24.hours();
+    let written = ctx.db.write_idempotent(|tx| {
+        warnings::delete_resolved(tx, &oldest.to_string())?;
+        if *leads {
+            // A former leader may be offline itself.
+            LEADER.iter().try_for_each(|kind| warnings::resolve_elsewhere(tx, *node, kind))?;
+        }
+        warnings::replace(tx, *node, &conditions, &now.to_string())
+    });
+    written.await.inspect_err(|error| {
+        if error.kind != error::Kind::Unavailable {
+            tracing::error!("Warnings were not recorded: {}", error.chain());
+        }
+    })
 }
 
 async fn conditions(ctx: &Context) -> Vec<Condition> {
@@ -137,7 +154,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
 
 /// Returns the storage pools and networks that could not be started.
 fn objects(ctx: &Context) -> Vec<Condition> {
-    let found = ctx.problems.objects();
+    let found = problems::of(ctx).objects();
     let all =
         found.iter().flat_map(|(collection, all)| all.iter().map(move |one| (collection, one)));
     let condition = |(collection, (url, message)): (&&str, &(String, String))| Condition {
@@ -212,7 +229,7 @@ async fn full_pools(ctx: &Context) -> Vec<Condition> {
 
 /// Returns the instances that did not start with the host and are still stopped.
 async fn failed_starts(ctx: &Context) -> Vec<Condition> {
-    let failed = ctx.problems.starts();
+    let failed = problems::of(ctx).starts();
     if failed.is_empty() {
         return Vec::new();
     }

@@ -8,6 +8,7 @@ use crate::db::request_log::RequestScope;
 use crate::db::tables::requests::{self, Runner, Stored};
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::peers::{Method, Remote, lookup};
+use crate::tasks::Task;
 use base::limits;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -24,8 +25,6 @@ pub use crate::db::tables::requests::Request;
 
 /// Longest time before a member responds whether it is still processing a request.
 const WAIT_SLICE: Duration = Duration::from_secs(3);
-/// Interval at which expired requests are deleted.
-const MINUTE: Duration = Duration::from_secs(60);
 
 /// The requests with an `Idempotency-Key` that this member is processing.
 pub struct RunningRequests {
@@ -130,26 +129,28 @@ impl Run {
     }
 }
 
-/// Deletes expired requests until the daemon stops. Only the leader does that.
+/// The task that deletes expired requests while this member is the leader.
 ///
 /// Minutes are counted with the monotonic clock of the leader, and a new leader starts with a full one. A wrong wall
 /// clock therefore never deletes requests too early.
-pub async fn expire_requests(ctx: Context) {
-    loop {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(MINUTE) => {}
+pub struct Expiry;
+
+impl Task<Context> for Expiry {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(60));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        if !ctx.db.replica().status().leads() {
+            return Ok(());
         }
-        if ctx.db.replica().status().leads()
-            && let Err(error) = count_minute(&ctx).await
-        {
+        count_minute(ctx).await.inspect_err(|error| {
             tracing::debug!("Could not delete expired requests: {}", error.chain());
-        }
+        })
     }
 }
 
 /// Increases the age of all requests by one minute and deletes expired ones.
-pub(crate) async fn count_minute(ctx: &Context) -> Result<()> {
+async fn count_minute(ctx: &Context) -> Result<()> {
     if !ctx.db.read_local(requests::any).await? {
         return Ok(());
     }

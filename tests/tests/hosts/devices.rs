@@ -12,6 +12,7 @@ use tests::{
     flavour::Flavour,
     host::Host,
     rack::Rack,
+    tasks::run_task,
     wait::wait_until,
 };
 
@@ -186,6 +187,7 @@ fn a_failed_part_is_created_later(first: &Host, second: &Host) -> Result<()> {
     ensure!(status("/1.0/storage-pools/late") == Some("Errored".into()));
     ensure!(status("/1.0/storage-pools/late?target=node2") == Some("Pending".into()));
     wait_until("the reason is shown", LIMIT, || {
+        run_task(second, "storage-pools").and_then(|()| run_task(second, "warnings")).ok()?;
         let all = Api::of(first).get("/1.0/warnings?recursion=1").ok()?;
         let is_shown = |one: &Value| {
             one["location"] == "node2"
@@ -198,6 +200,7 @@ fn a_failed_part_is_created_later(first: &Host, second: &Host) -> Result<()> {
     ensure!(messages()?.matches("Applying changes of storage pools").count() == 1);
     second.sh("mkdir /run/late")?;
     wait_until("the pool is complete", LIMIT, || {
+        run_task(second, "storage-pools").ok()?;
         (status("/1.0/storage-pools/late")? == "Created").then_some(())
     })?;
     ensure!(!messages()?.contains("Applying"));

@@ -10,6 +10,7 @@ use tests::{
     flavour::Flavour,
     host::Host,
     rack::Rack,
+    tasks::run_task,
     wait::wait_until,
 };
 
@@ -59,7 +60,7 @@ fn the_doctor_finds_every_problem_and_its_solution() -> Result<()> {
         "Image unavailable on ",
     ];
     wait_for_problems(first, &expected)?;
-    wait_for_warnings(first)?;
+    wait_for_warnings(&rack.hosts[..3])?;
 
     let stopped = doctor(fourth, "lxd")?;
     ensure!(stopped == ["The daemon does not run on this host"], "{stopped:?}");
@@ -97,11 +98,12 @@ fn wait_for_problems(host: &Host, expected: &[&str]) -> Result<()> {
 }
 
 /// Waits until the members have recorded the problems that the doctor measures itself.
-fn wait_for_warnings(host: &Host) -> Result<()> {
+fn wait_for_warnings(hosts: &[Host]) -> Result<()> {
     let expected =
         ["expired on 2020-01-01", "Database disk almost full", "The clock of node3 differs"];
     wait_until("the members record warnings", LIMIT, || {
-        let list = host.lxc(&["warning", "list", "-f", "json"]).ok()?;
+        hosts.iter().try_for_each(|host| run_task(host, "warnings")).ok()?;
+        let list = hosts[0].lxc(&["warning", "list", "-f", "json"]).ok()?;
         expected.iter().all(|text| list.contains(text)).then_some(())
     })
 }

@@ -10,6 +10,7 @@ use tests::{
     flavour::Flavour,
     host::Host,
     rack::Rack,
+    tasks::run_task,
     wait::wait_until,
 };
 
@@ -89,7 +90,8 @@ fn data_that_is_newer_than_a_restored_database_is_reported_and_adopted() -> Resu
     )?;
     ensure!(host.lxd(&["recover"], KNOWN)?.ends_with("No unknown volumes found. Nothing to do.\n"));
     check_foreign_descriptions(host)?;
-    wait_until("the warnings are resolved", LIMIT, || host.lxc(&["cluster", "doctor"]).ok())?;
+    run_task(host, "warnings")?;
+    host.lxc(&["cluster", "doctor"])?;
     rack.finish()
 }
 
@@ -236,6 +238,7 @@ pub(crate) fn run(host: &Host, lines: &str) -> Result<String> {
 pub(crate) fn wait_for_problem(host: &Host, text: &str) -> Result<String> {
     let mut last = String::new();
     let found = wait_until(text, LIMIT, || {
+        run_task(host, "warnings").ok()?;
         last = host.sh("lxc cluster doctor || :").ok()?;
         last.contains(text).then(|| last.clone())
     });

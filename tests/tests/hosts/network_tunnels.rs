@@ -2,7 +2,8 @@
 
 use anyhow::{Result, ensure};
 use tests::{
-    cluster::Cluster, daemon::LIMIT, flavour::Flavour, host::Host, rack::Rack, wait::wait_until,
+    cluster::Cluster, daemon::LIMIT, flavour::Flavour, host::Host, rack::Rack, tasks::run_task,
+    wait::wait_until,
 };
 
 use crate::instances;
@@ -30,7 +31,9 @@ fn the_tunnel_can_use_another_link_port_and_id() -> Result<()> {
     let same = "network create blue tunnel.cluster.id=7 tunnel.cluster.port=4800";
     rejects(near, same, "Network \"lxdbr0\" already uses the VXLAN ID 7")?;
     rack.hosts[1].sh("ip link delete vpn")?;
+    run_task(&rack.hosts[1], "networks")?;
     wait_until("the missing address is reported", LIMIT, || {
+        run_task(&rack.hosts[1], "warnings").ok()?;
         near.sh("lxc network show lxdbr0 --target node2 | grep Unavailable").ok()
     })?;
     rack.finish()

@@ -8,6 +8,7 @@ use tests::{
     flavour::Flavour,
     host::Host,
     rack::Rack,
+    tasks::run_task,
     wait::wait_until,
 };
 
@@ -109,13 +110,17 @@ fn a_pool_is_unavailable_on_a_member_while_its_source_is_missing() -> Result<()>
     cluster.daemons.remove(1).stop()?;
     far.sh("umount $LXD_DIR/storage-pools/data && mv /run/data /run/away")?;
     let _daemon = Daemon::start_ready(far)?;
+    run_task(far, "warnings")?;
     wait_for("data?target=node2", "Unavailable")?;
     for query in ["data", "data?target=node1", "local?target=node2"] {
         wait_for(query, "Created")?;
     }
     far.sh("mv /run/away /run/data")?;
+    for task in ["storage-pools", "warnings", "autostart"] {
+        run_task(far, task)?;
+    }
     wait_for("data?target=node2", "Created")?;
-    wait_until("the instance starts", LIMIT, || far.sh("lxc exec web ls /srv").ok())?;
+    far.sh("lxc exec web ls /srv")?;
     rack.finish()
 }
 

@@ -18,6 +18,7 @@ use tests::{
     host::Host,
     namespace::pid,
     rack::Rack,
+    tasks::run_task,
     wait::{wait_until, wait_until_with_interval},
 };
 
@@ -239,13 +240,11 @@ fn instances_start_when_their_storage_pool_is_available_again() -> Result<()> {
     let file = host.data().join("disks/fast.img");
     std::fs::rename(&file, file.with_extension("gone"))?;
     let _daemon = Daemon::start_ready(host)?;
-    wait_until("the pool is reported", LIMIT, || {
-        let warnings = host.lxc(&["warning", "list", "--format", "csv"]).ok()?;
-        warnings.contains("Failed to autostart instance").then_some(())
-    })?;
+    run_task(host, "warnings")?;
+    ensure!(host.lxc(&["warning", "list", "-f", "csv"])?.contains("Failed to autostart instance"));
     std::fs::rename(file.with_extension("gone"), &file)?;
-    wait_until("the instance runs again", LIMIT, || {
-        (instances::state(host, "web").ok()?["status"] == "Running").then_some(())
-    })?;
+    run_task(host, "storage-pools")?;
+    run_task(host, "autostart")?;
+    ensure!(instances::state(host, "web")?["status"] == "Running");
     rack.finish()
 }

@@ -1,9 +1,7 @@
 //! Warnings about the conditions of members.
 
-use anyhow::{Result, ensure};
-use tests::{
-    api::Api, cluster::Cluster, daemon::LIMIT, flavour::Flavour, rack::Rack, wait::wait_until,
-};
+use anyhow::{Context, Result, ensure};
+use tests::{api::Api, cluster::Cluster, flavour::Flavour, rack::Rack, tasks::run_task};
 
 #[test]
 fn a_full_storage_pool_is_reported_until_it_has_space_again() -> Result<()> {
@@ -18,16 +16,16 @@ fn a_full_storage_pool_is_reported_until_it_has_space_again() -> Result<()> {
         ))?;
     }
     let file = "$LXD_DIR/storage-pools/small/file";
-    let status = |name: &str, expected: &str| {
-        wait_until(expected, LIMIT, || {
-            let all = Api::of(host).get("/1.0/warnings?recursion=1").ok()?;
-            let pool = |one: &&serde_json::Value| {
-                one["type"] == "Storage pool almost full"
-                    && one["entity_url"] == format!("/1.0/storage-pools/{name}")
-            };
-            let found = all.as_array()?.iter().find(pool)?.clone();
-            (found["status"] == expected).then_some(found)
-        })
+    let status = |name: &str, expected: &str| -> Result<serde_json::Value> {
+        run_task(host, "warnings")?;
+        let all = Api::of(host).get("/1.0/warnings?recursion=1")?;
+        let is_expected = |one: &&serde_json::Value| {
+            one["type"] == "Storage pool almost full"
+                && one["entity_url"] == format!("/1.0/storage-pools/{name}")
+                && one["status"] == expected
+        };
+        let found = all.as_array().and_then(|all| all.iter().find(is_expected));
+        found.cloned().with_context(|| format!("{name} is not {expected}: {all}"))
     };
     // Until there is no space left.
     host.sh(&format!("head -c 300M /dev/urandom >{file} || sync"))?;

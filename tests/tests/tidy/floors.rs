@@ -18,7 +18,48 @@ struct House {
     is_complete: bool,
 }
 
+/// Files that may import one higher module. The context owns the jobs and the connections to other members, and their
+/// work takes it as an argument. The local database converts the undo log of the first release to a job.
+const EXCEPTIONS: &[(&str, &str)] = &[
+    ("jobs/", "context"),
+    ("peers/lookup.rs", "context"),
+    ("peers/notify.rs", "context"),
+    ("peers/reconnect.rs", "context"),
+    ("peers/streams.rs", "context"),
+    ("db/local.rs", "jobs"),
+];
+
 const HOUSES: &[House] = &[
+    House {
+        sources: "lxd-server/src/",
+        folder: "",
+        floors: &[
+            "daemon",
+            "commands",
+            "api",
+            "idempotency",
+            "http",
+            "app",
+            "context",
+            "tasks",
+            "jobs",
+            "peers",
+            "operations",
+            "listen",
+            "metrics",
+            "db",
+            "release",
+            "logging",
+            "events",
+            "history",
+            "access",
+            "data_directory",
+            "tls",
+            "args",
+            "error",
+        ],
+        is_complete: true,
+    },
     House {
         sources: "lxd-server/src/",
         folder: "app/",
@@ -76,7 +117,9 @@ impl House {
             let path = path.strip_prefix("crate::").or((!parent.is_empty()).then_some(&path))?;
             let path = path.strip_prefix(&parent)?;
             let upper = self.floors[..own].iter().find(|floor| is_in(path, floor))?;
-            Some(format!("{}:{line}: {name} is below {upper}", file.path))
+            let is_allowed =
+                EXCEPTIONS.iter().any(|(start, floor)| inside.starts_with(start) && floor == upper);
+            (!is_allowed).then(|| format!("{}:{line}: {name} is below {upper}", file.path))
         };
         paths(file.product()).into_iter().filter_map(upward).collect()
     }
@@ -91,6 +134,9 @@ fn upward_imports_are_rejected() {
         ("src/app/data/x.rs", "use host::storage::volumes;\n", 0),
         ("src/app/data/x.rs", "fn a() { app::volumes::b() }\n", 1),
         ("src/app/new.rs", "", 1),
+        ("src/context.rs", "use crate::{app::warnings, http, jobs};\n", 2),
+        ("src/tasks/mod.rs", "use crate::context::Context;\n", 1),
+        ("src/jobs/job.rs", "use crate::{app, context};\n", 1),
         ("replicated-sqlite/src/log/x.rs", "use crate::state::store;\n", 1),
         ("replicated-sqlite/src/log/x.rs", "use crate::sqlite::tx;\n", 0),
     ] {

@@ -116,6 +116,13 @@ pub(crate) fn areas(files: &[File]) -> Vec<String> {
     violations
 }
 
+/// Rejects background work in daemon.rs that has no driver.
+pub(crate) fn spawns(files: &[File]) -> Vec<String> {
+    let daemon = files.iter().filter(|file| file.path == "lxd-server/src/daemon.rs");
+    let lines = daemon.flat_map(File::product).filter(|(_, text)| text.contains("spawn("));
+    lines.map(|(line, _)| format!("daemon.rs:{line}: background work is a Task")).collect()
+}
+
 /// Rejects imports that violate [`CRATES`].
 pub(crate) fn crates(files: &[File]) -> Vec<String> {
     let mut violations = Vec::new();
@@ -182,6 +189,8 @@ fn forbidden_imports_and_calls_are_rejected() {
     check(areas, "lxd-server/src/api/cluster/x.rs", "use super::super::super::db;\n", 1);
     check(areas, "lxd-server/src/api/cluster/x.rs", "use super::groups;\n", 0);
     check(areas, "lxd-server/src/api/x.rs", "#[cfg(test)]\nmod t { use crate::db::X; }\n", 0);
+    check(spawns, "lxd-server/src/daemon.rs", "    tokio::spawn(run(ctx));\n", 1);
+    check(spawns, "lxd-server/src/daemon.rs", "    tokio::task::spawn_blocking(open);\n", 0);
     check(crates, "lxd-server/src/app/x.rs", "use openraft::Raft;\n", 1);
     check(crates, "lxd-server/src/daemon.rs", "use axum::Router;\n", 1);
     check(crates, "lxd-server/src/idempotency/runs.rs", "use axum::Router;\n", 1);

@@ -37,6 +37,7 @@ fn the_repository_is_tidy() {
         layers::areas,
         layers::crates,
         layers::calls,
+        layers::spawns,
         layout::top_level,
         layout::dependencies,
         layout::generated,

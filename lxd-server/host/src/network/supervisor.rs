@@ -3,17 +3,12 @@
 use super::health::Check;
 use super::{CheckedPort, Error, Network, Running};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::sync::Arc;
 use tokio::sync::Mutex;
-use tokio::task::JoinSet;
-use tokio::time;
 
-/// Interval at which the networks are searched for health checks that are due.
-const TICK: Duration = Duration::from_secs(1);
-
-/// The running networks by name. Only one of them is changed at a time.
-#[derive(Default)]
-pub struct Networks(Mutex<BTreeMap<String, Running>>);
+/// The running networks by name. Only one of them is changed at a time. Clones share them.
+#[derive(Clone, Default)]
+pub struct Networks(Arc<Mutex<BTreeMap<String, Running>>>);
 
 impl Networks {
     /// Creates a network. If that fails, it is removed again.
@@ -53,20 +48,14 @@ impl Networks {
         super::delete(network, current).await
     }
 
-    /// Checks the backends of load balancers. Never returns.
+    /// Starts the checks of the backends of load balancers that are due. Each applies its result when it ends.
     pub async fn check_backends(&self) {
-        let (mut checks, mut ticks) = (JoinSet::new(), time::interval(TICK));
-        loop {
-            tokio::select! {
-                _ = ticks.tick() => {
-                    for check in self.due_checks().await {
-                        checks.spawn(check.run());
-                    }
-                }
-                Some(Ok((check, has_passed))) = checks.join_next() => {
-                    self.record(&check, has_passed).await;
-                }
-            }
+        for check in self.due_checks().await {
+            let networks = self.clone();
+            tokio::spawn(async move {
+                let (check, has_passed) = check.run().await;
+                networks.record(&check, has_passed).await;
+            });
         }
     }
 

@@ -127,8 +127,12 @@ async fn rename(
 }
 
 /// Returns the state of this member, to which the request was forwarded.
-async fn state(State(ctx): State<Context>, Path(_): Path<String>) -> Result<Sync<MemberState>> {
-    cluster::state(&ctx).await.map(Sync)
+async fn state(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(_): Path<String>,
+) -> Result<Sync<MemberState>> {
+    cluster::state(&ctx, &who).await.map(Sync)
 }
 
 /// Returns the actions that an evacuation of this member, to which the request was forwarded, would take.

@@ -14,7 +14,7 @@ use crate::access::{Action, Caller, Entity};
 use crate::app::{images, instances};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::extract::Query;
+use crate::http::extract::{Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync};
 use crate::http::routing::{Router, Scope, get, post};
@@ -32,6 +32,7 @@ pub(super) fn routes() -> Router {
         .route("/internal/test/images", post(maintain_images).needs(Action::Administer))
         .route("/internal/test/minute", post(minute).needs(Action::Administer))
         .route("/internal/test/operation", post(operation).needs(Action::Administer))
+        .route("/internal/test/tasks/{name}", post(run_task).needs(Action::Administer))
         .route("/internal/test/wait", get(wait).post(wait).needs(Action::View))
         .route("/internal/test/websocket", get(websocket).needs(Action::View))
 }
@@ -62,8 +63,12 @@ async fn maintain_images(State(ctx): State<Context>, query: Query) -> Result<Emp
 async fn minute(State(ctx): State<Context>, query: Query) -> Result<Empty> {
     let time: Timestamp = query.get("time").unwrap_or_default().parse().map_err(Error::invalid)?;
     let last = time.checked_sub(1.minute()).map_err(Error::invalid)?;
-    instances::follow_schedule(&ctx, last, time).await;
-    Ok(Empty)
+    instances::follow_schedule(&ctx, last, time).await.map(|()| Empty)
+}
+
+/// Runs a background task once, and waits for its end.
+async fn run_task(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Empty> {
+    ctx.tasks.run_once(&name).await.map(|()| Empty)
 }
 
 /// Starts an operation in `?project=` that runs until it is cancelled.

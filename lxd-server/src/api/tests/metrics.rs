@@ -159,7 +159,7 @@ async fn metrics_follow_the_openmetrics_format() {
     server.stop().await;
 }
 
-async fn add(server: &Server, name: &str, more: serde_json::Value) -> super::Peer {
+pub(super) async fn add(server: &Server, name: &str, more: serde_json::Value) -> super::Peer {
     let key_pair = KeyPair::generate(name, &[]).unwrap();
     let mut body = json!({"certificate": STANDARD.encode(key_pair.der()), "name": name});
     body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());

@@ -9,7 +9,6 @@ use super::{SOCKET, Server, TestResponse, loopback, remote, server};
 use crate::app::cluster::{self, server_config};
 use crate::db::sql;
 use crate::events::Filter;
-use crate::idempotency::runs;
 use crate::listen::Peer;
 use crate::tls::KeyPair;
 use base::limits;
@@ -39,7 +38,7 @@ impl Server {
 
     async fn minutes(&self, count: usize) {
         for _ in 0..count {
-            runs::count_minute(&self.ctx).await.unwrap();
+            self.ctx.tasks.run_once("request-expiry").await.unwrap();
         }
     }
 }

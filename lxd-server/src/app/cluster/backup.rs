@@ -6,11 +6,13 @@ use crate::context::Context;
 use crate::db::backup::{self, Manifest};
 use crate::error::{ErrorContext, Kind, Result};
 use crate::release;
+use crate::tasks::{LastRun, Task};
 use base::clock;
 use host::path::Directory;
 use jiff::tz::TimeZone;
 use shared_api::paths;
 use std::fs::{self, File};
+use std::future::pending;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,8 +20,6 @@ use uuid::Uuid;
 
 /// Number of daily copies that each member keeps.
 const COPIES: usize = 7;
-/// Interval at which a member replaces the copy of the day.
-const INTERVAL: Duration = Duration::from_secs(3600);
 /// Pause before the next attempt if the cluster had no majority.
 const RETRY: Duration = Duration::from_secs(60);
 
@@ -40,21 +40,25 @@ pub async fn back_up(ctx: &Context, caller: &Caller) -> Result<File> {
     Ok(file)
 }
 
-/// Keeps a copy of the database for each of the last days on which this member ran, until the daemon stops.
-pub async fn keep_daily_backups(ctx: Context) {
-    loop {
-        let pause = match back_up_today(&ctx).await {
-            Ok(()) => INTERVAL,
-            // The reason is reported elsewhere.
-            Err(error) if error.kind == Kind::Unavailable => RETRY,
-            Err(error) => {
+/// The task that keeps a copy of the database for each of the last days on which this member ran.
+pub struct DailyBackup;
+
+impl Task<Context> for DailyBackup {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(3600));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        back_up_today(ctx).await.inspect_err(|error| {
+            // The loss of the quorum is reported elsewhere.
+            if error.kind != Kind::Unavailable {
                 tracing::warn!("The daily backup of the cluster failed: {}", error.chain());
-                INTERVAL
             }
-        };
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
+        })
+    }
+
+    async fn wake_up(&mut self, _: &Context, last: LastRun) {
+        match last.failure {
+            Some(Kind::Unavailable) => tokio::time::sleep(RETRY).await,
+            _ => pending().await,
         }
     }
 }

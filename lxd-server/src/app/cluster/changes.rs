@@ -4,13 +4,11 @@
 use super::listing;
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
+use crate::error::Result;
+use crate::tasks::Task;
 use base::clock;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Interval between two observations. A state is only logged if the next observation confirms it, so an election does
-/// not look like an outage.
-const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The cluster as this member observes it. Empty on a standalone server.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -37,22 +35,28 @@ impl PartialEq for Member {
     }
 }
 
-/// Logs changes of the cluster until the daemon stops.
-pub async fn log_changes(ctx: Context) {
-    let (mut logged, mut previous) = (View::default(), View::default());
-    loop {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {}
-        }
-        let view = observe(&ctx).await;
-        if view == previous && view != logged {
-            for change in changes(&logged, &view) {
+/// The task that logs changes of the cluster. A state is only logged if the next observation confirms it, so an election
+/// does not look like an outage.
+#[derive(Default)]
+pub struct ChangeLog {
+    logged: View,
+    previous: View,
+}
+
+impl Task<Context> for ChangeLog {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(1));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let view = observe(ctx).await;
+        if view == self.previous && view != self.logged {
+            for change in changes(&self.logged, &view) {
                 tracing::info!("{change}");
             }
-            logged = view.clone();
+            self.logged = view.clone();
         }
-        previous = view;
+        self.previous = view;
+        Ok(())
     }
 }
 

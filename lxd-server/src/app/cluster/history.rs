@@ -5,6 +5,7 @@ use crate::db::tables::members::{self, State};
 use crate::error::{ErrorContext, Result};
 use crate::history;
 use crate::peers::lookup::{self, OtherMember};
+use crate::tasks::{LastRun, Task};
 use futures::future::join_all;
 use shared_api::events::{Change, History};
 use shared_api::paths;
@@ -46,19 +47,25 @@ pub async fn own(ctx: &Context, selection: Selection<'_>) -> Result<Vec<Change>>
     Ok(select(with_file(ctx, history::History::read).await?, selection))
 }
 
-/// Writes the queued changes until the daemon stops.
-pub async fn record(ctx: Context) {
-    while ctx.stop.run_until_cancelled(ctx.events.history().queued()).await.is_some() {
-        write(&ctx, Vec::new()).await;
+/// The task that writes the queued changes.
+pub struct Recorder;
+
+impl Task<Context> for Recorder {
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        append(ctx, Vec::new()).await
+    }
+
+    async fn wake_up(&mut self, ctx: &Context, _: LastRun) {
         tokio::time::sleep(PAUSE).await;
+        ctx.events.history().queued().await;
     }
 }
 
 /// Writes these changes and the queued ones. A failure is only logged, because the changes were made.
 pub async fn write(ctx: &Context, changes: Vec<Change>) {
-    if let Err(error) = with_file(ctx, |history, path| history.write(path, changes)).await {
-        tracing::warn!("Changes were not recorded: {}", error.chain());
-    }
+    let _ = append(ctx, changes).await;
 }
 
 /// Returns all changes of a member that is about to be removed, if it responds.
@@ -72,6 +79,11 @@ pub(super) async fn clear(ctx: &Context) {
     if let Err(error) = with_file(ctx, history::History::clear).await {
         tracing::warn!("The history of the former cluster remains: {}", error.chain());
     }
+}
+
+async fn append(ctx: &Context, changes: Vec<Change>) -> Result<()> {
+    let written = with_file(ctx, |history, path| history.write(path, changes)).await;
+    written.inspect_err(|error| tracing::warn!("Changes were not recorded: {}", error.chain()))
 }
 
 async fn ask(ctx: &Context, member: &OtherMember, selection: Selection<'_>) -> Option<Vec<Change>> {

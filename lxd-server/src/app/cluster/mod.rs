@@ -13,23 +13,21 @@ mod this_server;
 pub mod trust;
 mod wire;
 
-pub use backup::{back_up, keep_daily_backups};
-pub use changes::log_changes;
+pub use backup::{DailyBackup, back_up};
+pub use changes::ChangeLog;
 pub use daemons::{Daemon, daemon, daemons, is_upgrade_due, upgrade_status};
 pub use leader::control_loop::{
-    explain_roles, require_dispensable, run_control_loop, transfer_leadership, wait_until_stable,
+    ControlLoop, explain_roles, require_dispensable, transfer_leadership, wait_until_stable,
 };
 pub use listing::{database_members, member, members, overview, raft_nodes};
 pub use membership::accept::{abandon, accept, activate, renew};
-pub use membership::certificate::{
-    replace_certificate, run_certificate_loop, use_stored_certificate,
-};
+pub use membership::certificate::{CertificateSwitch, replace_certificate, use_stored_certificate};
 pub use membership::edit::{MemberPatch, patch_member, replace_member};
 pub use membership::groups::{
     GroupPatch, create_group, delete_group, group, groups, patch_group, rename_group, replace_group,
 };
 pub use membership::invite::{Credential, admit, invite, revoke, token_operations};
-pub use membership::key_rotation::{follow_key_rotations, rotate_keys};
+pub use membership::key_rotation::{KeyRotation, rotate_keys};
 pub use membership::preflight::{check_joiner, connection_failures, reach};
 pub use membership::remove::{removal, remove};
 pub use membership::rename::rename_member;
@@ -37,15 +35,15 @@ pub use replicated_sqlite::LogEnd;
 pub use state::{database_disk, state};
 pub use this_server::MEMBERSHIP;
 pub use this_server::activation::ActivateMember;
-pub use this_server::address::{change_address, new_address, publish_new_address, record_address};
+pub use this_server::address::{AddressPublisher, change_address, new_address, record_address};
 pub use this_server::bootstrap::bootstrap;
 pub use this_server::enable::enable;
 pub use this_server::inspect::{ClusterPreview, inspect_cluster};
 pub use this_server::invitation::AbandonJoin;
-pub use this_server::leave::{LeaveCluster, leave_now, watch_for_removal};
-pub use this_server::recovery::recover_stopped_replica;
+pub use this_server::leave::{LeaveCluster, RemovalWatch, leave_now};
+pub use this_server::recovery::ReplicaRecovery;
 pub use this_server::rejoin::{readmit, rejoin};
-pub use this_server::replica::{RemoveReplica, remove_unused_replicas};
+pub use this_server::replica::{RemoveReplica, UnusedReplicas};
 pub use this_server::witness::{check_witness, join_as_witness};
 pub use wire::{
     Accept, Accepted, MemberAddress, Preflight, PreflightReport, Reach, Rejoin, Removal,

@@ -1,6 +1,7 @@
 //! The state of this member and its host, for operators and for `lxc cluster doctor`.
 
 use super::this_server::replica::database_dir;
+use crate::access::Caller;
 use crate::app::{environment, pools};
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
@@ -14,7 +15,7 @@ use shared_api::storage::Usage;
 use std::collections::BTreeMap;
 
 /// Returns the state of this member, which needs no quorum.
-pub async fn state(ctx: &Context) -> Result<MemberState> {
+pub async fn state(ctx: &Context, caller: &Caller) -> Result<MemberState> {
     crate::app::model::member::require_clustered(ctx)?;
     let mut storage_pools = BTreeMap::new();
     for pool in pools::all_on_host(ctx).await? {
@@ -23,7 +24,7 @@ pub async fn state(ctx: &Context) -> Result<MemberState> {
             storage_pools.insert(pool.name.to_string(), usage);
         }
     }
-    Ok(MemberState { sysinfo: facts::system(), storage_pools, health: health(ctx).await? })
+    Ok(MemberState { sysinfo: facts::system(), storage_pools, health: health(ctx, caller).await? })
 }
 
 /// Returns the usage of the disk with the database.
@@ -31,7 +32,7 @@ pub fn database_disk(ctx: &Context) -> Result<Usage> {
     disk::usage(&database_dir(ctx)).context("measure the disk of the database")
 }
 
-async fn health(ctx: &Context) -> Result<Health> {
+async fn health(ctx: &Context, caller: &Caller) -> Result<Health> {
     let status = ctx.db.replica().status();
     let peers = &status.peers;
     let lag = |member: &members::Member| {
@@ -53,6 +54,8 @@ async fn health(ctx: &Context) -> Result<Health> {
         memory: Usage { used, total },
         lag: members.iter().filter_map(lag).collect(),
         certificate_expires_at: ctx.tls.public().expires_at(),
+        // The errors of tasks can name objects of any project.
+        tasks: if caller.is_admin() { ctx.tasks.statuses() } else { BTreeMap::new() },
         disconnected: members.into_iter().filter(is_disconnected).map(|one| one.name).collect(),
     })
 }

@@ -2,18 +2,21 @@
 
 use super::delete::{Delete, delete_missed, missed, resume};
 use super::kind::{HostObject, ObjectKind, exists_on};
+use crate::app::model::problems;
 use crate::context::Context;
 use crate::db::tables::members;
 use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
 use crate::peers::notify::{self, Notice};
+use crate::tasks::{LastRun, Task};
 use futures::{StreamExt, stream};
+use shared_api::config::Map;
 use shared_api::config::pool::WIPE;
 use std::collections::BTreeMap;
+use std::future::pending;
+use std::marker::PhantomData;
 use std::time::Duration;
 
-/// Interval at which members check for changes that they were not notified about.
-const INTERVAL: Duration = Duration::from_secs(5);
 /// Number of objects that a starting daemon starts concurrently.
 const STARTS_AT_ONCE: usize = 16;
 
@@ -81,7 +84,7 @@ pub async fn start_all<K: ObjectKind>(ctx: &Context) {
     objects.retain(|object| exists_on(object, ctx.node.id()));
     let starts = stream::iter(objects).map(|object| start_first::<K>(ctx, object));
     let problems: Vec<_> = starts.buffer_unordered(STARTS_AT_ONCE).collect().await;
-    ctx.problems.set_objects(K::RULES.url, problems.into_iter().flatten().collect());
+    problems::of(ctx).set_objects(K::RULES.url, problems.into_iter().flatten().collect());
 }
 
 /// Starts an object and removes its incomplete data. Returns its URL and the reason if the start fails.
@@ -99,32 +102,53 @@ async fn start_first<K: ObjectKind>(ctx: &Context, object: Object) -> Option<(St
     None
 }
 
-/// Deletes and creates the objects that were deleted and created while this member was unreachable, and repeats creations and
-/// starts that failed, until the daemon stops. Changed keys are also applied, and deletions that began before the start of the
-/// daemon are completed.
-pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
-    let mut outcomes = BTreeMap::new();
-    let mut interrupted = stored::<K>(&ctx).await;
-    interrupted.retain(|object| object.state == State::Deleting);
-    loop {
-        let replica = ctx.db.replica();
-        let (known, mut status) = (replica.status().addresses, replica.watch());
+/// The task that deletes and creates the objects that were deleted and created while this member was unreachable, and
+/// repeats creations and starts that failed. Changed keys are also applied, and deletions that began before the start of the
+/// daemon are completed. Failures of objects are reported as warnings.
+pub struct Reconciliation<K> {
+    /// The keys and the outcome of the last attempt for each object, by its id.
+    outcomes: BTreeMap<i64, (Map, Result<(), String>)>,
+    /// The objects that were being deleted at the first run.
+    interrupted: Option<Vec<Object>>,
+    /// The addresses of the members at the last run.
+    addresses: BTreeMap<u64, String>,
+    kind: PhantomData<fn() -> K>,
+}
+
+impl<K> Default for Reconciliation<K> {
+    fn default() -> Self {
+        let (outcomes, addresses) = (BTreeMap::new(), BTreeMap::new());
+        Self { outcomes, interrupted: None, addresses, kind: PhantomData }
+    }
+}
+
+impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        if self.interrupted.is_none() {
+            let mut interrupted = stored::<K>(ctx).await;
+            interrupted.retain(|object| object.state == State::Deleting);
+            self.interrupted = Some(interrupted);
+        }
+        let interrupted = self.interrupted.as_deref().unwrap_or_default();
+        self.addresses = ctx.db.replica().status().addresses;
         let mut problems = Vec::new();
-        if let Err(error) = delete_recorded::<K>(&ctx).await {
+        if let Err(error) = delete_recorded::<K>(ctx).await {
             problems.push((K::RULES.url.to_owned(), error.chain()));
         }
-        for object in stored::<K>(&ctx).await {
-            complete_recovered::<K>(&ctx, &object).await;
+        for object in stored::<K>(ctx).await {
+            complete_recovered::<K>(ctx, &object).await;
             let config = object.config_on(ctx.node.id());
-            let former = outcomes.get(&object.id);
+            let former = self.outcomes.get(&object.id);
             let is_interrupted = object.state == State::Deleting
                 && interrupted.iter().any(|one| one.id == object.id);
             let applied = match exists_on(&object, ctx.node.id()) {
-                _ if is_interrupted => resume::<K>(&ctx, &object).await,
+                _ if is_interrupted => resume::<K>(ctx, &object).await,
                 true if !K::REPAIRS && former == Some(&(config.clone(), Ok(()))) => continue,
-                true => start::<K>(&ctx, &object).await,
+                true => start::<K>(ctx, &object).await,
                 false if object.state.is_pending() || object.state == State::Deleting => continue,
-                false => apply_to_host::<K>(&ctx, &object.name).await,
+                false => apply_to_host::<K>(ctx, &object.name).await,
             };
             let outcome = applied.map_err(|error| error.chain());
             if let Err(reason) = &outcome
@@ -136,14 +160,18 @@ pub async fn reconcile_loop<K: ObjectKind>(ctx: Context) {
             if let Err(reason) = &outcome {
                 problems.push((K::RULES.url_of(&object.name), reason.clone()));
             }
-            outcomes.insert(object.id, (config, outcome));
+            self.outcomes.insert(object.id, (config, outcome));
         }
-        ctx.problems.set_objects(K::RULES.url, problems);
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {}
-            // Networks connect the members.
-            Ok(_) = status.wait_for(|now| now.addresses != known) => {}
+        problems::of(ctx).set_objects(K::RULES.url, problems);
+        Ok(())
+    }
+
+    /// Waits for a change of the members' addresses, because networks connect the members.
+    async fn wake_up(&mut self, ctx: &Context, _: LastRun) {
+        let mut status = ctx.db.replica().watch();
+        let is_closed = status.wait_for(|now| now.addresses != self.addresses).await.is_err();
+        if is_closed {
+            pending::<()>().await;
         }
     }
 }

@@ -9,14 +9,12 @@ use crate::db::tables::images::{self, Image};
 use crate::db::tables::{config, projects};
 use crate::error::{Error, Result};
 use crate::operations::Progress;
+use crate::tasks::Task;
 use base::clock;
 use jiff::{Timestamp, ToSpan};
 use shared_api::config::{Map, is_true, server};
 use shared_api::operations::Operation;
 use std::time::Duration;
-
-/// Interval at which images are checked.
-const ROUND: Duration = Duration::from_secs(3600);
 
 /// Replaces an image by the newest one with its alias at its server.
 pub async fn refresh(
@@ -41,20 +39,23 @@ pub async fn refresh(
     })
 }
 
-/// Updates and deletes images until the daemon stops, while this member leads its cluster.
-pub async fn maintain(ctx: Context) {
-    let mut hours = 0;
-    loop {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(ROUND) => {}
+/// The task that updates and deletes images while this member leads its cluster.
+#[derive(Default)]
+pub struct Maintenance {
+    hours: i64,
+}
+
+impl Task<Context> for Maintenance {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(3600));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        self.hours += 1;
+        if !ctx.db.replica().status().leads() {
+            return Ok(());
         }
-        hours += 1;
-        if ctx.db.replica().status().leads()
-            && let Err(error) = maintain_once(&ctx, clock::now(), hours).await
-        {
-            tracing::warn!("Images are not up to date: {}", error.chain());
-        }
+        let done = maintain_once(ctx, clock::now(), self.hours).await;
+        done.inspect_err(|error| tracing::warn!("Images are not up to date: {}", error.chain()))
     }
 }
 

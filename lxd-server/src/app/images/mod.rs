@@ -21,9 +21,9 @@ pub use fetch::{fetch, forget_downloads, new_files};
 pub use find::{Selector, find};
 pub use import::{Upload, import, upload};
 pub use lxd::{create_secret, is_secret};
-pub use maintain::{maintain, maintain_once, refresh};
+pub use maintain::{Maintenance, maintain_once, refresh};
 pub use remote::{Server, from_server};
-pub use replicate::replicate;
+pub use replicate::Copies;
 pub use view::{get, list};
 
 pub use crate::db::tables::images::Alias;

@@ -2,33 +2,40 @@
 
 use super::{fetch, remove_files};
 use crate::context::Context;
+use crate::db::Changes;
 use crate::db::tables::{config, images, members};
 use crate::error::Result;
 use crate::peers::lookup;
+use crate::tasks::{LastRun, Task};
 use shared_api::config::server;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Time in which changes are collected.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// Time until the next attempt after an image could not be copied.
-const RETRY: Duration = Duration::from_secs(30);
 
-/// Copies images to this member if fewer members than `cluster.images_minimal_replica` have them.
-pub async fn replicate(ctx: Context) {
-    let mut changes = ctx.db.changes();
-    let mut has_failed = false;
-    loop {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = changes.next(), if !has_failed => tokio::time::sleep(INTERVAL).await,
-            () = tokio::time::sleep(RETRY), if has_failed => {}
-        }
-        let copied = copy_missing(&ctx).await;
-        has_failed = copied.is_err();
-        if let Err(error) = copied {
-            tracing::warn!("Images have too few copies: {}", error.chain());
-        }
+/// The task that copies images to this member if fewer members than `cluster.images_minimal_replica` have them.
+pub struct Copies(Changes);
+
+impl Copies {
+    /// Creates the task.
+    pub fn new(ctx: &Context) -> Self {
+        Self(ctx.db.changes())
+    }
+}
+
+impl Task<Context> for Copies {
+    const RETRY: Option<Duration> = Some(Duration::from_secs(30));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let copied = copy_missing(ctx).await;
+        copied.inspect_err(|error| tracing::warn!("Images have too few copies: {}", error.chain()))
+    }
+
+    async fn wake_up(&mut self, _: &Context, _: LastRun) {
+        self.0.next().await;
+        tokio::time::sleep(INTERVAL).await;
     }
 }
 

@@ -8,6 +8,7 @@ use crate::app::model::expand::{self, Expanded, root_size};
 use crate::app::model::locks::instance_lock;
 use crate::app::model::names::instance_volume;
 use crate::app::model::projects;
+use crate::app::networks::changed;
 use crate::app::volumes::attach;
 use crate::context::Context;
 use crate::db::Tx;
@@ -16,6 +17,7 @@ use crate::db::tables::objects::NETWORKS;
 use crate::db::tables::references;
 use crate::error::{Error, Result};
 use crate::peers::notify::{self, Notice};
+use crate::tasks::Task;
 use base::id::InstanceId;
 use host::network::{self, InstanceRules};
 use host::storage::volumes;
@@ -99,9 +101,23 @@ pub async fn apply_profile_everywhere(
     notify::members(ctx, Notice::Apply, &path).await
 }
 
+/// The task that applies changed networks to the instances of this member. The networks wake it.
+pub struct NetworkUsers;
+
+impl Task<Context> for NetworkUsers {
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        while let Some(name) = changed::next(ctx) {
+            apply_network(ctx, &name).await;
+        }
+        Ok(())
+    }
+}
+
 /// Applies a changed network to the running instances of this member that use it: they need other addresses if its subnet
 /// has changed. Their programs notice that when their leases expire. Failures are logged.
-pub async fn apply_network(ctx: &Context, name: &str) {
+async fn apply_network(ctx: &Context, name: &str) {
     let used = ctx.db.read_local(|tx| {
         let rows = instances::list(tx, None)?.into_iter().filter(|row| row.node == ctx.node.id());
         expand::expand_all(tx, rows.collect())

@@ -31,7 +31,7 @@ mod streams;
 pub mod values;
 mod watch;
 
-pub use apply::{apply_network, apply_profile_everywhere, apply_profile_here, check_profile};
+pub use apply::{NetworkUsers, apply_profile_everywhere, apply_profile_here, check_profile};
 pub use backups::{
     backup_url, create_backup, delete_backup, get_backup, list_backups, rename_backup,
     restore_backup,
@@ -53,13 +53,15 @@ pub use metadata::{
     replace_metadata, write_template,
 };
 pub use publish::publish;
-pub use recovery::{Recovery, RecoveryReport, RecoveryStep, known_pools, recover, unknown_data};
+pub use recovery::{
+    Descriptions, Recovery, RecoveryReport, RecoveryStep, known_pools, recover, unknown_data,
+};
 pub use relocate::{ArrivingData, Move, MovingData, StartMoved, receive_instance, relocate};
 pub use rename::{RenameInstance, rename};
-pub use resume::{remove_all, resume, stop_all};
+pub use resume::{LateStarts, remove_all, resume, stop_all};
 pub use snapshots::{
-    RestoreSnapshot, create_snapshot, delete_snapshot, follow_schedule, follow_schedules,
-    get_snapshot, list_snapshots, rename_snapshot, set_snapshot_expiry, snapshot_url,
+    RestoreSnapshot, Schedules, create_snapshot, delete_snapshot, follow_schedule, get_snapshot,
+    list_snapshots, rename_snapshot, set_snapshot_expiry, snapshot_url,
 };
 pub use state::{change_all, change_state};
 

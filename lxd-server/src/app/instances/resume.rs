@@ -1,16 +1,18 @@
 //! Instances when the daemon starts, and when the host shuts down.
 
 use super::state::{self, Stop};
-use super::{apply, delete, recovery, watch};
+use super::{apply, delete, watch};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::instance_lock;
 use crate::app::model::member;
+use crate::app::model::problems;
 use crate::app::pools::mounted_pool;
 use crate::context::Context;
 use crate::db::tables::instances::{self, State};
 use crate::db::tables::members;
 use crate::error::{Error, ErrorContext, Result};
+use crate::tasks::Task;
 use base::id::InstanceId;
 use futures::StreamExt;
 use futures::stream;
@@ -19,22 +21,19 @@ use shared_api::config::{device, is_true};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Containers that are started or stopped at the same time.
 const AT_ONCE: usize = 4;
 /// Time that a container has to stop when the host shuts down, as in LXD.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
-/// Interval at which missing storage pools are tried again.
-const POOL_INTERVAL: Duration = Duration::from_secs(5);
 /// The record that a container is stopped because the host shuts down.
 const SHUTDOWN: &str = "host-shutdown";
 
 /// Watches the containers that run, cleans up after those that ended while the daemon was down, and starts those that ran
-/// when the host went down. From now on, the volumes of this member have current descriptions.
+/// when the host went down.
 pub async fn resume(ctx: &Context) {
-    tokio::spawn(recovery::keep_descriptions(ctx.clone()));
     let all = stored(ctx).await;
     let resumed = stream::iter(all).map(async |one| {
         let resumed = match one.row.state {
@@ -54,7 +53,6 @@ pub async fn resume(ctx: &Context) {
         // They start when the member is restored.
         return;
     }
-    let waiting = Mutex::new(Vec::new());
     for group in by_priority(stopped.into_iter().flatten(), "boot.autostart.priority") {
         let delay = |one: &Expanded| {
             let seconds = number(one, "boot.autostart.delay").unwrap_or_default();
@@ -65,15 +63,13 @@ pub async fn resume(ctx: &Context) {
         let each = stream::iter(group);
         each.for_each_concurrent(at_once, async |one| {
             if !start(ctx, &one).await && !has_pools(ctx, &one).await {
-                waiting.lock().unwrap_or_else(PoisonError::into_inner).push(one);
+                waiting(ctx).push(one);
                 return;
             }
             tokio::time::sleep(delay(&one)).await;
         })
         .await;
     }
-    let waiting = waiting.into_inner().unwrap_or_else(PoisonError::into_inner);
-    tokio::spawn(start_with_pools(ctx.clone(), waiting));
 }
 
 async fn is_evacuated(ctx: &Context) -> bool {
@@ -90,23 +86,34 @@ async fn has_pools(ctx: &Context, one: &Expanded) -> bool {
     true
 }
 
-/// Starts instances whose storage pools are not available yet as soon as they are.
-async fn start_with_pools(ctx: Context, mut waiting: Vec<Expanded>) {
-    while !waiting.is_empty() {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(POOL_INTERVAL) => {}
+/// The task that starts instances whose storage pools were missing at the start of the daemon, as soon as they are available.
+pub struct LateStarts;
+
+impl Task<Context> for LateStarts {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let is_idle = waiting(ctx).is_empty();
+        if is_idle || is_evacuated(ctx).await {
+            return Ok(());
         }
-        if is_evacuated(&ctx).await {
-            continue;
-        }
-        for one in std::mem::take(&mut waiting) {
-            match has_pools(&ctx, &one).await {
-                true => drop(start(&ctx, &one).await),
-                false => waiting.push(one),
+        let all = std::mem::take(&mut *waiting(ctx));
+        for one in all {
+            match has_pools(ctx, &one).await {
+                true => drop(start(ctx, &one).await),
+                false => waiting(ctx).push(one),
             }
         }
+        Ok(())
     }
+}
+
+/// Returns the instances that wait for their storage pools.
+fn waiting(ctx: &Context) -> MutexGuard<'_, Vec<Expanded>> {
+    #[derive(Default)]
+    struct Waiting(Mutex<Vec<Expanded>>);
+    ctx.state::<Waiting>().0.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Starts an instance that ran when the host went down, and returns whether it has started. Failures are reported as warnings.
@@ -115,7 +122,7 @@ async fn start(ctx: &Context, one: &Expanded) -> bool {
     let started = state::start(ctx, one.row.id).await;
     if let Err(error) = &started {
         report(one, error);
-        ctx.problems.add_start(one.row.id, error.chain());
+        problems::of(ctx).add_start(one.row.id, error.chain());
     }
     started.is_ok()
 }

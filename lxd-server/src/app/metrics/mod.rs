@@ -1,6 +1,7 @@
 //! Metrics of this member, for Prometheus and similar systems. They are available without a quorum.
 
 mod instances;
+mod tasks;
 
 use crate::access::{Action, Caller, Entity, not_authorized};
 use crate::app::model::member;
@@ -34,6 +35,7 @@ pub async fn text(ctx: &Context, project: Option<&str>) -> Result<String> {
     let (replica, mut text) = (ctx.db.replica(), Text::default());
     server(ctx, &mut text);
     requests(ctx, &mut text);
+    tasks::add(ctx, &mut text);
     raft(&mut text, &replica.status(), &members);
     database(&mut text, &replica.metrics());
     if member::is_clustered(ctx) {

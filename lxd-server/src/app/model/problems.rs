@@ -1,9 +1,15 @@
 //! The objects of this host that could not be started. Warnings report them.
 
+use crate::context::Context;
 use base::id::InstanceId;
 use shared_api::paths;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Returns the problems of this host.
+pub fn of(ctx: &Context) -> &Problems {
+    ctx.state()
+}
 
 /// The objects of this host that are not as they should be.
 #[derive(Default)]

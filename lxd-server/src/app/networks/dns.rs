@@ -3,34 +3,45 @@
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::{member, projects};
 use crate::context::Context;
-use crate::db::Tx;
 use crate::db::tables::instances;
 use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::{Changes, Tx};
 use crate::error::{ErrorContext, Result};
+use crate::tasks::{LastRun, Task};
 use base::id::InstanceId;
 use host::network::{self, Word, autoconfigured, parse_hwaddr};
 use shared_api::config::nic::bridge;
 use shared_api::config::{Map, device, is_true};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Shortest time in which changes are collected. It is longer if there are many instances.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// Writes the names of all instances for the DNS servers of this host whenever the database changes.
-pub async fn publish_names(ctx: Context) {
-    let (mut changes, mut owners) = (ctx.db.changes(), HashMap::new());
-    loop {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = changes.next() => {}
-        }
-        let started = Instant::now();
-        if let Err(error) = publish(&ctx, &mut owners).await {
+/// The task that writes the names of all instances for the DNS servers of this host whenever the database changes.
+pub struct Names {
+    changes: Changes,
+    owners: HashMap<InstanceId, u64>,
+}
+
+impl Names {
+    /// Creates the task.
+    pub fn new(ctx: &Context) -> Self {
+        Self { changes: ctx.db.changes(), owners: HashMap::new() }
+    }
+}
+
+impl Task<Context> for Names {
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        publish(ctx, &mut self.owners).await.inspect_err(|error| {
             tracing::warn!("Names of instances may be outdated: {}", error.chain());
-        }
-        tokio::time::sleep((started.elapsed() * 10).max(INTERVAL_MIN)).await;
+        })
+    }
+
+    async fn wake_up(&mut self, _: &Context, last: LastRun) {
+        tokio::time::sleep((last.duration * 10).max(INTERVAL_MIN)).await;
+        self.changes.next().await;
     }
 }
 

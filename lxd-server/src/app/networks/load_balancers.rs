@@ -7,6 +7,7 @@ use crate::db::tables::objects::Object;
 use crate::db::tables::{members, network_forwards as forwards};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
+use crate::tasks::Task;
 use host::network::checked_ports;
 use serde::Deserialize;
 use shared_api::config::load_balancer::validate;
@@ -17,6 +18,19 @@ use shared_api::load_balancers::{
     NetworkLoadBalancerStateBackendHealthPort, NetworkLoadBalancersPost,
 };
 use std::net::IpAddr;
+use std::time::Duration;
+
+/// The task that starts the health checks of backends that are due.
+pub struct HealthChecks;
+
+impl Task<Context> for HealthChecks {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(1));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        ctx.networks.check_backends().await;
+        Ok(())
+    }
+}
 
 /// A change of some fields of a load balancer. Omitted fields are kept, and an empty value removes a key.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -2,6 +2,7 @@
 
 pub mod acls;
 pub mod addresses;
+pub mod changed;
 pub mod dns;
 pub mod forwards;
 mod leases;
@@ -17,7 +18,6 @@ use crate::app::everywhere::kind::{HostObject, ObjectKind, Rules, exists_on};
 use crate::app::everywhere::reconcile::stored;
 use crate::app::everywhere::update::Update;
 use crate::app::everywhere::view::View;
-use crate::app::instances;
 use crate::app::model::errors::host_error;
 use crate::app::model::users::Users;
 use crate::context::Context;
@@ -156,9 +156,7 @@ impl ObjectKind for Networks {
         let (driver, planned) = (driver(&network.kind)?, on_host(ctx, network).await?);
         let started = driver.start(&ctx.networks, &planned).await;
         if started.map_err(|error| host_error(&error))? {
-            // The caller may have locked an instance.
-            let (ctx, name) = (ctx.clone(), network.name.clone());
-            tokio::spawn(async move { instances::apply_network(&ctx, &name).await });
+            changed::add(ctx, &network.name);
         }
         driver.check_connection(&planned).await.map_err(|error| host_error(&error))
     }

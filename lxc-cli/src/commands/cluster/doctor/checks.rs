@@ -28,6 +28,7 @@ pub(super) fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
     findings.extend(clocks(facts));
     findings.extend(versions(facts));
     findings.extend(expiry(&facts.certificate, now));
+    findings.extend(facts.members.iter().flat_map(|member| tasks(facts, &member.server_name)));
     findings.extend(duplicates(facts));
     findings.extend(facts.warnings.iter().filter_map(warning));
     findings
@@ -173,6 +174,30 @@ fn expiry(certificate: &str, now: Timestamp) -> Option<Finding> {
         format!("The certificate of the cluster {}", health::expiry(end, now)?),
         "Create a new one, and accept it on the clients: lxc cluster update-certificate cluster.crt cluster.key",
     ))
+}
+
+/// Reports the background tasks of a member that have panicked or keep failing.
+fn tasks(facts: &Facts, member: &str) -> Vec<Finding> {
+    let Some(observed) = facts.observed(member) else { return Vec::new() };
+    let mut findings = Vec::new();
+    for (name, task) in &observed.state.health.tasks {
+        if task.panics > 0 {
+            findings.push(Finding::new(
+                format!("The task {name} on {member} was restarted after a panic: {}", task.last_panic),
+                format!(
+                    "Report this bug with the log of {member}: journalctl -u lxd | grep -A5 panicked\n\
+                     To clear this finding, on {member}: systemctl restart lxd"
+                ),
+            ));
+        }
+        if task.keeps_failing() {
+            findings.push(Finding::new(
+                format!("The task {name} on {member} keeps failing: {}", task.last_error),
+                format!("Remove the cause; the task continues automatically. On {member}: journalctl -u lxd --since -1h"),
+            ));
+        }
+    }
+    findings
 }
 
 /// Reports addresses and other identities that several instances have.

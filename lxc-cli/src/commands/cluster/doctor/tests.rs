@@ -3,6 +3,7 @@
 use jiff::{Timestamp, ToSpan};
 use shared_api::cluster::{Health, Member, MemberState};
 use shared_api::storage::Usage;
+use shared_api::tasks::TaskStatus;
 use shared_api::warnings::{Severity, Status, Warning};
 
 use super::checks::check;
@@ -117,6 +118,30 @@ fn full_disks_and_old_certificates_are_reported() {
     assert_eq!(problems(&facts), expected);
     facts.certificate = certificate(-1);
     assert_eq!(problems(&facts)[1], "The certificate of the cluster expired on 2026-12-20");
+}
+
+#[test]
+fn tasks_are_reported_after_a_panic_or_a_minute_of_failures() {
+    let failing = |seconds: Option<i64>| TaskStatus {
+        last_run: Some(NOW),
+        failing_since: seconds.map(|seconds| NOW - seconds.seconds()),
+        last_error: "no space".to_owned(),
+        ..TaskStatus::default()
+    };
+    let panicked = TaskStatus { panics: 1, last_panic: "overflow".to_owned(), ..failing(None) };
+    let mut facts = healthy();
+    state(&mut facts, "node2").state.health.tasks = [
+        ("brief".into(), failing(Some(59))),
+        ("broken".into(), failing(Some(60))),
+        ("buggy".into(), panicked),
+        ("recovered".into(), failing(None)),
+    ]
+    .into();
+    let expected = [
+        "The task broken on node2 keeps failing: no space",
+        "The task buggy on node2 was restarted after a panic: overflow",
+    ];
+    assert_eq!(problems(&facts), expected);
 }
 
 #[test]

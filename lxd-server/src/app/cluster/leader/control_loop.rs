@@ -13,6 +13,7 @@ use crate::db::Tx;
 use crate::db::tables::members::{self, Member, State};
 use crate::db::tables::{config, tokens};
 use crate::error::{Error, Result};
+use crate::tasks::{LastRun, Task};
 use base::clock;
 use jiff::Timestamp;
 use replicated_sqlite::{Db, Status};
@@ -20,9 +21,8 @@ use shared_api::cluster::MemberRoles;
 use shared_api::health::LAG_MAX;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 
-/// Longest interval between two iterations.
-const INTERVAL: Duration = Duration::from_millis(500);
 /// Delay after a change, so that changes in quick succession are handled together.
 const DEBOUNCE: Duration = Duration::from_millis(20);
 /// Time limit for one step, after which the next iteration starts.
@@ -40,38 +40,63 @@ pub(super) struct Stored {
     settings: BTreeMap<String, String>,
 }
 
-/// Runs the control loop until the daemon stops. It is idle while this member is not the leader.
-pub async fn run_control_loop(ctx: Context) {
-    let (mut led_since, mut joiners) = (None, Joiners::default());
-    loop {
+/// The task of the control loop. It is idle while this member is not the leader.
+#[derive(Default)]
+pub struct ControlLoop {
+    led_since: Option<Instant>,
+    joiners: Joiners,
+    /// The input of the last iteration, unless that has taken a step.
+    seen: Option<Seen>,
+}
+
+/// A replica as it was when an iteration began.
+struct Seen {
+    replica: Db,
+    status: watch::Receiver<Status>,
+    applied: u64,
+}
+
+impl Task<Context> for ControlLoop {
+    const PERIOD: Option<Duration> = Some(Duration::from_millis(500));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
         let replica = ctx.db.replica();
-        let mut changes = replica.watch();
-        let status = replica.status();
-        ctx.db.check_schema();
-        if ctx.db.require_supported().is_err() {
-            transfer_leadership(&ctx).await;
-        } else if let Err(error) = upgrade::advance(&ctx.db).await {
-            tracing::debug!("Database upgrade postponed: {}", error.chain());
-        }
-        let leads = status.leads() && member::is_clustered(&ctx);
-        if leads {
-            let since = *led_since.get_or_insert_with(Instant::now);
-            match run_step(&ctx, &replica, since, &mut joiners).await {
-                Ok(true) => continue,
-                Ok(false) => {}
-                Err(error) => tracing::debug!("Cluster maintenance postponed: {}", error.chain()),
-            }
+        let (watched, status) = (replica.watch(), replica.status());
+        let upgraded = follow_schema(ctx).await;
+        let stepped = if status.leads() && member::is_clustered(ctx) {
+            let since = *self.led_since.get_or_insert_with(Instant::now);
+            run_step(ctx, &replica, since, &mut self.joiners).await
         } else {
-            led_since = None;
-            joiners = Joiners::default();
+            *self = Self::default();
+            Ok(false)
+        };
+        let is_idle = !matches!(stepped, Ok(true));
+        self.seen = is_idle.then_some(Seen { replica, status: watched, applied: status.applied });
+        if let Err(error) = &stepped {
+            tracing::debug!("Cluster maintenance postponed: {}", error.chain());
         }
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {}
-            _ = changes.changed() => tokio::time::sleep(DEBOUNCE).await,
-            _ = replica.applied_after(status.applied), if leads => tokio::time::sleep(DEBOUNCE).await,
-        }
+        stepped.and(upgraded)
     }
+
+    async fn wake_up(&mut self, _: &Context, _: LastRun) {
+        let Some(Seen { replica, status, applied }) = &mut self.seen else { return };
+        tokio::select! {
+            _ = status.changed() => {}
+            _ = replica.applied_after(*applied), if self.led_since.is_some() => {}
+        }
+        tokio::time::sleep(DEBOUNCE).await;
+    }
+}
+
+/// Upgrades an older schema, or gives up the leadership if the schema is newer than this release's.
+async fn follow_schema(ctx: &Context) -> Result<()> {
+    ctx.db.check_schema();
+    if ctx.db.require_supported().is_err() {
+        transfer_leadership(ctx).await;
+        return Ok(());
+    }
+    let advanced = upgrade::advance(&ctx.db).await;
+    advanced.inspect_err(|error| tracing::debug!("Database upgrade postponed: {}", error.chain()))
 }
 
 /// Takes the next step. Returns whether there was one.

@@ -11,15 +11,13 @@ use crate::db::tables::{client_tokens, cluster_certificate, tokens};
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::lookup;
 use crate::peers::notify::{self, Notice};
+use crate::tasks::Task;
 use crate::tls::{self, KeyPair};
 use base::failpoint::reached;
 use shared_api::cluster::{ClusterCertificatePut, VoidTokens};
 use shared_api::paths;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Interval between checks for a new certificate.
-const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Replaces the cluster certificate on all members. Unused tokens contain the fingerprint of the previous one, so they
 /// become invalid, and joins that use them are cancelled.
@@ -86,18 +84,16 @@ pub(super) fn void_tokens(tx: &mut Tx<'_>) -> Result<VoidTokens> {
     Ok(void)
 }
 
-/// Presents new cluster certificates as they reach this member, until the daemon stops.
-pub async fn run_certificate_loop(ctx: Context) {
-    loop {
-        if member::is_clustered(&ctx)
-            && let Err(error) = present_certificate(&ctx).await
-        {
+/// The task that presents new cluster certificates as they reach this member.
+pub struct CertificateSwitch;
+
+impl Task<Context> for CertificateSwitch {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(2));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        present_certificate(ctx).await.inspect_err(|error| {
             tracing::warn!("Could not switch to the new cluster certificate: {}", error.chain());
-        }
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {}
-        }
+        })
     }
 }
 

@@ -8,11 +8,12 @@ use crate::access::Caller;
 use crate::app::cluster::MEMBERSHIP;
 use crate::app::model::{member, schema};
 use crate::context::Context;
-use crate::db::Tx;
 use crate::db::tables::key_rotation::{self, Rotation};
 use crate::db::tables::members::{self, State};
+use crate::db::{Changes, Tx};
 use crate::error::{Error, Kind, Result};
 use crate::peers::lookup;
+use crate::tasks::{LastRun, Task};
 use crate::tls::{Authority, RotationStep};
 use base::failpoint::reached;
 use base::limits;
@@ -23,8 +24,6 @@ use tokio::time::{sleep, timeout};
 
 /// Time in which changes of the database are collected.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// Pause after a step has failed.
-const RETRY: Duration = Duration::from_secs(2);
 
 /// Replaces the members' authority, and waits until no member trusts the former one. Unused tokens become void.
 ///
@@ -58,20 +57,31 @@ pub async fn rotate_keys(ctx: &Context, caller: &Caller) -> Result<VoidTokens> {
     Ok(void)
 }
 
-/// Takes this member's steps of all rotations, until the daemon stops.
-pub async fn follow_key_rotations(ctx: Context) {
-    let mut changes = ctx.db.changes();
-    loop {
-        let taken = take_step(&ctx).await;
+/// The task that takes this member's steps of all rotations.
+pub struct KeyRotation(Changes);
+
+impl KeyRotation {
+    /// Creates the task.
+    pub fn new(ctx: &Context) -> Self {
+        Self(ctx.db.changes())
+    }
+}
+
+impl Task<Context> for KeyRotation {
+    const RETRY: Option<Duration> = Some(Duration::from_secs(2));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let taken = take_step(ctx).await;
         // The loss of the quorum is reported elsewhere.
         if let Some(error) = taken.as_ref().err().filter(|error| error.kind != Kind::Unavailable) {
             tracing::warn!("The key rotation does not continue on this member: {}", error.chain());
         }
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = changes.next(), if taken.is_ok() => sleep(INTERVAL).await,
-            () = sleep(RETRY), if taken.is_err() => {}
-        }
+        taken
+    }
+
+    async fn wake_up(&mut self, _: &Context, _: LastRun) {
+        self.0.next().await;
+        sleep(INTERVAL).await;
     }
 }
 

@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::jobs::{Job, Object, Undo};
 use crate::peers::NewAddress;
+use crate::tasks::{self, Task};
 use base::limits;
 use host::dns;
 use serde::{Deserialize, Serialize};
@@ -19,8 +20,6 @@ use std::time::Duration;
 
 /// The lock for the addresses of this server and their configuration.
 pub const ADDRESSES: Object = Object::only("the addresses of this server");
-/// Interval between attempts to bind an address that was not available when the daemon started.
-const RETRY: Duration = Duration::from_secs(2);
 
 /// Binds the configured addresses. If an address does not exist on this host yet, the attempt is repeated in the
 /// background, so that a slow network does not prevent the start of the daemon.
@@ -33,27 +32,24 @@ pub async fn listen(ctx: &Context) -> Result<()> {
     }
     if let Err(error) = bind(ctx, &local).await {
         tracing::warn!("{}; retrying in the background", error.chain());
-        tokio::spawn(retry_listen(ctx.clone()));
+        ctx.tasks.wake(tasks::LISTEN);
     }
     Ok(())
 }
 
-async fn retry_listen(ctx: Context) {
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(RETRY) => {}
-            () = ctx.stop.cancelled() => return,
-        }
+/// The task that binds the addresses that [`listen`] could not bind.
+pub struct LateAddresses;
+
+impl Task<Context> for LateAddresses {
+    const RETRY: Option<Duration> = Some(Duration::from_secs(2));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
         let _locked = ctx.jobs.lock([ADDRESSES]).await;
         // Addresses that were changed in the meantime are already bound.
-        let bound = match ctx.local.config().await {
-            Ok(local) => bind(&ctx, &local).await,
-            Err(error) => Err(error),
-        };
-        if bound.is_ok() {
-            tracing::info!(addresses = ?ctx.listeners.addresses(), "Listening");
-            return;
-        }
+        bind(ctx, &ctx.local.config().await?).await?;
+        tracing::info!(addresses = ?ctx.listeners.addresses(), "Listening");
+        Ok(())
     }
 }
 
@@ -146,7 +142,7 @@ pub(super) async fn relocate(ctx: &Context, before: &Map, requested: &Map) -> Re
         return Err(error);
     }
     ctx.local.set_config(&local).await?;
-    let published = tokio::spawn(cluster::publish_new_address(ctx.clone()));
+    let published = ctx.tasks.run_once(tasks::NEW_ADDRESS);
     match tokio::time::timeout(limits::WRITE_TIMEOUT, published).await {
         Ok(_) => bind(ctx, &local).await,
         // It continues, and this member listens at both addresses until it restarts.

@@ -7,7 +7,7 @@
 mod addresses;
 
 pub use addresses::{
-    ADDRESSES, RestoreAddresses, cluster_address, forget_cluster_address, listen,
+    ADDRESSES, LateAddresses, RestoreAddresses, cluster_address, forget_cluster_address, listen,
     listen_for_cluster, replace_address,
 };
 

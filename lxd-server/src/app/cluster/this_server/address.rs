@@ -8,6 +8,7 @@ use crate::db::tables::certificates::{self, Kind};
 use crate::db::tables::members;
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::{Method, NewAddress, Remote, Replica};
+use crate::tasks::Task;
 use base::failpoint::reached;
 use shared_api::paths;
 use std::time::Duration;
@@ -21,7 +22,7 @@ pub fn new_address(ctx: &Context) -> Option<NewAddress> {
     replica.moved.all().remove(&replica.membership.node)
 }
 
-/// Gives this member another address, at which it already listens. [`publish_new_address`] tells the other members.
+/// Gives this member another address, at which it already listens. [`AddressPublisher`] tells the other members.
 ///
 /// # Errors
 /// Another member has the address or cannot connect to it.
@@ -42,23 +43,28 @@ pub async fn change_address(ctx: &Context, new: NewAddress) -> Result<()> {
     Ok(())
 }
 
-/// Records the new address of this member, and waits until the replicas know those of all members.
-pub async fn publish_new_address(ctx: Context) {
-    let replica = ctx.node.replica();
-    while !replica.moved.all().is_empty() {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {}
+/// The task that records the new address of this member. A run lasts until the replicas know those of all members.
+pub struct AddressPublisher;
+
+impl Task<Context> for AddressPublisher {
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let replica = ctx.node.replica();
+        while !replica.moved.all().is_empty() {
+            tokio::select! {
+                () = ctx.stop.cancelled() => break,
+                () = tokio::time::sleep(INTERVAL) => {}
+            }
+            if let Err(error) = publish(ctx, &replica).await {
+                tracing::debug!("The new address was not recorded yet: {}", error.chain());
+                continue;
+            }
+            let known = replica.db.status().addresses;
+            if replica.moved.all().iter().all(|(id, moved)| known.get(id) != Some(&moved.from)) {
+                replica.forget_moved();
+                tracing::info!("All members know the new addresses");
+            }
         }
-        if let Err(error) = publish(&ctx, &replica).await {
-            tracing::debug!("The new address was not recorded yet: {}", error.chain());
-            continue;
-        }
-        let known = replica.db.status().addresses;
-        if replica.moved.all().iter().all(|(id, moved)| known.get(id) != Some(&moved.from)) {
-            replica.forget_moved();
-            tracing::info!("All members know the new addresses");
-        }
+        Ok(())
     }
 }
 

@@ -15,6 +15,7 @@ use crate::db::tables::members;
 use crate::error::{Error, ErrorContext, Result};
 use crate::jobs::{Finish, Outcome, SharedUndo};
 use crate::peers::{Remote, Replica};
+use crate::tasks::Task;
 use crate::tls;
 use base::failpoint::reached;
 use jiff::tz::TimeZone;
@@ -24,31 +25,30 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval between checks with the other members.
-const INTERVAL: Duration = Duration::from_secs(2);
+/// The task that watches for the removal of this server from its cluster.
+#[derive(Default)]
+pub struct RemovalWatch {
+    reported: String,
+}
 
-/// Watches for the removal of this server from its cluster until the daemon stops.
-pub async fn watch_for_removal(ctx: Context) {
-    let mut reported = String::new();
-    loop {
-        if member::is_clustered(&ctx) && ctx.db.replica().status().is_removed() {
-            match check_removal(&ctx).await {
-                Ok(None) => {}
-                Ok(Some(problem)) if problem == reported => {}
-                Ok(Some(problem)) => {
-                    tracing::error!("{problem}");
-                    reported = problem;
-                }
-                Err(error) => tracing::warn!(
-                    "Could not leave the cluster from which this server was removed: {}",
-                    error.chain()
-                ),
-            }
+impl Task<Context> for RemovalWatch {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(2));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        if !member::is_clustered(ctx) || !ctx.db.replica().status().is_removed() {
+            return Ok(());
         }
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {}
+        let problem = check_removal(ctx).await.inspect_err(|error| {
+            let reason = error.chain();
+            tracing::warn!(
+                "Could not leave the cluster from which this server was removed: {reason}"
+            );
+        })?;
+        if let Some(problem) = problem.filter(|problem| *problem != self.reported) {
+            tracing::error!("{problem}");
+            self.reported = problem;
         }
+        Ok(())
     }
 }
 

@@ -8,8 +8,10 @@ use crate::app::cluster::leader::control_loop;
 use crate::context::Context;
 use crate::error::{ErrorContext, Kind, Result};
 use crate::peers::Replica;
+use crate::tasks::{LastRun, Task};
 use host::disk;
 use shared_api::storage::Usage;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,58 +22,67 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Free disk space in bytes below which a leader transfers the leadership.
 const FREE_MIN: u64 = 16 << 20;
 
-/// Watches the replica and its disk until the daemon stops.
-pub async fn recover_stopped_replica(ctx: Context) {
-    let (mut pause, mut almost_full, mut stored) = (INTERVAL, false, Vec::new());
-    let mut opened = Instant::now();
-    loop {
+/// The task that watches the replica and its disk.
+#[derive(Default)]
+pub struct ReplicaRecovery {
+    almost_full: bool,
+    /// The addresses of the members in the local database.
+    stored: Vec<String>,
+    /// The end of the last attempt to reopen the replica, and the pause before that attempt.
+    reopened: Option<(Instant, Duration)>,
+}
+
+impl Task<Context> for ReplicaRecovery {
+    const PERIOD: Option<Duration> = Some(INTERVAL);
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
         let replica = ctx.node.replica();
-        let mut status = replica.db.watch();
-        let stops = async {
-            // An error means that the replica was closed.
-            let _ = status.wait_for(|status| status.stopped.is_some()).await;
+        let Some(reason) = replica.db.status().stopped else {
+            self.almost_full = check_disk(ctx, self.almost_full).await;
+            return store_member_addresses(ctx, &mut self.stored).await;
         };
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {
-                almost_full = check_disk(&ctx, almost_full).await;
-                store_member_addresses(&ctx, &mut stored).await;
-            }
-            () = stops => {}
-        }
-        let Some(reason) = replica.db.status().stopped else { continue };
         // A replica that was replaced has been closed.
         if ctx.stop.is_cancelled() || !Arc::ptr_eq(&replica, &ctx.node.replica()) {
-            continue;
+            return Ok(());
         }
         tracing::error!(reason, "The database of this server has stopped");
         // The pause grows if the replica stops repeatedly.
-        pause = if opened.elapsed() < PAUSE_MAX { (pause * 2).min(PAUSE_MAX) } else { INTERVAL };
-        match reopen(&ctx, &replica, pause).await {
+        let (opened, pause) = self.reopened.unwrap_or((ctx.started, INTERVAL));
+        let is_repeat = opened.elapsed() < PAUSE_MAX;
+        let pause = if is_repeat { (pause * 2).min(PAUSE_MAX) } else { INTERVAL };
+        let outcome = reopen(ctx, &replica, pause).await;
+        match &outcome {
             Ok(()) => {}
             Err(error) if error.kind == Kind::Lost && replica.cluster.is_some() => {
                 tracing::error!("{}", error.chain());
-                rejoin(&ctx, &replica).await;
+                rejoin(ctx, &replica).await;
             }
-            Err(error) => {
-                tracing::error!("Could not reopen the database: {}", error.chain());
-            }
+            Err(error) => tracing::error!("Could not reopen the database: {}", error.chain()),
         }
-        opened = Instant::now();
+        self.reopened = Some((Instant::now(), pause));
+        outcome
+    }
+
+    async fn wake_up(&mut self, ctx: &Context, _: LastRun) {
+        let mut status = ctx.node.replica().db.watch();
+        let is_closed = status.wait_for(|status| status.stopped.is_some()).await.is_err();
+        if is_closed {
+            pending::<()>().await;
+        }
     }
 }
 
 /// Stores the addresses of the members on this host, in case its replica is lost.
-async fn store_member_addresses(ctx: &Context, stored: &mut Vec<String>) {
+async fn store_member_addresses(ctx: &Context, stored: &mut Vec<String>) -> Result<()> {
     let addresses = ctx.db.replica().status().addresses;
     let now: Vec<String> = addresses.into_values().filter(|address| !address.is_empty()).collect();
     if now.is_empty() || now == *stored {
-        return;
+        return Ok(());
     }
-    match ctx.local.set_members(&now).await {
-        Ok(()) => *stored = now,
-        Err(error) => tracing::warn!("{}", error.chain()),
-    }
+    ctx.local.set_members(&now).await.inspect_err(|error| tracing::warn!("{}", error.chain()))?;
+    *stored = now;
+    Ok(())
 }
 
 /// Transfers the leadership when the disk becomes almost full. Returns whether it is almost full.

@@ -8,6 +8,7 @@ use crate::db::tables::members::{self, State};
 use crate::error::{Error, ErrorContext, Result};
 use crate::jobs::{Job, Undo};
 use crate::peers::{self, Replica};
+use crate::tasks::Task;
 use crate::tls::{self, Authority, KeyPair};
 use base::failpoint::reached;
 use base::limits;
@@ -154,12 +155,19 @@ pub(super) fn exchange(ctx: &Context, replica: Arc<Replica>) -> replicated_sqlit
     previous
 }
 
-/// Removes unused replicas that a crash left behind, when the daemon starts.
-pub async fn remove_unused_replicas(ctx: Context) {
-    let _locked = ctx.jobs.lock([MEMBERSHIP]).await;
-    // A placeholder does not use the directory that it names, and an unfinished join still needs its replica.
-    if !ctx.node.replica().is_placeholder() && !ctx.jobs.is_unfinished(&MEMBERSHIP) {
-        remove_previous(&ctx).await;
+/// The task that removes unused replicas that a crash left behind. The start of the daemon wakes it.
+pub struct UnusedReplicas;
+
+impl Task<Context> for UnusedReplicas {
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let _locked = ctx.jobs.lock([MEMBERSHIP]).await;
+        // A placeholder does not use the directory that it names, and an unfinished join still needs its replica.
+        if !ctx.node.replica().is_placeholder() && !ctx.jobs.is_unfinished(&MEMBERSHIP) {
+            remove_previous(ctx).await;
+        }
+        Ok(())
     }
 }
 

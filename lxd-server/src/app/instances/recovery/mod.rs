@@ -12,7 +12,7 @@ mod warnings;
 mod writer;
 
 pub use warnings::unknown_data;
-pub(super) use writer::keep_descriptions;
+pub use writer::Descriptions;
 
 use crate::app::model::locks::{data_lock, instance_lock, name_lock, volume_lock};
 use crate::app::pools::{all_on_host, find_on_host};

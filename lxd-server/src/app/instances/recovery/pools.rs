@@ -3,6 +3,7 @@
 use super::survey::Survey;
 use crate::app::everywhere::{self, ObjectKind};
 use crate::app::model::errors::host_error;
+use crate::app::model::problems;
 use crate::app::pools::Pools;
 use crate::context::Context;
 use crate::db::tables::members;
@@ -16,7 +17,7 @@ use shared_api::storage::PoolsPost;
 
 /// Returns the reason why a pool could not be started.
 pub(super) fn problem(ctx: &Context, pool: &Pool) -> Option<String> {
-    ctx.problems.of_object(&Pools::RULES.url_of(pool.name.as_str()))
+    problems::of(ctx).of_object(&Pools::RULES.url_of(pool.name.as_str()))
 }
 
 /// Mounts a pool that the operator has described. `others` are the pools that this host has.

@@ -5,7 +5,9 @@ use super::{RECOVERY, has_successor, is_busy, is_supported, lock_of, pools};
 use crate::app::model::errors::host_error;
 use crate::app::pools::all_on_host;
 use crate::context::Context;
+use crate::db::Changes;
 use crate::error::{ErrorContext, Result};
+use crate::tasks::{LastRun, Task};
 use base::id::VolumeId;
 use host::storage::descriptions::{self, Description, Version};
 use host::storage::{self, Pool, volumes};
@@ -33,25 +35,36 @@ struct Attempt {
     failed_at: Option<Instant>,
 }
 
-/// Keeps the descriptions of this member's volumes current until the daemon stops.
-pub(in crate::app::instances) async fn keep_descriptions(ctx: Context) {
-    let (mut changes, mut attempts) = (ctx.db.changes(), Attempts::new());
-    loop {
-        let started = Instant::now();
-        let is_complete = reconcile(&ctx, &mut attempts).await.unwrap_or_else(|error| {
+/// The task that keeps the descriptions of this member's volumes current.
+pub struct Descriptions {
+    changes: Changes,
+    attempts: Attempts,
+    /// Whether a job has delayed a description in the last run.
+    is_delayed: bool,
+}
+
+impl Descriptions {
+    /// Creates the task.
+    pub fn new(ctx: &Context) -> Self {
+        Self { changes: ctx.db.changes(), attempts: Attempts::new(), is_delayed: false }
+    }
+}
+
+impl Task<Context> for Descriptions {
+    const PERIOD: Option<Duration> = Some(INTERVAL);
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let is_complete = reconcile(ctx, &mut self.attempts).await;
+        self.is_delayed = matches!(is_complete, Ok(false));
+        is_complete.map(drop).inspect_err(|error| {
             tracing::warn!("Descriptions of volumes may be outdated: {}", error.chain());
-            true
-        });
-        let pause = (started.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
-        let next = async {
-            tokio::time::sleep(pause).await;
-            if is_complete {
-                let _ = tokio::time::timeout(INTERVAL, changes.next()).await;
-            }
-        };
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = next => {}
+        })
+    }
+
+    async fn wake_up(&mut self, _: &Context, last: LastRun) {
+        tokio::time::sleep((last.duration * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+        if !self.is_delayed {
+            self.changes.next().await;
         }
     }
 }

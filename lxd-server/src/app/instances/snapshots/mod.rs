@@ -11,7 +11,7 @@ pub use create::create_snapshot;
 pub use restore::RestoreSnapshot;
 pub(super) use restore::restore;
 pub(super) use schedule::take_scheduled;
-pub use schedule::{follow_schedule, follow_schedules};
+pub use schedule::{Schedules, follow_schedule};
 
 use crate::app::data::dates::time;
 use crate::app::model::expand::{self, Expanded};

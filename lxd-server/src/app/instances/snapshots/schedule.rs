@@ -10,7 +10,8 @@ use crate::app::model::{expand, projects};
 use crate::app::volumes;
 use crate::context::Context;
 use crate::db::tables::instances;
-use crate::error::Result;
+use crate::error::{Error, Result};
+use crate::tasks::Task;
 use base::clock;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -19,38 +20,46 @@ use shared_api::config::is_true;
 use shared_api::instances::InstanceSnapshotsPost;
 use std::time::Duration;
 
-/// The interval of cron expressions.
-const ROUND: Duration = Duration::from_secs(60);
+/// The task that takes the scheduled snapshots of this member, and deletes snapshots and backups that have expired.
+pub struct Schedules {
+    last: Timestamp,
+}
 
-/// Takes the scheduled snapshots of this member's instances, and deletes snapshots and backups that have expired, every
-/// minute until the daemon stops.
-pub async fn follow_schedules(ctx: Context) {
-    let mut last = clock::now();
-    loop {
-        tokio::select! {
-            () = ctx.stop.cancelled() => return,
-            () = tokio::time::sleep(ROUND) => {}
-        }
-        let now = clock::now();
-        follow_schedule(&ctx, last, now).await;
-        last = now;
+impl Default for Schedules {
+    fn default() -> Self {
+        Self { last: clock::now() }
     }
 }
 
-/// Takes the snapshots that are due after `last` until `now`, and deletes everything that has expired `now`.
-pub async fn follow_schedule(ctx: &Context, last: Timestamp, now: Timestamp) {
-    if let Err(error) = take_due(ctx, minute(last), minute(now)).await {
-        tracing::warn!("The schedules of snapshots could not be read: {}", error.chain());
+impl Task<Context> for Schedules {
+    /// The interval of cron expressions.
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(60));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let now = clock::now();
+        follow_schedule(ctx, std::mem::replace(&mut self.last, now), now).await
     }
-    if let Err(error) = volumes::follow_schedule(ctx, (minute(last), minute(now)), now).await {
-        tracing::warn!("Snapshots of volumes are missing or still present: {}", error.chain());
-    }
-    if let Err(error) = backups::delete_expired(ctx, now) {
-        tracing::warn!("Expired backups are still present: {}", error.chain());
-    }
-    if let Err(error) = delete_expired(ctx, now).await {
-        tracing::warn!("Expired snapshots are still present: {}", error.chain());
-    }
+}
+
+/// Takes the snapshots that are due after `last` until `now`, and deletes everything that has expired `now`. A failure of
+/// one part does not prevent the others.
+pub async fn follow_schedule(ctx: &Context, last: Timestamp, now: Timestamp) -> Result<()> {
+    let parts = [
+        (
+            "The schedules of snapshots could not be read",
+            take_due(ctx, minute(last), minute(now)).await,
+        ),
+        (
+            "Snapshots of volumes are missing or still present",
+            volumes::follow_schedule(ctx, (minute(last), minute(now)), now).await,
+        ),
+        ("Expired backups are still present", backups::delete_expired(ctx, now)),
+        ("Expired snapshots are still present", delete_expired(ctx, now).await),
+    ];
+    let log = |error: &Error| tracing::warn!("{}", error.chain());
+    let parts = parts.map(|(text, done)| done.map_err(|error| error.prefix(text)).inspect_err(log));
+    parts.into_iter().collect()
 }
 
 /// Takes a snapshot that no client has requested, unless the project forbids snapshots.
