@@ -36,7 +36,7 @@ pub struct Parts {
     pub local: Local,
     /// Certificates and keys.
     pub tls: tls::Store,
-    /// The replica of this host and its connections to others.
+    /// The database replica of this host and its connections to others.
     pub node: Arc<Node>,
     /// Work that changes this host and the database.
     pub jobs: Jobs,
@@ -58,7 +58,7 @@ pub struct Parts {
     pub requests: Requests,
     /// Time at which the daemon started.
     pub started: Instant,
-    /// Timeouts and other options of the replica.
+    /// Timeouts and other options of the database replica.
     pub options: replicated_sqlite::Options,
     /// Whether storage, networks and instances have been started.
     pub ready: watch::Sender<bool>,

@@ -220,7 +220,7 @@ async fn open_tls(dir: &Path, host: &str) -> Result<tls::Store> {
     opened.context("open the certificates")?
 }
 
-/// Opens the replica that the local database refers to, or creates one at the first start.
+/// Opens the database replica that the local database refers to, or creates one at the first start.
 async fn open_replica(database: &Path, local: &Local, options: &Options) -> Result<Arc<Replica>> {
     let replica = match local.replica().await? {
         Some(directory) => match Replica::open(database, &directory, options).await {
@@ -230,7 +230,7 @@ async fn open_replica(database: &Path, local: &Local, options: &Options) -> Resu
             opened => opened?,
         },
         None => {
-            // Replicas of an interrupted first start were never used.
+            // Database replicas of an interrupted first start were never used.
             peers::remove_other_replicas(database, "").await?;
             let replica = Replica::create(database, options).await?;
             local.use_replica(&replica.directory, &[]).await?;
@@ -240,7 +240,7 @@ async fn open_replica(database: &Path, local: &Local, options: &Options) -> Resu
     replica.reconcile_certificate().await.map(Arc::new)
 }
 
-/// Creates a placeholder for a lost replica, until the other members provide a new one. Fails on a server without other
+/// Creates a placeholder for a lost database replica, until the other members provide a new one. Fails on a server without other
 /// members, because no other server has its data.
 async fn create_placeholder(
     database: &Path,

@@ -107,7 +107,7 @@ impl Slot {
 
     fn record_run(&self, error: Option<&Error>) {
         let now = clock::now();
-        // Other checks report a missing quorum, an unreachable member and a lost replica.
+        // Other checks report a missing quorum, an unreachable member and a lost database replica.
         let is_outage = |kind| matches!(kind, Kind::Unavailable | Kind::Unreachable | Kind::Lost);
         let is_failing = error.is_some_and(|error| !is_outage(error.kind));
         self.progress.send_modify(|Progress { begun, failure, status }| {

@@ -2,6 +2,7 @@
 //! returns the violations in a list of files, with a test next to it.
 
 mod access;
+mod defaults;
 mod errors;
 mod files;
 mod floors;
@@ -16,6 +17,7 @@ mod names;
 mod prose;
 mod quotes;
 mod sizes;
+mod subjects;
 mod writers;
 
 use files::File;
@@ -29,6 +31,7 @@ fn the_repository_is_tidy() {
     assert!(files.iter().any(|file| file.path == "lxd-server/src/main.rs"), "sources are found");
     let rules: &[Rule] = &[
         errors::texts,
+        defaults::defaults,
         floors::floors,
         access::callers,
         access::paths,
@@ -50,6 +53,7 @@ fn the_repository_is_tidy() {
         sizes::files,
         sizes::functions,
         sizes::headers,
+        subjects::subjects,
         writers::writers,
         writers::yaml,
         writers::names_in_paths,

@@ -235,7 +235,7 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
     let netlink = Netlink::open()?;
     let is_missing = netlink.link(&plan.name).await?.is_none();
     running.was_deleted |= is_missing;
-    // Its sockets belong to the deleted bridge.
+    // The sockets of dnsmasq belong to the deleted bridge.
     if let Some(service) = running.dnsmasq.take_if(|_| is_missing) {
         service.stop().await;
     }

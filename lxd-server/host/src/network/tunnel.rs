@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use rtnetlink::packet_route::link::InfoKind;
 use sha2::{Digest, Sha256};
-use shared_api::config::{Map, device};
+use shared_api::config::{Effective, Map, device};
 
 use super::Error;
 use super::netlink::{Link, Netlink};
@@ -17,8 +17,6 @@ use super::plan::{Dhcp6, MTU, Plan};
 
 /// The first letters of the names of all ports.
 const PREFIX: &str = "lxdvx";
-/// The standard port of VXLAN.
-const PORT: u16 = 4789;
 /// Bytes that VXLAN adds to each packet, by the version of IP between the members.
 const OVERHEAD: (u32, u32) = (50, 70);
 /// The smallest MTU with which an interface supports IPv6.
@@ -49,8 +47,8 @@ impl Segment {
     /// Returns the numbers of the network with this name and configuration.
     pub fn of(name: &str, config: &Map) -> Self {
         let chosen = device::get(config, "tunnel.cluster.id").and_then(|id| id.parse().ok());
-        let port = device::get(config, "tunnel.cluster.port").and_then(|port| port.parse().ok());
-        Self { id: chosen.unwrap_or_else(|| id(name)), port: port.unwrap_or(PORT) }
+        let port = Effective::network(config).parsed("tunnel.cluster.port");
+        Self { id: chosen.unwrap_or_else(|| id(name)), port }
     }
 }
 
@@ -149,7 +147,7 @@ async fn remove_orphans(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
 pub async fn forget_location(hwaddr: [u8; 6]) -> Result<(), Error> {
     let netlink = Netlink::open()?;
     for port in netlink.links().await?.iter().filter(|link| is_port(link)) {
-        // Most tunnels do not know the address.
+        // This fails for each tunnel that does not know the address.
         let _ = netlink.remove_learned_entry(port, hwaddr).await;
     }
     Ok(())

@@ -6,7 +6,7 @@ use rtnetlink::LinkVlan;
 use rtnetlink::packet_route::link::VlanFlags;
 use sha2::{Digest, Sha256};
 use shared_api::config::device::get;
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 
 use super::netlink::Netlink;
 use super::{Error, sysctl};
@@ -27,7 +27,7 @@ impl Vlan {
         let (parent, id) = (get(config, "parent")?.to_owned(), get(config, "vlan")?.parse().ok()?);
         let hash = Sha256::digest(format!("{network} {parent} {id}"));
         let name = format!("lxdvl{}", &format!("{hash:x}")[..10]);
-        Some(Self { name, parent, id, gvrp: get(config, "gvrp").is_some_and(is_true) })
+        Some(Self { name, parent, id, gvrp: Effective::network(config).is_on("gvrp") })
     }
 
     /// Creates the interface unless it exists, and brings the parent up.

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::path::Path;
 
+use shared_api::config::Effective;
 use shared_api::size::Size;
 
 use super::managed::POOL;
@@ -10,8 +11,6 @@ use super::{Error, Pool, device, mount};
 use crate::programs::{Failed, Program};
 use base::limits;
 
-/// The default of `volume.block.mount_options`, as in LXD.
-const MOUNT_OPTIONS: &str = "discard";
 /// The default of `volume.size`, as in LXD.
 const VOLUME_BYTES: u64 = 10 << 30;
 
@@ -28,7 +27,7 @@ pub(super) fn initial_bytes(pool: &Pool, id: &str) -> u64 {
 
 impl Ext4<'_> {
     pub(super) fn mount(&self, at: &Path) -> Result<(), Error> {
-        let options = self.pool.get("volume.block.mount_options").unwrap_or(MOUNT_OPTIONS);
+        let options = Effective::pool(&self.pool.config).get("volume.block.mount_options");
         // systemd has to unmount it before it stops the network.
         let network = if self.pool.capabilities().is_remote { ",_netdev" } else { "" };
         let options = format!("{options},noinit_itable{network}");

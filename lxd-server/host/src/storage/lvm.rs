@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use shared_api::config::Map;
+use shared_api::config::{Effective, Map};
 
 use super::ceph::rbd;
 use super::ext4::{self, Ext4};
@@ -17,8 +17,6 @@ use base::limits;
 
 /// The key with the name of the volume group.
 const NAME_KEY: &str = "lvm.vg_name";
-/// The default of `lvm.thinpool_name`, as in LXD.
-const THIN_POOL: &str = "LXDThinPool";
 
 /// The thin pool of a storage pool.
 pub(super) struct ThinPool(pub(super) Pool);
@@ -36,7 +34,7 @@ impl ThinPool {
 
     /// Returns the name of the thin pool.
     fn thin_pool(&self) -> &str {
-        self.0.get("lvm.thinpool_name").unwrap_or(THIN_POOL)
+        Effective::pool(&self.0.config).get("lvm.thinpool_name")
     }
 
     /// Returns fields of the volume group, or an empty text if it does not exist.

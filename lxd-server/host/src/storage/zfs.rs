@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use shared_api::config::{Map, is_true};
+use shared_api::config::{Effective, Map};
 
 use super::managed::{Manager, POOL, Source};
 use super::{Error, Pool, Resources, device, file};
@@ -113,7 +113,7 @@ impl Manager for Dataset {
     }
 
     fn stop(&self) -> Result<(), Error> {
-        let exports = self.0.get("zfs.export").is_none_or(is_true);
+        let exports = Effective::pool(&self.0.config).is_on("zfs.export");
         if exports && !matches!(Source::of(&self.0), Source::Existing(_)) {
             run("zpool", &["export", self.parent()])?;
         }
@@ -170,7 +170,7 @@ impl Manager for Dataset {
         let (snapshot, volume) = (format!("{}@{id}", self.volume(from)), self.volume(id));
         run("zfs", &["snapshot", &snapshot])?;
         run("zfs", &["clone", &snapshot, &volume])?;
-        // It disappears with the last volume that needs it.
+        // The snapshot disappears with the last volume that needs it.
         run("zfs", &["destroy", "-d", &snapshot])?;
         Ok(())
     }

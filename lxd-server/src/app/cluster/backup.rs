@@ -16,7 +16,7 @@ use std::future::pending;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use uuid::Uuid;
+use tempfile::TempDir;
 
 /// Number of daily copies that each member keeps.
 const COPIES: usize = 7;
@@ -29,13 +29,11 @@ pub async fn back_up(ctx: &Context, caller: &Caller) -> Result<File> {
     // The daemon empties this directory when it starts.
     let directory = ctx.dir.join("backups/.new");
     fs::create_dir_all(&directory).context("create a directory for the backup")?;
-    let path = directory.join(Uuid::new_v4().to_string());
-    let file = match write(ctx, &path).await {
-        Ok(()) => File::open(&path).context("read the backup"),
-        Err(error) => Err(error),
-    };
-    let _ = fs::remove_file(&path);
-    let file = file?;
+    let directory = TempDir::with_prefix_in("cluster-", directory)
+        .context("create a directory for the backup")?;
+    let path = directory.path().join("backup");
+    write(ctx, &path).await?;
+    let file = File::open(&path).context("read the backup")?;
     ctx.events.lifecycle("cluster-backup-retrieved", paths::CLUSTER, caller, None);
     Ok(file)
 }

@@ -46,7 +46,7 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
         job.undo(&Delete::<K>::new(here.clone(), Some(object.id))).await?;
         K::create(ctx, &here).await?;
         let written = ctx.db.write_idempotent(|tx| {
-            // It may have been deleted in the meantime.
+            // The object may have been deleted in the meantime.
             let current = rules.find(tx, name)?;
             if current.id != object.id {
                 return Err(Error::not_found(rules.missing));
@@ -91,7 +91,7 @@ pub async fn start_all<K: ObjectKind>(ctx: &Context) {
 async fn start_first<K: ObjectKind>(ctx: &Context, object: Object) -> Option<(String, String)> {
     match start::<K>(ctx, &object).await {
         Ok(()) => K::clean(ctx, &HostObject::of(&object, ctx.node.id())).await,
-        // It is started because its deletion may need its devices, but it can be incomplete.
+        // The object is started because its deletion may need its devices, but it can be incomplete.
         Err(_) if object.state == State::Deleting => {}
         Err(error) => {
             let (name, noun) = (&object.name, K::RULES.noun);
@@ -205,7 +205,7 @@ async fn delete_recorded<K: ObjectKind>(ctx: &Context) -> Result<()> {
     delete_missed::<K>(ctx).await
 }
 
-/// Reads the objects from this member's replica, which needs no quorum. Returns none if this server is a witness
+/// Reads the objects from this member's database replica, which needs no quorum. Returns none if this server is a witness
 /// or was removed from its cluster.
 pub(in crate::app) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> {
     let node = ctx.node.id();
@@ -221,7 +221,7 @@ pub(in crate::app) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> 
 
 async fn start<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
     let _locked = ctx.jobs.lock([K::RULES.lock(&object.name)]).await;
-    // It may have been deleted in the meantime.
+    // The object may have been deleted in the meantime.
     let current = ctx.db.read_local(|tx| K::RULES.tables.by_name(tx, &object.name)).await?;
     match current.filter(|current| current.id == object.id && exists_on(current, ctx.node.id())) {
         Some(current) => K::start(ctx, &HostObject::of(&current, ctx.node.id())).await,

@@ -12,7 +12,7 @@ use crate::operations::Progress;
 use crate::tasks::Task;
 use base::clock;
 use jiff::{Timestamp, ToSpan};
-use shared_api::config::{Map, is_true, server};
+use shared_api::config::{Effective, Map};
 use shared_api::operations::Operation;
 use std::time::Duration;
 
@@ -70,11 +70,11 @@ pub async fn maintain_once(ctx: &Context, now: Timestamp, hour: i64) -> Result<(
         Ok((config::all(tx)?, all))
     });
     let (settings, all): (Map, Vec<(String, Image)>) = read.await?;
-    let number = |key| server::get(&settings, key).parse::<i64>().unwrap_or_default();
+    let number = |key| Effective::server(&settings).parsed::<i64>(key);
     let (days, interval) =
         (number("images.remote_cache_expiry"), number("images.auto_update_interval"));
     let is_due = interval > 0 && hour % interval == 0;
-    let with_cached = is_true(server::get(&settings, "images.auto_update_cached"));
+    let with_cached = Effective::server(&settings).is_on("images.auto_update_cached");
     let oldest = now.checked_sub((days.saturating_mul(24)).hours()).unwrap_or(Timestamp::MIN);
     let who = Caller::Daemon;
     for (project, image) in all {

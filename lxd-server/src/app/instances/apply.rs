@@ -31,7 +31,7 @@ use shared_api::paths;
 pub(super) async fn apply(ctx: &Context, id: InstanceId, former: Option<&Expanded>) -> Result<()> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     if found.row.node != ctx.node.id() {
-        // It has moved to another member, which applies them.
+        // The instance has moved to another member, which applies the changes.
         return Ok(());
     }
     let size = root_size(&found.devices);

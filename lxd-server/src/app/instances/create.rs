@@ -157,7 +157,7 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         let path = pools::volume_path(ctx, pool.name.as_str(), &volume);
         let event = match origin {
             Origin::Copy(_) => Some("copy"),
-            // Its templates were applied, unless it was never started.
+            // The templates were applied, unless the instance was never started.
             Origin::Backup(backup) => backup.template_event.as_deref(),
             Origin::Image(_) | Origin::Empty => Some("create"),
         };

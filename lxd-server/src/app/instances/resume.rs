@@ -17,7 +17,7 @@ use base::id::InstanceId;
 use futures::StreamExt;
 use futures::stream;
 use host::{instance, network};
-use shared_api::config::{device, is_true};
+use shared_api::config::{Effective, device, is_true};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,8 +26,6 @@ use std::time::Duration;
 
 /// Containers that are started or stopped at the same time.
 const AT_ONCE: usize = 4;
-/// Time that a container has to stop when the host shuts down, as in LXD.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The record that a container is stopped because the host shuts down.
 const SHUTDOWN: &str = "host-shutdown";
 
@@ -50,14 +48,11 @@ pub async fn resume(ctx: &Context) {
     });
     let stopped: Vec<_> = resumed.buffer_unordered(AT_ONCE).collect().await;
     if is_evacuated(ctx).await {
-        // They start when the member is restored.
+        // The instances start when the member is restored.
         return;
     }
     for group in by_priority(stopped.into_iter().flatten(), "boot.autostart.priority") {
-        let delay = |one: &Expanded| {
-            let seconds = number(one, "boot.autostart.delay").unwrap_or_default();
-            Duration::from_secs(seconds.try_into().unwrap_or_default())
-        };
+        let delay = |one: &Expanded| seconds(one, "boot.autostart.delay");
         let has_delay = group.iter().any(|one| !delay(one).is_zero());
         let at_once = if has_delay { 1 } else { AT_ONCE };
         let each = stream::iter(group);
@@ -132,7 +127,7 @@ async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
     let id = one.row.id;
     let shutdown = instance::records(&ctx.dir, id).join(SHUTDOWN);
     if shutdown.exists() && ctx.runtime.is_running(id) {
-        // Its end would otherwise count as a shutdown from inside.
+        // The end of the container would otherwise count as a shutdown from inside.
         tracing::warn!(instance = one.row.name, "Completing an interrupted shutdown");
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         stop_one(ctx, one).await?;
@@ -153,7 +148,7 @@ async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
     }
     match one.config.get("boot.autostart").filter(|value| !value.is_empty()) {
         Some(value) if is_true(value) => Ok(true),
-        // It does not count as running any more.
+        // The instance must not count as running.
         Some(_) => ctx.local.set_running(id, false).await.and(Ok(false)),
         None => ctx.local.is_running(id).await,
     }
@@ -168,7 +163,7 @@ pub async fn stop_all(ctx: &Context) {
                 let name = &one.row.name;
                 tracing::warn!(instance = name, "An instance is still running: {}", error.chain());
             }
-            // Its helpers would keep the storage pool mounted.
+            // The file helpers of the instance would keep the storage pool mounted.
             ctx.runtime.close_files(one.row.id).await;
         })
         .await;
@@ -188,20 +183,20 @@ pub(super) async fn stored(ctx: &Context) -> Vec<Expanded> {
     })
 }
 
-/// Groups instances by a key with their priority, highest first. The default is 0.
+/// Groups instances by a key with their priority, highest first.
 fn by_priority(
     all: impl Iterator<Item = Expanded>,
     key: &str,
 ) -> impl Iterator<Item = Vec<Expanded>> {
     let mut groups: BTreeMap<Reverse<i64>, Vec<Expanded>> = BTreeMap::new();
     for one in all {
-        groups.entry(Reverse(number(&one, key).unwrap_or_default())).or_default().push(one);
+        groups.entry(Reverse(Effective::instance(&one.config).parsed(key))).or_default().push(one);
     }
     groups.into_values()
 }
 
-fn number(one: &Expanded, key: &str) -> Option<i64> {
-    one.config.get(key)?.parse().ok()
+fn seconds(one: &Expanded, key: &str) -> Duration {
+    Duration::from_secs(Effective::instance(&one.config).parsed(key))
 }
 
 fn report(one: &Expanded, error: &Error) {
@@ -210,9 +205,7 @@ fn report(one: &Expanded, error: &Error) {
 }
 
 async fn stop_one(ctx: &Context, one: &Expanded) -> Result<()> {
-    let (id, timeout) = (one.row.id, number(one, "boot.host_shutdown_timeout"));
-    let timeout = timeout.and_then(|seconds| seconds.try_into().ok());
-    let timeout = timeout.map_or(SHUTDOWN_TIMEOUT, Duration::from_secs);
+    let (id, timeout) = (one.row.id, seconds(one, "boot.host_shutdown_timeout"));
     if !ctx.runtime.is_running(id) {
         return Ok(());
     }

@@ -66,7 +66,7 @@ pub async fn change_all(
     operations.spawn(task, move |_| async move {
         for one in &found {
             match run(&ctx, &who, one, &action).await {
-                // It is in the wanted state already.
+                // The instance is in the wanted state already.
                 Err(error) if error.kind == Kind::Invalid => {}
                 done => done.map_err(|error| error.prefix(&one.row.name))?,
             }

@@ -20,7 +20,7 @@ use futures::{StreamExt, stream};
 use host::storage::volumes;
 use shared_api::cluster::EvacuationStep;
 use shared_api::config::pool::capabilities;
-use shared_api::config::{Map, device};
+use shared_api::config::{Effective, Map, device};
 
 /// Instances whose data is measured at the same time.
 const AT_ONCE: usize = 4;
@@ -104,7 +104,7 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
 
 /// Returns the reason why an instance must stay on its member.
 fn obstacle(instance: &Expanded, mode: &str, shared: &[Object]) -> Option<String> {
-    let key = device::get(&instance.config, "cluster.evacuate").unwrap_or("auto");
+    let key = Effective::instance(&instance.config).get("cluster.evacuate");
     match if mode.is_empty() { key } else { mode } {
         "stop" => Some("The evacuation mode is \"stop\"".to_owned()),
         "auto" => {

@@ -11,7 +11,7 @@ use crate::tasks::{LastRun, Task};
 use base::id::InstanceId;
 use host::network::{self, Word, autoconfigured, parse_hwaddr};
 use shared_api::config::nic::bridge;
-use shared_api::config::{Map, device, is_true};
+use shared_api::config::{Effective, Map, device};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
@@ -119,7 +119,7 @@ fn hosts_of<'a>(
 pub(in crate::app) fn addresses(network: &Map, config: &Map, name: &str, nic: &Map) -> Vec<String> {
     let value = |key| value(config, name, nic, key);
     let autoconfigured = || {
-        let is_stateful = device::get(network, "ipv6.dhcp.stateful").is_some_and(is_true);
+        let is_stateful = Effective::network(network).is_on("ipv6.dhcp.stateful");
         let subnet = device::get(network, "ipv6.address").filter(|_| !is_stateful)?;
         let subnet: Ipv6Addr = subnet.split('/').next()?.parse().ok()?;
         Some(autoconfigured(subnet, parse_hwaddr(value("hwaddr")?)?).to_string())

@@ -100,7 +100,7 @@ pub async fn create_backup(
                     written.map_err(|error| host_error(&error))
                 },
             );
-            // It is too large for the stack of a task.
+            // The future is too large for the stack of a task.
             Box::pin(written).await
         })
         .await?;

@@ -18,6 +18,7 @@ use base::clock;
 use jiff::Timestamp;
 use replicated_sqlite::{Db, Status};
 use shared_api::cluster::MemberRoles;
+use shared_api::config::Effective;
 use shared_api::health::LAG_MAX;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -139,9 +140,7 @@ pub(super) fn stored(tx: &mut Tx<'_>) -> Result<Stored> {
 
 /// Combines the tables with the leader's knowledge of the replicas, as input for [`roles::plan`].
 pub(super) fn view(stored: &Stored, status: &Status) -> View {
-    let number = |key: &str, default| {
-        stored.settings.get(key).and_then(|value| value.parse().ok()).unwrap_or(default)
-    };
+    let settings = Effective::server(&stored.settings);
     let member_view = |member: &Member| MemberView {
         id: member.id,
         address: member.address.clone(),
@@ -164,8 +163,8 @@ pub(super) fn view(stored: &Stored, status: &Status) -> View {
         addresses: status.addresses.clone(),
         changing: status.changing,
         members: stored.members.iter().map(member_view).collect(),
-        voters_max: number("cluster.max_voters", 3),
-        standbys_max: number("cluster.max_standby", 2),
+        voters_max: settings.parsed("cluster.max_voters"),
+        standbys_max: settings.parsed("cluster.max_standby"),
     }
 }
 
@@ -192,8 +191,8 @@ async fn update_online_state(
     led_since: Instant,
     now: Timestamp,
 ) -> Result<bool> {
-    let threshold = stored.settings.get("cluster.offline_threshold");
-    let threshold = Duration::from_secs(threshold.and_then(|text| text.parse().ok()).unwrap_or(20));
+    let threshold = Effective::server(&stored.settings).parsed("cluster.offline_threshold");
+    let threshold = Duration::from_secs(threshold);
     // Joins have a separate timeout. A member that waits for a new replica cannot respond either.
     let replica = ctx.db.replica();
     let is_monitored = |member: &&Member| {
@@ -246,7 +245,7 @@ pub fn require_dispensable(tx: &mut Tx<'_>, status: &Status) -> Result<()> {
         // The database knows it only some seconds later.
         member.online &= status.peers.get(&member.id).is_some_and(|peer| peer.connected);
     }
-    // It was evacuated before. Repeating that continues what remained.
+    // A repeated evacuation of this member continues with the remaining instances.
     if own.is_some_and(|own| own.state == State::Evacuated) || roles::can_spare(&view, status.node)
     {
         return Ok(());

@@ -19,6 +19,7 @@ use base::failpoint::reached;
 use jiff::Timestamp;
 use serde_json::Map;
 use shared_api::cluster::{JoinToken, JoinTokenMetadata, MembersPost};
+use shared_api::config::Effective;
 use shared_api::expiry::Expiry;
 use shared_api::name::MemberName;
 use shared_api::operations::Operation;
@@ -29,8 +30,6 @@ use std::time::Duration;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
-/// Lifetime of a token if `cluster.join_token_expiry` is not set.
-const EXPIRY_DEFAULT: &str = "3H";
 /// LXD's error for all invalid tokens. Details are reported only to clients with the correct secret.
 const UNKNOWN: Reason = Reason::UnknownToken;
 
@@ -96,9 +95,7 @@ fn expiry(tx: &mut Tx<'_>, request: &MembersPost, now: Timestamp) -> Result<Time
     if let Some(seconds) = request.expires_in {
         return now.checked_add(Duration::from_secs(seconds.into())).map_err(Error::invalid);
     }
-    let expiry = config::get(tx, "cluster.join_token_expiry")?;
-    let expiry: Expiry =
-        expiry.as_deref().unwrap_or(EXPIRY_DEFAULT).parse().map_err(Error::invalid)?;
+    let expiry: Expiry = Effective::server(&config::all(tx)?).parsed("cluster.join_token_expiry");
     Ok(expiry.after(now))
 }
 

@@ -145,7 +145,7 @@ pub(super) async fn relocate(ctx: &Context, before: &Map, requested: &Map) -> Re
     let published = ctx.tasks.run_once(tasks::NEW_ADDRESS);
     match tokio::time::timeout(limits::WRITE_TIMEOUT, published).await {
         Ok(_) => bind(ctx, &local).await,
-        // It continues, and this member listens at both addresses until it restarts.
+        // Publishing continues, and this member listens at both addresses until it restarts.
         Err(_) => Ok(()),
     }
 }

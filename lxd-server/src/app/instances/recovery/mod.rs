@@ -76,7 +76,7 @@ pub async fn known_pools(ctx: &Context) -> Result<Vec<PoolsPost>> {
 /// Takes a step of a recovery.
 pub async fn recover(ctx: &Context, request: Recovery) -> Result<RecoveryReport> {
     let _only = ctx.jobs.lock([RECOVERY]).await;
-    // The reads of this member's replica below must see every acknowledged change.
+    // The reads of this member's database replica below must see every acknowledged change.
     ctx.db.read(|_| Ok(())).await?;
     let (mut all, mut new) = (all_on_host(ctx).await?, Vec::new());
     for pool in request.pools {

@@ -16,7 +16,7 @@ use base::clock;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use shared_api::config::is_true;
+use shared_api::config::Effective;
 use shared_api::instances::InstanceSnapshotsPost;
 use std::time::Duration;
 
@@ -89,8 +89,7 @@ async fn take_due(ctx: &Context, last: DateTime, now: DateTime) -> Result<()> {
         expand::expand_all(tx, rows)
     });
     for one in all.await? {
-        let with_stopped = one.config.get("snapshots.schedule.stopped");
-        let with_stopped = with_stopped.is_some_and(|value| is_true(value));
+        let with_stopped = Effective::instance(&one.config).is_on("snapshots.schedule.stopped");
         let is_running = || ctx.runtime.is_running(one.row.id);
         if schedule(&one.config).is_due(last, now) && (with_stopped || is_running()) {
             take_scheduled(ctx, &one).await;
