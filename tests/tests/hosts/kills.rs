@@ -35,9 +35,15 @@ const MEMBER: [&str; 2] = ["join: activated", "join: replica in use"];
 
 #[test]
 fn a_join_is_completed_or_undone_after_a_kill_of_the_joiner() -> Result<()> {
+    // Each failpoint adds a member, and every member makes the next join slower.
+    [&ROLLED_BACK[..], &MEMBER].concat().chunks(4).try_for_each(kill_joiners)
+}
+
+/// Forms a cluster that one member joins for each failpoint.
+fn kill_joiners(points: &[&str]) -> Result<()> {
     let mut rack = Rack::new("killed-joiner", Flavour::under_test(), 1)?;
     let _cluster = Cluster::form(&rack)?;
-    for point in ROLLED_BACK.into_iter().chain(MEMBER) {
+    for &point in points {
         rack.add(Flavour::under_test())?;
         let (first, joiner) = (&rack.hosts[0], rack.hosts.last().context("one was added")?);
         let mut daemon = Daemon::start_ready(joiner)?;
