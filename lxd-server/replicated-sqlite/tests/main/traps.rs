@@ -176,7 +176,7 @@ async fn a_swap_of_unique_values_does_not_affect_other_transactions() {
         writer.write(wait).await
     });
     within(signals.0.notified()).await;
-    // Their second attempts run alone and in any order, so an update skips a name that is still in use.
+    // The second attempts run alone and in any order, so an update skips a name that is still in use.
     let runs = std::sync::atomic::AtomicUsize::new(0);
     let rename = |sql: &'static str| {
         let runs = &runs;
