@@ -5,6 +5,7 @@ use std::fs::{self, Permissions};
 use std::io::{Error, ErrorKind, Result};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::cgroup::{self, Cgroups, Usage};
 use crate::config::{self, Config};
@@ -17,6 +18,8 @@ use crate::{helper, nics, root, seccomp};
 
 /// The signal at which systemd halts. It ignores SIGPWR in containers.
 const HALT_OF_SYSTEMD: i32 = 37;
+/// Time in which init sets up its signals. An init that waits in sigtimedwait(2), as that of Busybox, never shows them.
+const INIT_SETUP_MAX: Duration = Duration::from_secs(2);
 
 /// A container of this host, which may be running or not.
 #[derive(Clone, Debug)]
@@ -102,12 +105,18 @@ impl Container {
         vec![helper::DEVICES.into(), self.id.clone().into(), self.directory.clone().into()]
     }
 
-    /// Asks init to shut down.
+    /// Asks init to shut down. Waits for an init that has just started, because the kernel drops signals without a handler.
     pub fn halt(&self) -> Result<()> {
         let init = self.find()?.init;
-        // systemd blocks the signals that it handles.
-        let is_systemd = process::status_bits(init, "SigBlk")? & (1 << (HALT_OF_SYSTEMD - 1)) != 0;
-        self.signal(if is_systemd { HALT_OF_SYSTEMD } else { Signal::POWER.as_raw() })
+        let has = |field, signal: i32| {
+            process::status_bits(init, field).is_ok_and(|bits| bits & (1 << (signal - 1)) != 0)
+        };
+        let catches_power = || has("SigCgt", Signal::POWER.as_raw());
+        // systemd blocks the signals that it handles. Shells block all signals, but only for a moment.
+        let is_systemd = || has("SigBlk", HALT_OF_SYSTEMD) && !catches_power();
+        let is_old = || process::age(init).is_none_or(|age| age > INIT_SETUP_MAX);
+        process::wait_until(|| catches_power() || is_systemd() || is_old());
+        self.signal(if is_systemd() { HALT_OF_SYSTEMD } else { Signal::POWER.as_raw() })
     }
 
     /// Asks init to restart the container.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 pub(crate) use rustix::process::Signal;
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
+use rustix::time::{ClockId, clock_gettime};
 
 /// Time after which [`wait_until`] gives up.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -45,15 +46,25 @@ pub(crate) fn signal(process: &OwnedFd, number: i32) -> Result<()> {
 /// Returns the time at which a process started, which distinguishes it from a later one with the same id, also after
 /// a restart of the host. Returns `None` if the process has ended, even if its parent has not waited for it yet.
 pub(crate) fn start_time(pid: i32) -> Option<String> {
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    Some(format!("{} {}", boot.trim(), start_ticks(pid)?))
+}
+
+/// Returns the time since the start of a process, or `None` if it has ended.
+pub(crate) fn age(pid: i32) -> Option<Duration> {
+    let now = Duration::try_from(clock_gettime(ClockId::Boottime)).ok()?;
+    Some(now.saturating_sub(Duration::from_millis(start_ticks(pid)? * 10)))
+}
+
+/// Returns the start of a process in hundredths of a second since that of the host.
+fn start_ticks(pid: i32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The program's name is in parentheses and may contain any character.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
     if matches!(fields.next()?, "Z" | "X") {
         return None;
     }
-    let ticks = fields.nth(18)?;
-    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    Some(format!("{} {ticks}", boot.trim()))
+    fields.nth(18)?.parse().ok()
 }
 
 /// Returns a field of /proc/PID/status, such as `PPid`.

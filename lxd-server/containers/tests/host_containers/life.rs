@@ -48,6 +48,20 @@ fn containers_run_with_each_kind_of_ids() {
 }
 
 #[test]
+fn a_halt_reaches_an_init_that_sets_up_its_signals_late() {
+    inside("life::a_halt_reaches_an_init_that_sets_up_its_signals_late", |sandbox| async move {
+        let (container, spec) = (sandbox.container("1"), sandbox.spec("1", MAPPED));
+        let init = spec.root.join("sbin/init");
+        let script = fs::read_to_string(&init).unwrap();
+        fs::write(init, script.replacen("trap", "sleep 0.2\ntrap", 1)).unwrap();
+        let end = end_of(&start(&container, &spec)).unwrap();
+        container.halt().unwrap();
+        end.await.unwrap();
+        assert_eq!(container.ended().unwrap().target, Target::Stop);
+    });
+}
+
+#[test]
 fn restart_from_inside_is_reported_and_keeps_the_owners() {
     inside("life::restart_from_inside_is_reported_and_keeps_the_owners", |sandbox| async move {
         let (other, _) = sandbox.start("1", MAPPED);
