@@ -31,7 +31,7 @@ const FREE_TEXT: [&str; 2] = ["image.*", "user.*"];
 fn every_key_is_read_or_marked_as_without_effect() {
     let files = readers();
     let mut unread = Vec::new();
-    // `every_restriction_blocks_something` of the tests with hosts observes the effects of restrictions.
+    // The unit test `every_restriction_blocks_something` observes the effects of restrictions.
     for table in tables().into_iter().filter(|table| table.object != "restrictions") {
         for key in table.keys {
             // `volume::add_defaults` copies these keys of pools to new volumes.
