@@ -43,7 +43,7 @@ enum Ends {
 
 /// Returns the tunnels in the configuration of a network. Incomplete ones have no effect, as in LXD.
 pub(super) fn all(name: &str, config: &Map) -> Vec<ExternalTunnel> {
-    let names = tunnel::names(config).into_iter();
+    let names = tunnel::names(config).into_iter().filter(|name| !name.is_empty());
     names.filter_map(|tunnel| parse(name, tunnel, config)).collect()
 }
 
