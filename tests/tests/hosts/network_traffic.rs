@@ -7,7 +7,6 @@ use tests::{
     flavour::Flavour,
     host::Host,
     rack::Rack,
-    tasks::run_task,
     wait::wait_until,
 };
 
@@ -107,8 +106,10 @@ fn acls_filter_the_traffic_of_all_members() -> Result<()> {
     ensure!(reach(owner).is_ok());
 
     owner.sh("nft flush ruleset")?;
-    run_task(owner, "networks")?;
-    ensure!(owner.sh("nft list ruleset")?.contains("aclfwd"));
+    // Not every run of the reconciliation checks the firewall.
+    wait_until("the rules are restored", LIMIT, || {
+        owner.sh("nft list ruleset").ok()?.contains("aclfwd").then_some(())
+    })?;
     ensure!(reach(owner).is_ok());
     let used = owner.lxc(&["network", "acl", "delete", "web"]);
     ensure!(used.is_err_and(|error| format!("{error:#}").contains("an ACL that is in use")));
