@@ -142,7 +142,7 @@ pub fn revoke(tx: &mut Tx<'_>, id: Uuid, now: Timestamp) -> Result<bool> {
     tokens::end_token(tx, id, &End { name: String::new(), address: String::new(), at: now })
 }
 
-/// Admits a certificate for [`crate::limits::JOIN_TIMEOUT`], and only for joining.
+/// Admits a certificate for [`base::limits::JOIN_TIMEOUT`], and only for joining.
 ///
 /// # Errors
 /// Forbidden if the token is unknown or no longer valid. Attempts with unknown secrets are counted for the
