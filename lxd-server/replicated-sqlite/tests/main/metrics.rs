@@ -14,8 +14,15 @@ async fn metrics_count_work_on_the_member_that_does_it() {
     let other = (1..=3).find(|id| *id != leader).unwrap();
     let (first, second) = (cluster.db(leader), cluster.db(other));
     let (before, others) = (first.metrics(), second.metrics());
-    for _ in 0..5 {
+    for writes in 1..=5 {
         within(second.write(|tx| add(tx, "a", 1))).await.unwrap();
+        // The followers are a majority, so the leader's log can lag behind and write two entries at once.
+        let is_logged = async {
+            while count(&first.metrics().log_writes) < count(&before.log_writes) + writes {
+                tokio::task::yield_now().await;
+            }
+        };
+        within(is_logged).await;
         within(second.read(|tx| get(tx, "a"))).await.unwrap();
     }
     let (after, others_after) = (first.metrics(), second.metrics());
@@ -26,7 +33,6 @@ async fn metrics_count_work_on_the_member_that_does_it() {
     assert!(after.replays >= before.replays + 5, "{before:?} {after:?}");
     assert!(count(&after.commits) >= count(&before.commits) + 5, "{before:?} {after:?}");
     assert!(after.commits.total > before.commits.total);
-    assert!(count(&after.log_writes) >= count(&before.log_writes) + 5, "{before:?} {after:?}");
     assert!(after.log_index >= before.log_index + 5 && after.log_bytes > before.log_bytes);
     assert_eq!(count(&others_after.commits), count(&others.commits), "{other} does not lead");
     cluster.close(leader).await;
