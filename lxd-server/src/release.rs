@@ -28,6 +28,7 @@ pub const SCHEMA: &[&str] = &[
     include_str!("../migrations/0017_key_rotation.sql"),
     include_str!("../migrations/0018_image_profiles.sql"),
     include_str!("../migrations/0019_replicas.sql"),
+    include_str!("../migrations/0020_backups.sql"),
 ];
 
 /// The version of LXD whose API the daemon provides. Terraform's provider requires 5.0, and from 5.19 on, lxd-ui expects

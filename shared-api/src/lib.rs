@@ -24,6 +24,7 @@ pub mod migration;
 pub mod name;
 pub mod networks;
 mod null;
+pub mod offsite;
 pub mod operations;
 pub mod paths;
 pub mod profiles;

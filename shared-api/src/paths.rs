@@ -7,6 +7,17 @@ use crate::volumes::CUSTOM;
 pub const ROOT: &str = "/";
 pub const API: &str = "/1.0";
 pub const TLS_IDENTITIES: &str = "/1.0/auth/identities/tls";
+pub const BACKUP_TARGETS: &str = "/1.0/backup-targets";
+pub const BACKUP_TARGET: &str = "/1.0/backup-targets/{name}";
+pub const TARGET_BACKUPS: &str = "/1.0/backup-targets/{name}/backups";
+pub const TARGET_BACKUP: &str = "/1.0/backup-targets/{name}/backups/{id}";
+pub const TARGET_DOWNLOAD: &str = "/1.0/backup-targets/{name}/download";
+pub const TARGET_FILES: &str = "/1.0/backup-targets/{name}/files";
+pub const TARGET_PLAN: &str = "/1.0/backup-targets/{name}/plan";
+pub const TARGET_PRUNE: &str = "/1.0/backup-targets/{name}/prune";
+pub const TARGET_RESTORE: &str = "/1.0/backup-targets/{name}/restore";
+pub const TARGET_STATE: &str = "/1.0/backup-targets/{name}/state";
+pub const TARGET_TEST: &str = "/1.0/backup-targets/{name}/test";
 pub const CERTIFICATES: &str = "/1.0/certificates";
 pub const CERTIFICATE: &str = "/1.0/certificates/{fingerprint}";
 pub const CLUSTER: &str = "/1.0/cluster";
@@ -73,6 +84,8 @@ pub const OPERATION_WEBSOCKET: &str = "/1.0/operations/{id}/websocket";
 pub const PROTECTION: &str = "/1.0/protection";
 pub const PROTECTION_FAILOVER: &str = "/1.0/protection/failover";
 pub const PROTECTION_KEEP_RUNNING: &str = "/1.0/protection/keep-running";
+pub const PROTECTION_POLICIES: &str = "/1.0/protection/policies";
+pub const PROTECTION_POLICY: &str = "/1.0/protection/policies/{name}";
 pub const PROFILES: &str = "/1.0/profiles";
 pub const PROFILE: &str = "/1.0/profiles/{name}";
 pub const PROJECTS: &str = "/1.0/projects";
@@ -107,6 +120,8 @@ pub const INTERNAL_IMAGE: &str = "/internal/images/{fingerprint}/{part}";
 pub const INTERNAL_INSTANCES: &str = "/internal/instances";
 pub const INTERNAL_INSTANCE_DATA: &str = "/internal/instances/{id}/data";
 pub const INTERNAL_INSTANCE_MOVE: &str = "/internal/instances/{id}/move";
+pub const INTERNAL_BACKUP_RUNS: &str = "/internal/backup-runs";
+pub const INTERNAL_BACKUP_TARGET: &str = "/internal/backup-targets/{name}";
 pub const INTERNAL_FAILOVER: &str = "/internal/failover";
 pub const INTERNAL_FAILOVER_DATA: &str = "/internal/failover/data";
 pub const INTERNAL_LEASE: &str = "/internal/lease";
@@ -322,6 +337,19 @@ pub fn network_zone_records(name: impl AsRef<str>) -> String {
 
 pub fn network_zone_record(name: impl AsRef<str>, record: impl AsRef<str>) -> String {
     fill(&fill(NETWORK_ZONE_RECORD, name.as_ref()), record.as_ref())
+}
+
+/// Returns the path of a backup target from a template such as [`BACKUP_TARGET`] or [`TARGET_PLAN`].
+pub fn of_target(template: &str, name: impl AsRef<str>) -> String {
+    fill(template, name.as_ref())
+}
+
+pub fn target_backup(name: impl AsRef<str>, id: impl AsRef<str>) -> String {
+    fill(&fill(TARGET_BACKUP, name.as_ref()), id.as_ref())
+}
+
+pub fn protection_policy(name: impl AsRef<str>) -> String {
+    fill(PROTECTION_POLICY, name.as_ref())
 }
 
 pub fn operation(id: impl AsRef<str>) -> String {

@@ -88,6 +88,10 @@ ids! {
     PointId;
     /// The id of a failover.
     FailoverId;
+    /// The id of a backup target.
+    TargetId;
+    /// The id of one use of a backup repository.
+    RunId;
     /// The id of a project.
     ProjectId;
     /// The name of temporary data in a pool, and of the stream that carries such data to another member.

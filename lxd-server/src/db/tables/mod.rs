@@ -1,6 +1,8 @@
 //! Tables of the cluster database, with one file for each kind of object.
 
 pub mod addresses;
+pub mod backup_records;
+pub mod backup_targets;
 pub mod certificates;
 pub mod client_tokens;
 pub mod cluster_certificate;

@@ -1,0 +1,115 @@
+//! The latest results of backups, restore tests and prunes (`backup_records`).
+
+use super::json;
+use crate::db::Tx;
+use crate::error::{ErrorContext, Result};
+use base::id::{RunId, TargetId, VolumeId};
+use jiff::Timestamp;
+use replicated_sqlite::SqliteRow;
+use serde::{Deserialize, Serialize};
+use sqlx::Row;
+use std::collections::BTreeMap;
+
+/// The condition for the row of a [`Key`].
+macro_rules! of_key {
+    () => {
+        " WHERE backup_target_id = ?1 AND storage_volume_id IS ?2 AND duty = ?3"
+    };
+}
+
+/// A kind of recurring work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Duty {
+    Backup,
+    Test,
+    Prune,
+}
+
+/// The work that a record is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Key {
+    pub target: TargetId,
+    /// The root volume of an instance, or a custom volume. `None` stands for the database in a backup, and for the
+    /// repository in a prune.
+    pub volume: Option<VolumeId>,
+    pub duty: Duty,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Record {
+    /// The start of the latest success, whether a schedule or a client has caused it.
+    pub succeeded: Option<Timestamp>,
+    /// The start of the latest success that a schedule has caused.
+    pub served: Option<Timestamp>,
+    /// The latest failure, unless a success has followed it.
+    pub failure: Option<Failure>,
+    /// The scheduled run that has begun and not recorded its end.
+    pub run: Option<Run>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Failure {
+    pub date: Timestamp,
+    pub error: String,
+    /// The number of failures in a row.
+    pub count: u32,
+}
+
+/// One use of a repository by a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Run {
+    /// The node id of the member.
+    pub node: u64,
+    pub id: RunId,
+}
+
+impl Duty {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Backup => "backup",
+            Self::Test => "test",
+            Self::Prune => "prune",
+        }
+    }
+}
+
+/// Returns all records.
+pub fn list(tx: &mut Tx<'_>) -> Result<BTreeMap<Key, Record>> {
+    let query = "SELECT backup_target_id, storage_volume_id, duty, record FROM backup_records";
+    let rows = tx.fetch_all(sqlx::query(query)).context("read the results of backups")?;
+    rows.iter().map(entry).collect()
+}
+
+/// Returns a record, which is empty before the first run.
+pub fn get(tx: &mut Tx<'_>, key: Key) -> Result<Record> {
+    let query = sqlx::query(concat!("SELECT record FROM backup_records", of_key!()));
+    let query = query.bind(key.target).bind(key.volume).bind(key.duty.name());
+    let row = tx.fetch_optional(query).context("read the result of a backup")?;
+    row.map_or(Ok(Record::default()), |row| json(&row, 0))
+}
+
+/// Replaces a record, unless its target or volume was deleted. `id` is that of the new row.
+pub fn store(tx: &mut Tx<'_>, id: i64, key: Key, record: &Record) -> Result<()> {
+    let delete = sqlx::query(concat!("DELETE FROM backup_records", of_key!()));
+    let delete = delete.bind(key.target).bind(key.volume).bind(key.duty.name());
+    tx.execute(delete).context("store the result of a backup")?;
+    let insert = "INSERT INTO backup_records (id, backup_target_id, storage_volume_id, duty, record)
+        SELECT ?1, id, ?3, ?4, ?5 FROM backup_targets
+        WHERE id = ?2 AND (?3 IS NULL OR EXISTS (SELECT 1 FROM storage_volumes WHERE id = ?3))";
+    let insert = sqlx::query(insert)
+        .bind(id)
+        .bind(key.target)
+        .bind(key.volume)
+        .bind(key.duty.name())
+        .bind(serde_json::to_string(record).context("write the result of a backup")?);
+    tx.execute(insert).context("store the result of a backup").map(drop)
+}
+
+fn entry(row: &SqliteRow) -> Result<(Key, Record)> {
+    let mut duties = [Duty::Backup, Duty::Test, Duty::Prune].into_iter();
+    let duty = duties.find(|duty| duty.name() == row.get::<&str, _>(2));
+    let duty = duty.context("read the duty of a backup record")?;
+    Ok((Key { target: row.get(0), volume: row.get(1), duty }, json(row, 3)?))
+}
