@@ -25,6 +25,7 @@ mod guard;
 pub mod helper;
 mod intercept;
 mod interfaces;
+mod isolation;
 mod library;
 mod lxc;
 mod mount_options;
@@ -66,6 +67,7 @@ pub use files::{
 };
 pub use guard::{Guard, Mark};
 pub use interfaces::{Counters, Interface};
+pub use isolation::{Access, Isolation};
 pub use library::LibraryInfo;
 pub use mounts::{Program, supports_idmap};
 pub use nics::{has_interface, wait_for_removal};

@@ -14,6 +14,7 @@ pub mod path;
 pub mod power;
 pub mod programs;
 pub mod resources;
+pub mod restic;
 pub mod storage;
 mod tar;
 #[cfg(test)]

@@ -5,7 +5,7 @@
 mod workers;
 
 pub use workers::cancellable;
-pub(super) use workers::is_cancelled;
+pub(super) use workers::{cancelled, is_cancelled};
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -16,6 +16,7 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use containers::Isolation;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time;
@@ -45,6 +46,9 @@ pub struct Program {
     args: Vec<OsString>,
     /// Variables that are added to the environment. They are not part of errors.
     env: Vec<(&'static str, String)>,
+    /// The beginnings of the names of variables that it does not inherit.
+    foreign_variables: &'static [&'static str],
+    isolation: Option<Box<Isolation>>,
     stdin: Vec<u8>,
     limit: Duration,
     is_worker: bool,
@@ -87,8 +91,9 @@ impl Program {
     }
 
     fn at(name: OsString) -> Self {
-        let (args, env, stdin) = Default::default();
-        Self { name, args, env, stdin, limit: TIME_MAX, is_worker: false, is_brief: false }
+        let (args, env, foreign_variables, isolation, stdin) = Default::default();
+        let (limit, is_worker, is_brief) = (TIME_MAX, false, false);
+        Self { name, args, env, foreign_variables, isolation, stdin, limit, is_worker, is_brief }
     }
 
     /// Adds one argument.
@@ -110,6 +115,18 @@ impl Program {
     pub fn env(mut self, name: &'static str, value: String) -> Self {
         self.env.push((name, value));
         self
+    }
+
+    /// Removes the variables of the daemon whose names have these beginnings.
+    #[must_use]
+    pub fn without_variables(self, foreign_variables: &'static [&'static str]) -> Self {
+        Self { foreign_variables, ..self }
+    }
+
+    /// Sets the working directory, the host name and the additional mounts of the program.
+    #[must_use]
+    pub fn isolate(self, isolation: Isolation) -> Self {
+        Self { isolation: Some(Box::new(isolation)), ..self }
     }
 
     /// Sets the data that the program reads from standard input.
@@ -230,9 +247,18 @@ impl Program {
         for name in DISTURBING_VARIABLES {
             command.env_remove(name);
         }
+        for start in self.foreign_variables {
+            let names = std::env::vars_os().map(|(name, _)| name);
+            for name in names.filter(|name| name.as_encoded_bytes().starts_with(start.as_bytes())) {
+                command.env_remove(name);
+            }
+        }
         command.env("LC_ALL", "C.UTF-8").envs(self.env.iter().map(|(name, value)| (name, value)));
         if !self.is_brief {
             containers::priority::withhold(command.as_std_mut());
+        }
+        if let Some(isolation) = self.isolation.clone() {
+            isolation.apply(command.as_std_mut());
         }
         command
     }

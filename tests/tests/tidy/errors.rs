@@ -10,13 +10,15 @@ const TEXTS: [&str; 7] =
 const TESTS: [&str; 5] = [".contains(", ".starts_with(", ".ends_with(", " == ", " != "];
 
 /// The files that translate texts into types, because their sender has nothing else.
-const TRANSLATORS: [&str; 5] = [
+const TRANSLATORS: [&str; 6] = [
     // Messages of members.
     "shared-api/src/cluster.rs",
     // The resolver of the standard library.
     "lxd-server/src/peers/connect_error.rs",
     // The programs of storage drivers.
     "lxd-server/host/src/storage/",
+    // The program of off-site backups.
+    "lxd-server/host/src/restic/messages.rs",
     // Only avoids printing the same prefix twice.
     "lxd-server/src/commands/init/apply.rs",
     // Compares messages in SQL.

@@ -33,7 +33,7 @@ pub(crate) fn is_cancelled() -> bool {
 }
 
 /// Waits until the calling work is cancelled.
-pub(super) async fn cancelled() {
+pub(crate) async fn cancelled() {
     CANCEL.try_with(Clone::clone).unwrap_or_default().cancelled().await;
 }
 

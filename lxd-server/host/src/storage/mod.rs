@@ -216,6 +216,9 @@ pub enum Error {
     /// An image could not be unpacked.
     #[error(transparent)]
     Image(#[from] image::Error),
+    /// An off-site backup could not be read.
+    #[error(transparent)]
+    Restic(#[from] crate::restic::Error),
     /// A program failed.
     #[error(transparent)]
     Program(#[from] Failed),

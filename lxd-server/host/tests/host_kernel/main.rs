@@ -13,6 +13,7 @@ mod network;
 mod refresh;
 mod replicas;
 mod restart;
+mod restic;
 mod routing;
 mod sandbox;
 mod storage;

@@ -10,6 +10,7 @@ pub(super) mod cache;
 mod checksums;
 mod claim;
 pub(super) mod dir;
+pub(crate) mod extras;
 mod foreign;
 mod frames;
 mod linked;
@@ -18,6 +19,7 @@ mod patch;
 mod quota;
 mod receive;
 pub mod replica;
+mod saved;
 mod subvolume;
 mod transfer;
 mod unchanged;
@@ -31,6 +33,7 @@ pub use nested::find_subvolume;
 pub use quota::Quota;
 pub use receive::Incoming;
 pub(super) use receive::place;
+pub use saved::{Saved, restore_saved};
 pub use transfer::{Format, Outgoing, Round, Sent, prepare};
 
 use std::fmt::Display;
@@ -329,6 +332,11 @@ pub async fn set_volume_size(
 pub fn enforces_sizes(pool: &Pool) -> bool {
     !matches!(driver::of(pool), Ok(driver::Kind::Dir))
         || containers::ProjectQuota::open(&pool.path()).is_some()
+}
+
+/// Returns whether [`prepare`] copies the volumes of a pool, instead of returning the files that are in use.
+pub fn copies_consistently(pool: &Pool) -> bool {
+    driver::of(pool).is_ok_and(|driver| driver.copies_consistently())
 }
 
 /// Returns the size of a volume in bytes, or `None` if the pool does not measure it.

@@ -13,7 +13,7 @@ mod pass;
 mod receive;
 #[cfg(test)]
 mod tests;
-mod tree;
+pub(super) mod tree;
 
 pub use capture::{Capture, Source};
 

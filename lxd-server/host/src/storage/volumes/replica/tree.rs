@@ -25,22 +25,23 @@ use crate::storage::volumes::unchanged::XATTR_BYTES_MAX;
 const LABEL: &[u8] = b"security.selinux";
 
 /// The open top directory of a volume.
-pub(super) struct Tree {
-    pub(super) root: File,
-    pub(super) path: PathBuf,
+pub(crate) struct Tree {
+    pub(crate) root: File,
+    pub(crate) path: PathBuf,
     /// Whether the driver of the pool keeps nested subvolumes.
-    pub(super) has_subvolumes: bool,
+    pub(crate) has_subvolumes: bool,
 }
 
 /// An entry of a tree. Its descriptor gives no access to the contents, so devices and FIFOs are never opened.
-pub(super) struct Handle {
+pub(crate) struct Handle {
     descriptor: File,
-    pub(super) metadata: Metadata,
+    pub(crate) metadata: Metadata,
 }
 
-/// Everything about an entry except for its names and the contents of a regular file.
-#[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Attributes {
+/// Everything about an entry except for its names and the contents of a regular file. Off-site backups store it, so
+/// its fields never change.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Attributes {
     /// The type and the permissions.
     mode: u32,
     user: u32,
@@ -54,13 +55,13 @@ pub(super) struct Attributes {
 }
 
 impl Tree {
-    pub(super) fn open(path: &Path, has_subvolumes: bool) -> Result<Self, Error> {
+    pub(crate) fn open(path: &Path, has_subvolumes: bool) -> Result<Self, Error> {
         let root = File::open(path).map_err(Error::host("open", path))?;
         Ok(Self { root, path: path.to_owned(), has_subvolumes })
     }
 
     /// Returns an entry, or `None` if it is missing or behind a link.
-    pub(super) fn find(&self, path: &OsStr) -> io::Result<Option<Handle>> {
+    pub(crate) fn find(&self, path: &OsStr) -> io::Result<Option<Handle>> {
         let found = match locate(&self.root, path) {
             Err(Errno::NAMETOOLONG) => {
                 let top = self.root.try_clone()?;
@@ -76,29 +77,29 @@ impl Tree {
     }
 
     /// Like [`Self::find`], but only returns a directory.
-    pub(super) fn find_directory(&self, path: &OsStr) -> io::Result<Option<Handle>> {
+    pub(crate) fn find_directory(&self, path: &OsStr) -> io::Result<Option<Handle>> {
         Ok(self.find(path)?.filter(|found| found.metadata.is_dir()))
     }
 
     /// Returns the error for an action on an entry.
-    pub(super) fn failed(&self, action: &'static str, path: &OsStr, source: io::Error) -> Error {
+    pub(crate) fn failed(&self, action: &'static str, path: &OsStr, source: io::Error) -> Error {
         Error::Host { action, path: self.path.join(path).components().collect(), source }
     }
 }
 
 impl Handle {
     /// Returns a path that leads to this entry while the handle exists, even if the entry is a symbolic link.
-    pub(super) fn path(&self) -> PathBuf {
+    pub(crate) fn path(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.descriptor.as_raw_fd()).into()
     }
 
     /// Opens the contents of a regular file.
-    pub(super) fn open(&self, flags: OFlags) -> io::Result<File> {
+    pub(crate) fn open(&self, flags: OFlags) -> io::Result<File> {
         let flags = flags | OFlags::CLOEXEC | OFlags::NOATIME;
         Ok(rustix::fs::open(self.path(), flags, Mode::empty())?.into())
     }
 
-    pub(super) fn attributes(&self) -> io::Result<Attributes> {
+    pub(crate) fn attributes(&self) -> io::Result<Attributes> {
         let (found, path) = (&self.metadata, self.path());
         let target = found.is_symlink().then(|| rustix::fs::readlinkat(&self.descriptor, "", []));
         let mut extended = BTreeMap::new();
@@ -122,7 +123,7 @@ impl Handle {
     }
 
     /// Gives the entry these attributes, unless it has another type.
-    pub(super) fn set_attributes(&self, wanted: &Attributes) -> io::Result<()> {
+    pub(crate) fn set_attributes(&self, wanted: &Attributes) -> io::Result<()> {
         if FileType::from_raw_mode(self.metadata.mode()) != FileType::from_raw_mode(wanted.mode) {
             return Ok(());
         }
@@ -146,7 +147,7 @@ impl Handle {
 
 impl Attributes {
     /// Creates a symbolic link, device, FIFO or socket of this type.
-    pub(super) fn create_special(&self, path: &Path) -> io::Result<()> {
+    pub(crate) fn create_special(&self, path: &Path) -> io::Result<()> {
         let kind = FileType::from_raw_mode(self.mode);
         Ok(match &self.target {
             Some(target) => rustix::fs::symlink(target, path),
@@ -172,7 +173,7 @@ fn extended_names(path: &Path) -> io::Result<Vec<OsString>> {
     Ok(names.map(|name| OsStr::from_bytes(name).to_owned()).collect())
 }
 
-/// Sets an extended attribute. If the file system cannot store it, the replica is more useful without it than none.
+/// Sets an extended attribute. If the file system cannot store it, a copy without it is more useful than none.
 fn set_extended(path: &Path, name: &OsStr, value: &[u8]) -> io::Result<()> {
     match rustix::fs::setxattr(path, name, value, XattrFlags::empty()) {
         Err(Errno::NOTSUP | Errno::TOOBIG | Errno::RANGE) => {}
@@ -180,6 +181,6 @@ fn set_extended(path: &Path, name: &OsStr, value: &[u8]) -> io::Result<()> {
         Err(Errno::NOSPC) if rustix::fs::statvfs(path)?.f_bavail > 0 && value.len() > 256 => {}
         set => return Ok(set?),
     }
-    tracing::warn!(?name, "The storage pool cannot store an extended attribute of a replica");
+    tracing::warn!(?name, "The storage pool cannot store an extended attribute");
     Ok(())
 }

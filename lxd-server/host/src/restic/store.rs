@@ -1,0 +1,158 @@
+//! Writes a snapshot. restic sees its parts as read-only mounts in its working directory.
+
+use std::fs::{self, File};
+use std::path::{Component, Path, PathBuf};
+
+use containers::Access;
+use jiff::Timestamp;
+use serde::Deserialize;
+use shared_api::offsite::Transfer;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::ChildStdout;
+
+use super::command::{CACHE, create_directory};
+use super::run::{Mount, Run};
+use super::{Error, Repository, Snapshot, check_id};
+use crate::programs;
+use crate::storage::volumes::extras;
+
+/// The host of all snapshots, which stays the same when an instance moves.
+const HOST: &str = "lxd";
+/// The length of a complete id.
+const ID_CHARS: usize = 64;
+
+/// A directory in a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tree {
+    /// The relative path in the snapshot, such as `instance` or `volumes/POOL/NAME`.
+    pub name: PathBuf,
+    /// The directory on this host. Mounts below it are left out.
+    pub directory: PathBuf,
+}
+
+/// The contents and the description of a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub struct NewSnapshot<'a> {
+    pub trees: &'a [Tree],
+    /// A private directory whose regular files go to the top of the snapshot.
+    pub files: &'a Path,
+    /// Texts without commas.
+    pub tags: &'a [String],
+    /// An earlier snapshot of the same trees. Files with the same inode, size, mtime and ctime are not read again.
+    pub parent: Option<&'a str>,
+    pub time: Timestamp,
+}
+
+/// A snapshot that was written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stored {
+    pub id: String,
+    /// At most 20 texts about the files that are missing or incomplete.
+    pub problems: Vec<String>,
+}
+
+/// A line in the output of a backup.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Line {
+    bytes_done: u64,
+    snapshot_id: Option<String>,
+}
+
+impl Repository {
+    /// Writes a snapshot, with the additional tag `bytes=N` and the file `/extras`. Reports its progress twice a second.
+    pub async fn store(
+        &self,
+        new: NewSnapshot<'_>,
+        mut report: impl FnMut(Transfer) + Send,
+    ) -> Result<Stored, Error> {
+        let top = self.scratch()?;
+        let (files, file_bytes) = prepare(top.path(), &new)?;
+        let scanned = extras::scan(new.trees, &top.path().join(extras::FILE)).await;
+        if programs::is_cancelled() {
+            return Err(Error::Cancelled);
+        }
+        let extras::Scanned { bytes, mut problems } = scanned.map_err(|e| Error::flatten(&e))?;
+        let total = bytes.saturating_add(file_bytes);
+        let mounts = Vec::from_iter(new.trees.iter().chain(&files).map(|part| Mount {
+            source: &part.directory,
+            name: &part.name,
+            access: Access::ReadOnly,
+        }));
+        let run = Run::writing(self, ["backup", "--json", "--host", HOST, "."])
+            .args([format!("--time={}", new.time.strftime("%F %T%.f"))])
+            .args(new.tags.iter().map(|tag| format!("--tag={tag}")))
+            .args([format!("--tag=bytes={total}")])
+            .mount((top.path(), Access::ReadOnly), &mounts);
+        let mut report = |done: u64| report(Transfer { done: done.min(total), total });
+        report(0);
+        let mut parent = new.parent.filter(|id| check_id(id).is_ok());
+        let finished = loop {
+            // By default, restic would compare the files with those of any other volume.
+            let base = parent.map_or("--force".to_owned(), |id| format!("--parent={id}"));
+            let run = run.clone().args([base]);
+            match run.run(|stdout| follow(stdout, &mut report)).await {
+                // A prune has deleted the parent in the meantime.
+                Err(Error::NoSuchSnapshot) if parent.is_some() => parent = None,
+                finished => break finished?,
+            }
+        };
+        report(total);
+        problems.append(finished.problems);
+        Ok(Stored { id: self.complete_id(finished.output).await?, problems: problems.into_texts() })
+    }
+
+    /// Completes the short id that release 0.14 reports. The cache saves the half second that another process needs.
+    async fn complete_id(&self, start: String) -> Result<String, Error> {
+        check_id(&start)?;
+        let caches = fs::read_dir(self.directory.join(CACHE)).into_iter().flatten().flatten();
+        let folders = caches.map(|cache| cache.path().join("snapshots").join(&start[..2]));
+        let files = folders.flat_map(fs::read_dir).flatten().flatten();
+        let names = files.filter_map(|file| file.file_name().into_string().ok());
+        let mut ids = names.chain([start.clone()]);
+        if let Some(id) = ids.find(|id| id.len() == ID_CHARS && id.starts_with(&start)) {
+            return Ok(id);
+        }
+        let run = Run::reading(self, ["snapshots", "--json", &start]);
+        Ok(run.json::<Vec<Snapshot>>().await?.pop().ok_or(Error::NoSuchSnapshot)?.id)
+    }
+}
+
+/// Creates the place at which a tree is mounted below the top of a snapshot.
+pub(super) fn create_mount_point(top: &Path, name: &Path) -> Result<(), Error> {
+    let is_inside = name.components().all(|part| matches!(part, Component::Normal(_)));
+    if !is_inside || name.file_name().is_none() {
+        return Err(Error::Failed(format!("Invalid path {name:?} in a backup")));
+    }
+    create_directory(&top.join(name))
+}
+
+/// Creates all mount points. Returns the single files and their bytes.
+fn prepare(top: &Path, new: &NewSnapshot) -> Result<(Vec<Tree>, u64), Error> {
+    new.trees.iter().try_for_each(|tree| create_mount_point(top, &tree.name))?;
+    let (mut files, mut bytes) = (Vec::new(), 0);
+    for entry in fs::read_dir(new.files).map_err(Error::host("read", new.files))? {
+        let entry = entry.map_err(Error::host("read", new.files))?;
+        let found = entry.metadata().map_err(Error::host("read", &entry.path()))?;
+        if found.is_file() {
+            let place = top.join(entry.file_name());
+            File::create_new(&place).map_err(Error::host("create", &place))?;
+            files.push(Tree { name: entry.file_name().into(), directory: entry.path() });
+            bytes += found.len();
+        }
+    }
+    Ok((files, bytes))
+}
+
+/// Reports the bytes that a backup has read, and returns the id of its snapshot.
+async fn follow(stdout: ChildStdout, report: &mut impl FnMut(u64)) -> Result<String, Error> {
+    let (mut lines, mut id) = (BufReader::new(stdout).split(b'\n'), None);
+    while let Some(line) = lines.next_segment().await.map_err(Error::output)? {
+        let line: Line = serde_json::from_slice(&line).unwrap_or_default();
+        if line.bytes_done > 0 {
+            report(line.bytes_done);
+        }
+        id = line.snapshot_id.or(id);
+    }
+    id.ok_or_else(|| Error::output("it ended without a snapshot"))
+}

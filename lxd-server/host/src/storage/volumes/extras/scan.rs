@@ -1,0 +1,250 @@
+//! Writes the extras of trees in one pass. Containers can change the trees meanwhile, so entries may vanish or become links.
+
+use std::collections::HashMap;
+use std::ffi::{CStr, OsStr, OsString};
+use std::fs::File;
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::os::fd::BorrowedFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{
+    AtFlags, Dir, FileType, FsWord, Mode, OFlags, Statx, StatxAttributes, StatxFlags,
+};
+use rustix::io::Errno;
+use tokio_util::sync::CancellationToken;
+
+use super::super::replica::tree::{Attributes, Tree};
+use super::super::subvolume::{self, Nested};
+use super::{Extra, Record, Totals, VERSION, holes};
+use crate::programs;
+use crate::restic::{self, Problems};
+use crate::storage::managed::contents;
+use crate::storage::{Error, blocking};
+
+/// The inodes whose further names are awaited, in memory.
+const LINKS_MAX: usize = 100_000;
+/// The longest path that restic can open. It reports the others.
+const PATH_BYTES_MAX: usize = 4095;
+/// The distance from 1970 in seconds up to which restic can set a time, as nanoseconds in 64 bits.
+const SECONDS_MAX: u64 = i64::MAX as u64 / 1_000_000_000 - 1;
+/// The type of a btrfs file system.
+const BTRFS_MAGIC: FsWord = 0x9123_683e;
+/// The flags of `chattr` that can be read without opening a file.
+const FLAGS: [(StatxAttributes, char); 3] = [
+    (StatxAttributes::APPEND, 'a'),
+    (StatxAttributes::NODUMP, 'd'),
+    (StatxAttributes::IMMUTABLE, 'i'),
+];
+
+/// The result of a scan.
+#[derive(Default)]
+pub(crate) struct Scanned {
+    /// The sizes of all regular files, as restic counts them.
+    pub(crate) bytes: u64,
+    pub(crate) problems: Problems,
+}
+
+struct Scan<'a> {
+    tree: Tree,
+    to: &'a mut BufWriter<File>,
+    scanned: &'a mut Scanned,
+    totals: Totals,
+    /// The records of the present entry.
+    pending: Vec<Record>,
+    /// The entries with names that were not found yet, by device and inode.
+    linked: HashMap<(u64, u64), Linked>,
+}
+
+struct Linked {
+    original: OsString,
+    remaining: u32,
+}
+
+/// Writes the extras of these trees to a new file. Fails if the calling work is cancelled.
+pub(crate) async fn scan(trees: &[restic::Tree], file: &Path) -> Result<Scanned, Error> {
+    let (trees, file, stop) = (trees.to_vec(), file.to_owned(), CancellationToken::new());
+    let _stopper = stop.clone().drop_guard();
+    let work = blocking({
+        let stop = stop.clone();
+        move || write(&trees, &file, &stop)
+    });
+    tokio::pin!(work);
+    tokio::select! {
+        scanned = &mut work => return scanned,
+        () = programs::cancelled() => stop.cancel(),
+    }
+    // The caller can only delete the trees when they are closed.
+    work.await
+}
+
+fn write(trees: &[restic::Tree], file: &Path, stop: &CancellationToken) -> Result<Scanned, Error> {
+    let failed = |error| Error::host("write", file)(error);
+    let mut to = BufWriter::new(File::create_new(file).map_err(failed)?);
+    to.write_all(VERSION).map_err(failed)?;
+    let mut scanned = Scanned::default();
+    for restic::Tree { name, directory } in trees {
+        Record::Tree(name.into()).write(&mut to).map_err(failed)?;
+        let (tree, (totals, pending, linked)) =
+            (Tree::open(&contents(directory), false)?, Default::default());
+        let mut scan = Scan { tree, to: &mut to, scanned: &mut scanned, totals, pending, linked };
+        scan.walk(stop).map_err(Error::host("scan", directory))?;
+        Record::End(scan.totals).write(&mut to).map_err(failed)?;
+    }
+    to.flush().map_err(failed)?;
+    Ok(scanned)
+}
+
+impl Scan<'_> {
+    fn walk(&mut self, stop: &CancellationToken) -> io::Result<()> {
+        self.add_subvolumes()?;
+        self.add_attributes(Path::new("."), Extra::Attributes)?;
+        let mut open = vec![(Dir::read_from(&self.tree.root)?, PathBuf::new())];
+        while let Some((directory, parent)) = open.last_mut() {
+            if stop.is_cancelled() {
+                return Err(ErrorKind::Interrupted.into());
+            }
+            let Some(entry) = directory.read().transpose()? else {
+                open.pop();
+                continue;
+            };
+            let name = entry.file_name();
+            let path = parent.join(OsStr::from_bytes(name.to_bytes()));
+            if name == c"." || name == c".." || path.as_os_str().len() > PATH_BYTES_MAX {
+                continue;
+            }
+            match self.visit(directory.fd()?, name, &path) {
+                Ok(directory) => open.extend(directory.map(|directory| (directory, path))),
+                Err(error) if has_changed(&error) => {}
+                Err(error) => {
+                    self.scanned.problems.push(format!("Failed to scan {path:?}: {error}"));
+                }
+            }
+            // Unlike the problem of an entry, a failure to write the extras is fatal.
+            self.flush()?;
+        }
+        self.flush()
+    }
+
+    /// Records an entry. Returns it if it is a directory to enter.
+    fn visit(&mut self, parent: BorrowedFd, name: &CStr, path: &Path) -> io::Result<Option<Dir>> {
+        let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT;
+        let found = rustix::fs::statx(parent, name, flags, StatxFlags::BASIC_STATS)?;
+        if found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT) {
+            return Ok(None);
+        }
+        self.totals.files += 1;
+        let set = FLAGS.iter().filter(|(flag, _)| found.stx_attributes.contains(*flag));
+        let letters = String::from_iter(set.map(|(_, letter)| letter));
+        if !letters.is_empty() {
+            self.add(path, Extra::Flags(letters));
+        }
+        match FileType::from_raw_mode(found.stx_mode.into()) {
+            FileType::Directory => {
+                self.check_attributes(path, &found)?;
+                let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+                return Ok(Some(Dir::new(rustix::fs::openat(
+                    parent,
+                    name,
+                    flags,
+                    Mode::empty(),
+                )?)?));
+            }
+            FileType::RegularFile => self.visit_file(path, &found)?,
+            _ if self.add_link(path, &found) => {}
+            FileType::Socket => self.add_attributes(path, Extra::Special)?,
+            FileType::Symlink if rustix::fs::readlinkat(parent, name, [])?.to_str().is_err() => {
+                self.add_attributes(path, Extra::Special)?;
+            }
+            _ => self.check_attributes(path, &found)?,
+        }
+        Ok(None)
+    }
+
+    fn visit_file(&mut self, path: &Path, found: &Statx) -> io::Result<()> {
+        let size = found.stx_size;
+        self.scanned.bytes = self.scanned.bytes.saturating_add(size);
+        // Compressed files also occupy less than their size.
+        let may_have_holes =
+            size.saturating_sub(found.stx_blocks * 512) >= holes::PAGE_BYTES as u64;
+        let file = if may_have_holes { self.tree.find(path.as_os_str())? } else { None };
+        let data = match file.filter(|file| file.metadata.is_file()) {
+            Some(file) => holes::count_data(&file.open(OFlags::RDONLY | OFlags::NONBLOCK)?)?,
+            None => size,
+        };
+        self.totals.data =
+            self.totals.data.saturating_add(data / u64::from(found.stx_nlink.max(1)));
+        if data >= size {
+            return self.check_attributes(path, found);
+        }
+        if !self.add_link(path, found) {
+            self.add(path, Extra::Holes { size, data });
+            self.add_attributes(path, Extra::Attributes)?;
+        }
+        Ok(())
+    }
+
+    /// Records an entry as a link if another of its names was found before, and returns whether it has done so.
+    fn add_link(&mut self, path: &Path, found: &Statx) -> bool {
+        let inode = (rustix::fs::makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino);
+        if let Some(Linked { original, remaining }) = self.linked.remove(&inode) {
+            self.add(path, Extra::Link { original: original.clone() });
+            if remaining > 1 {
+                self.linked.insert(inode, Linked { original, remaining: remaining - 1 });
+            }
+            return true;
+        }
+        if found.stx_nlink > 1 && self.linked.len() >= LINKS_MAX {
+            self.scanned.problems.push(format!("The hard links of {path:?} are stored as copies"));
+        } else if found.stx_nlink > 1 {
+            self.linked
+                .insert(inode, Linked { original: path.into(), remaining: found.stx_nlink - 1 });
+        }
+        false
+    }
+
+    /// Records the attributes of an entry with an extreme time or with extended attributes. restic omits those of symbolic
+    /// links, damages names that are not UTF-8, and is silent if a file system rejects them.
+    fn check_attributes(&mut self, path: &Path, found: &Statx) -> io::Result<()> {
+        // This path can lead out of the tree, but only decides whether the entry is read safely.
+        let mut names = [0; 32];
+        let is_plain = match rustix::fs::llistxattr(self.tree.path.join(path), &mut names[..]) {
+            Ok(length) => matches!(&names[..length], b"" | b"security.selinux\0"),
+            Err(errno) => errno == Errno::NOTSUP,
+        };
+        if is_plain && found.stx_mtime.tv_sec.unsigned_abs() <= SECONDS_MAX {
+            return Ok(());
+        }
+        self.add_attributes(path, Extra::Attributes)
+    }
+
+    fn add_attributes(&mut self, path: &Path, extra: fn(Attributes) -> Extra) -> io::Result<()> {
+        let Some(found) = self.tree.find(path.as_os_str())? else { return Ok(()) };
+        self.add(path, extra(found.attributes()?));
+        Ok(())
+    }
+
+    fn add_subvolumes(&mut self) -> io::Result<()> {
+        let is_btrfs = rustix::fs::fstatfs(&self.tree.root)?.f_type == BTRFS_MAGIC;
+        if is_btrfs && subvolume::exists(&self.tree.path) {
+            for Nested { path, is_read_only } in subvolume::list(&self.tree.path)? {
+                self.add(&path, Extra::Subvolume { is_read_only });
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, path: &Path, extra: Extra) {
+        self.pending.push(Record::Entry(path.into(), extra));
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.pending.drain(..).try_for_each(|record| record.write(self.to))
+    }
+}
+
+/// Returns whether an error means that an entry was deleted or replaced.
+fn has_changed(error: &io::Error) -> bool {
+    let errno = Errno::from_io_error(error);
+    matches!(errno, Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::INVAL | Errno::NXIO))
+}

@@ -1,0 +1,197 @@
+//! Volumes that are restored from off-site backups.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, ErrorKind};
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use base::id::TemporaryId;
+
+use super::extras::{self, Extra, Repair, Totals};
+use super::receive::place;
+use super::replica::tree::Tree;
+use super::subvolume::{self, Nested};
+use super::{Claim, Quota, Volume, close, flush, quota, unfinished};
+use crate::image::{self, Room};
+use crate::instance;
+use crate::restic::{self, Problems, Repository};
+use crate::storage::driver::{self, Kind};
+use crate::storage::managed::contents;
+use crate::storage::{Error, Pool, blocking};
+
+/// The bytes of holes from which a file is downloaded separately. restic fills the holes of the others until they are punched.
+const HOLE_BYTES_MIN: u64 = 16 << 20;
+/// The files that are downloaded separately. Each needs a process, and a pattern that restic compares with all paths.
+const SEPARATE_FILES_MAX: usize = 256;
+
+/// A tree in a snapshot of a repository.
+#[derive(Clone, Debug)]
+pub struct Saved {
+    pub repository: Repository,
+    /// The id of the snapshot.
+    pub id: String,
+    /// The [name](restic::Tree::name) of the tree.
+    pub tree: PathBuf,
+}
+
+/// The preparations that the extras of a tree require.
+#[derive(Default)]
+struct Plan {
+    /// The local copy of the extras.
+    extras: PathBuf,
+    totals: Totals,
+    subvolumes: Vec<Nested>,
+    /// The sparse files that are downloaded separately.
+    separate: Vec<Sparse>,
+    /// The paths that restic leaves out, which are all names of these files.
+    except: Vec<PathBuf>,
+    /// The bytes of holes that restic fills.
+    filled: u64,
+}
+
+struct Sparse {
+    path: PathBuf,
+    size: u64,
+}
+
+/// Creates a volume, or a temporary snapshot that will replace its files. Returns texts about the files that could not be
+/// restored exactly. After an error, the caller discards the claim.
+pub async fn restore_saved(
+    pool: &Pool,
+    claim: &Claim,
+    snapshot: Option<&str>,
+    saved: &Saved,
+    (quota, id): (Quota, TemporaryId),
+) -> Result<Vec<String>, Error> {
+    let (driver, new) = (driver::of(pool)?, unfinished(pool, &id));
+    let scratch = saved.repository.scratch()?;
+    let plan = Arc::new(Plan::download(saved, scratch.path()).await?);
+    let mut rooms = [quota.for_volume(pool), quota::of_pool(pool).await?];
+    Room::take(&mut rooms, plan.totals.files, plan.totals.data)?;
+    Room::take(&mut rooms[1..], 0, plan.filled)?;
+    driver.delete_volume(&new).await?;
+    let restored = async {
+        driver.create_volume(&new).await?;
+        let tree = Tree::open(&contents(&new), matches!(driver, Kind::Btrfs))?;
+        let problems = fill(saved, Arc::new(tree), plan).await?;
+        if let Volume::Instance(_) = claim.volume_name() {
+            let root = new.clone();
+            blocking(move || complete_instance(&root)).await?;
+        }
+        place(pool, &driver, (claim, snapshot), &new).await.map(|_| problems)
+    };
+    let restored = Box::pin(restored).await;
+    driver.delete_volume(&new).await?;
+    let problems = restored?;
+    flush(pool).await?;
+    Ok(problems.into_texts())
+}
+
+impl Plan {
+    async fn download(saved: &Saved, scratch: &Path) -> Result<Self, Error> {
+        let (file, name) = (scratch.join(extras::FILE), saved.tree.clone());
+        let mut copy = File::create_new(&file).map_err(Error::host("create", &file))?;
+        let write = move |mut data: BufReader<File>| io::copy(&mut data, &mut copy);
+        saved.repository.download(&saved.id, &Path::new("/").join(extras::FILE), write).await?;
+        blocking(move || {
+            let mut plan = Self::default();
+            let totals = extras::read(&file, &name, |path, extra| plan.add(path.as_ref(), extra))?;
+            Ok(Self { extras: file, totals, ..plan })
+        })
+        .await
+    }
+
+    fn add(&mut self, path: &Path, extra: Extra) -> Result<(), Error> {
+        if !path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
+            return Err(Error::host("restore", path)(ErrorKind::InvalidFilename.into()));
+        }
+        let (path, has_room) = (path.to_owned(), self.except.len() < SEPARATE_FILES_MAX);
+        match extra {
+            Extra::Subvolume { is_read_only } => {
+                self.subvolumes.push(Nested { path, is_read_only });
+            }
+            Extra::Holes { size, data } => match size.saturating_sub(data) {
+                HOLE_BYTES_MIN.. if has_room => {
+                    self.except.push(path.clone());
+                    self.separate.push(Sparse { path, size });
+                }
+                holes => self.filled = self.filled.saturating_add(holes),
+            },
+            Extra::Link { original } => {
+                match self.separate.iter().find(|file| file.path == original) {
+                    Some(_) if has_room => self.except.push(path),
+                    Some(file) => self.filled = self.filled.saturating_add(file.size),
+                    None => {}
+                }
+            }
+            Extra::Attributes(_) | Extra::Special(_) | Extra::Flags(_) => {}
+        }
+        Ok(())
+    }
+}
+
+/// Restores the files of an empty volume.
+async fn fill(saved: &Saved, tree: Arc<Tree>, plan: Arc<Plan>) -> Result<Problems, Error> {
+    let (empty, planned) = (Arc::clone(&tree), Arc::clone(&plan));
+    blocking(move || create_subvolumes(&empty, &planned.subvolumes)).await?;
+    let target = restic::Tree { name: saved.tree.clone(), directory: tree.path.clone() };
+    let mut problems = saved.repository.restore(&saved.id, &target, &plan.except).await?;
+    for file in &plan.separate {
+        if download_sparse(saved, Arc::clone(&tree), &file.path).await? != Some(file.size) {
+            problems.push(format!("{:?} changed while it was backed up", file.path));
+        }
+    }
+    blocking(move || {
+        let mut repair = Repair { tree: &tree, written: &plan.except, problems: &mut problems };
+        extras::read(&plan.extras, &target.name, |path, extra| {
+            repair.apply(path, extra);
+            Ok(())
+        })?;
+        if tree.has_subvolumes {
+            subvolume::lock(&tree.path, &plan.subvolumes)
+                .map_err(Error::host("lock", &tree.path))?;
+        }
+        Ok(problems)
+    })
+    .await
+}
+
+/// Creates the subvolumes into which restic restores. The volume has no links yet, so paths cannot lead out of it.
+fn create_subvolumes(tree: &Tree, subvolumes: &[Nested]) -> Result<(), Error> {
+    for nested in subvolumes.iter().filter(|_| tree.has_subvolumes) {
+        let path = tree.path.join(&nested.path);
+        let created = path.parent().map_or(Ok(()), fs::create_dir_all);
+        created.and_then(|()| subvolume::create(&path)).map_err(Error::host("create", &path))?;
+    }
+    Ok(())
+}
+
+/// Writes a file with its holes. Returns its size, or `None` if it is not in the backup.
+async fn download_sparse(
+    saved: &Saved,
+    tree: Arc<Tree>,
+    path: &Path,
+) -> Result<Option<u64>, Error> {
+    let (source, path) = (Path::new("/").join(&saved.tree).join(path), path.to_owned());
+    let write = move |mut data: BufReader<File>| {
+        if data.fill_buf()?.is_empty() {
+            return Ok(None);
+        }
+        let file = extras::create_file(&tree, path.as_os_str())?;
+        file.map(|file| extras::write_with_holes(data, &file)).transpose()
+    };
+    match saved.repository.download(&saved.id, &source, write).await {
+        Err(restic::Error::NoSuchFile) => Ok(None),
+        size => Ok(size?),
+    }
+}
+
+/// Checks the volume of an instance, and gives it the owners and the mode that volumes have here.
+fn complete_instance(root: &Path) -> Result<(), Error> {
+    image::check_types(root)?;
+    let rootfs = root.join("rootfs");
+    if rootfs.exists() {
+        instance::unshift(&rootfs).map_err(Error::host("change the owners of", root))?;
+    }
+    close(root)
+}
