@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use clap::{Arg, ArgAction, Args, CommandFactory, Parser, Subcommand};
 
 use crate::commands::{
-    alias, cluster, config, file, image, info, instance, manpage, monitor, network, operation,
-    profile, project, protect, query, remote, storage, version, warning,
+    alias, backup, cluster, config, file, image, info, instance, manpage, monitor, network,
+    operation, profile, project, protect, query, remote, storage, version, warning,
 };
 
 /// Command line client for LXD
@@ -42,6 +42,7 @@ pub(crate) struct Global {
 #[derive(Subcommand)]
 pub(crate) enum Command {
     Alias(alias::Group),
+    Backup(backup::Group),
     Cluster(cluster::Group),
     Config(config::Group),
     Console(instance::console::Arguments),

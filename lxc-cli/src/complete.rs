@@ -123,7 +123,7 @@ impl Names {
                 ctx.settings()?.remotes().into_keys().map(CompletionCandidate::new).collect()
             }
             "remote:" => remotes(&ctx, kind)?,
-            "key" => keys(noun).map(|key| described(name(key), key)).collect(),
+            "key" => keys(noun).into_iter().map(|key| described(name(key), key)).collect(),
             "key=value" => pairs(noun, current),
             "driver" => config::pool::DRIVERS
                 .iter()
@@ -164,14 +164,16 @@ fn remotes(ctx: &Context, kind: &str) -> anyhow::Result<Vec<CompletionCandidate>
 }
 
 /// Returns the configuration keys that a noun's objects can have.
-fn keys(noun: &str) -> impl Iterator<Item = &'static Key> {
+fn keys(noun: &str) -> Vec<&'static Key> {
     let tables = match noun {
+        "backup" => vec![config::target::KEYS],
         "cluster" => vec![config::member::KEYS],
         "config" => vec![config::server::KEYS, config::instance::KEYS],
         "load-balancer" => vec![config::load_balancer::KEYS],
         "network" => config::network::ALL.to_vec(),
         "profile" => vec![config::instance::KEYS],
         "project" => vec![config::project::KEYS],
+        "protect" => return config::protect::policy_keys().collect(),
         "storage" => config::pool::ALL.to_vec(),
         "volume" => vec![config::volume::KEYS],
         "zone" => vec![config::zone::KEYS],
@@ -180,7 +182,7 @@ fn keys(noun: &str) -> impl Iterator<Item = &'static Key> {
     // Several drivers can have the same key.
     let mut names = BTreeSet::new();
     let supported = tables.into_iter().flatten().filter(|key| key.usage != Usage::Unsupported);
-    supported.filter(move |key| names.insert(key.name))
+    supported.filter(|key| names.insert(key.name)).collect()
 }
 
 /// Returns the name of a key, without the variable part of names such as `user.*`.
@@ -191,9 +193,9 @@ fn name(key: &Key) -> &'static str {
 /// Returns `key=` for all keys of a noun, or `key=value` for all values of the key that `current` names.
 fn pairs(noun: &str, current: &str) -> Vec<CompletionCandidate> {
     let Some((current, _)) = current.split_once('=') else {
-        return keys(noun).map(|key| described(format!("{}=", name(key)), key)).collect();
+        return keys(noun).into_iter().map(|key| described(format!("{}=", name(key)), key)).collect();
     };
-    let values = match keys(noun).find(|key| key.name == current).map(|key| key.kind) {
+    let values = match keys(noun).into_iter().find(|key| key.name == current).map(|key| key.kind) {
         Some(Type::Boolean) => &["true", "false"][..],
         Some(Type::OneOf(values)) => values,
         _ => return Vec::new(),
@@ -221,10 +223,12 @@ fn objects(
         "group" => paths::CLUSTER_GROUPS,
         "member" => paths::CLUSTER_MEMBERS,
         "network" => paths::NETWORKS,
+        "policy" => paths::PROTECTION_POLICIES,
         "pool" => paths::STORAGE_POOLS,
         "profile" => paths::PROFILES,
         "project" => paths::PROJECTS,
         "operation" | "token" => paths::OPERATIONS,
+        "target" if noun == "backup" => paths::BACKUP_TARGETS,
         "warning" => paths::WARNINGS,
         "zone" => paths::NETWORK_ZONES,
         _ => return Ok(Vec::new()),

@@ -10,11 +10,12 @@ use crate::client::Unreachable;
 use crate::ui::Ui;
 
 /// Commands that are not suggested for mistyped ones, because they delete something.
-const DESTRUCTIVE: [&str; 10] = [
+const DESTRUCTIVE: [&str; 11] = [
     "delete",
     "detach",
     "detach-profile",
     "disable",
+    "prune",
     "rebuild",
     "remove",
     "restore",
@@ -102,7 +103,7 @@ pub(crate) fn exit_code(result: anyhow::Result<()>, ui: &Ui) -> ExitCode {
 
 /// Returns the text of an error with those causes that explain it. Causes of failed requests are details of HTTP, which
 /// are only printed with `--debug`.
-fn with_causes(error: &anyhow::Error, ui: &Ui) -> String {
+pub(crate) fn with_causes(error: &anyhow::Error, ui: &Ui) -> String {
     let mut text = error.to_string();
     let mut is_explained = false;
     for cause in error.chain().skip(1) {

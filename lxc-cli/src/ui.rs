@@ -12,6 +12,10 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use shared_api::terminal::escape;
 
+/// The templates of a progress line without and with a known total.
+const SPINNER: &str = "{spinner} {msg}";
+const BAR: &str = "{spinner} {msg} [{wide_bar}] {percent}% of {binary_total_bytes}, {eta} left";
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Ui {
     quiet: bool,
@@ -140,13 +144,16 @@ impl Ui {
         if self.quiet || !io::stderr().is_terminal() {
             return Progress(ProgressBar::hidden());
         }
-        let style = ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid");
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-        bar.set_style(style);
+        bar.set_style(style(SPINNER));
         bar.set_message(escape(message).into_owned());
         bar.enable_steady_tick(Duration::from_millis(100));
         Progress(bar)
     }
+}
+
+fn style(template: &str) -> ProgressStyle {
+    ProgressStyle::with_template(template).expect("the template is valid").progress_chars("=> ")
 }
 
 /// Reads on another thread, so that Ctrl-C interrupts the command while it waits for input.
@@ -184,6 +191,15 @@ impl Progress {
     }
 
     pub(crate) fn set(&self, message: &str) {
+        self.0.set_style(style(SPINNER));
+        self.0.set_message(escape(message).into_owned());
+    }
+
+    /// Shows a bar for the bytes that were transferred.
+    pub(crate) fn set_bar(&self, message: &str, done: u64, total: u64) {
+        self.0.set_length(total);
+        self.0.set_position(done);
+        self.0.set_style(style(BAR));
         self.0.set_message(escape(message).into_owned());
     }
 

@@ -48,6 +48,12 @@ pub struct TargetPut {
     pub secrets: Secrets,
 }
 
+impl From<Target> for TargetPut {
+    fn from(Target { description, config, .. }: Target) -> Self {
+        Self { description, config, secrets: Secrets::default() }
+    }
+}
+
 /// The credentials of a target. No response contains them.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -169,6 +175,8 @@ pub struct RestorePost {
     /// The storage pool for all data. By default, data returns to a pool of its former name, or else to that of the root
     /// disk in the default profile.
     pub pool: String,
+    /// The new storage pools by those in the backup, if `pool` is empty.
+    pub pools: Map,
     /// Whether an existing instance or volume of this name receives the data.
     pub replace: bool,
     /// Whether the instance is started afterwards.
@@ -177,6 +185,13 @@ pub struct RestorePost {
     pub volume_names: Map,
     /// Whether existing volumes of these names are attached as they are, instead of restoring those in the backup.
     pub reuse_volumes: bool,
+}
+
+impl RestorePost {
+    /// Returns the storage pool that the request names for the data of a pool in the backup, or an empty text.
+    pub fn pool_for(&self, former: &str) -> &str {
+        self.pools.get(former).filter(|_| self.pool.is_empty()).unwrap_or(&self.pool)
+    }
 }
 
 /// A request for the files of a backup. Paths begin at the root of the instance or volume.

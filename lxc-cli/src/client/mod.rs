@@ -246,8 +246,21 @@ impl Client {
 
     /// Requests a file, and returns the response before its body was received.
     pub(crate) async fn download(&self, path: &str) -> anyhow::Result<Response> {
-        self.ui.debug(format_args!("GET {}{path}", self.base));
-        let request = Request::get(path);
+        self.open(Request::get(path)).await
+    }
+
+    /// Like [`Self::download`], for the file that a POST request returns.
+    pub(crate) async fn download_result(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> anyhow::Result<Response> {
+        self.open(Request::new(Method::POST, path, body)?).await
+    }
+
+    async fn open(&self, request: Request<'_>) -> anyhow::Result<Response> {
+        let path = request.path;
+        self.ui.debug(format_args!("{} {}{path}", request.method, self.base));
         let response = match &self.server {
             Server::Socket { http, path: socket } => {
                 let response = request.open(http, &self.base, None).await;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use reqwest::Method;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+use shared_api::offsite::{TRANSFER, Transfer};
 use shared_api::operations::{Operation, StatusCode};
 use shared_api::paths;
 use tokio::time::sleep;
@@ -112,8 +113,10 @@ impl Client {
             if progress.is_hidden() {
                 continue;
             }
-            let current = self.get::<Operation>(&path).await.ok();
-            if let Some(text) = current.as_ref().and_then(progress_text) {
+            let Ok(current) = self.get::<Operation>(&path).await else { continue };
+            if let Some(Transfer { done, total }) = transfer(&current) {
+                progress.set_bar(&operation.description, done, total);
+            } else if let Some(text) = progress_text(&current) {
                 progress.set(&format!("{}: {text}", operation.description));
             }
         }
@@ -126,6 +129,12 @@ fn check(end: &Operation) -> anyhow::Result<()> {
     }
     let reason = if end.err.is_empty() { &end.status } else { &end.err };
     Err(Failed(reason.clone()).into())
+}
+
+/// Returns the progress of an operation that has transferred some of its bytes, but not all.
+fn transfer(operation: &Operation) -> Option<Transfer> {
+    let transfer = Transfer::deserialize(operation.metadata.as_ref()?.get(TRANSFER)?).ok()?;
+    (1..transfer.total).contains(&transfer.done).then_some(transfer)
 }
 
 /// Returns the text of a field such as `download_progress`.

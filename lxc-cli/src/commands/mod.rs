@@ -1,11 +1,12 @@
 //! The commands, with a folder for each noun and a file for each verb.
 
 pub(crate) mod alias;
-mod backup;
+pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod config;
 mod configured;
 mod device;
+mod exports;
 pub(crate) mod file;
 pub(crate) mod image;
 pub(crate) mod info;
@@ -33,6 +34,7 @@ use crate::context::Context;
 pub(crate) async fn run(ctx: &Context, command: Command) -> anyhow::Result<()> {
     match command {
         Command::Alias(group) => alias::run(ctx, group).await,
+        Command::Backup(group) => backup::run(ctx, group).await,
         Command::Cluster(group) => cluster::run(ctx, group).await,
         Command::Config(group) => config::run(ctx, group).await,
         Command::Console(arguments) => instance::console::run(ctx, arguments).await,

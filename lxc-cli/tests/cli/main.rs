@@ -1,5 +1,6 @@
 //! Tests that run `lxc` against a stub of the daemon.
 
+mod backup;
 mod completion;
 mod exec;
 mod program;

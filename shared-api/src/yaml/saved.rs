@@ -70,8 +70,11 @@ pub fn from_edited<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<Opti
     Ok(Some(object))
 }
 
-/// Returns the text without its byte order mark.
-fn decode(bytes: &[u8]) -> Result<String, Error> {
+/// Returns the text of a file without its byte order mark.
+///
+/// # Errors
+/// If the file is neither UTF-8 nor UTF-16 with such a mark.
+pub fn decode(bytes: &[u8]) -> Result<String, Error> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit));
         let text =

@@ -35,7 +35,7 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
     ),
     (
         &["ui.bytes("],
-        &["commands/file/pull.rs", "commands/instance/console.rs", "commands/backup.rs"],
+        &["commands/file/pull.rs", "commands/instance/console.rs", "commands/exports.rs"],
         "only streams and files are printed unchanged",
     ),
 ];

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use shared_api::server::Server;
 use shared_api::{extensions, paths};
 
-use crate::commands::backup::save_file;
+use crate::commands::exports::save_file;
 use crate::context::Context;
 
 /// Save the cluster database to a file

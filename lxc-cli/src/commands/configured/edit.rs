@@ -12,7 +12,7 @@ use crate::context::Context;
 )]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    subject: Subject<Of>,
+    pub(super) subject: Subject<Of>,
 }
 
 pub(crate) async fn run<Of: Configured>(

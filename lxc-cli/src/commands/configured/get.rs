@@ -8,7 +8,7 @@ use crate::property::{self, Property};
 #[command(about = format!("Get values for {} configuration keys", Of::KIND))]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    subject: Subject<Of>,
+    pub(super) subject: Subject<Of>,
     /// Configuration key
     #[arg(value_name = "key")]
     key: String,

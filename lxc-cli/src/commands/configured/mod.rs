@@ -73,6 +73,17 @@ pub(crate) enum Verb<Of: Configured> {
     Unset(unset::Arguments<Of>),
 }
 
+impl<Of: Configured> Verb<Of> {
+    pub(crate) fn subject(&self) -> &Subject<Of> {
+        match self {
+            Self::Edit(arguments) => &arguments.subject,
+            Self::Get(arguments) => &arguments.subject,
+            Self::Set(arguments) => &arguments.subject,
+            Self::Unset(arguments) => &arguments.subject,
+        }
+    }
+}
+
 pub(crate) async fn run<Of: Configured>(ctx: &Context, verb: Verb<Of>) -> anyhow::Result<()> {
     match verb {
         Verb::Edit(arguments) => edit::run(ctx, arguments).await,
@@ -114,6 +125,11 @@ impl From<NoTarget> for Option<String> {
 }
 
 impl<Of: Configured> Subject<Of> {
+    /// Returns a client of the server that has the object.
+    pub(crate) fn client(&self, ctx: &Context) -> anyhow::Result<Client> {
+        ctx.client(&ctx.resource(&self.name)?)
+    }
+
     /// Returns the client, the name and the path of the object.
     pub(crate) fn locate(self, ctx: &Context) -> anyhow::Result<(Client, String, String)> {
         locate::<Of>(ctx, &self.name, self.target)

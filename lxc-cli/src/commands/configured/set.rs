@@ -12,7 +12,7 @@ use crate::property::Property;
 )]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    subject: Subject<Of>,
+    pub(super) subject: Subject<Of>,
     /// Configuration keys with their new values; an empty value unsets its key
     #[arg(value_name = "key=value", required = true)]
     pairs: Vec<String>,

@@ -9,7 +9,7 @@ use crate::context::Context;
 #[command(about = format!("Show {} configurations", Of::KIND))]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    subject: Subject<Of>,
+    pub(crate) subject: Subject<Of>,
 }
 
 pub(crate) async fn run<Of: Configured>(

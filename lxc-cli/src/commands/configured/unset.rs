@@ -10,7 +10,7 @@ use crate::property::Property;
 #[command(about = format!("Unset {} configuration keys", Of::KIND))]
 pub(crate) struct Arguments<Of: Configured> {
     #[command(flatten)]
-    subject: Subject<Of>,
+    pub(super) subject: Subject<Of>,
     /// Configuration key
     #[arg(value_name = "key")]
     key: String,

@@ -8,7 +8,7 @@ use shared_api::instances::Instance;
 use shared_api::paths;
 
 use crate::client::Client;
-use crate::commands::backup::{Backup, FILE, Format, Subject, save_file};
+use crate::commands::exports::{Backup, FILE, Format, Subject, save_file};
 use crate::context::Context;
 
 /// Export instances as backup tarballs, without their attached volumes

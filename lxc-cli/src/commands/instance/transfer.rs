@@ -15,7 +15,7 @@ use shared_api::{extensions, paths};
 use super::state;
 use crate::client::migration::{Mode, Side, can_migrate, migrate};
 use crate::client::{Client, Tagged, Upload, is_missing};
-use crate::commands::backup::{Backup, Format, Subject};
+use crate::commands::exports::{Backup, Format, Subject};
 use crate::context;
 
 /// The copy of an instance or snapshot on another remote.

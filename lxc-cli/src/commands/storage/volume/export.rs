@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use reqwest::Response;
 
 use super::{Located, Subject};
-use crate::commands::backup::{self, Backup, FILE, Format, save_file};
+use crate::commands::exports::{self, Backup, FILE, Format, save_file};
 use crate::context::Context;
 
 /// Export custom storage volumes as backup tarballs
@@ -34,7 +34,7 @@ impl Located {
     /// Returns a backup of the volume with its snapshots.
     pub(super) fn backup(&self, format: Format) -> Backup<'_> {
         let member = self.target.as_deref();
-        let subject = backup::Subject::Volume { pool: &self.pool, name: &self.volume, member };
+        let subject = exports::Subject::Volume { pool: &self.pool, name: &self.volume, member };
         Backup { client: &self.client, subject, has_snapshots: true, format }
     }
 }

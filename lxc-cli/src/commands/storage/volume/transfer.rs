@@ -12,7 +12,7 @@ use super::Located;
 use super::copy::{describe, find};
 use crate::client::Upload;
 use crate::client::migration::{Mode, Side, can_migrate, migrate};
-use crate::commands::backup::{Backup, Format};
+use crate::commands::exports::{Backup, Format};
 
 /// Creates or refreshes the copy that a request describes.
 pub(super) async fn copy(

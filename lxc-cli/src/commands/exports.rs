@@ -151,11 +151,7 @@ pub(super) async fn save_file(
     target: &Path,
 ) -> anyhow::Result<()> {
     if target.as_os_str() == "-" {
-        let mut data = answer.bytes_stream();
-        while let Some(part) = data.next().await {
-            ctx.ui.bytes(&part.context("The connection was lost")?)?;
-        }
-        return Ok(());
+        return print(ctx, answer).await;
     }
     let progress = ctx.ui.progress("Exporting the backup");
     let size = answer.content_length().unwrap_or_default();
@@ -163,6 +159,15 @@ pub(super) async fn save_file(
     save(target, MODE, data, progress.counter(size)).await?;
     drop(progress);
     Ok(ctx.ui.note("Backup exported successfully!")?)
+}
+
+/// Writes a received file to standard output.
+pub(super) async fn print(ctx: &Context, answer: Response) -> anyhow::Result<()> {
+    let mut data = answer.bytes_stream();
+    while let Some(part) = data.next().await {
+        ctx.ui.bytes(&part.context("The connection was lost")?)?;
+    }
+    Ok(())
 }
 
 /// Returns the name that the server has chosen, as a part of a URL.

@@ -1,0 +1,68 @@
+//! `lxc backup list`
+
+use shared_api::offsite::{Backup, Kind, Subject};
+use shared_api::paths;
+
+use super::repository::TargetName;
+use super::{selection, short_id, size, time};
+use crate::context::Context;
+use crate::table::{self, Column, OutputArguments};
+
+/// List the backups in a target, oldest first
+#[derive(clap::Args)]
+#[command(visible_alias = "ls")]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    target: TargetName,
+    /// Only list the backups of this instance
+    #[arg(value_name = "instance")]
+    instance: Option<String>,
+    /// Only list the backups of this custom volume
+    #[arg(long, value_name = "pool/volume", conflicts_with = "instance", value_parser = selection::volume)]
+    volume: Option<Subject>,
+    /// List the backups of all projects
+    #[arg(long)]
+    all_projects: bool,
+    #[command(flatten)]
+    output: OutputArguments,
+}
+
+const COLUMNS: [Column<Backup>; 9] = [
+    ('d', "TAKEN AT", |backup| time::show(backup.created_at)),
+    ('i', "ID", |backup| short_id(&backup.id).to_owned()),
+    ('e', "PROJECT", |backup| backup.subject.project.clone()),
+    ('t', "TYPE", |backup| backup.subject.kind.name().to_owned()),
+    ('n', "NAME", |Backup { subject, .. }| match subject.kind {
+        Kind::Volume => format!("{}/{}", subject.pool, subject.name),
+        Kind::Instance | Kind::Database => subject.name.clone(),
+    }),
+    ('s', "SIZE", |backup| size(backup.size)),
+    ('S', "SCHEDULED", |backup| if backup.scheduled { "YES" } else { "NO" }.to_owned()),
+    ('w', "WARNING", |backup| backup.warning.clone()),
+    ('c', "CLUSTER", |backup| backup.cluster.clone()),
+];
+
+pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
+    let Arguments { target, instance, volume, all_projects, output } = arguments;
+    let repository = target.connect(ctx).await?;
+    let path = paths::of_target(paths::TARGET_BACKUPS, &repository.name);
+    let url = match all_projects {
+        true => paths::with_query(&path, &[("all-projects", "true")]),
+        false => repository.client.in_project(&path, &[]),
+    };
+    let mut backups: Vec<Backup> = repository.client.get(&url).await?;
+    if let Some(wanted) = instance.map(selection::instance).or(volume) {
+        backups.retain(|Backup { subject, .. }| {
+            (subject.kind, &subject.pool, &subject.name)
+                == (wanted.kind, &wanted.pool, &wanted.name)
+        });
+    }
+    let mut columns = COLUMNS.to_vec();
+    columns.retain(|(letter, ..)| match letter {
+        'e' => all_projects,
+        'c' => backups.iter().any(|backup| backup.cluster != backups[0].cluster),
+        _ => true,
+    });
+    let rows = |backups: &[Backup]| table::cells(&columns, backups);
+    Ok(ctx.ui.data(table::render(output.format, &backups, rows)?)?)
+}
