@@ -9,7 +9,7 @@ use roff::{Inline, Roff, bold, italic, line_break, roman};
 use crate::configuration;
 
 /// The pages of `man/guide` that operators need on a host without a network, and their man pages.
-const PAGES: [(&str, &str); 18] = [
+const PAGES: [(&str, &str); 20] = [
     ("getting-started.md", "lxd-getting-started"),
     ("forming-a-cluster.md", "lxd-clustering"),
     ("instances.md", "lxd-instances"),
@@ -17,6 +17,8 @@ const PAGES: [(&str, &str); 18] = [
     ("storage.md", "lxd-storage"),
     ("networks.md", "lxd-networks"),
     ("projects.md", "lxd-projects"),
+    ("backups.md", "lxd-backups"),
+    ("protection.md", "lxd-protection"),
     ("export-and-import.md", "lxd-export-and-import"),
     ("operating.md", "lxd-operating"),
     ("failover.md", "lxd-failover"),

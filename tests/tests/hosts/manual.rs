@@ -7,9 +7,10 @@ use std::{fs, os::unix::fs::PermissionsExt};
 
 use anyhow::{Context, Result, bail, ensure};
 use tests::{
-    cluster::Cluster,
+    cluster::{self, Cluster},
     daemon::Daemon,
     flavour::{self, Flavour},
+    host::Host,
     image, image_server,
     rack::{Rack, SWITCH_ADDRESS},
 };
@@ -68,6 +69,43 @@ fn projects() -> Result<()> {
 #[test]
 fn export_and_import() -> Result<()> {
     run_in_cluster("export-and-import", 1)
+}
+
+/// The recipes at the end of the page run on a new host, which only has the repository and its password.
+#[test]
+fn backups() -> Result<()> {
+    const PAGE: &str = "man/guide/backups.md";
+    let rack = rack("backups", 2)?;
+    let [lost, new] = [&rack.hosts[0], &rack.hosts[1]];
+    let shared = rack.folder.join("shared");
+    fs::create_dir_all(shared.join("backups"))?;
+    for host in [lost, new] {
+        host.sh(&format!("mount --bind {} /mnt", shared.display()))?;
+    }
+    let text = read(PAGE)?;
+    let (before, recipes) =
+        text.split_once("\n## Restoring with plain").context("find the recipes")?;
+    let daemon = Daemon::start_ready(lost)?;
+    cluster::bootstrap(lost)?;
+    run_on(lost, PAGE, before)?;
+    daemon.kill()?;
+
+    fs::copy(lost.folder.join("home/password.txt"), new.folder.join("home/password.txt"))?;
+    let _daemon = Daemon::start_ready(new)?;
+    // Empty lines keep the numbers of the others.
+    run_on(new, PAGE, &format!("{}{recipes}", "\n".repeat(before.lines().count() + 1)))?;
+    assert_eq!(new.lxc(&["list", "web2", "-c", "ns", "-f", "csv"])?, "web2,STOPPED\n");
+    assert_eq!(
+        new.sh("cat ~/restored/instance/rootfs/etc/passwd")?,
+        lost.sh("cat ~/web-etc/passwd")?
+    );
+    new.sh("lxd cluster restore ~/cluster.db --inspect")?;
+    rack.finish()
+}
+
+#[test]
+fn protection() -> Result<()> {
+    run_in_cluster("protection", 1)
 }
 
 #[test]
@@ -143,15 +181,23 @@ fn rack(page: &str, hosts: u8) -> Result<Rack> {
 
 /// Runs a page in the home directory of the first host.
 fn run(rack: Rack, page: &str) -> Result<()> {
-    let text = fs::read_to_string(flavour::workspace().join(page));
-    let script = script(&text.with_context(|| format!("read {page}"))?).context(page.to_owned())?;
-    let host = &rack.hosts[0];
+    run_on(&rack.hosts[0], page, &read(page)?)?;
+    rack.finish()
+}
+
+fn read(page: &str) -> Result<String> {
+    fs::read_to_string(flavour::workspace().join(page)).with_context(|| format!("read {page}"))
+}
+
+/// Runs the text of a page in the home directory of a host.
+fn run_on(host: &Host, page: &str, text: &str) -> Result<()> {
+    let script = script(text).context(page.to_owned())?;
     let mut bash = host.command("timeout")?;
     let output = host.capture(bash.args([TIMEOUT, "bash", "-c", &script]), "")?;
     let [stdout, trace] =
         [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     ensure!(output.status.success(), "{page} ended with {}:\n{stdout}\n{trace}", output.status);
-    rack.finish()
+    Ok(())
 }
 
 /// Returns the commands of a page, each in the line in which the page has it. The title becomes the [`PROLOGUE`].
