@@ -19,6 +19,9 @@ pub const MEMBER_ID: &str = "volatile.member_id";
 /// The key that records whether an OSD pool was created for its storage pool.
 pub const PRISTINE: &str = "volatile.pool.pristine";
 
+/// The driver that works on every host.
+pub const UNIVERSAL_DRIVER: &str = "dir";
+
 /// Keys that only apply when a pool is created, except that the size of a pool in a file can grow.
 pub const FIXED: [&str; 9] = [
     "btrfs.mount_options",

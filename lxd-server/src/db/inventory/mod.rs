@@ -1,14 +1,15 @@
 //! The objects of a database, in the format of the API.
 //!
 //! The tables of this daemon are nearly those of LXD. The same code therefore reads the present cluster, its backups and
-//! the database of LXD, and the results can be compared.
+//! the database of LXD, and the results can be compared. Off-site backups store them as JSON, so the names of fields and
+//! variants must not change.
 
 mod queries;
 
 use super::Tx;
 use crate::error::{Error, ErrorContext, Result};
 use replicated_sqlite::{Connection, OpenOptions};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use shared_api::config::{Devices, Map};
 use sqlx::AssertSqlSafe;
@@ -26,7 +27,8 @@ pub enum Schema {
 }
 
 /// The kind of an object. Objects only depend on those of earlier kinds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Kind {
     #[default]
     Config,
@@ -39,31 +41,37 @@ pub enum Kind {
     Network,
     Forward,
     LoadBalancer,
+    Policy,
     Project,
     Certificate,
     Image,
     Volume,
     Profile,
     Instance,
+    /// A kind that a later release has written.
+    #[serde(other)]
+    Unknown,
 }
 
 /// The progress of an object's creation.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
     /// A storage pool or network that is defined but not created.
     Pending,
     #[default]
     Ready,
     /// Its creation or deletion is in progress or has failed.
+    #[serde(other)]
     Unfinished,
 }
 
 /// An object of any kind. Fields that do not apply to the kind are empty.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Object {
-    #[serde(skip)]
     pub kind: Kind,
+    /// The id of an instance or volume, which a rename keeps. Those of LXD are not read.
+    pub row: i64,
     pub name: String,
     pub project: String,
     /// The storage pool, network or zone that contains it.
@@ -81,7 +89,15 @@ pub struct Object {
     pub snapshots: Vec<Self>,
 }
 
+/// Objects by their ids.
+pub type Objects = BTreeMap<String, Object>;
+
 impl Object {
+    /// Returns an object without settings.
+    pub fn named(kind: Kind, project: &str, name: &str) -> Self {
+        Self { kind, project: project.to_owned(), name: name.to_owned(), ..Self::default() }
+    }
+
     /// Returns the unique name that commands print and accept, such as `profiles/default/web`.
     pub fn id(&self) -> String {
         let Self { kind, project, parent, name, member, .. } = self;
@@ -112,6 +128,11 @@ impl Object {
 }
 
 impl Kind {
+    /// Returns the id of the object with this name, for a kind that belongs to no other object.
+    pub fn id(self, name: &str) -> String {
+        Object::named(self, "", name).id()
+    }
+
     /// Returns the beginning of [`Object::id`].
     pub fn name(self) -> &'static str {
         match self {
@@ -125,12 +146,14 @@ impl Kind {
             Self::Network => "networks",
             Self::Forward => "network_forwards",
             Self::LoadBalancer => "network_load_balancers",
+            Self::Policy => "protection_policies",
             Self::Project => "projects",
             Self::Certificate => "certificates",
             Self::Image => "images",
             Self::Volume => "storage_volumes",
             Self::Profile => "profiles",
             Self::Instance => "instances",
+            Self::Unknown => "unknown",
         }
     }
 }
@@ -144,23 +167,19 @@ pub fn read(tx: &mut Tx<'_>, schema: Schema) -> Result<Vec<Object>> {
             return Err(Error::invalid("This is not a database of LXD 5.0"));
         }
     }
-    let tables = tx.fetch_all(sqlx::query_scalar("SELECT name FROM sqlite_schema"));
-    let tables: Vec<String> = tables.context("read the schema")?;
-    let mut objects = Vec::new();
-    for query in queries::all(schema) {
-        // LXD and older backups lack some kinds.
-        if !tables.iter().any(|table| table == query.table) {
-            continue;
-        }
-        let action = format!("read the table {}", query.table);
-        let rows = tx.fetch_all(sqlx::query_scalar::<_, String>(AssertSqlSafe(query.sql)));
-        for row in rows.context(&action)? {
-            let object = serde_json::from_str(&row).context(&action)?;
-            objects.push(Object { kind: query.kind, ..object });
-        }
-    }
-    objects.sort_by_cached_key(|object| (object.kind, object.id()));
-    Ok(objects)
+    run(tx, queries::all(schema))
+}
+
+/// Returns the objects of some kinds in a database of this daemon.
+pub fn read_kinds(tx: &mut Tx<'_>, kinds: &[Kind]) -> Result<Vec<Object>> {
+    let mut queries = queries::all(Schema::Own);
+    queries.retain(|query| kinds.contains(&query.kind));
+    run(tx, queries)
+}
+
+/// Indexes objects. Of two with the same id, the later one remains.
+pub fn by_id(objects: impl IntoIterator<Item = Object>) -> Objects {
+    objects.into_iter().map(|object| (object.id(), object)).collect()
 }
 
 /// Returns the objects in a copy of LXD's database. SQLite may change the file.
@@ -188,6 +207,26 @@ pub fn read_dump(dump: &str, schema: Schema) -> Result<Vec<Object>> {
     })
 }
 
+fn run(tx: &mut Tx<'_>, queries: Vec<queries::Query>) -> Result<Vec<Object>> {
+    let tables = tx.fetch_all(sqlx::query_scalar("SELECT name FROM sqlite_schema"));
+    let tables: Vec<String> = tables.context("read the schema")?;
+    let mut objects = Vec::new();
+    for query in queries {
+        // LXD and older backups lack some kinds.
+        if !tables.iter().any(|table| table == query.table) {
+            continue;
+        }
+        let action = format!("read the table {}", query.table);
+        let rows = tx.fetch_all(sqlx::query_scalar::<_, String>(AssertSqlSafe(query.sql)));
+        for row in rows.context(&action)? {
+            let object = serde_json::from_str(&row).context(&action)?;
+            objects.push(Object { kind: query.kind, ..object });
+        }
+    }
+    objects.sort_by_cached_key(|object| (object.kind, object.id()));
+    Ok(objects)
+}
+
 /// Returns the length of the first row of a dump, or of the definitions before it.
 fn piece_length(dump: &str) -> Option<usize> {
     if !dump.starts_with("\nINSERT ") {
@@ -199,4 +238,32 @@ fn piece_length(dump: &str) -> Option<usize> {
         byte == b';' && !is_quoted
     });
     end.map(|end| end + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::db::testing;
+
+    #[tokio::test]
+    async fn objects_keep_their_kind_in_json() {
+        let policy = r#"INSERT INTO protection_policies VALUES (1, 'daily', 'Text', '{"backups.keep":"last=3"}')"#;
+        let db = testing::database().await;
+        let written =
+            db.write_idempotent(|tx| tx.execute(sqlx::query(policy)).context("insert").map(drop));
+        written.await.unwrap();
+        let objects = db.read(|tx| read(tx, Schema::Own)).await.unwrap();
+        let stored = serde_json::to_string(&objects).unwrap();
+        assert_eq!(serde_json::from_str::<Vec<Object>>(&stored).unwrap(), objects);
+        assert_eq!(by_id(objects)["protection_policies/daily"].config["backups.keep"], "last=3");
+    }
+
+    #[test]
+    fn objects_of_other_releases_are_read() {
+        let stored = r#"[{"kind": "load_balancer", "name": "10.0.0.9", "parent": "lan"},
+            {"kind": "bucket", "name": "photos", "state": "Frozen", "quota": 7}]"#;
+        let [known, later]: [Object; 2] = serde_json::from_str(stored).unwrap();
+        assert_eq!(known.id(), "network_load_balancers/lan/10.0.0.9");
+        assert_eq!((later.kind, later.state), (Kind::Unknown, State::Unfinished));
+    }
 }

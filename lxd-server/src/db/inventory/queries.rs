@@ -11,7 +11,7 @@ use shared_api::instances::NEVER;
 
 const PROJECT: &str = "'project', (SELECT name FROM projects WHERE id = o.project_id)";
 const MEMBER: &str = "'member', coalesce((SELECT name FROM nodes WHERE id = o.node_id), '')";
-const STATE: &str = "'state', iif(state = 1, 'Ready', 'Unfinished')";
+const ROW: &str = "'row', o.id, 'state', iif(state = 1, 'Ready', 'Unfinished')";
 
 /// The query for one kind of object.
 pub(super) struct Query {
@@ -40,7 +40,7 @@ impl Query {
     }
 }
 
-fn cluster() -> [Query; 8] {
+fn cluster() -> [Query; 9] {
     let members = names("nodes", "nodes_cluster_groups", "node_id", "group_id", "name");
     let projects =
         names("projects", "certificates_projects", "project_id", "certificate_id", "name");
@@ -64,6 +64,7 @@ fn cluster() -> [Query; 8] {
         Query::new(Kind::Member, "nodes", &[&member]).only("state <> 1"),
         Query::new(Kind::Group, "cluster_groups", &[&named(&["'members'", &members])]),
         Query::new(Kind::Pool, "storage_pools", &[&named(&["'driver', driver"]), &pool]),
+        Query::new(Kind::Policy, "protection_policies", &[&named(&[]), "'config', json(config)"]),
         Query::new(Kind::Project, "projects", &[&named(&[]), &config("projects", "project")]),
         Query::new(Kind::Certificate, "certificates", &[&certificate]).only("type IN (1, 3)"),
         Query::new(Kind::Image, "images", &[image, PROJECT]),
@@ -114,7 +115,7 @@ fn instances(schema: Schema) -> Query {
         &names("profiles", "instances_profiles", "profile_id", "instance_id", "apply_order"),
     ]);
     let specific = match schema {
-        Schema::Own => STATE.to_owned(),
+        Schema::Own => ROW.to_owned(),
         Schema::Lxd => {
             let dates = [date("created_at", "creation_date"), date("expires_at", "expiry_date")];
             let keys = with_devices("instances_snapshots", "instance_snapshot");
@@ -133,7 +134,7 @@ fn instances(schema: Schema) -> Query {
 fn volumes(schema: Schema) -> Query {
     let (table, column) = ("storage_volumes", "storage_volume");
     let [fields, specific] = match schema {
-        Schema::Own => [named(&[]), STATE.to_owned()],
+        Schema::Own => [named(&[]), ROW.to_owned()],
         Schema::Lxd => {
             let keys = config("storage_volumes_snapshots", "storage_volume_snapshot");
             [

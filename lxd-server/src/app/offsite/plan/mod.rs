@@ -1,0 +1,100 @@
+//! The plan that rebuilds a cluster from a repository: ordinary requests, which a client sends in order.
+//!
+//! A plan has no state. It compares the backups with the present objects and only adds those that are missing, so the next
+//! plan continues an interrupted one. All choices must therefore have the same result when a part has been restored.
+
+mod data;
+mod existing;
+mod placement;
+mod planner;
+mod pools;
+mod projects;
+mod restores;
+mod settings;
+mod source;
+#[cfg(test)]
+mod tests;
+
+use super::access::{Access, cluster_id};
+use crate::context::Context;
+use crate::db::inventory::{self, Kind, Schema};
+use crate::db::tables::{backup_targets, members};
+use crate::error::Result;
+use data::Data;
+use futures::{StreamExt, stream};
+use planner::{Planner, Site};
+use shared_api::offsite::Plan;
+use source::{Chosen, Database, Saved};
+
+/// The number of manifests that are read at once, each by a process of restic.
+const PARALLEL_READS: usize = 4;
+
+/// Returns the requests that restore everything that a cluster has saved in a target and that is missing here.
+pub async fn plan(ctx: &Context, target: &str, cluster: Option<&str>) -> Result<Plan> {
+    let access = Access::open(ctx, target).await?;
+    let mut backups = access.backups(ctx).await?;
+    let mut plan = Plan::default();
+    plan.cluster = source::cluster(&backups, cluster, &cluster_id(ctx), &mut plan.notes)?;
+    backups.retain(|backup| backup.cluster == plan.cluster);
+    let database = match source::newest_database(&backups) {
+        Some(backup) => Database::new(backup.created_at, access.manifest(backup).await?.objects),
+        None => Database::missing(),
+    };
+    let chosen = source::choose(&backups, &database, &mut plan.notes);
+    let saved = read(&access, chosen, &mut plan.notes).await;
+    Ok(complete(plan, &database, &saved, &site(ctx, target).await?))
+}
+
+/// Adds the steps to a plan.
+fn complete(plan: Plan, database: &Database, saved: &[Saved], site: &Site) -> Plan {
+    let mut planner = Planner::new(site, plan);
+    let objects = source::objects(database, saved);
+    pools::restore(&mut planner, &objects);
+    // Clients are only trusted again when their projects have their limits.
+    let (certificates, others): (Vec<_>, Vec<_>) =
+        objects.values().partition(|object| object.kind == Kind::Certificate);
+    settings::restore(&mut planner, others);
+    let mut data = Data::new(&mut planner, database, saved);
+    placement::place(&mut planner, &objects, &mut data);
+    restores::restore(&mut planner, &data);
+    projects::confine(&mut planner, &objects, &data);
+    settings::restore(&mut planner, certificates);
+    planner.plan
+}
+
+/// Reads the manifests. A damaged backup does not prevent the restore of the others.
+async fn read(access: &Access, chosen: Vec<Chosen>, notes: &mut Vec<String>) -> Vec<Saved> {
+    let read = |chosen: Chosen| async move { (access.manifest(&chosen.backup).await, chosen) };
+    let results: Vec<_> = stream::iter(chosen).map(read).buffered(PARALLEL_READS).collect().await;
+    let mut saved = Vec::new();
+    for (result, Chosen { backup, last }) in results {
+        match result {
+            Ok(manifest) => saved.push(Saved { backup, last, manifest }),
+            Err(error) => notes.push(format!(
+                "Left out {}, because its backup cannot be read: {}",
+                planner::label(&last.object),
+                error.chain()
+            )),
+        }
+    }
+    saved
+}
+
+async fn site(ctx: &Context, target: &str) -> Result<Site> {
+    let drivers = host::storage::supported().await;
+    let read = ctx.db.read(|tx| {
+        let mut members = members::without_witnesses(tx)?;
+        let is_usable = |one: &members::Member| one.online && one.state == members::State::Member;
+        if members.iter().any(is_usable) {
+            members.retain(is_usable);
+        }
+        Ok(Site {
+            objects: inventory::by_id(inventory::read(tx, Schema::Own)?),
+            members: members.into_iter().map(|member| member.name).collect(),
+            drivers: drivers.iter().map(|driver| driver.name).collect(),
+            target: target.to_owned(),
+            targets: backup_targets::list(tx)?.into_iter().map(|target| target.name).collect(),
+        })
+    });
+    read.await
+}

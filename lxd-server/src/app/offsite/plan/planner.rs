@@ -1,0 +1,132 @@
+//! A plan under construction, with the objects that exist after its steps.
+
+use crate::app::model::objects;
+use crate::db::inventory::{Kind, Object, Objects, State};
+use shared_api::config::{Devices, Map, device};
+use shared_api::offsite::{Plan, PlannedRequest, Step};
+use shared_api::projects::DEFAULT;
+use std::collections::BTreeSet;
+
+/// The cluster or standalone server into which the backups are restored.
+#[derive(Clone, Debug)]
+pub(super) struct Site {
+    pub objects: Objects,
+    /// The members that can receive data. There is at least one.
+    pub members: Vec<String>,
+    /// The storage drivers that work on this member.
+    pub drivers: Vec<&'static str>,
+    /// The name of the backup target that is read.
+    pub target: String,
+    /// The names of all backup targets.
+    pub targets: Vec<String>,
+}
+
+pub(super) struct Planner<'a> {
+    pub site: &'a Site,
+    pub plan: Plan,
+    /// The objects after the steps so far, without restored instances and volumes.
+    pub future: Objects,
+    /// The replacements of missing storage pools.
+    pub pools: Map,
+    /// The ids of the objects that cannot be restored.
+    pub left_out: BTreeSet<String>,
+}
+
+impl Site {
+    pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = &Object> {
+        self.objects.values().filter(move |object| object.kind == kind)
+    }
+}
+
+impl<'a> Planner<'a> {
+    pub(super) fn new(site: &'a Site, plan: Plan) -> Self {
+        Self {
+            site,
+            plan,
+            future: site.objects.clone(),
+            pools: Map::new(),
+            left_out: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the storage pool that receives the data of a saved one.
+    pub(super) fn pool(&self, saved: &str) -> String {
+        self.pools.get(saved).map_or(saved, String::as_str).to_owned()
+    }
+
+    /// Adds the step that creates an object or changes the present one. Its description begins with `verb`.
+    pub(super) fn store(&mut self, verb: &str, object: Object) {
+        match objects::requests(&object, &self.future) {
+            Ok(requests) => {
+                self.step(format!("{verb} {}", label(&object)), requests);
+                self.future.insert(object.id(), object);
+            }
+            Err(error) => self.leave_out(&object, &error.message),
+        }
+    }
+
+    pub(super) fn step(&mut self, description: String, requests: Vec<PlannedRequest>) {
+        self.plan.steps.push(Step { description, requests });
+    }
+
+    pub(super) fn note(&mut self, note: String) {
+        self.plan.notes.push(note);
+    }
+
+    pub(super) fn leave_out(&mut self, object: &Object, reason: &str) {
+        self.left_out.insert(object.id());
+        self.note(format!("Left out {}: {reason}", label(object)));
+    }
+
+    /// Returns the reason why the networks of this site would reject some devices.
+    pub(super) fn obstacle(&self, devices: &Devices) -> Option<String> {
+        device::networks(devices).find_map(|(name, network)| {
+            let found = self.future.get(&Kind::Network.id(network));
+            let Some(found) = found.filter(|found| found.state == State::Ready) else {
+                return Some(format!(
+                    "Network \"{network}\" is missing. Create it and repeat the restore"
+                ));
+            };
+            let checked = device::validate_on_network(
+                name,
+                &devices[name],
+                found.text("type"),
+                &found.config,
+            );
+            Some(format!("{}. Change network \"{network}\" and repeat the restore", checked.err()?))
+        })
+    }
+}
+
+/// Returns the name of an object in sentences, such as `profile "web" in project "shop"`.
+pub(super) fn label(object: &Object) -> String {
+    let Object { kind, name, parent, project, .. } = object;
+    let noun = match kind {
+        Kind::Config => return "the server configuration".to_owned(),
+        Kind::Member => "member",
+        Kind::Group => "cluster group",
+        Kind::Pool => "storage pool",
+        Kind::Acl => "network ACL",
+        Kind::Zone => "network zone",
+        Kind::Record => "DNS record",
+        Kind::Network => "network",
+        Kind::Forward => "network forward",
+        Kind::LoadBalancer => "load balancer",
+        Kind::Policy => "protection policy",
+        Kind::Project => "project",
+        Kind::Certificate => {
+            return format!("certificate \"{}\" ({name:.12})", object.text("name"));
+        }
+        Kind::Image => "image",
+        Kind::Volume => "volume",
+        Kind::Profile => "profile",
+        Kind::Instance => "instance",
+        Kind::Unknown => "object",
+    };
+    let has_path = !parent.is_empty() && *kind != Kind::Instance;
+    let path = if has_path { format!("{parent}/{name}") } else { name.clone() };
+    match project.as_str() {
+        "" | DEFAULT => format!("{noun} \"{path}\""),
+        _ => format!("{noun} \"{path}\" in project \"{project}\""),
+    }
+}

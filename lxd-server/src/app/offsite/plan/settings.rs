@@ -1,0 +1,165 @@
+//! Restores the objects that have no data, after adapting them to other members, pools and backup targets.
+
+use super::planner::{Planner, label};
+use super::{existing, projects};
+use crate::app::model::member::STANDALONE;
+use crate::app::model::objects;
+use crate::app::offsite::dependencies;
+use crate::db::inventory::{Kind, Object, State};
+use shared_api::config::project::PROFILES;
+use shared_api::config::{Scope, protect, server};
+
+/// The beginning of the server's keys that name the proxies of the former site.
+const PROXIES: &str = "core.proxy_";
+
+pub(super) fn restore(planner: &mut Planner<'_>, mut saved: Vec<&Object>) {
+    // Members keep their forwards before they receive those of missing members.
+    saved.sort_by_key(|object| (object.kind, !planner.site.members.contains(&object.member)));
+    for object in saved.iter().filter(|object| object.state == State::Ready) {
+        let mut wanted = (*object).clone();
+        let planned = adapt(planner, &mut wanted, &saved).and_then(|is_wanted| match is_wanted {
+            true => store(planner, wanted),
+            false => Ok(()),
+        });
+        if let Err(reason) = planned {
+            planner.leave_out(object, &reason);
+        }
+    }
+}
+
+/// Creates an object, or completes the present one. The error is the reason why that is impossible.
+fn store(planner: &mut Planner<'_>, wanted: Object) -> Result<(), String> {
+    let present = planner.future.get(&wanted.id()).filter(|found| found.state != State::Pending);
+    let Some(present) = present.cloned() else {
+        check_parents(planner, &wanted)?;
+        planner.obstacle(&wanted.devices).map_or(Ok(()), Err)?;
+        planner.store("Create", wanted);
+        return Ok(());
+    };
+    let merged = existing::merge(planner, &present, &wanted);
+    if merged != present {
+        planner.obstacle(&merged.devices).map_or(Ok(()), Err)?;
+        planner.store("Complete", merged.clone());
+    }
+    existing::note_differences(planner, &merged, &wanted);
+    Ok(())
+}
+
+/// Changes an object for this site, and returns whether it is restored here.
+fn adapt(
+    planner: &mut Planner<'_>,
+    object: &mut Object,
+    saved: &[&Object],
+) -> Result<bool, String> {
+    object.config.retain(|key, _| !objects::is_volatile(key));
+    retarget(planner, object);
+    match object.kind {
+        Kind::Member | Kind::Pool | Kind::Image | Kind::Volume | Kind::Instance => {
+            return Ok(false);
+        }
+        Kind::Config => adapt_server(planner, object),
+        Kind::Group if planner.site.members == [STANDALONE] => return Ok(false),
+        Kind::Group => {
+            let members = objects::members(&planner.future);
+            let known =
+                Vec::from_iter(object.names("members").filter(|name| members.contains(name)));
+            object.fields["members"] = serde_json::json!(known);
+            return Ok(!planner.future.contains_key(&object.id()));
+        }
+        Kind::Network => {
+            object
+                .parts
+                .values_mut()
+                .for_each(|keys| keys.retain(|key, _| !objects::is_volatile(key)));
+        }
+        Kind::Forward | Kind::LoadBalancer => return adapt_listener(planner, object, saved),
+        Kind::Project => object.config.retain(|key, _| !projects::is_confining(key)),
+        Kind::Profile => adapt_profile(planner, object)?,
+        _ => {}
+    }
+    Ok(true)
+}
+
+/// Replaces the name of a missing backup target, because the repository may have been added under another name.
+fn retarget(planner: &mut Planner<'_>, object: &mut Object) {
+    let (site, name) = (planner.site, label(object));
+    let named = object.config.get_mut(protect::TARGET);
+    if let Some(old) = named.filter(|old| !site.targets.contains(old)) {
+        let new = &site.target;
+        planner.note(format!("Backup target \"{new}\" replaces the missing \"{old}\" in {name}"));
+        old.clone_from(new);
+    }
+}
+
+fn adapt_server(planner: &mut Planner<'_>, object: &mut Object) {
+    let is_portable =
+        |key: &str| server::scope(key) == Some(Scope::Global) && !key.starts_with(PROXIES);
+    let others = Vec::from_iter(object.config.keys().filter(|key| !is_portable(key)).cloned());
+    if !others.is_empty() {
+        planner.note(format!(
+            "Left out keys of the server that may not apply here: {}",
+            others.join(", ")
+        ));
+    }
+    object.config.retain(|key, _| is_portable(key));
+}
+
+fn adapt_profile(planner: &Planner<'_>, profile: &mut Object) -> Result<(), String> {
+    if dependencies::home(&profile.project, PROFILES, &planner.future) != profile.project {
+        return Err("The existing project uses the profiles of \"default\"".to_owned());
+    }
+    for pool in profile.devices.values_mut().filter_map(|device| device.get_mut("pool")) {
+        *pool = planner.pool(pool);
+    }
+    Ok(())
+}
+
+/// Adapts a forward or a load balancer, and returns whether it is restored here.
+fn adapt_listener(
+    planner: &mut Planner<'_>,
+    listener: &mut Object,
+    saved: &[&Object],
+) -> Result<bool, String> {
+    let (id, members) = (Kind::Network.id(&listener.parent), &planner.site.members);
+    let Some(network) = planner.future.get(&id).filter(|found| found.state == State::Ready) else {
+        return Err("Its network is missing".to_owned());
+    };
+    let key = if listener.name.contains(':') { "ipv6.address" } else { "ipv4.address" };
+    let old = saved.iter().find(|object| object.id() == id);
+    if old.is_some_and(|old| old.config.get(key) != network.config.get(key)) {
+        return Err(format!("Its network has another {key}"));
+    }
+    if listener.member.is_empty() || members.contains(&listener.member) {
+        return Ok(true);
+    }
+    let is_same = |other: &Object| {
+        (other.kind, &other.parent, &other.name)
+            == (listener.kind, &listener.parent, &listener.name)
+    };
+    if planner.future.values().any(is_same) {
+        return Ok(false);
+    }
+    let old = std::mem::replace(&mut listener.member, members[0].clone());
+    planner.note(format!(
+        "The member \"{old}\" of {} is missing. Check that its address reaches {}",
+        label(listener),
+        if listener.member == STANDALONE { "this server" } else { &listener.member }
+    ));
+    Ok(true)
+}
+
+/// Checks that the parent of a new network is known for each member, if its type needs one.
+fn check_parents(planner: &Planner<'_>, object: &Object) -> Result<(), String> {
+    let needs_parent = object.kind == Kind::Network
+        && host::network::capabilities(object.text("type")).needs_parent;
+    let pending = planner.future.get(&object.id());
+    let is_known = |member: &&str| {
+        pending.into_iter().chain([object]).any(|network| network.parts.contains_key(*member))
+    };
+    match !needs_parent || objects::members(&planner.future).iter().all(is_known) {
+        true => Ok(()),
+        false => {
+            Err("Its parent on these hosts is unknown. Create it and repeat the restore".to_owned())
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! The objects without data.
+
+use super::*;
+
+/// Returns the plan for a database with further objects.
+fn plan(objects: impl IntoIterator<Item = Object>, site: &Site) -> Plan {
+    let mut repository = Repository::new(objects);
+    repository.save_database(&[]);
+    repository.plan(site)
+}
+
+#[test]
+fn new_pools_do_not_use_the_storage_of_the_former_hosts() {
+    let parts = parse(
+        json!({"a": {"source": "/dev/sdb", "volatile.initial_source": "/dev/sdb", "size": "9GiB"}}),
+    );
+    let config = parse(json!({"ceph.osd.pool_name": "old", "user.note": "kept"}));
+    let pools = [
+        Object { parts, ..pool("local", "btrfs") },
+        Object { config, ..pool("remote", "ceph") },
+        pool("tank", "zfs"),
+    ];
+    let plan = plan(pools, &site(&["a"], []));
+    let created = |step| {
+        json!([body(&plan, step)["name"], body(&plan, step)["driver"], body(&plan, step)["config"]])
+    };
+    assert_eq!(created(0), json!(["local", "btrfs", {"size": "9GiB"}]));
+    assert_eq!(created(1), json!(["remote", "dir", {"user.note": "kept"}]));
+    assert_eq!(created(2), json!(["tank", "dir", {}]));
+    assert_eq!(steps(&plan)[3..], ["Create network lxdbr0", "Complete profile default"]);
+}
+
+#[test]
+fn the_pool_of_the_default_profile_replaces_missing_ones() {
+    let mut repository =
+        Repository::new([profile("default", "web", json!({"devices": {"root": root("local")}}))]);
+    repository
+        .save(&Object { fields: json!({"profiles": ["web"]}), ..instance(1, "web", "a") }, &[]);
+    repository.save(&volume(2, "data", "a"), &[]);
+    let default = profile(
+        "default",
+        "default",
+        json!({"devices": {"disk": root("new"), "eth0": nic("lxdbr0")}}),
+    );
+    let present =
+        [pool("another", "dir"), pool("new", "dir"), bridge("lxdbr0", "10.1.0.1/24"), default];
+    let plan = repository.plan(&site(&["a"], present));
+    assert_eq!(body(&plan, 0)["devices"], json!({"root": root("new"), "eth0": nic("lxdbr0")}));
+    assert_eq!(body(&plan, 1)["devices"], json!({"root": root("new")}));
+    assert_eq!(body(&plan, 2)["pool"], "new");
+    assert_eq!(body(&plan, 3)["pools"], json!({"local": "new"}));
+    assert!(
+        notes(&plan)[0].starts_with("Storage pool new replaces the missing storage pool local")
+    );
+}
+
+#[test]
+fn only_an_unused_profile_is_completed() {
+    let devices = json!({"root": root("local"), "eth0": nic("lan")});
+    let config = json!({"limits.cpu": "2", "user.site": "old"});
+    let saved = [
+        bridge("lan", "10.2.0.1/24"),
+        profile("default", "default", json!({"config": config, "devices": devices})),
+    ];
+    let mut site = site(&["a"], initial());
+    site.objects.get_mut("profiles/default/default").unwrap().config =
+        parse(json!({"user.site": "new"}));
+    let unused = plan(saved.clone(), &site);
+    assert_eq!(
+        *body(&unused, 1),
+        json!({"config": {"limits.cpu": "2", "user.site": "new"}, "devices": devices})
+    );
+    assert_eq!(
+        notes(&unused),
+        ["Kept profile default, which differs from the backup in: user.site"]
+    );
+
+    site.objects.extend(by_id([instance(1, "other", "a")]));
+    let used = plan(saved, &site);
+    assert_eq!(steps(&used), ["Create network lan"]);
+    assert!(used.notes[0].ends_with("in: limits.cpu, user.site, device eth0"));
+}
+
+#[test]
+fn a_network_without_a_known_parent_is_left_out_with_its_users() {
+    let uplink = object(
+        Kind::Network,
+        "uplink",
+        json!({"fields": {"type": "macvlan"}, "parts": {"a": {"parent": "eno1"}}}),
+    );
+    let mut repository = Repository::new([
+        uplink,
+        profile(
+            "default",
+            "default",
+            json!({"devices": {"root": root("local"), "eth0": nic("uplink")}}),
+        ),
+        profile("default", "public", json!({"devices": {"eth1": nic("uplink")}})),
+    ]);
+    repository.save(
+        &Object { fields: json!({"profiles": ["default", "public"]}), ..instance(1, "web", "a") },
+        &[],
+    );
+    repository.save(&instance(2, "app", "a"), &[]);
+    let plan = repository.plan(&site(&["x"], initial()));
+    assert_eq!(steps(&plan), ["Restore and start instance app from b1 on x"]);
+    let expected = [
+        "Left out network uplink: Its parent on these hosts is unknown. Create it and repeat the restore",
+        "Kept profile default, which differs from the backup in: device eth0",
+        "Left out profile public: Network uplink is missing. Create it and repeat the restore",
+        "Left out instance web: It needs profiles/default/public, which is left out",
+    ];
+    assert_eq!(notes(&plan), expected);
+    assert_eq!(
+        body(&repository.plan(&site(&["a"], initial())), 0)["config"],
+        json!({"parent": "eno1"})
+    );
+}
+
+#[test]
+fn settings_of_the_former_site_are_adapted() {
+    let config = json!({"core.proxy_http": "http://old", "images.auto_update_interval": "1", "later.key": "1"});
+    let forward = |network: &str| {
+        object(Kind::Forward, "192.0.2.1", json!({"parent": network, "member": "a"}))
+    };
+    let saved = [
+        object(Kind::Config, "", json!({"config": config})),
+        object(Kind::Group, "fast", json!({"fields": {"members": ["a", "b"]}})),
+        object(Kind::Policy, "daily", json!({"config": {"backups.target": "former"}})),
+        object(Kind::Unknown, "photos", json!({})),
+        forward("lxdbr0"),
+        forward("missing"),
+    ];
+    let plan = plan(saved, &site(&["b", "x"], initial()));
+    assert_eq!(body(&plan, 0)["config"], json!({"images.auto_update_interval": "1"}));
+    assert_eq!(body(&plan, 1)["members"], json!(["b"]));
+    assert_eq!(plan.steps[2].requests[0].url, "/1.0/networks/lxdbr0/forwards?target=b");
+    assert_eq!(body(&plan, 3)["config"], json!({"backups.target": "offsite"}));
+    let expected = [
+        "Left out keys of the server that may not apply here: core.proxy_http, later.key",
+        "The member a of network forward lxdbr0/192.0.2.1 is missing. Check that its address reaches b",
+        "Left out network forward missing/192.0.2.1: Its network is missing",
+        "Backup target offsite replaces the missing former in protection policy daily",
+        "Left out object photos: Only a later release can restore it",
+    ];
+    assert_eq!(notes(&plan), expected);
+}
+
+#[test]
+fn projects_are_confined_after_their_contents_and_before_clients_return() {
+    let keys =
+        json!({"limits.instances": "1", "restricted": "true", "restricted.cluster.groups": "fast"});
+    let mut repository = Repository::new([
+        project("shop", keys),
+        profile("shop", "default", json!({"devices": {"root": root("local")}})),
+        object(Kind::Group, "fast", json!({"fields": {"members": ["a", "y"]}})),
+        object(Kind::Certificate, "0123456789abcdef", json!({"fields": {"name": "ann"}})),
+    ]);
+    let web = Object { project: "shop".into(), ..instance(1, "web", "a") };
+    repository.save(&web, &[]);
+    repository.save_database(&[&web]);
+    let plan = repository.plan(&site(&["x", "y"], initial()));
+    let expected = [
+        "Create cluster group fast",
+        "Create project shop",
+        "Create profile default in project shop",
+        "Restore and start instance web in project shop from b0 on y",
+        "Set the restrictions of project shop",
+        "Set the limits of project shop",
+        "Create certificate ann (0123456789ab)",
+    ];
+    assert_eq!(steps(&plan), expected);
+    assert!(body(&plan, 1)["config"].get("restricted").is_none());
+
+    // The restore was interrupted, and the group has no member here.
+    let begun = [project("shop", json!({})), Object { member: "x".into(), ..web }];
+    let plan = repository.plan(&site(&["x"], initial().into_iter().chain(begun)));
+    assert_eq!(*body(&plan, 2), json!({"config": {"restricted": "true"}}));
+}
+
+#[test]
+fn newer_manifests_override_the_database_and_older_ones_only_fill_gaps() {
+    let version =
+        |name, value| profile("default", name, json!({"config": {"user.version": value}}));
+    let with = |row, name, profile| Object {
+        fields: json!({"profiles": [profile]}),
+        ..instance(row, name, "a")
+    };
+    let (old, other, new) =
+        (with(1, "old", "deleted"), with(2, "other", "kept"), with(3, "new", "changed"));
+    let mut repository = Repository::new([version("deleted", "1"), version("kept", "1")]);
+    repository.save(&old, &[]);
+    repository.save(&other, &[]);
+    repository.objects = Repository::new([version("kept", "2"), version("changed", "2")]).objects;
+    repository.save_database(&[&old, &other]);
+    repository.objects.push(version("changed", "3"));
+    repository.save(&new, &[]);
+    let plan = repository.plan(&site(&["a"], initial()));
+    let created =
+        |step| json!([body(&plan, step)["name"], body(&plan, step)["config"]["user.version"]]);
+    assert_eq!(
+        json!([0, 1, 2].map(created)),
+        json!([["changed", "3"], ["deleted", "1"], ["kept", "2"]])
+    );
+}

@@ -1,0 +1,105 @@
+//! A lost cluster is rebuilt on other hosts from its repository and the password.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use tests::{
+    api::Api,
+    cluster,
+    daemon::Daemon,
+    flavour::Flavour,
+    host::Host,
+    offsite::{self, Repository},
+    rack::Rack,
+};
+
+/// The objects of the lost cluster. The new one has no pool `bulk`.
+const OBJECTS: &str = "
+    for member in node1 node2 node3; do lxc storage create bulk dir --target $member; done
+    lxc storage create bulk dir
+    lxc config set images.auto_update_interval=12
+    lxc network acl create open
+    lxc network acl rule add open ingress action=allow
+    lxc network create shopnet ipv4.address=10.77.0.1/24 ipv6.address=none security.acls=open
+    lxc network forward create shopnet 192.0.2.7 target_address=10.77.0.7 --target node2
+    lxc protect create standard backups.target=former backups.keep=daily=14
+    lxc profile set default user.site=old
+    lxc project create shop -c protect.policy=standard -c limits.instances=2
+    lxc profile device add default root disk path=/ pool=bulk --project shop
+    lxc profile create online --project shop
+    lxc profile device add online eth0 nic network=shopnet --project shop
+    lxc storage volume create bulk shared --project shop --target node2
+    for name in web app; do
+        lxc init demo:busybox $name -p default -p online --project shop --target node2
+        lxc storage volume attach bulk shared $name data /srv --project shop
+        lxc start $name --project shop
+        echo $name | lxc exec $name --project shop tee /name
+    done
+    lxc config set web boot.autostart.priority=5 backups.target=former --project shop
+    lxc storage volume create local loose --target node3";
+
+/// Saves everything. Only the last backup of `app` has the final contents of the shared volume.
+const BACKUPS: &str = "
+    echo old | lxc exec app --project shop tee /srv/phase
+    lxc backup create former --all
+    echo new | lxc exec app --project shop tee /srv/phase
+    lxc backup create former app --project shop";
+
+const LOOSE: &str = "/run/lxd/storage-pools/local/custom/default_loose/file";
+
+#[test]
+fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
+    let mut rack = Rack::new("offsite-rebuild", Flavour::Ours, 5)?;
+    rack.serve_images()?;
+    let url = Repository::create(&rack.folder.join("repository"))?.url();
+    let lost = form(&rack.hosts[..3])?;
+    offsite::add_target(&rack.hosts[0], "former", &url, "")?;
+    run(&rack.hosts[0], OBJECTS)?;
+    run(&rack.hosts[2], &format!("echo loose >{LOOSE}"))?;
+    run(&rack.hosts[0], BACKUPS)?;
+    lost.into_iter().try_for_each(Daemon::kill)?;
+    rack.hosts[..3].iter_mut().for_each(Host::end);
+
+    let _daemons = form(&rack.hosts[3..])?;
+    let (host, other) = (&rack.hosts[3], &rack.hosts[4]);
+    offsite::add_target(host, "offsite", &url, "")?;
+    run(host, "lxc backup create offsite --database; lxc backup restore offsite --all")?;
+
+    for name in ["web", "app"] {
+        let files = run(host, &format!("lxc exec {name} --project shop cat /name /srv/phase"))?;
+        ensure!(files == format!("{name}\nnew\n"), "{files}");
+    }
+    ensure!(run(other, &format!("cat {LOOSE}"))? == "loose\n");
+    let api = Api::of(host);
+    for (url, key, value) in [
+        ("/1.0", "images.auto_update_interval", "12"),
+        ("/1.0/profiles/default", "user.site", "old"),
+        ("/1.0/projects/shop", "limits.instances", "2"),
+        ("/1.0/projects/shop", "protect.policy", "standard"),
+        ("/1.0/protection/policies/standard", "backups.target", "offsite"),
+        ("/1.0/instances/web?project=shop", "backups.target", "offsite"),
+        ("/1.0/networks/shopnet", "security.acls", "open"),
+        ("/1.0/networks/shopnet/forwards/192.0.2.7", "target_address", "10.77.0.7"),
+    ] {
+        let found = api.get(url)?;
+        ensure!(found["config"][key] == value, "{url}: {found}");
+    }
+    let plan = api.get("/1.0/backup-targets/offsite/plan")?;
+    ensure!(plan["steps"] == json!([]), "{plan}");
+    rack.finish()
+}
+
+/// Forms a cluster of some hosts.
+fn form(hosts: &[Host]) -> Result<Vec<Daemon>> {
+    let mut daemons = hosts.iter().map(Daemon::start).collect::<Result<Vec<_>>>()?;
+    daemons.iter_mut().zip(hosts).try_for_each(|(daemon, host)| daemon.wait_ready(host))?;
+    cluster::bootstrap(&hosts[0])?;
+    for host in &hosts[1..] {
+        cluster::join(host, &cluster::token(&hosts[0], &host.name)?)?;
+    }
+    cluster::wait_online(&hosts[0], hosts.len()).map(|()| daemons)
+}
+
+/// Runs commands until one fails.
+fn run(host: &Host, lines: &str) -> Result<String> {
+    host.sh(&format!("set -e; {lines}"))
+}
