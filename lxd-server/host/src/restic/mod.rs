@@ -135,7 +135,7 @@ impl Repository {
 
     /// Removes the locks of a holder that has ended, and all that are older than 30 minutes.
     pub async fn unlock(&self, hostname: &str) -> Result<(), Error> {
-        // restic removes the locks of its own host if it cannot send SIGHUP to their processes.
+        // restic removes the locks with its host name if it cannot send SIGHUP to their processes.
         let holder = Self { hostname: hostname.to_owned(), ..self.clone() };
         Run::writing(&holder, ["unlock"]).without_other_processes().finish().await
     }
