@@ -16,6 +16,10 @@ pub const UNKNOWN_DATA: &str = "Data missing from the database";
 pub const UNKNOWN_CONTAINERS: &str = "Unknown running containers";
 /// The type of the warning about an instance that cannot fail over, or whose replicas have problems.
 pub const NOT_PROTECTED: &str = "Instance not protected";
+/// The type of the warning about the backups, restore tests or policy of an instance or a volume.
+pub const BACKUPS: &str = "Backup or snapshot problem";
+/// The type of the warning about the prunes of a target, or the backups of the database in it.
+pub const BACKUP_TARGET: &str = "Backup target problem";
 /// The type of the warning about a recent failover.
 pub const FAILED_OVER: &str = "Instance failed over";
 /// The type of the warning about a firewall of another program.

@@ -109,8 +109,14 @@ name! {
     VolumeName, check_volume
 }
 
+name! {
+    /// The name of a protection policy: 1 to 63 characters of `A-Z a-z 0-9 . _ -` that start with a letter or digit.
+    PolicyName, check_policy
+}
+
 const INSTANCE_CHARS_MAX: usize = 63;
 const MEMBER_CHARS_MAX: usize = 63;
+const POLICY_CHARS_MAX: usize = 63;
 const NETWORK_CHARS_MIN: usize = 2;
 const NETWORK_CHARS_MAX: usize = 15;
 /// The maximum length of a file name.
@@ -127,6 +133,18 @@ fn check_member(name: &str) -> Result<(), Invalid> {
     let starts_well = name.starts_with(|first: char| first.is_ascii_alphanumeric());
     if !starts_well || !name.chars().all(is_host_char) || name == "none" {
         return reject(format!("Invalid member name \"{}\"", name.escape_debug()));
+    }
+    Ok(())
+}
+
+fn check_policy(name: &str) -> Result<(), Invalid> {
+    check_present(name)?;
+    let starts_well = name.starts_with(|first: char| first.is_ascii_alphanumeric());
+    if !starts_well || !name.chars().all(is_host_char) || name.len() > POLICY_CHARS_MAX {
+        return reject(format!(
+            "Invalid policy name \"{}\"; use up to 63 letters, digits, dots, hyphens and underscores, and start with a letter or digit",
+            name.escape_debug()
+        ));
     }
     Ok(())
 }

@@ -1,18 +1,77 @@
-//! Replicas and failovers of instances, which LXD does not have.
+//! Protection policies, the protection of instances and volumes, and failovers. LXD has none of them.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use crate::config::replicas::Mode;
+use crate::config::{self, Map};
+use crate::offsite::Kind;
+use crate::paths;
+use crate::projects::DEFAULT;
+use crate::volumes::CUSTOM;
 
-/// The protection of an instance that has or had replicas, or that can fail over without them.
+/// A named set of keys for snapshots, replicas and backups.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Policy {
+    pub name: String,
+    pub description: String,
+    #[serde(deserialize_with = "config::lenient")]
+    pub config: Map,
+    /// The URLs of the projects, profiles, instances and volumes that set `protect.policy` to its name.
+    pub used_by: Vec<String>,
+}
+
+/// A request to create a policy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PoliciesPost {
+    pub name: String,
+    pub description: String,
+    #[serde(deserialize_with = "config::lenient")]
+    pub config: Map,
+}
+
+/// The parts of a policy that can change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PolicyPut {
+    pub description: String,
+    #[serde(deserialize_with = "config::lenient")]
+    pub config: Map,
+}
+
+impl From<Policy> for PolicyPut {
+    fn from(Policy { description, config, .. }: Policy) -> Self {
+        Self { description, config }
+    }
+}
+
+/// The protection of an instance, of a custom volume, or of the database by one target. Fields that do not apply are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Protection {
+    #[serde(rename = "type")]
+    pub kind: Kind,
     pub project: String,
+    /// The storage pool of a volume.
+    pub pool: String,
     pub name: String,
     /// The name of its member.
     pub location: String,
+    /// The name of its policy.
+    pub policy: String,
+    /// The name of the target of its scheduled backups.
+    pub target: String,
+    /// Whether it is an instance without scheduled snapshots, replicas and scheduled backups, or before its first backup.
+    pub unprotected: bool,
+    pub last_snapshot: Option<Moment>,
+    /// The start of its newest backup in any target.
+    pub last_backup: Option<Moment>,
+    /// The start of its latest successful restore test.
+    pub last_test: Option<Moment>,
+    /// Failed and late backups, tests and prunes, and keys that cannot take effect.
+    pub backup_problems: Vec<String>,
     /// The value of `replicas.count`.
     pub count: usize,
     /// The value of `replicas.interval` in seconds.
@@ -23,10 +82,34 @@ pub struct Protection {
     pub guarded: bool,
     /// The reason why the instance cannot fail over, or empty. It follows from the configuration, not from an outage.
     pub obstacle: String,
-    /// Conditions that need attention, such as a late replica. They do not include the obstacle.
+    /// Conditions of its replicas that need attention, such as a late round. They do not include the obstacle.
     pub problems: Vec<String>,
     pub replicas: Vec<Replica>,
     pub last_failover: Option<Failover>,
+}
+
+impl Protection {
+    /// Returns the URL of the instance or volume, or that of the target for the database.
+    pub fn url(&self) -> String {
+        let Self { project, pool, name, location, target, .. } = self;
+        let (path, member) = match self.kind {
+            Kind::Instance => (paths::instance(name), None),
+            Kind::Volume => (paths::storage_volume(pool, CUSTOM, name), Some(location.as_str())),
+            Kind::Database => return paths::of_target(paths::BACKUP_TARGET, target),
+        };
+        let project = (project != DEFAULT).then_some(("project", project.as_str()));
+        let member = member.filter(|name| *name != "none").map(|name| ("target", name));
+        paths::with_query(&path, &Vec::from_iter(project.into_iter().chain(member)))
+    }
+}
+
+/// A time in the past.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Moment {
+    pub date: Timestamp,
+    /// The seconds since then.
+    pub age: u64,
 }
 
 /// A copy of an instance's data on another member.

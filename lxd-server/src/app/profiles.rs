@@ -5,6 +5,7 @@ use crate::app::instances;
 use crate::app::instances::values::{check_networks, check_values};
 use crate::app::model::policy::Policy;
 use crate::app::model::projects::{self, Place};
+use crate::app::model::protect;
 use crate::app::model::users::{check_unused, users};
 use crate::context::Context;
 use crate::db::tables::{profiles, references};
@@ -101,6 +102,7 @@ pub async fn create(db: &Database, place: Place<'_>, request: ProfilesPost) -> R
         let home = place.home(tx)?;
         validate(tx, profile)?;
         check_values(&profile.config, &profile.devices)?;
+        protect::check_names(tx, &profile.config)?;
         check_restrictions(&Policy::of(tx, place.who, &home.name)?, profile, &profile.config)
             .map_err(|error| error.prefix("Failed checking if profile creation allowed"))?;
         let inserted = profiles::insert(tx, home.id, id, profile);
@@ -217,6 +219,7 @@ async fn change(
         let keys = usable::changed(&old.config, &profile.config);
         let devices = usable::changed(&old.devices, &profile.devices);
         check_values(&keys, &devices)?;
+        protect::check_names(tx, &keys)?;
         check_restrictions(&Policy::of(tx, place.who, &home.name)?, &profile, &keys)
             .map_err(|error| error.prefix("Failed checking if profile update allowed"))?;
         profiles::update(tx, home.id, device_id, &profile)?;

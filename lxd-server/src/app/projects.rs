@@ -2,15 +2,15 @@
 
 use crate::app::everywhere::Patch;
 use crate::app::model::projects::{find, id, url};
-use crate::app::model::{names, policy, project_limits};
+use crate::app::model::{names, policy, project_limits, protect};
 use crate::context::Context;
 use crate::db::tables::{images, instances, network_acls, objects, profiles, projects, volumes};
 use crate::db::{Database, Tx, new_id};
 use crate::error::{Error, Result};
 use crate::operations::NewOperation;
 use base::id::ProjectId;
-use shared_api::config::Map;
 use shared_api::config::project::{FEATURES, INITIAL, PROFILES, has, validate};
+use shared_api::config::{Map, usable};
 use shared_api::name::ProjectName;
 use shared_api::operations::Operation;
 use shared_api::paths;
@@ -72,6 +72,7 @@ pub async fn create(db: &Database, request: ProjectsPost) -> Result<()> {
     let new = &projects::Project { id: ProjectId::random(), name, description, config };
     let profile = new_id();
     db.write("create", |tx| {
+        protect::check_names(tx, &new.config)?;
         projects::insert(tx, new).map_err(|error| {
             error.prefix(format_args!("Failed creating project \"{}\"", new.name))
         })?;
@@ -185,6 +186,7 @@ async fn change(
         let ProjectPut { mut config, description } = change(&old);
         config.retain(|_, value| !value.is_empty());
         check_change(&name, &old.config, &config)?;
+        protect::check_names(tx, &usable::changed(&old.config, &config))?;
         let new = projects::Project { id, name, description, config };
         switch_features(tx, &old.config, &new, profile)?;
         policy::check_contents(tx, &present, &new)?;

@@ -34,8 +34,14 @@ const SPACE_MODERATE: u64 = 80;
 const SPACE_HIGH: u64 = 95;
 
 /// The types of the warnings that only the leader records.
-const LEADER: [&str; 5] =
-    [OFFLINE, NO_FILES, ignored_keys::IGNORED_KEYS, health::CERTIFICATE, health::CLOCK];
+const LEADER: [&str; 6] = [
+    OFFLINE,
+    NO_FILES,
+    ignored_keys::IGNORED_KEYS,
+    health::BACKUP_TARGET,
+    health::CERTIFICATE,
+    health::CLOCK,
+];
 const OFFLINE: &str = "Offline cluster member";
 const NO_FILES: &str = "Image unavailable";
 

@@ -16,6 +16,7 @@ use super::extract::{Path, Query};
 use super::routing::{Rule, Scope};
 use crate::access::{Action, Caller, Entity, authorize, not_authorized};
 use crate::app::model::policy::Policy;
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::error::{Error, Kind, Result};
 
@@ -95,8 +96,10 @@ fn covers_all_projects(rule: Rule, query: &Query) -> bool {
     rule.spans_projects && query.listed_project().is_none()
 }
 
-/// Returns the project of an API URL.
+/// Returns the project of an API URL, which can also be the URL of the project.
 fn project(url: &str) -> Option<String> {
+    let named = projects::encoded_name(url);
+    let url = named.map_or_else(|| url.to_owned(), |name| format!("/?project={name}"));
     let query = axum::extract::Query::<HashMap<String, String>>::try_from_uri(&url.parse().ok()?);
     let mut query = query.ok()?.0;
     Some(query.remove("project").unwrap_or_else(|| DEFAULT.to_owned()))

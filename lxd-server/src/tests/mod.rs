@@ -18,6 +18,8 @@ mod moves_with_volumes;
 mod offline_owners;
 mod options;
 mod placement;
+mod policies;
+mod protection_status;
 mod rebuilds;
 mod replicas;
 mod restrictions;

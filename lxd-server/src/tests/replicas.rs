@@ -64,7 +64,7 @@ fn replicas_avoid_the_failure_domain_and_disappear_with_their_key() -> Outcome {
     assert_eq!(copies(&three, "phase"), 2);
 
     one.patch(WEB, config("replicas.count", "0"))?;
-    wait_until_eq(|| one.get("/1.0/protection").ok(), Some(json!([])));
+    wait_until_eq(|| status(&one, "web")["replicas"].take(), json!([]));
     wait_until_eq(|| one.ctx().runtime.marks().len(), 0);
     let stores = |member: &Member| {
         std::fs::read_dir(member.path("local/replicas")).map_or(0, Iterator::count)

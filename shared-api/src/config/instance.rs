@@ -6,7 +6,7 @@ use super::check::{any, ensure, expiry, hwaddr, interface, ipv4, ipv6, priority,
 use super::keys::Type::{Boolean, Integer, OneOf, Size, Text};
 use super::keys::{Key, Problem, key, validate as check_keys};
 use super::limits::{Allowance, Cpus, Memory};
-use super::{Effective, Invalid, Map, idmap, replicas, schedule, snapshot_names};
+use super::{Effective, Invalid, Map, idmap, protect, replicas, schedule, snapshot_names};
 
 /// The key of an evacuated instance with the member whose restoration starts it or moves it back.
 pub const EVACUATED_FROM: &str = "volatile.evacuate.origin";
@@ -27,6 +27,12 @@ pub fn remove_state_keys(config: &mut Map) {
 pub const KEYS: &[Key] = &[
     key("agent.nic_config", Boolean, "false", "Whether the agent names interfaces (VM)")
         .profile_only(),
+    protect::KEEP_ROW,
+    protect::SCHEDULE_ROW,
+    protect::TARGET_ROW,
+    key(protect::TEST_COMMAND, Text(any), "true", "Shell command that checks a restored backup"),
+    key(protect::TEST_SCHEDULE, Text(protect::check_schedule), "", "Times of restore tests"),
+    key(protect::TEST_TIMEOUT, Text(protect::check_timeout), "120", "Seconds for a test to pass"),
     key("boot.autostart", Boolean, "", "Whether to start with the server"),
     key("boot.autostart.delay", Integer, "0", "Seconds to wait before starting the next instance"),
     key("boot.autostart.priority", Integer, "0", "Start order, highest first"),
@@ -92,6 +98,7 @@ pub const KEYS: &[Key] = &[
     key("nvidia.require.driver", Text(any), "", "Required driver version").ignored(),
     key("nvidia.runtime", Boolean, "false", "Whether to pass the host's NVIDIA runtime through")
         .profile_only(),
+    protect::POLICY_ROW,
     key("raw.apparmor", Text(any), "", "Lines to add to the AppArmor profile"),
     key(
         "raw.idmap",
@@ -178,6 +185,7 @@ pub const KEYS: &[Key] = &[
     key("security.syscalls.whitelist", Text(any), "", "Old name of security.syscalls.allow")
         .profile_only(),
     key("snapshots.expiry", Text(expiry), "", "Lifetime of snapshots, such as 3d"),
+    protect::SNAPSHOTS_KEEP_ROW,
     key("snapshots.pattern", Text(any), snapshot_names::DEFAULT, "Template of snapshot names"),
     key("snapshots.schedule", Text(schedule::check), "", "Cron expression or alias like @daily"),
     key("snapshots.schedule.stopped", Boolean, "false", "Whether to snapshot it while stopped"),

@@ -3,7 +3,7 @@
 use super::check::{any, uint32};
 use super::keys::{Key, Problem, Type, key, unsupported, validate as check_keys};
 use super::server::architecture;
-use super::{Effective, Invalid, Map, restrictions};
+use super::{Effective, Invalid, Map, protect, restrictions};
 use crate::projects::DEFAULT;
 
 /// Whether a project has its own profiles instead of using those of `default`.
@@ -41,6 +41,7 @@ pub const KEYS: &[Key] = &[
     ),
     key("limits.virtual-machines", Type::Text(uint32), "", "Maximum number of virtual machines")
         .ignored(),
+    key(protect::POLICY, Type::Text(any), "", "Protection policy of its instances and volumes"),
     key("user.*", Type::Text(any), "", "Free text"),
 ];
 

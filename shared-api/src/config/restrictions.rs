@@ -10,11 +10,13 @@ use super::device::get;
 use super::keys::Type::{Boolean, OneOf, Text};
 use super::keys::{Key, key, matches, unsupported};
 use super::project::is_restricted;
-use super::{Devices, Effective, Map, Schedule, idmap};
+use super::{Devices, Effective, Map, Schedule, idmap, protect};
 
 /// The key that applies the restrictions to all clients.
 pub const RESTRICTED: &str = "restricted";
-const GROUPS: &str = "restricted.cluster.groups";
+const BACKUPS: &str = "restricted.backups";
+/// The cluster groups whose members a project may use.
+pub const GROUPS: &str = "restricted.cluster.groups";
 const TARGET: &str = "restricted.cluster.target";
 const SNAPSHOTS: &str = "restricted.snapshots";
 const INTERCEPTION: &str = "restricted.containers.interception";
@@ -33,7 +35,7 @@ const BLOCK_OR_MANAGED: super::Type = OneOf(&["block", "allow", "managed"]);
 /// The keys of projects that restrict them.
 pub const KEYS: &[Key] = &[
     key(RESTRICTED, Boolean, "false", "Whether the restrictions apply to everybody"),
-    key("restricted.backups", BLOCK, "block", "Backups of instances and volumes"),
+    key(BACKUPS, BLOCK, "block", "Backups of instances and volumes"),
     key(GROUPS, Text(any), "", "Cluster groups for instances and volumes, instead of all"),
     key(TARGET, BLOCK, "block", "Choice of an instance's member by restricted clients"),
     key(INTERCEPTION, OneOf(&["allow", "block", "full"]), "block", "Interception of system calls"),
@@ -100,6 +102,7 @@ const HARMLESS: &[&str] = &[
     "image.*",
     "volatile.*",
     "agent.nic_config",
+    "backups.*",
     "boot.autostart",
     "boot.autostart.*",
     "boot.stop.priority",
@@ -120,6 +123,7 @@ const HARMLESS: &[&str] = &[
     "linux.sysctl.*",
     "migration.*",
     "nvidia.*",
+    protect::POLICY,
     "replicas.*",
     "security.agent.metrics",
     "security.devlxd",
@@ -233,21 +237,34 @@ impl Restrictions<'_> {
         all
     }
 
-    /// Rejects a schedule of snapshots that the project would not take.
+    /// Rejects a schedule of snapshots or backups that the project would not follow.
     pub fn check_schedule(&self, subject: Subject<'_>, config: &Map) -> Result<(), Violation> {
-        let schedule =
-            get(config, "snapshots.schedule").and_then(|value| value.parse::<Schedule>().ok());
-        if !is_restricted(self.config)
-            || self.allows(SNAPSHOTS)
-            || schedule.is_none_or(|schedule| schedule.is_never())
-        {
-            return Ok(());
-        }
-        let message = format!(
-            "The \"snapshots.schedule\" of {subject} cannot run: Project \"{}\" doesn't allow for snapshot creation",
-            self.project
-        );
-        Err(Violation { restriction: SNAPSHOTS, message })
+        let all = self.remove_forbidden_schedules(subject, &mut config.clone());
+        all.into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Removes the schedules of snapshots and backups that the project would not follow, and returns the reasons.
+    pub fn remove_forbidden_schedules(
+        &self,
+        subject: Subject<'_>,
+        config: &mut Map,
+    ) -> Vec<Violation> {
+        let remove = |(key, restriction, noun)| {
+            let schedule: Schedule = get(config, key)?.parse().ok()?;
+            if !is_restricted(self.config) || self.allows(restriction) || schedule.is_never() {
+                return None;
+            }
+            config.remove(key);
+            let message = format!(
+                "The \"{key}\" of {subject} cannot run: Project \"{}\" doesn't allow for {noun} creation",
+                self.project
+            );
+            Some(Violation { restriction, message })
+        };
+        [("snapshots.schedule", SNAPSHOTS, "snapshot"), (protect::SCHEDULE, BACKUPS, "backup")]
+            .into_iter()
+            .filter_map(remove)
+            .collect()
     }
 
     /// Rejects a `volatile.*` key that a client sets or changes in an existing instance. They belong to the server, except

@@ -1,9 +1,9 @@
-//! Schedules of snapshots: cron expressions and their aliases.
+//! Schedules of snapshots and backups: cron expressions and their aliases.
 
 use std::str::FromStr;
 
 use jiff::ToSpan;
-use jiff::civil::DateTime;
+use jiff::civil::{Date, DateTime};
 
 use super::check::ensure;
 
@@ -29,6 +29,8 @@ const FIELDS: [(u32, u32, &[&str]); 5] =
     [(0, 59, &[]), (0, 23, &[]), (1, 31, &[]), (1, 12, MONTHS), (0, 6, DAYS)];
 /// Minutes that are checked after a pause of the server.
 const MINUTES_MAX: usize = 24 * 60;
+/// Days within which every date occurs. Eight years can pass between two leap days.
+const DAYS_MAX: usize = 8 * 366;
 
 /// The times at which snapshots are taken: expressions or aliases that are separated by a comma and a space. Either all of
 /// them are aliases such as `@daily`, or all have five fields.
@@ -64,6 +66,11 @@ impl Schedule {
         let mut minutes = minutes.take_while(|time| *time > after).take(MINUTES_MAX);
         minutes.any(|time| self.expressions.iter().any(|expression| expression.includes(time)))
     }
+
+    /// Returns the last time of the schedule up to `now`, however long ago that was.
+    pub fn latest(&self, now: DateTime) -> Option<DateTime> {
+        self.expressions.iter().filter_map(|expression| expression.latest(now)).max()
+    }
 }
 
 impl Expression {
@@ -77,20 +84,29 @@ impl Expression {
     }
 
     fn includes(&self, time: DateTime) -> bool {
-        let numbers = [
-            time.minute(),
-            time.hour(),
-            time.day(),
-            time.month(),
-            time.weekday().to_sunday_zero_offset(),
-        ];
-        let mut fits = [true; FIELDS.len()];
-        for ((fits, field), number) in fits.iter_mut().zip(self.fields).zip(numbers) {
-            *fits = field & (1 << number) != 0;
-        }
-        let [minute, hour, day, month, weekday] = fits;
-        let is_day = if self.is_either_day { day || weekday } else { day && weekday };
-        minute && hour && month && is_day
+        let [minutes, hours, ..] = self.fields;
+        has(minutes, time.minute()) && has(hours, time.hour()) && self.includes_day(time.date())
+    }
+
+    fn includes_day(&self, date: Date) -> bool {
+        let [_, _, days, months, weekdays] = self.fields;
+        let day = has(days, date.day());
+        let weekday = has(weekdays, date.weekday().to_sunday_zero_offset());
+        has(months, date.month())
+            && if self.is_either_day { day || weekday } else { day && weekday }
+    }
+
+    fn latest(&self, now: DateTime) -> Option<DateTime> {
+        let [minutes, hours, ..] = self.fields;
+        let descending = |field, end| (0..end).rev().filter(move |number| has(field, *number));
+        let times = |date: Date| {
+            let of_hour =
+                move |hour| descending(minutes, 60).map(move |at| date.at(hour, at, 0, 0));
+            descending(hours, 24).flat_map(of_hour)
+        };
+        let dates = std::iter::successors(Some(now.date()), |date| date.yesterday().ok());
+        let dates = dates.take(DAYS_MAX).filter(|date| self.includes_day(*date));
+        dates.flat_map(times).find(|time| *time <= now)
     }
 }
 
@@ -113,6 +129,11 @@ impl FromStr for Schedule {
 
 pub(super) fn check(value: &str) -> Result<(), String> {
     value.parse::<Schedule>().map(drop)
+}
+
+/// Returns whether a field allows a number.
+fn has(field: u64, number: i8) -> bool {
+    field & (1 << number) != 0
 }
 
 fn expression(value: &str) -> Result<Expression, String> {
@@ -199,6 +220,25 @@ mod tests {
             assert_eq!(due, expected, "{schedule} after {after} at {now}");
         }
         assert!("@startup".parse::<Schedule>().unwrap().at_startup);
+    }
+
+    #[test]
+    fn the_latest_time_can_be_years_ago() {
+        // A Saturday.
+        let now: DateTime = "2026-08-01T10:30:45".parse().unwrap();
+        for (schedule, expected) in [
+            ("* * * * *", "2026-08-01T10:30"),
+            ("31 10 * * *", "2026-07-31T10:31"),
+            ("45 6 * * *, 50 6,22 * * *", "2026-08-01T06:50"),
+            ("@weekly", "2026-07-26T00:00"),
+            ("0 1 15 * mon", "2026-07-27T01:00"),
+            ("0 0 29 2 *", "2024-02-29T00:00"),
+            ("0 0 30 2 *", ""),
+            ("@never", ""),
+        ] {
+            let latest = schedule.parse::<Schedule>().unwrap().latest(now);
+            assert_eq!(latest, expected.parse().ok(), "{schedule}");
+        }
     }
 
     #[test]

@@ -14,7 +14,9 @@ use super::device::{failed, get};
 use super::keys::matches;
 use super::limits::{Allowance, KERNEL_LIMITS, KernelLimit, Memory};
 use super::proxy::{self, Endpoint};
-use super::{Devices, Effective, Invalid, Map, Schedule, effect, idmap, snapshot_names, syscalls};
+use super::{
+    Devices, Effective, Invalid, Map, Schedule, effect, idmap, protect, snapshot_names, syscalls,
+};
 
 /// The memory in which liblxc and a minimal init can start, in MiB.
 const MEMORY_MIN: u64 = 6;
@@ -37,6 +39,8 @@ const ID_RANGES_MAX: usize = 169;
 type Check = fn(&str, &str) -> Checked;
 
 const CHECKS: &[(&str, Check)] = &[
+    (protect::SCHEDULE, |_, value| schedule(value)),
+    (protect::TEST_SCHEDULE, |_, value| schedule(value)),
     ("environment.*", variable),
     ("limits.cpu.allowance", |_, value| allowance(value)),
     ("limits.kernel.*", kernel_limit),

@@ -3,10 +3,14 @@
 use super::check::{any, expiry};
 use super::keys::Type::{Boolean, Size, Text};
 use super::keys::{Key, Problem, key, unsupported, validate as check_keys};
-use super::{Invalid, Map, schedule, snapshot_names};
+use super::{Invalid, Map, protect, schedule, snapshot_names};
 
-/// The keys of custom volumes. A pool has each of them except for `user.*` with the prefix `volume.`, as the initial value.
+/// The keys of custom volumes. A pool has some of them with the prefix `volume.`, as the initial value.
 pub const KEYS: &[Key] = &[
+    protect::KEEP_ROW,
+    protect::SCHEDULE_ROW,
+    protect::TARGET_ROW,
+    protect::POLICY_ROW,
     key(
         "security.shifted",
         Boolean,
@@ -22,6 +26,7 @@ pub const KEYS: &[Key] = &[
     ),
     key("size", Size, "", "Maximum size"),
     key("snapshots.expiry", Text(expiry), "", "Time until new snapshots are deleted, such as 1d"),
+    protect::SNAPSHOTS_KEEP_ROW,
     key("snapshots.pattern", Text(any), snapshot_names::DEFAULT, "Name of new snapshots"),
     key("snapshots.schedule", Text(schedule::check), "", "Cron expression for automatic snapshots"),
     key("user.*", Text(any), "", "Free text"),

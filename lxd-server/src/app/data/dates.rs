@@ -1,8 +1,29 @@
-//! The dates of snapshots: when they are due, and their form in the database.
+//! The dates of snapshots: when they are due, which of them the keep rules delete, and their form in the database.
 
+use crate::db::Tx;
+use crate::db::tables::snapshots::{self, TakenBy};
+use crate::error::Result;
+use base::id::{SnapshotId, VolumeId};
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde::Deserialize;
+use shared_api::config::keep::Rules;
+use shared_api::config::protect::SNAPSHOTS_KEEP;
 use shared_api::config::{Map, Schedule};
 use shared_api::instances::NEVER;
+
+/// A scheduled snapshot that no keep rule needs.
+pub(in crate::app) struct Surplus {
+    id: SnapshotId,
+    pub name: String,
+}
+
+impl Surplus {
+    /// Returns whether the snapshot that has its name now is still the same, and has not been renamed in between.
+    pub(in crate::app) fn is(&self, id: SnapshotId, taken_by: TakenBy) -> bool {
+        id == self.id && taken_by == TakenBy::Schedule
+    }
+}
 
 /// Returns an expiry date as the database has it.
 pub(in crate::app) fn stored(expires: Timestamp) -> String {
@@ -18,4 +39,28 @@ pub(in crate::app) fn time(text: &str) -> Timestamp {
 pub(in crate::app) fn schedule(config: &Map) -> Schedule {
     let schedule = config.get("snapshots.schedule").and_then(|schedule| schedule.parse().ok());
     schedule.unwrap_or_default()
+}
+
+/// Returns the snapshots that `snapshots.keep` deletes from an instance or a custom volume with this configuration.
+pub(in crate::app) fn surplus(
+    tx: &mut Tx<'_>,
+    volume: VolumeId,
+    config: &Map,
+) -> Result<Vec<Surplus>> {
+    /// The part that the saved configurations of instances and volumes have in common.
+    #[derive(Deserialize)]
+    struct Cause {
+        #[serde(default)]
+        taken_by: TakenBy,
+    }
+    let Some(rules) = config.get(SNAPSHOTS_KEEP).and_then(|rules| rules.parse::<Rules>().ok())
+    else {
+        return Ok(Vec::new());
+    };
+    let mut all = snapshots::of::<Cause>(tx, volume)?;
+    all.retain(|one| one.saved.taken_by == TakenBy::Schedule);
+    let times = Vec::from_iter(all.iter().map(|one| time(&one.created)));
+    let all = all.into_iter().zip(rules.keeps(&times, &TimeZone::system()));
+    let unneeded = all.filter(|(_, stays)| !stays);
+    Ok(unneeded.map(|(one, _)| Surplus { id: one.id, name: one.name }).collect())
 }

@@ -7,6 +7,7 @@ use crate::app::model::expand::{self, Expanded};
 use crate::app::model::names::instance_url;
 use crate::app::model::policy::Policy;
 use crate::app::model::projects::{self, Place};
+use crate::app::model::protect;
 use crate::context::Context;
 use crate::db::tables::{instances, profiles};
 use crate::db::{Tx, new_id};
@@ -138,6 +139,7 @@ fn update(
     identities::keep_own(tx, &present.row, &mut row.config)?;
     let policy = Policy::of(tx, who, &row.project)?;
     policy.check(|rules| rules.check_volatile(&row.name, &present.row.config, &row.config))?;
+    protect::check_names(tx, &usable::changed(&present.row.config, &row.config))?;
     row.devices = new.devices;
     (row.ephemeral, row.description, row.profiles) = (new.ephemeral, new.description, names);
     let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);

@@ -5,8 +5,7 @@ use super::{apply, delete, watch};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{instance_lock, place_lock};
-use crate::app::model::member;
-use crate::app::model::problems;
+use crate::app::model::{member, problems, protect};
 use crate::app::pools::mounted_pool;
 use crate::app::replicas::{lease, scope};
 use crate::context::Context;
@@ -250,7 +249,8 @@ pub(super) async fn stored(ctx: &Context) -> Vec<Expanded> {
     let node = ctx.node.id();
     let all = ctx.db.read_local(|tx| {
         let rows = instances::on_member(tx, node)?;
-        expand::expand_all(tx, rows)
+        let mut all = expand::expand_all(tx, rows)?;
+        protect::apply(tx, &mut all).map(|()| all)
     });
     all.await.unwrap_or_else(|error| {
         tracing::error!("The instances could not be read: {}", error.chain());

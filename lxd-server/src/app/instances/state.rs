@@ -5,7 +5,6 @@ use super::{
     reconnect, recovery, require_here, snapshots, task, watch,
 };
 use crate::access::Caller;
-use crate::app::data::dates;
 use crate::app::data::pause::{control, control_error};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
@@ -77,7 +76,7 @@ pub async fn change_all(
 }
 
 /// Starts an instance that a request has created.
-pub(super) async fn start_new(ctx: &Context, who: &Caller, id: InstanceId) -> Result<()> {
+pub(in crate::app) async fn start_new(ctx: &Context, who: &Caller, id: InstanceId) -> Result<()> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     run(ctx, who, &found, &Action::Start).await
 }
@@ -135,8 +134,8 @@ impl Action {
 /// Changes the state of an instance. Some have a snapshot taken when they start.
 async fn run(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) -> Result<()> {
     change(ctx, who, found, action).await?;
-    if matches!(action, Action::Start) && dates::schedule(&found.config).at_startup {
-        snapshots::take_scheduled(ctx, found).await;
+    if matches!(action, Action::Start) {
+        snapshots::take_at_startup(ctx, found).await;
     }
     Ok(())
 }

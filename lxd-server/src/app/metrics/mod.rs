@@ -1,5 +1,6 @@
 //! Metrics of this member, for Prometheus and similar systems. They are available without a quorum.
 
+mod backups;
 mod instances;
 mod protection;
 mod tasks;
@@ -45,6 +46,7 @@ pub async fn text(ctx: &Context, project: Option<&str>) -> Result<String> {
     usage(&mut text)?;
     instances::add(ctx, project, &mut text).await?;
     protection::add(ctx, project, &members, &mut text).await?;
+    backups::add(ctx, project, &mut text).await?;
     Ok(text.finish())
 }
 

@@ -1,15 +1,18 @@
 //! Rules and lookups that several features share. Most are functions of a transaction.
 
+pub mod cache;
 pub mod errors;
 pub mod expand;
 pub mod locks;
 pub mod member;
 pub mod missed;
 pub mod names;
+pub mod objects;
 pub mod policy;
 pub mod problems;
 pub mod project_limits;
 pub mod projects;
+pub mod protect;
 pub mod schema;
 pub mod tokens;
 pub mod users;

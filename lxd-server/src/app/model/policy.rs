@@ -117,15 +117,15 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
     }
     let mut rows = instance_table::in_project(tx, &project.name)?;
     rows.retain(|row| row.state != State::Deleting);
-    for found in expand::expand_all(tx, rows)? {
+    for mut found in expand::expand_all(tx, rows)? {
         let subject = Subject::Container(&found.row.name);
         all.extend(rules.violations(subject, &found.config, &found.devices));
-        all.extend(rules.check_schedule(subject, &found.config).err());
+        all.extend(rules.remove_forbidden_schedules(subject, &mut found.config));
         all.extend(misplaced(subject, found.row.node));
     }
-    for volume in volumes::in_project(tx, &project.name)? {
+    for mut volume in volumes::in_project(tx, &project.name)? {
         let subject = Subject::Volume(&volume.name);
-        all.extend(rules.check_schedule(subject, &volume.config).err());
+        all.extend(rules.remove_forbidden_schedules(subject, &mut volume.config));
         all.extend(misplaced(subject, volume.node));
     }
     Ok(all)

@@ -74,6 +74,11 @@ pub fn url(path: String, project: &str) -> String {
     if project == DEFAULT { path } else { paths::with_query(&path, &[("project", project)]) }
 }
 
+/// Returns the percent-encoded name in the URL of a project, or `None` for the URLs of other objects.
+pub fn encoded_name(url: &str) -> Option<&str> {
+    url.strip_prefix(paths::PROJECTS)?.strip_prefix('/')
+}
+
 pub(in crate::app) fn id(tx: &mut Tx<'_>, name: &str) -> Result<ProjectId> {
     projects::id(tx, name)?.ok_or_else(|| loading(not_found(), name))
 }

@@ -1,13 +1,16 @@
-//! Failover: starting the replicas of a lost member's instances on their holders.
+//! Policies, the status of snapshots, replicas and backups, and failovers of a lost member's instances to their holders.
 //!
 //! The owner reports which instances it guards (`guarding`). The leader fences a member that no longer renews its lease
 //! (`supervisor`), waits for the end of that lease, and asks the best holders (`plan`) to take over (`takeover`). When the
 //! former owner returns, it delivers its newer data as a snapshot (`salvage`). Remote pools need no replicas (`remote`, `clones`).
 
 mod clones;
+mod coverage;
+mod duties;
 mod failover;
 mod guarding;
 mod plan;
+pub mod policies;
 mod remote;
 mod salvage;
 mod status;
@@ -19,6 +22,6 @@ pub use failover::{Selection, before_removal, dry_run, fail_over};
 pub use guarding::{Guarding, hand_over, suspend};
 pub use remote::StrandedInstance;
 pub use salvage::{Delivery, Salvage, accept_delivery};
-pub use status::{conditions, list};
+pub use status::{conditions, list, of_this_member};
 pub use supervisor::{Supervisor, note_renewal};
 pub use takeover::{ActivatedReplica, Takeover, take_over};

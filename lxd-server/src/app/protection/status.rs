@@ -1,55 +1,106 @@
-//! The protection of instances as clients and warnings show it.
+//! The protection of instances, custom volumes and the database, as clients, warnings and metrics show it.
 
+use super::coverage::{self, Coverage, Facts};
+use super::duties::Errors;
 use super::plan::seconds_since;
-use crate::access::{Action, Caller, Entity};
+use crate::access::Caller;
 use crate::app::model::names::instance_url;
+use crate::app::model::{cache, projects};
 use crate::app::replicas::scope::{self, Scope};
 use crate::context::Context;
 use crate::db::tables::members::{self, Member};
 use crate::db::tables::replicas::Replica;
 use crate::db::tables::warnings::Condition;
-use crate::db::tables::{instances, replicas};
+use crate::db::tables::{instances, policies, volumes};
 use crate::error::Result;
 use crate::peers::lookup;
 use base::clock;
 use base::limits::{FAILOVER_WARNING, REPLICA_DELAY_MAX};
 use jiff::Timestamp;
 use shared_api::health;
+use shared_api::offsite::Kind;
 use shared_api::protection::{self, Protection};
 use shared_api::warnings::Severity;
 
-/// Returns the protected instances that a caller may see: those of a project or of all, and only the one with a name if that
-/// is given.
+/// Returns the protection of the objects that a caller may see in a project or in all. A name selects a single instance.
 pub async fn list(
     ctx: &Context,
     who: &Caller,
     project: Option<&str>,
     name: Option<&str>,
 ) -> Result<Vec<Protection>> {
+    let is_wanted = |of: &str| project.is_none_or(|project| project == of) && who.sees(of);
     let read = ctx.db.read(|tx| {
-        let mut rows =
-            if replicas::are_used(tx)? { instances::list(tx, project)? } else { Vec::new() };
-        rows.retain(|row| name.is_none_or(|name| row.name == name));
-        rows.retain(|row| who.may(Action::View, Entity::Project(&row.project)));
-        scope::of(tx, rows)
+        project.map(|name| projects::id(tx, name)).transpose()?;
+        let (facts, mut others) = (Facts::read(tx)?, Vec::new());
+        let mut rows = match project.zip(name) {
+            Some((project, name)) => Vec::from_iter(instances::by_name(tx, project, name)?),
+            None => instances::list(tx, project)?,
+        };
+        rows.retain(|row| is_wanted(&row.project) && name.is_none_or(|name| row.name == name));
+        if name.is_none() {
+            let mut volumes = volumes::list(tx)?;
+            volumes.retain(|volume| is_wanted(&volume.project));
+            others = facts.volumes(tx, volumes)?;
+            others.extend(facts.database().into_iter().filter(|_| who.is_admin()));
+        }
+        let scopes = scope::of(tx, rows)?.into_iter();
+        Ok((Vec::from_iter(scopes.map(|one| (facts.instance(&one.instance), one))), others))
     });
-    let mut scopes = read.await?;
-    scopes.retain(|scope| scope.is_protected() || !scope.failovers.is_empty());
+    let (instances, others) = read.await?;
     let view = View::read(ctx).await?;
-    Ok(scopes.iter().map(|scope| view.show(scope)).collect())
+    let errors = if who.is_admin() { Errors::Shown } else { Errors::Hidden };
+    let show = |one: &Coverage| one.show(view.now, view.is_online(one.location()), errors);
+    let instances = instances.iter().map(|(one, scope)| view.add_replicas(show(one), scope));
+    Ok(instances.chain(others.iter().map(show)).collect())
 }
 
-/// Returns the warnings about the instances of this member.
+/// Returns the snapshots and backups of this member's instances and volumes, and on the leader those of the database.
+pub async fn of_this_member(ctx: &Context) -> Result<Vec<Protection>> {
+    let node = ctx.node.id();
+    Ok(show_own(ctx, &ctx.db.read_local(|tx| coverage::of_member(tx, node)).await?))
+}
+
+/// Returns the warnings about the instances and volumes of this member, and on the leader those about backup targets.
 pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
+    Ok([of_replicas(ctx).await?, of_backups(ctx).await?].concat())
+}
+
+fn show_own(ctx: &Context, all: &[Coverage]) -> Vec<Protection> {
+    let (now, leads) = (clock::now(), ctx.db.replica().status().leads());
+    let shown = all.iter().map(|one| one.show(now, true, Errors::Shown));
+    shown.filter(|one| leads || one.kind != Kind::Database).collect()
+}
+
+async fn of_backups(ctx: &Context) -> Result<Vec<Condition>> {
+    let own = cache::list(ctx, |tx, node| {
+        let mut all =
+            if policies::are_used(tx)? { coverage::of_member(tx, node)? } else { Vec::new() };
+        all.retain(Coverage::can_have_problems);
+        Ok(all)
+    });
+    let condition = |one: Protection| Condition {
+        kind: if one.kind == Kind::Database { health::BACKUP_TARGET } else { health::BACKUPS },
+        severity: Severity::Moderate,
+        url: one.url(),
+        message: one.backup_problems.join("; "),
+        project: one.project,
+    };
+    let all = show_own(ctx, &own.await?).into_iter();
+    Ok(all.filter(|one| !one.backup_problems.is_empty()).map(condition).collect())
+}
+
+async fn of_replicas(ctx: &Context) -> Result<Vec<Condition>> {
     let (scopes, mut all) = (scope::own(ctx).await?, Vec::new());
     if scopes.is_empty() {
         return Ok(all);
     }
     let view = View::read(ctx).await?;
-    for Protection { project, name, obstacle, problems, last_failover, .. } in
-        scopes.iter().map(|one| view.show(one))
-    {
-        let url = instance_url(&project, &name);
+    for scope in scopes.iter() {
+        let Protection { obstacle, problems, last_failover, .. } =
+            view.add_replicas(Protection::default(), scope);
+        let project = &scope.instance.row.project;
+        let url = instance_url(project, &scope.instance.row.name);
         let mut add = |kind, severity, message| {
             all.push(Condition {
                 kind,
@@ -94,15 +145,19 @@ impl View {
         Ok(Self { members, now: clock::now() })
     }
 
-    fn show(&self, scope: &Scope) -> Protection {
-        let row = &scope.instance.row;
+    /// Returns whether a member responds. The database has no member, and counts as online.
+    fn is_online(&self, name: &str) -> bool {
+        self.members.iter().all(|member| member.online || member.name != name)
+    }
+
+    fn add_replicas(&self, shown: Protection, scope: &Scope) -> Protection {
         let mut replicas =
             Vec::from_iter(scope.replicas.iter().filter_map(|one| self.replica(one)));
         replicas.sort_by(|one, other| one.member.cmp(&other.member));
         Protection {
-            project: row.project.clone(),
-            name: row.name.clone(),
-            location: row.member.clone(),
+            unprotected: shown.unprotected
+                && !scope.is_protected()
+                && !scope.instance.row.ephemeral,
             count: scope.settings.count,
             interval: scope.settings.interval.as_secs(),
             failover: scope.settings.failover,
@@ -111,6 +166,7 @@ impl View {
             problems: self.problems(scope, &replicas),
             replicas,
             last_failover: scope.failovers.last().map(|one| one.summary.clone()),
+            ..shown
         }
     }
 

@@ -217,7 +217,7 @@ impl New {
             serde_json::to_value(Saved::of(row, String::new()))
         } else {
             let config = volumes::by_id(tx, volume.id)?.context("read a volume")?.config;
-            serde_json::to_value(SavedVolume { description: String::new(), config })
+            serde_json::to_value(SavedVolume::new(String::new(), config))
         };
         Ok(Snapshot {
             id,

@@ -3,6 +3,7 @@
 use super::remote::RemotePools;
 use crate::app::model::expand::{self, Expanded, root_size};
 use crate::app::model::volume_users::{self, User};
+use crate::app::model::{cache, protect};
 use crate::app::volumes::{attached, capacity};
 use crate::context::Context;
 use crate::db::Tx;
@@ -19,7 +20,6 @@ use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::replicas::{Mode, Settings, tie_to_host};
 use std::collections::HashMap;
 use std::sync::Arc;
-use tokio::sync::Mutex;
 
 /// The members, including witnesses, of the smallest cluster that keeps its quorum without one of them.
 const MEMBERS_MIN: usize = 3;
@@ -27,6 +27,7 @@ const MEMBERS_MIN: usize = 3;
 /// An instance with everything that concerns its protection.
 #[derive(Clone, Debug)]
 pub(in crate::app) struct Scope {
+    /// Its configuration includes the keys of its policy.
     pub instance: Expanded,
     pub settings: Settings,
     /// The root volume, and then the local custom volumes that only this instance uses.
@@ -96,7 +97,8 @@ pub(in crate::app) fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Scope> {
 /// Returns the ready ones among these instances, whether they are protected or not.
 pub(in crate::app) fn of(tx: &mut Tx<'_>, mut rows: Vec<Instance>) -> Result<Vec<Scope>> {
     rows.retain(|row| row.state == State::Ready);
-    let (all, mut customs) = (expand::expand_all(tx, rows)?, Vec::new());
+    let (mut all, mut customs) = (expand::expand_all(tx, rows)?, Vec::new());
+    protect::apply(tx, &mut all)?;
     for Expanded { row, devices, .. } in &all {
         let find = |(_, pool, name)| attached(tx, row.node, &row.project, pool, name).transpose();
         customs.push(device::volumes(devices).filter_map(find).collect::<Result<Vec<_>>>()?);
@@ -119,23 +121,12 @@ pub(in crate::app) fn of(tx: &mut Tx<'_>, mut rows: Vec<Instance>) -> Result<Vec
 
 /// Returns the protected instances of this member from its replica of the database. They are only read again after a change.
 pub(in crate::app) async fn own(ctx: &Context) -> Result<Arc<Vec<Scope>>> {
-    #[derive(Default)]
-    struct Cache {
-        node: u64,
-        applied: u64,
-        scopes: Arc<Vec<Scope>>,
-    }
-    let mut cache = ctx.state::<Mutex<Cache>>().lock().await;
-    let replicated_sqlite::Status { node, applied, .. } = ctx.db.replica().status();
-    if (cache.node, cache.applied) != (node, applied) {
-        let read = ctx.db.read_local(|tx| {
-            let is_used = replicas::are_used(tx)?;
-            let rows = if is_used { instances::on_member(tx, node)? } else { Vec::new() };
-            Ok(of(tx, rows)?.into_iter().filter(Scope::is_protected).collect())
-        });
-        *cache = Cache { node, applied, scopes: Arc::new(read.await?) };
-    }
-    Ok(Arc::clone(&cache.scopes))
+    let own = cache::list(ctx, |tx, node| {
+        let is_used = replicas::are_used(tx)?;
+        let rows = if is_used { instances::on_member(tx, node)? } else { Vec::new() };
+        Ok(of(tx, rows)?.into_iter().filter(Scope::is_protected).collect())
+    });
+    own.await
 }
 
 fn read(

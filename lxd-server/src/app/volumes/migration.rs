@@ -101,7 +101,7 @@ pub(super) async fn receive(
         None => {
             let (mut config, description) = (request.config.clone(), request.description.clone());
             backups::forget_storage(&mut config);
-            super::check_values(ctx, subject, &config).await?;
+            super::check_foreign_values(ctx, subject, &config).await?;
             Receiver::New(
                 Draft::new(ctx, subject, config, description, &request.content_type).await?,
             )

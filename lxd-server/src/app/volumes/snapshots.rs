@@ -6,18 +6,18 @@ use super::users::require_stopped_users;
 use super::{Subject, pool, reload, reload_named};
 use crate::access::Caller;
 use crate::app::data::claims::{self, User};
-use crate::app::data::dates::{schedule, stored, time};
-use crate::app::data::pause;
+use crate::app::data::dates::{schedule, stored, surplus, time};
 use crate::app::data::snapshot_names::{self, choose, used_names};
 use crate::app::data::snapshots::{Contents, DeleteSnapshot};
+use crate::app::data::{daemon_storage, pause};
 use crate::app::model::errors::host_error;
 use crate::app::model::locks::volume_lock;
 use crate::app::model::names::located;
-use crate::app::model::projects;
 use crate::app::model::volume_users::users_of;
+use crate::app::model::{projects, protect};
 use crate::context::Context;
 use crate::db::tables::instances::State;
-use crate::db::tables::snapshots::{self as table, SavedVolume, Snapshot};
+use crate::db::tables::snapshots::{self as table, SavedVolume, Snapshot, TakenBy};
 use crate::db::tables::volumes::{self, Volume};
 use crate::error::{Error, Result};
 use crate::operations::{Metadata, NewOperation};
@@ -27,6 +27,7 @@ use base::id::{SnapshotId, TemporaryId};
 use host::storage::volumes as in_pool;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
+use shared_api::config::protect::SNAPSHOTS_KEEP;
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::volumes::{VolumeSnapshot, VolumeSnapshotPut, VolumeSnapshotsPost};
@@ -81,7 +82,9 @@ pub async fn create_snapshot(
     }
     let task = task("Creating storage volume snapshot", subject);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
-    operations.spawn(task, move |_| async move { take(&ctx, &who, &volume, &request).await })
+    operations.spawn(task, move |_| async move {
+        take(&ctx, &who, &volume, &request, TakenBy::Hand).await
+    })
 }
 
 /// Renames a snapshot of a volume of this member.
@@ -179,7 +182,7 @@ pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> 
 }
 
 /// Takes the scheduled snapshots of this member's volumes that are due after `last` until `minute`, and deletes those that
-/// have expired `now`.
+/// have expired `now` or that their keep rules do not need.
 pub async fn follow_schedule(
     ctx: &Context,
     (last, minute): (DateTime, DateTime),
@@ -189,17 +192,21 @@ pub async fn follow_schedule(
     let read = ctx.db.read_local(|tx| {
         let mut all = volumes::on_member(tx, node)?;
         all.retain(|volume| volume.state == State::Ready);
+        protect::apply_to_volumes(tx, &mut all)?;
         Ok((all, table::list_of_volumes(tx)?))
     });
     let (all, taken) = read.await?;
     let has_expired =
         |taken: &Taken| taken.expires.parse::<Timestamp>().is_ok_and(|expires| expires <= now);
     for volume in all {
-        let is_allowed =
-            async || projects::require_allowed(&ctx.db, &volume.project, "snapshot").await.is_ok();
+        // The policy of a project also reaches the volumes that the daemon uses.
+        let is_allowed = async || {
+            daemon_storage::require_unreserved(ctx, &volume).is_ok()
+                && projects::require_allowed(&ctx.db, &volume.project, "snapshot").await.is_ok()
+        };
         if schedule(&volume.config).is_due(last, minute) && is_allowed().await {
             let request = VolumeSnapshotsPost::default();
-            if let Err(error) = take(ctx, &who, &volume, &request).await {
+            if let Err(error) = take(ctx, &who, &volume, &request, TakenBy::Schedule).await {
                 let volume = volume.name.as_str();
                 tracing::warn!(volume, "No scheduled snapshot was taken: {}", error.chain());
             }
@@ -211,6 +218,22 @@ pub async fn follow_schedule(
                 tracing::warn!(volume, "An expired snapshot remains: {}", error.chain());
             }
         }
+        if let Err(error) = delete_surplus(ctx, &volume).await {
+            let volume = volume.name.as_str();
+            tracing::warn!(volume, "The keep rules were not applied: {}", error.chain());
+        }
+    }
+    Ok(())
+}
+
+/// Deletes the scheduled snapshots of a volume that its keep rules do not need.
+async fn delete_surplus(ctx: &Context, volume: &Volume) -> Result<()> {
+    if !volume.config.contains_key(SNAPSHOTS_KEEP) {
+        return Ok(());
+    }
+    for one in ctx.db.read_local(|tx| surplus(tx, volume.id, &volume.config)).await? {
+        let is_same = |found: &Taken| one.is(found.id, found.saved.taken_by);
+        remove(ctx, &Caller::Daemon, (volume, &one.name), is_same).await?;
     }
     Ok(())
 }
@@ -221,22 +244,27 @@ async fn take(
     who: &Caller,
     volume: &Volume,
     request: &VolumeSnapshotsPost,
+    taken_by: TakenBy,
 ) -> Result<()> {
     let id = volume.id;
     let taken = ctx.jobs.run(ctx, "Creating snapshot", [volume_lock(id)], async |job| {
         let volume = reload(ctx, id).await?;
-        let read = ctx.db.read(|tx| Ok((table::names(tx, id)?, users_of(tx, id)?)));
-        let (present, users) = read.await?;
+        let read = ctx.db.read(|tx| {
+            let mut applied = [volume.clone()];
+            protect::apply_to_volumes(tx, &mut applied)?;
+            Ok((applied, table::names(tx, id)?, users_of(tx, id)?))
+        });
+        let ([Volume { config: keys, .. }], present, users) = read.await?;
         let (pool, on_host) = (pool(ctx, &volume.pool).await?, volume.on_host());
         let present = used_names(&pool, &on_host, present, &request.name)?;
         let present = Vec::from_iter(present.iter().map(String::as_str));
         let (now, config) = (clock::now(), volume.config.clone());
-        let (name, expires) = choose(&config, &present, &request.name, request.expires_at, now)?;
+        let (name, expires) = choose(&keys, &present, &request.name, request.expires_at, now)?;
         if present.contains(&name.as_str()) {
             return Err(Error::conflict(format_args!("Snapshot \"{name}\" already in use")));
         }
         let description = volume.description.clone();
-        let (created, saved) = (now.to_string(), SavedVolume { description, config });
+        let (created, saved) = (now.to_string(), SavedVolume { description, config, taken_by });
         let new = Snapshot { id: SnapshotId::random(), volume: id, name, created, expires, saved };
         let names = (&on_host, vec![new.name.clone()]);
         let claim = claims::snapshots(job, &pool, names, User::Snapshot(new.id)).await?;

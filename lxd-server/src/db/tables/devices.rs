@@ -64,7 +64,7 @@ impl Tables {
         config: &Map,
         devices: &Devices,
     ) -> Result<()> {
-        super::replicas::require_support(tx, config)?;
+        super::new_keys::require_support(tx, config)?;
         let Self { table, column } = self;
         let keys: Vec<_> =
             config.iter().map(|(key, value)| (object, key.as_str(), value.as_str())).collect();

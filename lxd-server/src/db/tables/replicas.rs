@@ -8,9 +8,7 @@ use base::id::{InstanceId, PointId, SnapshotId, VolumeId};
 use jiff::Timestamp;
 use replicated_sqlite::{Select, SqliteRow};
 use serde::{Deserialize, Serialize};
-use shared_api::config::Map;
 use shared_api::config::pool::DRIVERS;
-use shared_api::config::server::{HEALING_THRESHOLD, REPLICAS_BANDWIDTH};
 use sqlx::{AssertSqlSafe, Row};
 
 const SELECT: &str = "SELECT instance_id, node_id, contents, taken, pending, error FROM replicas";
@@ -62,7 +60,7 @@ impl Replica {
     }
 }
 
-/// Returns whether any instance or profile asks for replicas, an instance is still protected, or a pool needs none.
+/// Returns whether any instance, profile or policy asks for replicas, an instance is still protected, or a pool needs none.
 pub fn are_used(tx: &mut Tx<'_>) -> Result<bool> {
     let remote = DRIVERS.iter().filter(|driver| driver.capabilities.clones_across_members);
     let remote = Vec::from_iter(remote.map(|driver| driver.name)).join("', '");
@@ -70,23 +68,10 @@ pub fn are_used(tx: &mut Tx<'_>) -> Result<bool> {
         "SELECT EXISTS (SELECT 1 FROM replicas) OR EXISTS (SELECT 1 FROM instances_reports)
         OR EXISTS (SELECT 1 FROM storage_pools WHERE driver IN ('{remote}'))
         OR EXISTS (SELECT 1 FROM instances_config WHERE key = 'replicas.count')
-        OR EXISTS (SELECT 1 FROM profiles_config WHERE key = 'replicas.count')"
+        OR EXISTS (SELECT 1 FROM profiles_config WHERE key = 'replicas.count')
+        OR EXISTS (SELECT 1 FROM protection_policies WHERE instr(config, 'replicas.count'))"
     );
     tx.fetch_one(sqlx::query_scalar(AssertSqlSafe(query))).context("look for replicas")
-}
-
-/// Returns an error if a configuration has keys for replicas before all members know them. The others would reject every
-/// later change of that configuration.
-pub(super) fn require_support(tx: &mut Tx<'_>, config: &Map) -> Result<()> {
-    let is_new = |key: &str| {
-        key.starts_with("replicas.") || [HEALING_THRESHOLD, REPLICAS_BANDWIDTH].contains(&key)
-    };
-    if config.iter().any(|(key, value)| is_new(key) && !value.is_empty()) {
-        // The table only exists after the upgrade.
-        tx.execute("INSERT INTO fences (node_id, number) SELECT 0, 0 WHERE 0")
-            .context("store the keys")?;
-    }
-    Ok(())
 }
 
 /// Returns the replicas of all instances.
@@ -155,26 +140,4 @@ fn replica(row: &SqliteRow) -> Result<Replica> {
         pending: Some(row.get::<PointId, _>(4)).filter(|id| id.get() != 0),
         error: row.get(5),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::db::tables::config;
-    use crate::db::testing;
-    use crate::release::SCHEMA;
-
-    #[tokio::test]
-    async fn the_keys_wait_for_the_upgrade() {
-        let (old, new) = (testing::with_schema(&SCHEMA[..17]).await, testing::database().await);
-        let keys = |key: &str, value: &str| Map::from([(key.to_owned(), value.to_owned())]);
-        let (count, threshold) = (keys("replicas.count", "1"), keys(HEALING_THRESHOLD, "60"));
-        let error = old.write_idempotent(|tx| require_support(tx, &count)).await.unwrap_err();
-        assert!(error.message.contains("finish the upgrade"), "{error}");
-        old.write_idempotent(|tx| config::set(tx, &threshold)).await.unwrap_err();
-        let unset = keys(HEALING_THRESHOLD, "");
-        old.write_idempotent(|tx| config::set(tx, &unset)).await.unwrap();
-        assert!(!old.read(are_used).await.unwrap());
-        new.write_idempotent(|tx| config::set(tx, &threshold)).await.unwrap();
-    }
 }

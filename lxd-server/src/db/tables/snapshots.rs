@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use shared_api::config::{Devices, Map};
 use sqlx::{AssertSqlSafe, Row};
+use std::collections::HashMap;
 
 /// A complete snapshot of an instance or, with [`SavedVolume`], of a custom volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,13 +37,32 @@ pub struct Saved {
     pub devices: Devices,
     /// The time of the last start before the snapshot, RFC 3339, or empty.
     pub last_used: String,
+    #[serde(default)]
+    pub taken_by: TakenBy,
+}
+
+/// The cause of a snapshot. Keep rules only delete the snapshots of a schedule.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TakenBy {
+    /// A request, a failover, or an unknown cause.
+    #[default]
+    Hand,
+    Schedule,
 }
 
 impl Saved {
+    /// Returns an instance with this configuration.
+    pub fn applied_to(&self, row: &Instance) -> Instance {
+        let Self { architecture, ephemeral, profiles, config, devices, .. } = self.clone();
+        Instance { architecture, ephemeral, profiles, config, devices, ..row.clone() }
+    }
+
     /// Returns the present configuration of an instance.
     pub fn of(row: &Instance, last_used: String) -> Self {
         let Instance { architecture, ephemeral, profiles, config, devices, .. } = row.clone();
-        Self { architecture, ephemeral, profiles, config, devices, last_used }
+        let taken_by = TakenBy::Hand;
+        Self { architecture, ephemeral, profiles, config, devices, last_used, taken_by }
     }
 }
 
@@ -51,6 +71,15 @@ impl Saved {
 pub struct SavedVolume {
     pub description: String,
     pub config: Map,
+    #[serde(default)]
+    pub taken_by: TakenBy,
+}
+
+impl SavedVolume {
+    /// Returns the configuration of a snapshot that no schedule has taken.
+    pub fn new(description: String, config: Map) -> Self {
+        Self { description, config, taken_by: TakenBy::Hand }
+    }
 }
 
 /// Stores the volume of a new instance.
@@ -87,6 +116,14 @@ pub fn names(tx: &mut Tx<'_>, volume: VolumeId) -> Result<Vec<String>> {
 pub fn ids(tx: &mut Tx<'_>, volume: VolumeId) -> Result<Vec<SnapshotId>> {
     let query = "SELECT id FROM storage_volumes_snapshots WHERE storage_volume_id = ? ORDER BY creation_date, id";
     tx.fetch_all(sqlx::query_scalar(query).bind(volume)).context("read the snapshots")
+}
+
+/// Returns the date of the newest snapshot of each instance and custom volume, in RFC 3339.
+pub fn newest(tx: &mut Tx<'_>) -> Result<HashMap<VolumeId, String>> {
+    let query = "SELECT storage_volume_id, max(creation_date) FROM storage_volumes_snapshots
+        GROUP BY storage_volume_id";
+    let rows = tx.fetch_all(sqlx::query(query)).context("read the snapshots")?;
+    Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
 }
 
 /// Returns the snapshots of all instances.
@@ -148,9 +185,12 @@ pub fn require_kept(tx: &mut Tx<'_>, id: SnapshotId, node: u64) -> Result<()> {
     volume.map_or(Ok(()), |volume| super::failovers::require_kept(tx, volume, node))
 }
 
-/// Renames a snapshot. A missing row is ignored.
+/// Renames a snapshot, which then counts as taken by hand. A missing row is ignored.
 pub fn rename(tx: &mut Tx<'_>, id: SnapshotId, name: &str) -> Result<()> {
-    let update = sqlx::query("UPDATE storage_volumes_snapshots SET name = ? WHERE id = ?");
+    let update = sqlx::query(
+        "UPDATE storage_volumes_snapshots SET name = ?, instance = json_remove(instance, '$.taken_by')
+        WHERE id = ?",
+    );
     tx.execute(update.bind(name).bind(id)).context("rename the snapshot").map(drop)
 }
 

@@ -223,6 +223,7 @@ fn exists() -> Error {
 }
 
 fn insert_config(tx: &mut Tx<'_>, id: VolumeId, config: &Map) -> Result<()> {
+    super::new_keys::require_support(tx, config)?;
     let keys = config.iter().map(|(key, value)| (id.get(), key.as_str(), value.as_str()));
     let keys = Vec::from_iter(keys);
     insert_keys(tx, "storage_volumes_config (storage_volume_id, key, value)", &keys)

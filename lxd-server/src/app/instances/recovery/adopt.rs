@@ -214,10 +214,10 @@ fn insert_custom(tx: &mut Tx<'_>, one: &Unknown, row: &Volume, chosen: &Chosen) 
         match described.unwrap_or_default().iter().find(|taken| taken.name == name).cloned() {
             Some(taken) => {
                 let expires = taken.expires_at.map(stored).unwrap_or_default();
-                let saved = SavedVolume { description: taken.description, config: taken.config };
+                let saved = SavedVolume::new(taken.description, taken.config);
                 (Some((taken.created_at.to_string(), expires)), saved)
             }
-            None => (None, SavedVolume { description: String::new(), config: row.config.clone() }),
+            None => (None, SavedVolume::new(String::new(), row.config.clone())),
         }
     })
 }

@@ -8,7 +8,7 @@ use crate::app::model::{expand, projects};
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance, New, State};
 use crate::db::tables::objects::NETWORKS;
-use crate::db::tables::snapshots::{self, Saved};
+use crate::db::tables::snapshots::{self, Saved, TakenBy};
 use crate::db::tables::{places, profiles, projects as project_table};
 use crate::error::{Error, Result};
 use base::id::{InstanceId, VolumeId};
@@ -57,9 +57,7 @@ pub(super) fn insert(
         None => insert_instance(tx, survey, one, chosen)?,
     };
     let present = expand::by_id(tx, id)?;
-    let Instance { architecture, ephemeral, profiles, config, devices, .. } = present.row;
-    let default =
-        Saved { architecture, ephemeral, profiles, config, devices, last_used: String::new() };
+    let default = Saved::of(&present.row, String::new());
     let described = one.description.as_ref().map(|it| &it.config.snapshots[..]).unwrap_or_default();
     let root = device::root(&default.devices).ok();
     insert_snapshots(tx, id.volume(), chosen, |name| {
@@ -77,6 +75,7 @@ pub(super) fn insert(
             config: own_keys(one, taken.config),
             devices: in_pool(devices.clone(), &devices, &present.row.pool),
             last_used: stored(taken.last_used_at),
+            taken_by: TakenBy::Hand,
         };
         (Some((taken.created_at.to_string(), stored(taken.expires_at))), saved)
     })?;

@@ -2,7 +2,7 @@
 
 use super::{find, missing, snapshot_url};
 use crate::access::Caller;
-use crate::app::data::dates::stored;
+use crate::app::data::dates::{stored, surplus};
 use crate::app::data::snapshot_names;
 use crate::app::data::snapshots::{Contents, DeleteSnapshot};
 use crate::app::instances::{lock_named, task};
@@ -121,6 +121,26 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
         }
     }
     Ok(())
+}
+
+/// Deletes the scheduled snapshots of instances that their keep rules do not need. A failure does not affect the others.
+pub(super) async fn delete_surplus(ctx: &Context, instances: &[Expanded]) -> Result<()> {
+    let read = ctx.db.read_local(|tx| {
+        let of = |one: &Expanded| surplus(tx, one.row.id.volume(), &one.config);
+        instances.iter().map(of).collect::<Result<Vec<_>>>()
+    });
+    let mut result = Ok(());
+    for (Expanded { row, .. }, snapshots) in instances.iter().zip(read.await?) {
+        for one in snapshots {
+            let is_same = |found: &Snapshot| one.is(found.id, found.saved.taken_by);
+            match delete(ctx, &Caller::Daemon, (row, &one.name), is_same).await {
+                // A client has renamed or deleted the snapshot in the meantime.
+                Err(error) if error.kind == Kind::NotFound => {}
+                deleted => result = result.and(deleted),
+            }
+        }
+    }
+    result
 }
 
 /// Publishes the deletion of a snapshot.

@@ -10,10 +10,10 @@ use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::data_lock;
 use crate::app::model::names::instance_volume;
-use crate::app::model::projects;
+use crate::app::model::{projects, protect};
 use crate::context::Context;
 use crate::db::tables::instances::Instance;
-use crate::db::tables::snapshots::{self as table, Saved, Snapshot};
+use crate::db::tables::snapshots::{self as table, Saved, Snapshot, TakenBy};
 use crate::error::{Error, Result};
 use base::clock;
 use base::failpoint::reached;
@@ -44,7 +44,7 @@ pub async fn create_snapshot(
     let (project, name) = (project.to_owned(), name.to_owned());
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
-        let taken = take(&ctx, &row, &request).await?;
+        let taken = take(&ctx, &row, &request, TakenBy::Hand).await?;
         let source = snapshot_url(&project, &name, &taken);
         ctx.events.lifecycle_in(&project, "instance-snapshot-created", source, &who, None);
         Ok(())
@@ -56,16 +56,21 @@ pub(super) async fn take(
     ctx: &Context,
     row: &Instance,
     request: &InstanceSnapshotsPost,
+    taken_by: TakenBy,
 ) -> Result<String> {
     let (id, _locked) = (row.id, lock_here(ctx, row).await?);
     let last_used = ctx.local.last_used().await?.remove(&id).unwrap_or_default();
     let taken = ctx.jobs.run(ctx, "Snapshotting instance", [data_lock(id.volume())], async |job| {
-        let known = ctx.db.read(|tx| Ok((expand::by_id(tx, id)?, table::names(tx, id.volume())?)));
+        let known = ctx.db.read(|tx| {
+            let found = expand::by_id(tx, id)?;
+            Ok((protect::applied(tx, found)?, table::names(tx, id.volume())?))
+        });
         let (found, known) = known.await?;
         let pool = available_pool(ctx, &found).await?;
         let volume = instance_volume(&found.row.project, &found.row.name);
         let used = used_names(&pool, &volume, known, &request.name)?;
-        let new = describe(&found, &used, request, last_used)?;
+        let saved = Saved { taken_by, ..Saved::of(&found.row, last_used) };
+        let new = describe(&found, &used, request, saved)?;
         let names = (&volume, vec![new.name.clone()]);
         let claim = claims::snapshots(job, &pool, names, User::Snapshot(new.id)).await?;
         let copy = async {
@@ -87,7 +92,7 @@ fn describe(
     found: &Expanded,
     present: &[String],
     request: &InstanceSnapshotsPost,
-    last_used: String,
+    saved: Saved,
 ) -> Result<Snapshot> {
     let now = clock::now();
     let present: Vec<&str> = present.iter().map(String::as_str).collect();
@@ -98,13 +103,6 @@ fn describe(
              This \"instances_snapshots\" entry already exists"
         )));
     }
-    let row = &found.row;
-    Ok(Snapshot {
-        id: SnapshotId::random(),
-        volume: row.id.volume(),
-        name,
-        created: now.to_string(),
-        expires,
-        saved: Saved::of(row, last_used),
-    })
+    let (id, volume) = (SnapshotId::random(), found.row.id.volume());
+    Ok(Snapshot { id, volume, name, created: now.to_string(), expires, saved })
 }

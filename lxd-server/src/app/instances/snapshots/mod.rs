@@ -10,7 +10,8 @@ pub use change::{delete_snapshot, rename_snapshot, set_snapshot_expiry};
 pub use create::create_snapshot;
 pub use restore::RestoreSnapshot;
 pub(super) use restore::restore;
-pub(super) use schedule::take_scheduled;
+pub(super) use restore::store_restored;
+pub(super) use schedule::take_at_startup;
 pub use schedule::{Schedules, follow_schedule};
 
 use crate::app::data::dates::time;
@@ -19,7 +20,7 @@ use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::Instance;
-use crate::db::tables::snapshots::{self as table, Saved, Snapshot};
+use crate::db::tables::snapshots::{self as table, Snapshot};
 use crate::error::{Error, Result};
 use base::id::InstanceId;
 use host::facts;
@@ -71,7 +72,7 @@ pub(super) fn of_instances(
     let (mut saved, mut snapshots) = (Vec::new(), Vec::new());
     for snapshot in all {
         if let Some(row) = rows.get(&snapshot.volume.instance()) {
-            saved.push(restored(row, &snapshot));
+            saved.push(snapshot.saved.applied_to(row));
             snapshots.push(snapshot);
         }
     }
@@ -99,12 +100,6 @@ pub(super) fn missing(project: &str, name: &str, snapshot: &str) -> Error {
         "Failed to fetch snapshot \"{snapshot}\" of instance \"{name}\" in project \"{project}\": \
          InstanceSnapshot not found"
     ))
-}
-
-/// Returns an instance with the configuration of a snapshot.
-pub(super) fn restored(row: &Instance, snapshot: &Snapshot) -> Instance {
-    let Saved { architecture, ephemeral, profiles, config, devices, .. } = snapshot.saved.clone();
-    Instance { architecture, ephemeral, profiles, config, devices, ..row.clone() }
 }
 
 /// Expands instances that have the configuration of a snapshot. Their root disks name the pool that has the data, which

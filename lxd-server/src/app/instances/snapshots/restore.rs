@@ -1,13 +1,13 @@
 //! Restoring snapshots.
 
-use super::{expand_saved, find, restored};
+use super::{expand_saved, find};
 use crate::app::data::failed_over;
 use crate::app::instances::state::{self, Stop};
 use crate::app::instances::{
     addresses, available_pool, change, create, identities, lock_named, task,
 };
 use crate::app::model::errors::host_error;
-use crate::app::model::expand::{self, root_size};
+use crate::app::model::expand::{self, Expanded, root_size};
 use crate::app::model::locks::{data_lock, files_lock};
 use crate::app::model::names::{instance_url, instance_volume};
 use crate::app::model::projects::Place;
@@ -48,7 +48,7 @@ pub(in crate::app::instances) async fn restore(
                 }
                 _ => error,
             })?;
-            let after = expand_saved(tx, vec![restored(&found.row, &taken)])?.remove(0);
+            let after = expand_saved(tx, vec![taken.saved.applied_to(&found.row)])?.remove(0);
             create::check_change(tx, &who, &after)?;
             Ok(taken.id)
         });
@@ -96,7 +96,7 @@ impl Finish for RestoreSnapshot {
         let read = ctx.db.read(|tx| {
             let found = expand::by_id(tx, self.instance)?;
             let Some(snapshot) = snapshots::by_id(tx, self.snapshot)? else { return Ok(None) };
-            let after = expand_saved(tx, vec![restored(&found.row, &snapshot)])?.remove(0);
+            let after = expand_saved(tx, vec![snapshot.saved.applied_to(&found.row)])?.remove(0);
             Ok(Some((found, snapshot, root_size(&after.devices))))
         });
         let Some((found, snapshot, size)) = read.await? else {
@@ -112,27 +112,29 @@ impl Finish for RestoreSnapshot {
             return Ok(Outcome::Impossible(host_error(&error)));
         }
         reached("snapshot: restored");
-        let mut row = restored(&found.row, &snapshot);
+        let mut row = snapshot.saved.applied_to(&found.row);
         // A copied snapshot has no addresses. The image is that of the files, which a rebuild may have replaced since.
         let volatile = found.row.config.into_iter().filter(|(key, _)| is_own_key(key));
         row.config.extend(volatile);
         let node = ctx.node.id();
         let stored = ctx.db.write_idempotent(|tx| {
             failovers::require_kept(tx, self.instance.volume(), node)?;
-            self.restore_row(tx, row.clone())
+            store_restored(tx, self.device, row.clone())
         });
         stored.await?;
         Ok(Outcome::Complete)
     }
 }
 
-impl RestoreSnapshot {
-    /// Restores the configuration.
-    fn restore_row(&self, tx: &mut Tx<'_>, row: instances::Instance) -> Result<()> {
-        let mut row = expand_saved(tx, vec![row])?.remove(0);
-        addresses::add(tx, row.row.id, &mut row.row.config, &row.devices)?;
-        let former = expand::by_id(tx, self.instance)?.config;
-        change::store(tx, self.device, &row.row)?;
-        identities::update_cloud_init_id(tx, self.instance, &former)
-    }
+/// Stores the restored configuration of an instance. Its devices get ids from `device` on.
+pub(in crate::app::instances) fn store_restored(
+    tx: &mut Tx<'_>,
+    device: i64,
+    row: instances::Instance,
+) -> Result<()> {
+    let Expanded { mut row, devices, .. } = expand_saved(tx, vec![row])?.remove(0);
+    addresses::add(tx, row.id, &mut row.config, &devices)?;
+    let former = expand::by_id(tx, row.id)?.config;
+    change::store(tx, device, &row)?;
+    identities::update_cloud_init_id(tx, row.id, &former)
 }

@@ -1,15 +1,17 @@
 //! Snapshots that are taken and deleted at set times.
 
-use super::change::delete_expired;
+use super::change::{delete_expired, delete_surplus};
 use super::create::take;
 use super::snapshot_url;
 use crate::access::Caller;
 use crate::app::data::backups;
 use crate::app::data::dates::schedule;
-use crate::app::model::{expand, projects};
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::{projects, protect};
 use crate::app::volumes;
 use crate::context::Context;
 use crate::db::tables::instances;
+use crate::db::tables::snapshots::TakenBy;
 use crate::error::{Error, Result};
 use crate::tasks::Task;
 use base::clock;
@@ -20,7 +22,8 @@ use shared_api::config::Effective;
 use shared_api::instances::InstanceSnapshotsPost;
 use std::time::Duration;
 
-/// The task that takes the scheduled snapshots of this member, and deletes snapshots and backups that have expired.
+/// The task that takes the scheduled snapshots of this member, and deletes those that are no longer needed and backups
+/// that have expired.
 pub struct Schedules {
     last: Timestamp,
 }
@@ -47,8 +50,8 @@ impl Task<Context> for Schedules {
 pub async fn follow_schedule(ctx: &Context, last: Timestamp, now: Timestamp) -> Result<()> {
     let parts = [
         (
-            "The schedules of snapshots could not be read",
-            take_due(ctx, minute(last), minute(now)).await,
+            "Snapshots of instances are missing or still present",
+            follow_instances(ctx, minute(last), minute(now)).await,
         ),
         (
             "Snapshots of volumes are missing or still present",
@@ -62,13 +65,22 @@ pub async fn follow_schedule(ctx: &Context, last: Timestamp, now: Timestamp) -> 
     parts.into_iter().collect()
 }
 
+/// Takes a snapshot of an instance that has been started, if its schedule asks for that.
+pub(in crate::app::instances) async fn take_at_startup(ctx: &Context, found: &Expanded) {
+    match ctx.db.read_local(|tx| protect::applied(tx, found.clone())).await {
+        Ok(found) if schedule(&found.config).at_startup => take_scheduled(ctx, &found).await,
+        Ok(_) => {}
+        Err(error) => tracing::warn!("The schedule of snapshots was not read: {}", error.chain()),
+    }
+}
+
 /// Takes a snapshot that no client has requested, unless the project forbids snapshots.
-pub(in crate::app::instances) async fn take_scheduled(ctx: &Context, found: &expand::Expanded) {
+async fn take_scheduled(ctx: &Context, found: &Expanded) {
     let (project, name) = (&found.row.project, &found.row.name);
     if projects::require_allowed(&ctx.db, project, "snapshot").await.is_err() {
         return;
     }
-    match take(ctx, &found.row, &InstanceSnapshotsPost::default()).await {
+    match take(ctx, &found.row, &InstanceSnapshotsPost::default(), TakenBy::Schedule).await {
         Ok(taken) => {
             let (source, who) = (snapshot_url(project, name, &taken), Caller::Daemon);
             let event = "instance-snapshot-created";
@@ -81,21 +93,24 @@ pub(in crate::app::instances) async fn take_scheduled(ctx: &Context, found: &exp
     }
 }
 
-async fn take_due(ctx: &Context, last: DateTime, now: DateTime) -> Result<()> {
+/// Takes the snapshots of instances that are due, and then applies their keep rules.
+async fn follow_instances(ctx: &Context, last: DateTime, now: DateTime) -> Result<()> {
     let node = ctx.node.id();
     let all = ctx.db.read_local(|tx| {
         let mut rows = instances::on_member(tx, node)?;
         rows.retain(|row| row.state == instances::State::Ready);
-        expand::expand_all(tx, rows)
+        let mut all = expand::expand_all(tx, rows)?;
+        protect::apply(tx, &mut all).map(|()| all)
     });
-    for one in all.await? {
+    let all = all.await?;
+    for one in &all {
         let with_stopped = Effective::instance(&one.config).is_on("snapshots.schedule.stopped");
         let is_running = || ctx.runtime.is_running(one.row.id);
         if schedule(&one.config).is_due(last, now) && (with_stopped || is_running()) {
-            take_scheduled(ctx, &one).await;
+            take_scheduled(ctx, one).await;
         }
     }
-    Ok(())
+    delete_surplus(ctx, &all).await
 }
 
 /// Returns the beginning of a minute in the host's time zone.

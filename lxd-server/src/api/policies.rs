@@ -1,0 +1,84 @@
+//! `/1.0/protection/policies`.
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use shared_api::paths;
+use shared_api::protection::{PoliciesPost, Policy, PolicyPut};
+
+use crate::access::{Action, Caller};
+use crate::app::protection::policies;
+use crate::context::Context;
+use crate::error::Result;
+use crate::http::authorization::users_seen_by;
+use crate::http::etag::{ETag, IfMatch};
+use crate::http::extract::{Body, Path, Query};
+use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::routing::{Router, Scope, get, post, put};
+
+/// Returns the routes of this module.
+pub(super) fn routes() -> Router {
+    Router::new(Scope::Server)
+        .route(paths::PROTECTION_POLICIES, get(list).needs(Action::View))
+        .route(paths::PROTECTION_POLICIES, post(create).needs(Action::Administer))
+        .route(paths::PROTECTION_POLICY, get(show).needs(Action::View))
+        .route(paths::PROTECTION_POLICY, put(replace).delete(delete).needs(Action::Administer))
+}
+
+async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
+    let all = policies::list(&ctx.db).await?.into_iter();
+    if query.recursive() {
+        return Ok(Sync(Vec::from_iter(all.map(|one| seen_by(&who, one)))).into_response());
+    }
+    Ok(Sync(Vec::from_iter(all.map(|one| paths::protection_policy(one.name)))).into_response())
+}
+
+async fn create(
+    who: Caller,
+    State(ctx): State<Context>,
+    Body(request): Body<PoliciesPost>,
+) -> Result<Created> {
+    let location = paths::protection_policy(&request.name);
+    policies::create(&ctx.db, request).await?;
+    ctx.events.lifecycle("protection-policy-created", &location, &who, None);
+    Ok(Created { location })
+}
+
+async fn show(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+) -> Result<Tagged<Policy>> {
+    let policy = policies::get(&ctx.db, &name).await?;
+    let tag = tag(&policy);
+    Ok(Tagged(seen_by(&who, policy), tag))
+}
+
+async fn replace(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    condition: IfMatch,
+    Body(request): Body<PolicyPut>,
+) -> Result<Empty> {
+    policies::replace(&ctx.db, &name, |policy| condition.check(&tag(policy)), request).await?;
+    ctx.events.lifecycle("protection-policy-updated", paths::protection_policy(&name), &who, None);
+    Ok(Empty)
+}
+
+async fn delete(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+) -> Result<Empty> {
+    policies::delete(&ctx.db, &name).await?;
+    ctx.events.lifecycle("protection-policy-deleted", paths::protection_policy(&name), &who, None);
+    Ok(Empty)
+}
+
+fn seen_by(who: &Caller, policy: Policy) -> Policy {
+    Policy { used_by: users_seen_by(who, Some(policy.used_by)).unwrap_or_default(), ..policy }
+}
+
+fn tag(Policy { name, description, config, .. }: &Policy) -> ETag {
+    ETag::of(&(name, description, config))
+}

@@ -1,0 +1,71 @@
+//! Configuration keys that members of earlier releases do not know.
+
+use crate::db::Tx;
+use crate::error::{ErrorContext, Result};
+use shared_api::config::server::{HEALING_THRESHOLD, REPLICAS_BANDWIDTH};
+use shared_api::config::{Map, protect};
+
+/// Keys that have appeared together with a schema step.
+struct Step {
+    /// The beginnings of their names.
+    keys: &'static [&'static str],
+    /// A statement without effect that fails until the step has been applied.
+    probe: &'static str,
+}
+
+const STEPS: [Step; 2] = [
+    Step {
+        keys: &["replicas.", HEALING_THRESHOLD, REPLICAS_BANDWIDTH],
+        probe: "INSERT INTO fences (node_id, number) SELECT 0, 0 WHERE 0",
+    },
+    Step {
+        keys: &[
+            "backups.test.",
+            protect::KEEP,
+            protect::POLICY,
+            protect::SCHEDULE,
+            protect::SNAPSHOTS_KEEP,
+            protect::TARGET,
+        ],
+        probe: "INSERT INTO protection_policies (id) SELECT 0 WHERE 0",
+    },
+];
+
+/// Returns an error if a configuration has keys that not all members know yet. The others would reject every later change
+/// of that configuration.
+pub(super) fn require_support(tx: &mut Tx<'_>, config: &Map) -> Result<()> {
+    for Step { keys, probe } in STEPS {
+        let is_new = |key: &str| keys.iter().any(|start| key.starts_with(start));
+        if config.iter().any(|(key, value)| is_new(key) && !value.is_empty()) {
+            tx.execute(probe).context("store the keys")?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::db::tables::{config, replicas};
+    use crate::db::testing;
+    use crate::release::SCHEMA;
+
+    #[tokio::test]
+    async fn the_keys_wait_for_the_upgrade() {
+        let (old, new) = (testing::with_schema(&SCHEMA[..17]).await, testing::database().await);
+        let keys = |key: &str, value: &str| Map::from([(key.to_owned(), value.to_owned())]);
+        for key in ["replicas.count", protect::POLICY, protect::TEST_TIMEOUT] {
+            let set = keys(key, "1");
+            let error = old.write_idempotent(|tx| require_support(tx, &set)).await.unwrap_err();
+            assert!(error.message.contains("finish the upgrade"), "{error}");
+            new.write_idempotent(|tx| require_support(tx, &set)).await.unwrap();
+        }
+        let threshold = keys(HEALING_THRESHOLD, "60");
+        old.write_idempotent(|tx| config::set(tx, &threshold)).await.unwrap_err();
+        for known in [keys(HEALING_THRESHOLD, ""), keys("backups.compression_algorithm", "xz")] {
+            old.write_idempotent(|tx| config::set(tx, &known)).await.unwrap();
+        }
+        assert!(!old.read(replicas::are_used).await.unwrap());
+        new.write_idempotent(|tx| config::set(tx, &threshold)).await.unwrap();
+    }
+}

@@ -1,0 +1,145 @@
+//! The keys for protection policies, keep rules and off-site backups, and the keys that a policy supplies.
+
+use std::time::Duration;
+
+use super::check::{Checked, any, ensure};
+use super::device::get;
+use super::keys::Type::Text;
+use super::keys::{Key, Suggestion, key};
+use super::{Effective, Invalid, Map, Schedule, instance, keep};
+
+pub const POLICY: &str = "protect.policy";
+pub const SNAPSHOTS_KEEP: &str = "snapshots.keep";
+pub const TARGET: &str = "backups.target";
+pub const SCHEDULE: &str = "backups.schedule";
+pub const KEEP: &str = "backups.keep";
+pub const TEST_SCHEDULE: &str = "backups.test.schedule";
+pub const TEST_COMMAND: &str = "backups.test.command";
+pub const TEST_TIMEOUT: &str = "backups.test.timeout";
+
+/// The longest time for a restore test, in seconds.
+const TEST_TIMEOUT_MAX: u64 = 24 * 3600;
+
+/// The rows that several tables of keys share.
+pub(super) const POLICY_ROW: Key = key(POLICY, Text(any), "", "Name of the protection policy");
+pub(super) const SNAPSHOTS_KEEP_ROW: Key =
+    key(SNAPSHOTS_KEEP, Text(keep::check), "", "Scheduled snapshots to keep, such as daily=7");
+pub(super) const TARGET_ROW: Key = key(TARGET, Text(any), "", "Target of scheduled backups");
+pub(super) const SCHEDULE_ROW: Key =
+    key(SCHEDULE, Text(check_schedule), "", "Times of backups, such as @daily");
+pub(super) const KEEP_ROW: Key =
+    key(KEEP, Text(keep::check), "", "Scheduled backups to keep, such as daily=14");
+
+/// The values of the keys `backups.*`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backups {
+    /// The name of the target, or empty.
+    pub target: String,
+    pub schedule: Schedule,
+    pub keep: keep::Rules,
+    pub test_schedule: Schedule,
+    pub test_command: String,
+    pub test_timeout: Duration,
+}
+
+impl Backups {
+    /// Reads the configuration of an instance or a custom volume, which includes the keys of its policy.
+    pub fn of(config: &Map) -> Self {
+        let config = Effective::instance(config);
+        Self {
+            target: config.get(TARGET).to_owned(),
+            schedule: config.get(SCHEDULE).parse().unwrap_or_default(),
+            keep: config.get(KEEP).parse().unwrap_or_default(),
+            test_schedule: config.get(TEST_SCHEDULE).parse().unwrap_or_default(),
+            test_command: config.get(TEST_COMMAND).to_owned(),
+            test_timeout: Duration::from_secs(config.parsed(TEST_TIMEOUT)),
+        }
+    }
+}
+
+/// Returns whether a key is `protect.policy` or one that a policy can hold.
+pub fn is_protection_key(key: &str) -> bool {
+    key == POLICY || is_policy_key(key)
+}
+
+/// Returns the keys that a policy can hold.
+pub fn policy_keys() -> impl Iterator<Item = &'static Key> {
+    instance::KEYS.iter().filter(|key| is_policy_key(key.name))
+}
+
+/// Checks the configuration of a policy.
+pub fn validate_policy(config: &Map) -> Result<(), Invalid> {
+    match config.keys().find(|name| policy_keys().all(|key| key.name != *name)) {
+        None => instance::validate_profile(config),
+        Some(name) if is_policy_key(name) => {
+            let suggestion = Suggestion::find(name, policy_keys());
+            Err(Invalid::new(format_args!("Unknown configuration key: {name}{suggestion}")))
+        }
+        Some(name) => Err(Invalid::new(format_args!(
+            "Policies only have keys that begin with \"snapshots.\", \"replicas.\" or \"backups.\" ({name})"
+        ))),
+    }
+}
+
+/// Adds the keys of a policy that are in a table, unless the configuration sets them.
+pub fn supply(config: &mut Map, policy: &Map, table: &[Key]) {
+    for (name, value) in policy {
+        if get(config, name).is_none() && table.iter().any(|key| key.name == name) {
+            config.insert(name.clone(), value.clone());
+        }
+    }
+}
+
+/// Checks the schedule of backups or restore tests.
+pub(super) fn check_schedule(value: &str) -> Checked {
+    ensure(!value.parse::<Schedule>()?.at_startup, || {
+        "Only snapshots can be scheduled with @startup".to_owned()
+    })
+}
+
+pub(super) fn check_timeout(value: &str) -> Checked {
+    let is_valid = value.parse().is_ok_and(|seconds| (1..=TEST_TIMEOUT_MAX).contains(&seconds));
+    ensure(is_valid, || format!("Value must be between 1 and {TEST_TIMEOUT_MAX} seconds"))
+}
+
+fn is_policy_key(key: &str) -> bool {
+    ["backups.", "replicas.", "snapshots."].iter().any(|prefix| key.starts_with(prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::volume;
+
+    fn map(pairs: &[(&str, &str)]) -> Map {
+        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    }
+
+    #[test]
+    fn policies_only_hold_valid_keys_for_snapshots_replicas_and_backups() {
+        for (key, value, problem) in [
+            ("snapshots.schedule", "@hourly, @startup", ""),
+            ("replicas.count", "1", ""),
+            (TEST_TIMEOUT, "600", ""),
+            (TEST_TIMEOUT, "0", "Value must be between 1 and 86400 seconds"),
+            (SCHEDULE, "@daily, @startup", "Only snapshots can be scheduled with @startup"),
+            (KEEP, "daily=0", "At least one keep rule must be above 0 (backups.keep)"),
+            ("backups.shedule", "@daily", "did you mean \"backups.schedule\"?"),
+            ("security.privileged", "true", "Policies only have keys that begin with"),
+            (POLICY, "other", "Policies only have keys that begin with"),
+        ] {
+            let found = validate_policy(&map(&[(key, value)])).err().map(|error| error.to_string());
+            let found = found.unwrap_or_default();
+            assert!(found.contains(problem) && found.is_empty() == problem.is_empty(), "{found}");
+        }
+    }
+
+    #[test]
+    fn a_policy_supplies_only_unset_keys_of_the_table() {
+        let policy =
+            map(&[(TARGET, "a"), (KEEP, "last=1"), (SCHEDULE, "@daily"), (TEST_TIMEOUT, "5")]);
+        let mut config = map(&[(TARGET, "own"), (KEEP, "")]);
+        supply(&mut config, &policy, volume::KEYS);
+        assert_eq!(config, map(&[(TARGET, "own"), (KEEP, "last=1"), (SCHEDULE, "@daily")]));
+    }
+}
