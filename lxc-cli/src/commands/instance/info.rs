@@ -4,11 +4,10 @@ use std::fmt::Write;
 
 use anyhow::bail;
 use reqwest::Method;
-use shared_api::config::replicas;
 use shared_api::instances::{
     Instance, InstanceFull, InstanceSnapshot, InstanceState, InstanceStateNetwork,
 };
-use shared_api::protection::{Failover, Protection};
+use shared_api::protection::{Failover, Moment, Protection};
 use shared_api::{extensions, paths};
 
 use super::human;
@@ -29,10 +28,9 @@ pub(crate) async fn run(
     let InstanceFull { instance, state, snapshots, .. } = client.get(&path).await?;
     let mut text = String::new();
     head(&mut text, &instance, state.as_ref())?;
-    if instance.expanded_config.contains_key(replicas::COUNT)
-        && client.supports(extensions::PROTECTION).await?
-        && let Some(found) = protect::of_instance(client, name).await?
-    {
+    // The protection is an addition, which a member without a quorum cannot report.
+    let found = read_protection(client, name).await.inspect_err(|error| ctx.ui.debug(error));
+    if let Ok(Some(found)) = found {
         protection(&mut text, &found)?;
     }
     if let Some(state) = state.filter(|state| state.pid != 0) {
@@ -79,8 +77,32 @@ fn head(text: &mut String, instance: &Instance, state: Option<&InstanceState>) -
     Ok(())
 }
 
+/// Returns the protection of an instance, if it goes beyond the snapshots that LXD has as well.
+async fn read_protection(client: &Client, name: &str) -> anyhow::Result<Option<Protection>> {
+    if !client.supports(extensions::PROTECTION).await? {
+        return Ok(None);
+    }
+    Ok(protect::of_instance(client, name).await?.filter(|one| {
+        let has_replicas = protect::state(one) != "OFF" || one.last_failover.is_some();
+        let has_backups = !one.target.is_empty() || one.last_backup.is_some();
+        has_replicas || has_backups || !one.policy.is_empty() || !one.backup_problems.is_empty()
+    }))
+}
+
 fn protection(text: &mut String, protection: &Protection) -> std::fmt::Result {
-    writeln!(text, "\nProtection:\n  Failover: {}", protect::state(protection))?;
+    writeln!(text, "\nProtection:")?;
+    let date = |moment: Option<Moment>| moment.map(|one| minute(one.date)).unwrap_or_default();
+    for (name, value) in [
+        ("Policy", protection.policy.as_str()),
+        ("Backup target", &protection.target),
+        ("Last backup", &date(protection.last_backup)),
+        ("Last restore test", &date(protection.last_test)),
+        ("Failover", protect::state(protection)),
+    ] {
+        if !value.is_empty() {
+            writeln!(text, "  {name}: {value}")?;
+        }
+    }
     for replica in &protection.replicas {
         writeln!(text, "  Replica: {}", protect::replica(replica))?;
     }

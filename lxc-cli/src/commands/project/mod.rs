@@ -8,14 +8,19 @@ mod list;
 mod rename;
 mod switch;
 
+use std::io;
+
 use clap::{Args, Subcommand};
 use shared_api::config::Map;
 use shared_api::paths;
 use shared_api::projects::{Project, ProjectPut};
 
 use super::configured::{self, Configured, NoTarget};
+use super::protect::notice::{self, Changed};
+use crate::client::Client;
 use crate::context::Context;
 use crate::table::ListArguments;
+use crate::ui::Ui;
 
 /// Manage projects
 #[derive(Args)]
@@ -97,5 +102,15 @@ impl Configured for Project {
 
     fn config(&mut self) -> &mut Map {
         &mut self.config
+    }
+
+    async fn report(
+        ui: Ui,
+        client: &Client,
+        name: &str,
+        before: &Map,
+        after: &ProjectPut,
+    ) -> io::Result<()> {
+        notice::print(ui, client, Changed::Project(name), before, &after.config).await
     }
 }

@@ -1,24 +1,37 @@
-//! `lxc protect …`, and the descriptions of replicas and failovers that other commands share.
+//! `lxc protect …`, and the descriptions of replicas, failovers and backups that other commands share.
 
+mod create;
+mod delete;
 pub(super) mod failover;
 mod keep_running;
+mod list;
 pub(super) mod notice;
 mod status;
 
+use std::io;
+
 use anyhow::ensure;
 use clap::{Args, Subcommand};
-use shared_api::projects::DEFAULT;
-use shared_api::protection::{Mode, Protection, Replica};
+use shared_api::config::Map;
+use shared_api::offsite::Kind;
+use shared_api::protection::{Mode, Policy, PolicyPut, Protection, Replica};
 use shared_api::{extensions, paths};
 
+use super::configured::{self, Configured, NoTarget};
 use crate::client::Client;
 use crate::clock;
 use crate::context::Context;
+use crate::table::ListArguments;
+use crate::ui::Ui;
+use notice::Changed;
 
-/// Show the replicas of instances, and fail over to them
+/// Manage policies for snapshots, replicas and backups, and fail over
 #[derive(Args)]
 #[command(
-    after_help = "An instance gets replicas on other cluster members with the key replicas.count:\n  \
+    after_help = "The key protect.policy attaches a policy to a project, a profile, an instance or a volume:\n  \
+    lxc protect create standard snapshots.schedule=@hourly snapshots.keep=hourly=24,daily=7\n  \
+    lxc profile set default protect.policy=standard\n\n\
+    An instance gets replicas on other cluster members with the key replicas.count:\n  \
     lxc config set web replicas.count=1 replicas.interval=10s"
 )]
 pub(crate) struct Group {
@@ -28,39 +41,96 @@ pub(crate) struct Group {
 
 #[derive(Subcommand)]
 enum Verb {
+    #[command(flatten)]
+    Configuration(configured::Verb<Policy>),
+    Create(create::Arguments),
+    Delete(delete::Arguments),
     Failover(failover::Arguments),
     KeepRunning(keep_running::Arguments),
+    /// List protection policies
+    #[command(visible_alias = "ls")]
+    List(ListArguments),
+    Show(configured::show::Arguments<Policy>),
     Status(status::Arguments),
 }
 
 pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
     match group.verb {
+        Verb::Configuration(verb) => configured::run(ctx, verb).await,
+        Verb::Create(arguments) => create::run(ctx, arguments).await,
+        Verb::Delete(arguments) => delete::run(ctx, arguments).await,
         Verb::Failover(arguments) => failover::run(ctx, arguments).await,
         Verb::KeepRunning(arguments) => keep_running::run(ctx, arguments).await,
+        Verb::List(arguments) => list::run(ctx, arguments).await,
+        Verb::Show(arguments) => configured::show::run(ctx, arguments).await,
         Verb::Status(arguments) => status::run(ctx, arguments).await,
     }
 }
 
-/// Returns the protection of an instance, unless it has none.
+impl Configured for Policy {
+    const KIND: &'static str = "protection policy";
+    const ARGUMENT: &'static str = "[remote:]policy";
+    const HELP: &'static str = "Name of the policy";
+    const COMMENT: &'static str = "### This is a YAML representation of the protection policy.
+### Lines that start with # are ignored.
+###
+### An example would look like:
+### description: Hourly snapshots and daily backups
+### config:
+###   snapshots.schedule: '@hourly'
+###   snapshots.keep: hourly=24,daily=7
+###   backups.target: offsite
+###   backups.schedule: '@daily'
+###
+### The name is shown but cannot be changed.
+
+";
+    type Target = NoTarget;
+    type Put = PolicyPut;
+
+    fn path(name: &str, _: &NoTarget) -> String {
+        paths::protection_policy(name)
+    }
+
+    fn config(&mut self) -> &mut Map {
+        &mut self.config
+    }
+
+    async fn report(
+        ui: Ui,
+        client: &Client,
+        name: &str,
+        before: &Map,
+        after: &PolicyPut,
+    ) -> io::Result<()> {
+        notice::print(ui, client, Changed::Policy(name), before, &after.config).await
+    }
+}
+
+/// Returns the protection of an instance, if it exists.
 pub(super) async fn of_instance(client: &Client, name: &str) -> anyhow::Result<Option<Protection>> {
     let path = client.in_project(paths::PROTECTION, &[("instance", name)]);
     Ok(client.get::<Vec<Protection>>(&path).await?.pop())
 }
 
-/// Returns the protection of the instances of all projects.
+/// Returns the protection of the instances and volumes of all projects, and of the database.
 pub(super) async fn of_all_projects(client: &Client) -> anyhow::Result<Vec<Protection>> {
     client.get(&paths::with_query(paths::PROTECTION, &[("all-projects", "true")])).await
 }
 
-/// Returns the URL by which other objects refer to an instance.
-pub(super) fn url(Protection { name, project, .. }: &Protection) -> String {
-    let query = (project != DEFAULT).then_some(("project", project.as_str()));
-    paths::with_query(&paths::instance(name), query.as_slice())
+/// Returns the name of an instance, or a description of another object.
+pub(super) fn name(Protection { kind, pool, name, target, .. }: &Protection) -> String {
+    match kind {
+        Kind::Instance => name.clone(),
+        Kind::Volume => format!("{pool}/{name} (volume)"),
+        Kind::Database => format!("Database ({target})"),
+    }
 }
 
 /// Returns the way in which an instance would fail over now.
 pub(super) fn state(protection: &Protection) -> &'static str {
     match protection {
+        Protection { kind: Kind::Volume | Kind::Database, .. } => "",
         Protection { guarded: true, .. } => "AUTOMATIC",
         Protection { obstacle, .. } if !obstacle.is_empty() => "IMPOSSIBLE",
         Protection { failover: Mode::Manual, .. } => "MANUAL",
@@ -69,9 +139,10 @@ pub(super) fn state(protection: &Protection) -> &'static str {
     }
 }
 
-/// Returns the obstacle and the other problems of an instance.
-pub(super) fn problems(Protection { obstacle, problems, .. }: &Protection) -> Vec<&str> {
-    let all = [obstacle].into_iter().chain(problems).map(String::as_str);
+/// Returns the obstacle and the other problems of an object.
+pub(super) fn problems(one: &Protection) -> Vec<&str> {
+    let all = [&one.obstacle].into_iter().chain(&one.problems).chain(&one.backup_problems);
+    let all = all.map(String::as_str).chain(one.unprotected.then_some("Unprotected"));
     all.filter(|text| !text.is_empty()).collect()
 }
 
@@ -94,7 +165,7 @@ pub(super) fn loss(seconds: u64) -> String {
 async fn check_supported(client: &Client) -> anyhow::Result<()> {
     ensure!(
         client.supports(extensions::PROTECTION).await?,
-        "The server does not support replicas and failover (API extension \"{}\")",
+        "The server does not support policies, replicas and failover (API extension \"{}\")",
         extensions::PROTECTION
     );
     Ok(())

@@ -2,11 +2,13 @@
 
 use std::io;
 
-use shared_api::config::Map;
+use shared_api::config::protect::{POLICY, supply};
 use shared_api::config::replicas::{Mode, Settings};
+use shared_api::config::{Map, device, instance};
+use shared_api::offsite::Kind;
 use shared_api::paths;
 use shared_api::profiles::Profile;
-use shared_api::protection::Protection;
+use shared_api::protection::{Policy, Protection};
 
 use crate::client::Client;
 use crate::ui::Ui;
@@ -19,11 +21,13 @@ To keep it running instead and fail over by command, set replicas.failover=manua
 #[derive(Clone, Copy)]
 pub(crate) enum Changed<'a> {
     Instance(&'a str),
+    Policy(&'a str),
     Profile(&'a str),
+    Project(&'a str),
 }
 
 /// Explains the consequences of a change that has turned on replicas or automatic failover, and warns about instances
-/// that cannot fail over. Other changes cause no request.
+/// that cannot fail over. Other changes cause no request, except for that of a new policy.
 pub(crate) async fn print(
     ui: Ui,
     client: &Client,
@@ -31,12 +35,14 @@ pub(crate) async fn print(
     before: &Map,
     after: &Map,
 ) -> io::Result<()> {
-    let (before, after) = (Settings::of(before), Settings::of(after));
+    let mut after = after.clone();
+    // The change has succeeded, so the command must not fail.
+    add_new_policy(client, before, &mut after).await.unwrap_or_else(|error| ui.debug(error));
+    let (before, after) = (Settings::of(before), Settings::of(&after));
     let becomes_automatic = before.failover == Mode::Manual && after.failover == Mode::Automatic;
     if !(becomes_automatic || before.count == 0 && after.count > 0) {
         return Ok(());
     }
-    // The change has succeeded, so the command must not fail.
     let affected = affected(client, changed).await;
     let affected = affected.inspect_err(|error| ui.debug(error)).unwrap_or_default();
     let is_automatic = |count, failover| count > 0 && failover == Mode::Automatic;
@@ -52,15 +58,31 @@ pub(crate) async fn print(
     Ok(())
 }
 
+/// Adds the keys of the policy that a change has attached.
+async fn add_new_policy(client: &Client, before: &Map, after: &mut Map) -> anyhow::Result<()> {
+    let name = device::get(after, POLICY).filter(|name| device::get(before, POLICY) != Some(name));
+    if let Some(name) = name {
+        let policy: Policy = client.get(&paths::protection_policy(name)).await?;
+        supply(after, &policy.config, instance::KEYS);
+    }
+    Ok(())
+}
+
 async fn affected(client: &Client, changed: Changed<'_>) -> anyhow::Result<Vec<Protection>> {
-    let name = match changed {
+    let users = match changed {
         Changed::Instance(name) => {
             return super::of_instance(client, name).await.map(Vec::from_iter);
         }
-        Changed::Profile(name) => name,
+        Changed::Profile(name) => {
+            client.get::<Profile>(&client.in_project(&paths::profile(name), &[])).await?.used_by
+        }
+        Changed::Policy(_) | Changed::Project(_) => Vec::new(),
     };
-    let profile: Profile = client.get(&client.in_project(&paths::profile(name), &[])).await?;
-    let mut all = super::of_all_projects(client).await?;
-    all.retain(|one| profile.used_by.contains(&super::url(one)));
-    Ok(all)
+    let is_affected = |one: &Protection| match changed {
+        Changed::Policy(name) => one.policy == name,
+        Changed::Project(name) => one.project == name,
+        Changed::Instance(_) | Changed::Profile(_) => users.contains(&one.url()),
+    };
+    let all = super::of_all_projects(client).await?.into_iter();
+    Ok(all.filter(|one| one.kind == Kind::Instance && is_affected(one)).collect())
 }

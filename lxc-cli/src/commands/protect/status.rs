@@ -1,36 +1,51 @@
 //! `lxc protect status`
 
-use serde::de::IgnoredAny;
+use anyhow::ensure;
 use shared_api::paths;
-use shared_api::protection::{Failover, Protection};
+use shared_api::protection::{Failover, Moment, Protection};
 
 use crate::clock;
 use crate::context::Context;
+use crate::error::{self, Exit};
 use crate::table::{self, Column, OutputArguments};
 
-/// Show the replicas of instances, their age, and the last failover
+/// Show the age of snapshots, replicas and backups, and name unprotected instances
 #[derive(clap::Args)]
 #[command(after_help = "States of the failover:\n  \
     AUTOMATIC   The instance fails over automatically, and stops if its member loses the quorum\n  \
     MANUAL      It only fails over with \"lxc protect failover\"\n  \
     NOT READY   It has no complete replica yet, or its member is in maintenance\n  \
     IMPOSSIBLE  It depends on its host, or the cluster has fewer than three members\n  \
-    OFF         It has no replicas")]
+    OFF         It has no replicas\n\n\
+    Exit codes, as for monitoring plugins:\n  \
+    0  Everything is protected\n  \
+    1  An instance is unprotected, or cannot fail over to its replicas\n  \
+    2  A replica, backup, restore test or prune has failed, is late or cannot run\n  \
+    3  The status could not be read")]
 pub(crate) struct Arguments {
-    /// Name of the instance, or remote whose instances to show
+    /// Name of the instance, or remote whose instances and volumes to show
     #[arg(value_name = "[remote:]instance")]
     instance: Option<String>,
-    /// Show the instances of all projects
+    /// Show the instances and volumes of all projects
     #[arg(long)]
     all_projects: bool,
     #[command(flatten)]
     output: OutputArguments,
 }
 
-const COLUMNS: [Column<Protection>; 7] = [
+/// The exit codes of monitoring plugins.
+const WARNING: Exit = Exit(1);
+const CRITICAL: Exit = Exit(2);
+const UNKNOWN: Exit = Exit(3);
+
+const COLUMNS: [Column<Protection>; 11] = [
     ('e', "PROJECT", |one| one.project.clone()),
-    ('n', "NAME", |one| one.name.clone()),
+    ('n', "NAME", super::name),
     ('L', "LOCATION", |one| one.location.clone()),
+    ('P', "POLICY", |one| one.policy.clone()),
+    ('S', "SNAPSHOT", |one| age(one.last_snapshot)),
+    ('b', "BACKUP", |one| age(one.last_backup)),
+    ('t', "TESTED", |one| age(one.last_test)),
     ('s', "FAILOVER", |one| super::state(one).to_owned()),
     ('r', "REPLICAS", |one| Vec::from_iter(one.replicas.iter().map(super::replica)).join("\n")),
     ('f', "LAST FAILOVER", |one| one.last_failover.as_ref().map(failover).unwrap_or_default()),
@@ -38,33 +53,47 @@ const COLUMNS: [Column<Protection>; 7] = [
 ];
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    let Arguments { instance, all_projects, output } = arguments;
-    let resource = ctx.resource(instance.as_deref().unwrap_or_default())?;
+    let all = read(ctx, &arguments).await.map_err(|error| {
+        error::exit_code(Err(error), &ctx.ui);
+        UNKNOWN
+    })?;
+    let columns = &COLUMNS[usize::from(!arguments.all_projects)..];
+    ctx.ui.data(table::render(arguments.output.format, &all, |all| table::cells(columns, all))?)?;
+    let has_unprotected = all.iter().any(|one| one.unprotected);
+    if has_unprotected {
+        ctx.ui.remark(
+            "Unprotected instances have no scheduled snapshots, no replicas, and no scheduled backups yet.\n\
+             To attach a policy: lxc config set INSTANCE protect.policy=POLICY",
+        )?;
+    }
+    if all.iter().any(|one| !one.problems.is_empty() || !one.backup_problems.is_empty()) {
+        return Err(CRITICAL.into());
+    }
+    if has_unprotected || all.iter().any(|one| !one.obstacle.is_empty()) {
+        return Err(WARNING.into());
+    }
+    Ok(())
+}
+
+async fn read(ctx: &Context, arguments: &Arguments) -> anyhow::Result<Vec<Protection>> {
+    let resource = ctx.resource(arguments.instance.as_deref().unwrap_or_default())?;
     let (client, name) = (ctx.client(&resource)?, resource.name.as_str());
     super::check_supported(&client).await?;
     let mut query = Vec::from_iter((!name.is_empty()).then_some(("instance", name)));
-    let path = if all_projects {
+    let path = if arguments.all_projects {
         query.push(("all-projects", "true"));
         paths::with_query(paths::PROTECTION, &query)
     } else {
         client.in_project(paths::PROTECTION, &query)
     };
     let all: Vec<Protection> = client.get(&path).await?;
-    if all.is_empty() && !name.is_empty() && !all_projects {
-        // A mistyped name must not look like an instance without replicas.
-        client.get::<IgnoredAny>(&client.in_project(&paths::instance(name), &[])).await?;
-    }
-    let columns = &COLUMNS[usize::from(!all_projects)..];
-    ctx.ui.data(table::render(output.format, &all, |all| table::cells(columns, all))?)?;
-    if all.is_empty() {
-        let (fact, name) = match name {
-            "" => ("No instance has replicas".to_owned(), "INSTANCE"),
-            name => (format!("Instance {name} has no replicas"), name),
-        };
-        ctx.ui
-            .remark(format_args!("{fact}. To add one: lxc config set {name} replicas.count=1"))?;
-    }
-    Ok(())
+    // A check with a mistyped name must not pass.
+    ensure!(name.is_empty() || !all.is_empty(), "Instance not found");
+    Ok(all)
+}
+
+fn age(moment: Option<Moment>) -> String {
+    moment.map(|moment| clock::duration(moment.age)).unwrap_or_default()
 }
 
 fn failover(Failover { date, from, loss, .. }: &Failover) -> String {

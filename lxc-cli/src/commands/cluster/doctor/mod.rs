@@ -28,7 +28,7 @@ use crate::{clock, json};
 #[derive(clap::Args)]
 #[command(
     after_help = "Checks the members, their connections, clocks, versions, disks and tasks, the majority and replication of the \
-    database, the certificate, the replicas and failovers of instances, and all warnings that are not acknowledged. It also checks a standalone server. The exit code is 1 if there are problems. \
+    database, the certificate, replicas, failovers, backups, and all warnings that are not acknowledged. It also checks a standalone server. The exit code is 1 if there are problems. \
     On a host whose daemon does not run, use \"lxd cluster doctor\"."
 )]
 pub(crate) struct Arguments {

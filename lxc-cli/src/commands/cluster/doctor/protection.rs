@@ -1,8 +1,9 @@
-//! The checks of replicas and failovers.
+//! The checks of replicas, failovers and backups.
 
 use jiff::{SignedDuration, Timestamp};
 use shared_api::finding::Finding;
-use shared_api::health::{FAILED_OVER, NOT_PROTECTED};
+use shared_api::health::{BACKUP_TARGET, BACKUPS, FAILED_OVER, NOT_PROTECTED};
+use shared_api::offsite::Kind;
 use shared_api::protection::{Failover, Protection};
 use shared_api::warnings::{Status, Warning};
 
@@ -11,21 +12,26 @@ use crate::clock;
 use crate::commands::protect;
 
 /// The types of the warnings that these checks replace.
-pub(super) const WARNINGS: [&str; 2] = [NOT_PROTECTED, FAILED_OVER];
+pub(super) const WARNINGS: [&str; 4] = [NOT_PROTECTED, FAILED_OVER, BACKUPS, BACKUP_TARGET];
 
 /// Time for which a failover is reported, unless its warning is acknowledged or the former member still has newer data.
 const RECENT: SignedDuration = SignedDuration::from_hours(24);
 
-/// Returns the problems of all instances.
+/// Returns the problems of all instances and volumes, and of the backups of the database.
 pub(super) fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
     for one in &facts.protection {
         let is_reported = |kind| {
             warning(facts, one, kind).is_none_or(|warning| warning.status != Status::Acknowledged)
         };
-        if is_reported(NOT_PROTECTED) {
+        let has_problems = !one.obstacle.is_empty() || !one.problems.is_empty();
+        if has_problems && is_reported(NOT_PROTECTED) {
             findings.extend(obstacle(one));
             findings.extend(one.problems.iter().map(|text| problem(one, text)));
+        }
+        let kind = if one.kind == Kind::Database { BACKUP_TARGET } else { BACKUPS };
+        if !one.backup_problems.is_empty() && is_reported(kind) {
+            findings.extend(one.backup_problems.iter().map(|text| backup_problem(one, text)));
         }
         if let Some(last) = &one.last_failover
             && (last.pending || now.duration_since(last.date) < RECENT)
@@ -67,6 +73,16 @@ fn problem(Protection { name, project, .. }: &Protection, text: &str) -> Finding
     )
 }
 
+fn backup_problem(one: &Protection, text: &str) -> Finding {
+    let Protection { kind, project, target, .. } = one;
+    let check =
+        (!target.is_empty()).then(|| format!("Check the target: lxc backup target check {target}"));
+    let status = (*kind != Kind::Database)
+        .then(|| format!("Check its policy and backups: lxc protect status --project {project}"));
+    let steps = Vec::from_iter(status.into_iter().chain(check));
+    Finding::new(format!("{}: {text}", protect::name(one)), steps.join("\n"))
+}
+
 fn failover(one: &Protection, last: &Failover, warning: Option<&Warning>) -> Finding {
     let Protection { name, project, .. } = one;
     let Failover { from, to, snapshot, .. } = last;
@@ -86,9 +102,9 @@ fn failover(one: &Protection, last: &Failover, warning: Option<&Warning>) -> Fin
     Finding::new(problem, steps.join("\n"))
 }
 
-/// Returns the unresolved warning of this type about an instance.
+/// Returns the unresolved warning of this type about an object.
 fn warning<'a>(facts: &'a Facts, one: &Protection, kind: &str) -> Option<&'a Warning> {
-    let url = protect::url(one);
+    let url = one.url();
     let open = facts.warnings.iter().filter(|warning| warning.status != Status::Resolved);
     open.filter(|warning| warning.kind == kind).find(|warning| warning.entity_url == url)
 }

@@ -1,0 +1,31 @@
+//! `lxc protect list`
+
+use shared_api::config::{Effective, protect, replicas};
+use shared_api::paths;
+use shared_api::protection::Policy;
+
+use crate::commands::used_by;
+use crate::context::Context;
+use crate::table::{self, Column, ListArguments};
+
+const COLUMNS: [Column<Policy>; 7] = [
+    ('n', "NAME", |one| one.name.clone()),
+    ('d', "DESCRIPTION", |one| one.description.clone()),
+    ('s', "SNAPSHOTS", |one| value(one, "snapshots.schedule")),
+    ('r', "REPLICAS", |one| value(one, replicas::COUNT)),
+    ('b', "BACKUPS", |one| value(one, protect::SCHEDULE)),
+    ('t', "TARGET", |one| value(one, protect::TARGET)),
+    ('u', "USED BY", |one| used_by(Some(&one.used_by))),
+];
+
+pub(crate) async fn run(ctx: &Context, arguments: ListArguments) -> anyhow::Result<()> {
+    let client = ctx.server(arguments.remote.as_deref())?;
+    super::check_supported(&client).await?;
+    let path = paths::with_query(paths::PROTECTION_POLICIES, &[("recursion", "1")]);
+    let (all, format): (Vec<Policy>, _) = (client.get(&path).await?, arguments.output.format);
+    Ok(ctx.ui.data(table::render(format, &all, |all| table::cells(&COLUMNS, all))?)?)
+}
+
+fn value(policy: &Policy, key: &str) -> String {
+    Effective::instance(&policy.config).get(key).to_owned()
+}
