@@ -5,7 +5,7 @@ use std::{fmt::Write, fs};
 
 use shared_api::config::{Key, Scope, Type, Usage};
 use shared_api::config::{
-    effect, load_balancer, network, pool, project, restrictions, server, volume, zone,
+    effect, load_balancer, network, pool, project, restrictions, server, target, volume, zone,
 };
 
 use crate::render::is_update;
@@ -60,6 +60,11 @@ fn sections() -> Vec<Section> {
             "Restrictions of projects",
             "They limit the instances, profiles and volumes of a project for restricted clients, and with `restricted=true` for everybody. See [Security](security.md#restricted-clients).",
             restrictions::KEYS,
+        ),
+        Section::new(
+            "Backup targets",
+            "Set them with `lxc backup target add` or `lxc backup target set NAME KEY=VALUE`.",
+            target::KEYS,
         ),
     ]);
     sections
