@@ -10,7 +10,7 @@ use crate::app::maintenance::evacuate;
 use crate::app::model::member;
 use crate::app::networks::{self, Networks};
 use crate::app::pools::{self, Pools};
-use crate::app::{actions, everywhere, images, instances, owned, volumes, warnings};
+use crate::app::{actions, everywhere, images, instances, offsite, owned, volumes, warnings};
 use crate::app::{protection, replicas};
 use crate::args::{self, Global, Witness};
 use crate::commands;
@@ -181,6 +181,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Ready, "autostart", |_| instances::LateStarts);
     all.add(ctx, Ready, "abandoned-instances", |_| instances::AbandonedInstances);
     all.add(ctx, Ready, "schedules", |_| instances::Schedules::default());
+    all.add(ctx, Ready, "backups", |_| offsite::Schedules::default());
     all.add(ctx, Ready, "image-maintenance", |_| images::Maintenance::default());
     all.add(ctx, Ready, "image-copies", images::Copies::new);
     all.add(ctx, Ready, "rounds", |_| replicas::Rounds::default());
@@ -307,6 +308,7 @@ impl Task<Context> for Startup {
         }
         ctx.db.wait_until_supported().await;
         backups::clean_backups(ctx);
+        offsite::clean(ctx);
         // The recovery continues in the background, for example while other members do not respond.
         if tokio::time::timeout(RECOVERY, ctx.tasks.run_once(JOB_RECOVERY)).await.is_err() {
             tracing::warn!("Jobs of an earlier run are still in progress");

@@ -22,8 +22,11 @@ pub const COPY_BETWEEN_CLUSTERS: &str = "copy_between_clusters";
 /// The extension for streamed exports, and for imports with overrides. LXD does not have it.
 pub const BACKUP_STREAMS: &str = "backup_streams";
 
-/// The keys `replicas.*` and the paths below `/1.0/protection`.
+/// The keys `replicas.*`, `protect.policy` and `snapshots.keep`, and the paths below `/1.0/protection`.
 pub const PROTECTION: &str = "instance_protection";
+
+/// The paths below `/1.0/backup-targets`, protection policies, and their keys.
+pub const BACKUP_TARGETS: &str = "backup_targets";
 
 /// The extension for the state of members, of LXD 5.21.
 pub const MEMBER_STATE: &str = "cluster_member_state";
@@ -278,4 +281,5 @@ pub const ALL: &[&str] = &[
     COPY_BETWEEN_CLUSTERS,
     BACKUP_STREAMS,
     PROTECTION,
+    BACKUP_TARGETS,
 ];

@@ -7,7 +7,7 @@
 /// creating, restoring and deleting a snapshot,
 /// changing a network forward, creating, changing, renaming, restoring, moving and deleting a custom volume, and
 /// rounds and failovers.
-pub const NAMES: [&str; 68] = [
+pub const NAMES: [&str; 75] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -59,6 +59,13 @@ pub const NAMES: [&str; 68] = [
     "refresh: copied",
     "rebuild: prepared",
     "rebuild: replaced",
+    "backup: captured",
+    "backup: stored",
+    "backup test: restored",
+    "prune: forgotten",
+    "restore: volumes restored",
+    "restore: downloaded",
+    "restore: replaced",
     "snapshot: copied",
     "snapshot: stored",
     "snapshot: restored",

@@ -184,5 +184,15 @@ pub const FENCE_AFTER: Duration = Duration::from_secs(3);
 pub const SHUTDOWN_BEFORE_LEASE_ENDS: Duration = Duration::from_secs(4);
 /// Instances of a lost member that are taken over at the same time.
 pub const TAKEOVERS_MAX: usize = 8;
+/// Time after its schedule from which a backup, restore test or prune is reported as late.
+pub const BACKUP_DELAY_MAX: Duration = Duration::from_secs(3600);
+/// The same time for work that is still in progress.
+pub const RUNNING_BACKUP_DELAY_MAX: Duration = Duration::from_secs(24 * 3600);
+/// Time for which a failed backup or restore test is reported if no schedule repeats it.
+pub const UNSCHEDULED_FAILURE_WARNING: Duration = Duration::from_secs(24 * 3600);
 /// Time for which a warning reports a failover.
 pub const FAILOVER_WARNING: Duration = Duration::from_secs(24 * 3600);
+/// Time for which a backup pauses the instances of a pool without snapshots.
+pub const BACKUP_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Time for which work waits for a foreign lock of a repository. restic considers a lock stale after 30 minutes.
+pub const REPOSITORY_LOCK_WAIT: Duration = Duration::from_secs(35 * 60);

@@ -12,8 +12,8 @@ use shared_api::paths;
 
 use super::{
     certificates, cluster, events, images, instances, internal, load_balancers, metadata, metrics,
-    network_acls, network_forwards, networks, operations, profiles, projects, protection,
-    resources, server, storage_pools, storage_volumes, warnings, zones,
+    network_acls, network_forwards, networks, offsite, operations, policies, profiles, projects,
+    protection, resources, server, storage_pools, storage_volumes, warnings, zones,
 };
 use crate::context::Context;
 use crate::error::Error;
@@ -71,8 +71,10 @@ pub(super) fn declarations() -> routing::Router {
         .merge(network_forwards::routes())
         .merge(networks::routes())
         .merge(operations::routes())
+        .merge(policies::routes())
         .merge(profiles::routes())
         .merge(projects::routes())
+        .merge(offsite::routes())
         .merge(protection::routes())
         .merge(resources::routes())
         .merge(server::routes())

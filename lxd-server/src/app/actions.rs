@@ -7,12 +7,14 @@ use crate::app::data::pause::Unpause;
 use crate::app::data::replacement::Replacement;
 use crate::app::data::snapshots::{DeleteSnapshot, RemoveSnapshot, RenameSnapshot};
 use crate::app::everywhere::{Delete, EndCreation};
+use crate::app::instances::backups::offsite::{DeleteTested, ReplaceInstance};
 use crate::app::instances::{
     ArrivingData, InstanceData, MovingData, ReleaseInstance, RenameInstance, RestoreSnapshot,
     StartMoved, UsedReplica,
 };
 use crate::app::networks::rename::RenameNetwork;
 use crate::app::networks::{Networks, RestoreNetwork};
+use crate::app::offsite::DiscardRestored;
 use crate::app::pools::Pools;
 use crate::app::protection::{ActivatedReplica, ClonedVolumes};
 use crate::app::volumes::{
@@ -28,7 +30,9 @@ pub const ACTIONS: &[Action] = &[
     undo::<ClonedVolumes>(),
     undo::<Delete<Networks>>(),
     undo::<Delete<Pools>>(),
+    undo::<DeleteTested>(),
     undo::<DiscardData>(),
+    undo::<DiscardRestored>(),
     undo::<EndCreation<Networks>>(),
     undo::<EndCreation<Pools>>(),
     undo::<EndMove>(),
@@ -55,6 +59,7 @@ pub const ACTIONS: &[Action] = &[
     finish::<RenameInstance>(),
     finish::<RenameSnapshot>(),
     finish::<RenameVolume>(),
+    finish::<ReplaceInstance>(),
     finish::<Replacement>(),
     finish::<RestoreSnapshot>(),
     finish::<VolumeData>(),

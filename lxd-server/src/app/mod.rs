@@ -13,6 +13,7 @@ pub mod maintenance;
 pub mod metrics;
 pub mod model;
 pub mod networks;
+pub mod offsite;
 pub mod operations;
 pub mod owned;
 pub mod pools;

@@ -2,6 +2,7 @@
 //! (`jobs/`). Tokens are also shown as operations, but they are rows of the database.
 
 pub mod id;
+mod notes;
 pub mod sockets;
 mod work;
 
@@ -16,6 +17,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+pub use notes::Notes;
 use sockets::{Expected, Socket, Sockets};
 pub use work::Progress;
 

@@ -32,6 +32,13 @@ impl Progress {
         self.publish();
     }
 
+    /// Like [`Self::set_metadata`], and keeps the other keys.
+    pub fn update_metadata(&self, metadata: Metadata) {
+        let mut all = self.entry.state.borrow().metadata.clone().unwrap_or_default();
+        all.extend(metadata);
+        self.set_metadata(all);
+    }
+
     /// Adds a result to the metadata. Clients see it when the operation ends.
     pub fn add_metadata(&self, key: &str, value: Value) {
         self.entry.state.send_modify(|operation| {

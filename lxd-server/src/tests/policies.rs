@@ -141,6 +141,18 @@ fn keep_rules_only_delete_scheduled_snapshots_also_after_a_move() -> Outcome {
 }
 
 #[test]
+fn a_restored_snapshot_brings_no_former_keep_rules_back() -> Outcome {
+    let [one] = cluster()?;
+    one.init("web", config("snapshots.keep", "last=1"))?;
+    one.snapshot(WEB, "old")?;
+    one.patch(WEB, json!({"config": {"snapshots.keep": "", "backups.keep": "daily=90"}}))?;
+    one.put(WEB, json!({"restore": "old"}))?;
+    let keys = &one.get(WEB)?["config"];
+    assert_eq!((keys.get("snapshots.keep"), &keys["backups.keep"]), (None, &json!("daily=90")));
+    Ok(())
+}
+
+#[test]
 fn a_project_without_snapshots_and_backups_stops_those_of_its_policy() -> Outcome {
     let [one] = cluster()?;
     create(&one, "standard", json!({"snapshots.schedule": LEAP_DAY}))?;

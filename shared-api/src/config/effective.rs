@@ -5,7 +5,7 @@ use std::str::FromStr;
 use super::keys::{Key, matches};
 use super::{
     Map, device, instance, is_true, load_balancer, member, network, nic, pool, project, proxy,
-    restrictions, server, volume, zone,
+    restrictions, server, target, volume, zone,
 };
 
 /// A configuration in which keys that are unset or empty have the defaults of their tables.
@@ -71,6 +71,10 @@ impl<'a> Effective<'a> {
 
     pub fn project(config: &'a Map) -> Self {
         Self { config, tables: &[project::KEYS, restrictions::KEYS] }
+    }
+
+    pub fn target(config: &'a Map) -> Self {
+        Self { config, tables: &[target::KEYS] }
     }
 
     pub fn server(config: &'a Map) -> Self {

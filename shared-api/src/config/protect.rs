@@ -81,6 +81,14 @@ pub fn validate_policy(config: &Map) -> Result<(), Invalid> {
     }
 }
 
+/// Gives a restored configuration the present keep rules and policy. Former ones could delete the snapshots and backups that
+/// were made since.
+pub fn keep_rules(restored: &mut Map, present: &Map) {
+    let decides = |key: &String| [POLICY, SNAPSHOTS_KEEP, KEEP].contains(&key.as_str());
+    restored.retain(|key, _| !decides(key));
+    restored.extend(present.clone().into_iter().filter(|(key, _)| decides(key)));
+}
+
 /// Adds the keys of a policy that are in a table, unless the configuration sets them.
 pub fn supply(config: &mut Map, policy: &Map, table: &[Key]) {
     for (name, value) in policy {

@@ -3,7 +3,7 @@
 use super::device::get;
 use super::{
     Key, Map, Usage, acl, effect, forward, instance, load_balancer, member, network, pool, project,
-    restrictions, server, volume, zone,
+    restrictions, server, target, volume, zone,
 };
 
 /// The keys that a kind of object accepts.
@@ -18,6 +18,7 @@ pub struct Table {
 pub fn tables() -> Vec<Table> {
     let plain = [
         ("acl", acl::KEYS),
+        ("backup target", target::KEYS),
         ("forward", forward::KEYS),
         ("load balancer", load_balancer::KEYS),
         ("member", member::KEYS),

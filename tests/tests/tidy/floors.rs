@@ -68,6 +68,7 @@ const HOUSES: &[House] = &[
             "metrics",
             "warnings",
             "operations",
+            "offsite",
             "maintenance",
             "cluster",
             "environment",

@@ -2,6 +2,7 @@
 
 use axum::extract::State;
 
+use crate::app::offsite;
 use crate::context::Context;
 use crate::http::extract::Query;
 use crate::http::respond::Empty;
@@ -11,6 +12,7 @@ pub(super) async fn put(State(ctx): State<Context>, query: Query) -> Empty {
     let force = query.is_set("force");
     tokio::spawn(async move {
         if !force {
+            offsite::interrupt_schedules(&ctx);
             ctx.operations.idle().await;
         }
         ctx.stop.cancel();

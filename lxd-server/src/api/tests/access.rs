@@ -12,6 +12,21 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("PUT", "/1.0", "---+"),
     ("PATCH", "/1.0", "---+"),
     ("POST", "/1.0/auth/identities/tls", "++++"),
+    ("GET", "/1.0/backup-targets", "--++"),
+    ("POST", "/1.0/backup-targets", "---+"),
+    ("GET", "/1.0/backup-targets/{name}", "--++"),
+    ("PUT", "/1.0/backup-targets/{name}", "---+"),
+    ("DELETE", "/1.0/backup-targets/{name}", "---+"),
+    ("GET", "/1.0/backup-targets/{name}/backups", "--++"),
+    ("POST", "/1.0/backup-targets/{name}/backups", "--++"),
+    ("DELETE", "/1.0/backup-targets/{name}/backups/{id}", "---+"),
+    ("POST", "/1.0/backup-targets/{name}/download", "--++"),
+    ("POST", "/1.0/backup-targets/{name}/files", "--++"),
+    ("GET", "/1.0/backup-targets/{name}/plan", "---+"),
+    ("POST", "/1.0/backup-targets/{name}/prune", "---+"),
+    ("POST", "/1.0/backup-targets/{name}/restore", "--++"),
+    ("GET", "/1.0/backup-targets/{name}/state", "---+"),
+    ("POST", "/1.0/backup-targets/{name}/test", "--++"),
     ("GET", "/1.0/certificates", "--++"),
     // Authentication is part of the use case.
     ("POST", "/1.0/certificates", "++++"),
@@ -200,16 +215,21 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("GET", "/1.0/storage-pools/{name}/volumes/{type}/{volume}/state", "--++"),
     ("GET", "/1.0/storage-volumes", "--++"),
     ("GET", "/1.0/storage-volumes/{type}", "--++"),
-    // Only for the unix socket, members and joiners.
     ("GET", "/1.0/protection", "--++"),
     ("GET", "/1.0/protection/failover", "---+"),
     ("POST", "/1.0/protection/failover", "---+"),
     ("POST", "/1.0/protection/keep-running", "---+"),
+    ("GET", "/1.0/protection/policies", "--++"),
+    ("POST", "/1.0/protection/policies", "---+"),
+    ("GET", "/1.0/protection/policies/{name}", "--++"),
+    ("PUT", "/1.0/protection/policies/{name}", "---+"),
+    ("DELETE", "/1.0/protection/policies/{name}", "---+"),
     ("GET", "/1.0/warnings", "---+"),
     ("GET", "/1.0/warnings/{id}", "---+"),
     ("PUT", "/1.0/warnings/{id}", "---+"),
     ("PATCH", "/1.0/warnings/{id}", "---+"),
     ("DELETE", "/1.0/warnings/{id}", "---+"),
+    // Only for the unix socket, members and joiners.
     ("GET", "/internal/images/{fingerprint}/{part}", "----"),
     ("DELETE", "/internal/images/{fingerprint}/{part}", "----"),
     ("GET", "/internal/instances", "----"),
@@ -219,6 +239,8 @@ const TABLE: &[(&str, &str, &str)] = &[
     ("PUT", "/internal/networks/{name}", "----"),
     ("DELETE", "/internal/networks/{name}", "----"),
     ("PUT", "/internal/profiles/{name}", "----"),
+    ("GET", "/internal/backup-runs", "----"),
+    ("POST", "/internal/backup-targets/{name}", "----"),
     ("GET", "/internal/events", "----"),
     ("POST", "/internal/failover", "----"),
     ("POST", "/internal/failover/data", "----"),
@@ -259,7 +281,10 @@ const TABLE: &[(&str, &str, &str)] = &[
 ];
 pub(super) const METHODS: [&str; 5] = ["GET", "PUT", "PATCH", "POST", "DELETE"];
 /// Paths whose requests name a project, which a restricted client must be allowed to use.
-const OF_PROJECTS: [&str; 10] = [
+const OF_PROJECTS: [&str; 13] = [
+    "/1.0/backup-targets/{name}/backups",
+    "/1.0/backup-targets/{name}/download",
+    "/1.0/backup-targets/{name}/restore",
     "/1.0/network-allocations",
     "/1.0/storage-volumes",
     "/1.0/profiles",
@@ -272,7 +297,8 @@ const OF_PROJECTS: [&str; 10] = [
     "/1.0/storage-pools/{name}/volumes",
 ];
 /// Lists that ignore the project if all are requested, and then only contain those of a restricted client.
-const OF_ALL_PROJECTS: [&str; 8] = [
+const OF_ALL_PROJECTS: [&str; 9] = [
+    "/1.0/backup-targets/{name}/backups",
     "/1.0/events",
     "/1.0/instances",
     "/1.0/network-allocations",

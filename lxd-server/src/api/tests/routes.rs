@@ -9,7 +9,8 @@ use crate::http::routing::{Rule, Scope};
 
 #[test]
 fn families_of_paths_have_the_same_declarations() {
-    let hosted = ["images", "instances", "network-acls", "networks", "storage-pools"];
+    let hosted =
+        ["backup-targets", "images", "instances", "network-acls", "networks", "storage-pools"];
     let of_projects = ["images", "instances", "network", "profiles", "storage-volumes"];
     for (route, rule) in rules() {
         let path = route.split_once(" /1.0/").map_or("", |(_, path)| path);
@@ -18,6 +19,10 @@ fn families_of_paths_have_the_same_declarations() {
         let scope = match path {
             _ if is_volume => Scope::Pool,
             _ if is_below(&["networks/{name}"]) => Scope::Network,
+            _ if is_below(&["backup-targets/{name}/"]) => match path.rsplit('/').next() {
+                Some("{id}" | "plan" | "prune" | "state") => Scope::Server,
+                _ => Scope::Project,
+            },
             "operations" | "protection" => Scope::Project,
             _ if is_below(&of_projects) => Scope::Project,
             _ => Scope::Server,

@@ -93,7 +93,7 @@ fn daily(ctx: &Context) -> PathBuf {
 }
 
 /// Writes a backup to a new file. It contains all changes that were made before the call.
-async fn write(ctx: &Context, path: &Path) -> Result<()> {
+pub(in crate::app) async fn write(ctx: &Context, path: &Path) -> Result<()> {
     // From now on, this member's replica has them.
     ctx.db.read(|_| Ok(())).await?;
     let created = File::options().write(true).create_new(true).mode(0o600).open(path);

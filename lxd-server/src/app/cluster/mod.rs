@@ -13,6 +13,7 @@ mod this_server;
 pub mod trust;
 mod wire;
 
+pub(in crate::app) use backup::write as write_backup;
 pub use backup::{DailyBackup, back_up};
 pub use changes::ChangeLog;
 pub use daemons::{Daemon, daemon, daemons, is_upgrade_due, upgrade_status};

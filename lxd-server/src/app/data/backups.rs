@@ -177,7 +177,7 @@ pub(in crate::app) fn check_name(name: &str) -> Result<()> {
 }
 
 /// Creates an empty directory for an unfinished backup or an upload.
-pub(super) fn unfinished(ctx: &Context) -> Result<TempDir> {
+pub(in crate::app) fn unfinished(ctx: &Context) -> Result<TempDir> {
     let parent = ctx.dir.join("backups/.new");
     let created =
         fs::create_dir_all(&parent).and_then(|()| TempDir::with_prefix_in("backup-", &parent));

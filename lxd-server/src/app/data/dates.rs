@@ -46,6 +46,7 @@ pub(in crate::app) fn surplus(
     tx: &mut Tx<'_>,
     volume: VolumeId,
     config: &Map,
+    now: Timestamp,
 ) -> Result<Vec<Surplus>> {
     /// The part that the saved configurations of instances and volumes have in common.
     #[derive(Deserialize)]
@@ -58,7 +59,8 @@ pub(in crate::app) fn surplus(
         return Ok(Vec::new());
     };
     let mut all = snapshots::of::<Cause>(tx, volume)?;
-    all.retain(|one| one.saved.taken_by == TakenBy::Schedule);
+    // Snapshots from a clock that was ahead would displace all newer ones.
+    all.retain(|one| one.saved.taken_by == TakenBy::Schedule && time(&one.created) <= now);
     let times = Vec::from_iter(all.iter().map(|one| time(&one.created)));
     let all = all.into_iter().zip(rules.keeps(&times, &TimeZone::system()));
     let unneeded = all.filter(|(_, stays)| !stays);

@@ -1,5 +1,6 @@
-//! Data from outside of the cluster: uploaded backups, and volumes that other clusters send.
+//! Data from outside of the cluster: uploaded and off-site backups, and volumes that other clusters send.
 
+use super::download::Download;
 use super::link::Link;
 use super::{backups, migration};
 use crate::app::model::errors::host_error;
@@ -28,6 +29,7 @@ const HEAD_BYTES: u64 = 8 << 20;
 /// The source of the files of a new instance or volume.
 pub(in crate::app) enum Foreign {
     Upload(Box<Upload>),
+    Download(Box<Download>),
     /// A server whose offer has been read.
     Server(Link),
 }
@@ -58,6 +60,7 @@ impl Foreign {
                 let restored = volumes::restore_backup(pool, claim, source, parts, (quota, id));
                 Box::pin(restored).await.map_err(|error| host_error(&error))
             }
+            Self::Download(files) => files.fetch((pool, claim), None, (quota, id)).await,
             Self::Server(link) => {
                 let names = Vec::from_iter(parts.iter().map(|part| part.snapshot.clone()));
                 let snapshots = Vec::from_iter(names.iter().flatten().cloned());

@@ -5,6 +5,7 @@ pub mod claims;
 pub mod daemon_storage;
 pub mod dates;
 pub mod delete;
+pub mod download;
 pub mod export;
 pub mod failed_over;
 pub mod foreign;

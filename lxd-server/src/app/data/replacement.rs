@@ -3,10 +3,12 @@
 //! Everything new is first received as temporary snapshots. The copy only changes when all of them are complete.
 
 use super::claims::{self, User, error};
+use super::download::Download;
 use super::link::Link;
 use super::migration;
 use super::original::Original;
 use super::snapshots::Contents;
+use crate::app::model::project_limits;
 use crate::app::pools::{mounted_pool, no_pool};
 use crate::context::Context;
 use crate::db::tables::snapshots::{self as table, Snapshot};
@@ -40,6 +42,12 @@ pub(in crate::app) enum Supplier<C> {
         snapshots: Vec<Snapshot<C>>,
         sizes: Limits,
     },
+    /// An off-site backup for a volume of this project. It has no snapshots.
+    Backup {
+        files: Box<Download>,
+        project: String,
+        snapshots: Vec<Snapshot<C>>,
+    },
 }
 
 impl<C> Supplier<C> {
@@ -47,7 +55,7 @@ impl<C> Supplier<C> {
     pub(in crate::app) fn snapshots(&mut self) -> &mut Vec<Snapshot<C>> {
         match self {
             Self::Member(original) => &mut original.snapshots,
-            Self::Server { snapshots, .. } => snapshots,
+            Self::Server { snapshots, .. } | Self::Backup { snapshots, .. } => snapshots,
         }
     }
 }
@@ -104,6 +112,11 @@ impl Replacement {
             Supplier::Member(original) => {
                 original.data(&received).into_volume(ctx, pool, &claim).await
             }
+            Supplier::Backup { files, project, .. } => {
+                let quota = ctx.db.read(|tx| project_limits::quota(tx, project, self.size)).await?;
+                let room = (quota, self.files.id.temporary());
+                files.fetch((pool, &claim), Some(&self.files.name), room).await
+            }
             Supplier::Server { link, snapshots, sizes } => {
                 let wanted = Vec::from_iter(snapshots.iter().map(|snapshot| snapshot.name.clone()));
                 Box::pin(migration::receive(link, (pool, &claim), (wanted, &received), *sizes))
@@ -112,13 +125,34 @@ impl Replacement {
         }
     }
 
+    /// Receives the files of a backup for a volume whose limit is `size` bytes. The caller's job finishes the result.
+    pub(in crate::app) async fn download(
+        ctx: &Context,
+        job: &mut Job,
+        (project, pool): (&str, &str),
+        (volume, size): (&Volume, Option<u64>),
+        files: &Download,
+    ) -> Result<Self> {
+        let pool = mounted_pool(ctx, pool).await?.ok_or_else(no_pool)?;
+        let new = Self::new::<Value>(&pool, (volume, size), &[], &[])?;
+        let (files, project) = (Box::new(files.clone()), project.to_owned());
+        let backup = Supplier::<Value>::Backup { files, project, snapshots: Vec::new() };
+        Box::pin(new.receive(ctx, job, &pool, &backup)).await?;
+        new.check(&pool).await.map(|()| new)
+    }
+
     /// Changes the volume after everything was received. From its first step on, this is completed even after a crash.
     pub(in crate::app) async fn activate(self, job: &mut Job, pool: &Pool) -> Result<()> {
-        let Contents { volume, name, .. } = &self.files;
-        volumes::check_snapshot_size(pool, volume, name, self.size).await.map_err(error)?;
-        volumes::flush(pool).await.map_err(error)?;
+        self.check(pool).await?;
         reached("refresh: copied");
         job.must_finish(self).await
+    }
+
+    /// Checks that the received files fit into the volume, and writes them to disk.
+    async fn check(&self, pool: &Pool) -> Result<()> {
+        let Contents { volume, name, .. } = &self.files;
+        volumes::check_snapshot_size(pool, volume, name, self.size).await.map_err(error)?;
+        volumes::flush(pool).await.map_err(error)
     }
 }
 

@@ -102,7 +102,7 @@ pub async fn inherit(ctx: &Context, place: &Place<'_>, request: &mut InstancesPo
         let Some(row) = instances::by_name(tx, &project, &name)? else { return Ok(None) };
         let Some(snapshot) = &snapshot else { return Ok(Some(row)) };
         let Some(snapshot) = snapshots::by_name(tx, row.id, snapshot)? else { return Ok(None) };
-        let saved = vec![super::snapshots::restored(&row, &snapshot)];
+        let saved = vec![snapshot.saved.applied_to(&row)];
         Ok(super::snapshots::expand_saved(tx, saved)?.pop().map(|saved| saved.row))
     });
     // The operation reports a missing original.

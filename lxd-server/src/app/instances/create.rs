@@ -14,6 +14,7 @@ use crate::app::model::names::{instance_url, instance_volume};
 use crate::app::model::policy::Policy;
 use crate::app::model::project_limits;
 use crate::app::model::projects::{self, Place};
+use crate::app::model::protect;
 use crate::app::pools::{self, mounted_pool, no_pool};
 use crate::app::volumes::check_attached;
 use crate::context::Context;
@@ -213,6 +214,7 @@ impl Draft {
             values::check_privileges(&expanded.0)?;
             if !is_backup {
                 admission::check_new(&Policy::of(tx, who, project)?, name, &own, &expanded)?;
+                protect::check_names(tx, &own.0)?;
             }
             Ok(expanded)
         });

@@ -75,7 +75,7 @@ pub async fn exec(
 }
 
 /// Returns the program of a request, with the environment of the instance's configuration.
-fn program(config: &Map, request: &InstanceExecPost) -> Exec {
+pub(in crate::app) fn program(config: &Map, request: &InstanceExecPost) -> Exec {
     let variable = |(key, value): (&String, &String)| {
         Some((key.strip_prefix("environment.")?.to_owned(), value.clone()))
     };

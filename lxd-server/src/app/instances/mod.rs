@@ -51,6 +51,7 @@ pub use create::create;
 pub(in crate::app) use delete::forget_container;
 pub use delete::{IfRunning, InstanceData, ReleaseInstance, delete};
 pub use exec::exec;
+pub(in crate::app) use exec::program as exec_program;
 pub use files::{
     FileInfo, FileKind, FileRequest, Modify, NewFile, change_file, describe_file, open_sftp,
     read_file,
@@ -109,10 +110,19 @@ async fn lock_here(ctx: &Context, row: &Instance) -> Result<(jobs::Locked, Expan
 ///
 /// # Errors
 /// Not found: the name no longer means this instance. Conflict: an unknown container runs from its volume.
-async fn lock_named(ctx: &Context, named: &Instance) -> Result<(jobs::Locked, Expanded)> {
-    let (locked, found) = lock_here(ctx, named).await?;
+pub(in crate::app) async fn lock_named(
+    ctx: &Context,
+    named: &Instance,
+) -> Result<(jobs::Locked, Expanded)> {
+    let locked = ctx.jobs.lock([instance_lock(named.id)]).await;
+    Ok((locked, require_named(ctx, named).await?))
+}
+
+/// Like [`lock_named`], for an instance that the caller has locked.
+async fn require_named(ctx: &Context, named: &Instance) -> Result<Expanded> {
+    let found = require_here(ctx, named.id, &named.project).await?;
     require_name(&found.row, named)?;
-    recovery::require_no_successor(ctx, &found.row).await.map(|()| (locked, found))
+    recovery::require_no_successor(ctx, &found.row).await.map(|()| found)
 }
 
 /// Returns an error if an instance was renamed or moved to another project after a request had named it.

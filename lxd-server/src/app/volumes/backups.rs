@@ -195,7 +195,7 @@ pub(super) fn contents(
             name: taken.name,
             created: taken.created_at.to_string(),
             expires: taken.expires_at.map(stored).unwrap_or_default(),
-            saved: SavedVolume { description: taken.description, config: taken.config },
+            saved: SavedVolume::new(taken.description, taken.config),
         });
     }
     let first_id = forget_storage(&mut config.volume.unwrap_or_default().config);

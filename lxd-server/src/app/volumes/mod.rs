@@ -11,6 +11,7 @@ mod create;
 mod data;
 mod list;
 mod migration;
+pub(in crate::app) mod offsite;
 mod refresh;
 mod relocate;
 mod snapshots;
@@ -37,7 +38,7 @@ pub(in crate::app) use users::{attach, find as attached};
 use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::data::daemon_storage;
 use crate::app::model::policy::Policy;
-use crate::app::model::projects;
+use crate::app::model::{projects, protect};
 use crate::app::owned::other_owner;
 use crate::app::pools;
 use crate::context::Context;
@@ -147,6 +148,12 @@ fn home(tx: &mut Tx<'_>, who: &Caller, project: &str) -> Result<String> {
 
 /// Checks the keys that a request sets in a custom volume of a project.
 async fn check_values(ctx: &Context, subject: Subject<'_>, keys: &Map) -> Result<()> {
+    check_foreign_values(ctx, subject, keys).await?;
+    ctx.db.read_local(|tx| protect::check_names(tx, keys)).await
+}
+
+/// Checks the keys of a volume from another cluster, whose policy and backup target may be missing here.
+async fn check_foreign_values(ctx: &Context, subject: Subject<'_>, keys: &Map) -> Result<()> {
     usable::check_keys(keys).map_err(Error::invalid)?;
     let checked = ctx.db.read(|tx| {
         let home = home(tx, subject.who, subject.project)?;

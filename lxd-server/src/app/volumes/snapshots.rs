@@ -231,11 +231,13 @@ async fn delete_surplus(ctx: &Context, volume: &Volume) -> Result<()> {
     if !volume.config.contains_key(SNAPSHOTS_KEEP) {
         return Ok(());
     }
-    for one in ctx.db.read_local(|tx| surplus(tx, volume.id, &volume.config)).await? {
+    let (now, mut result) = (clock::now(), Ok(()));
+    for one in ctx.db.read_local(|tx| surplus(tx, volume.id, &volume.config, now)).await? {
         let is_same = |found: &Taken| one.is(found.id, found.saved.taken_by);
-        remove(ctx, &Caller::Daemon, (volume, &one.name), is_same).await?;
+        result =
+            result.and(remove(ctx, &Caller::Daemon, (volume, &one.name), is_same).await.map(drop));
     }
-    Ok(())
+    result
 }
 
 /// Takes a snapshot. After a crash, it is complete or does not exist.

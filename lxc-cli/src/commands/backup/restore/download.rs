@@ -78,7 +78,7 @@ pub(super) async fn database(
         return exports::print(ctx, open(repository, &request).await?).await;
     }
     // An existing file could be readable by others.
-    ensure!(!to.exists(), "{} already exists", to.display());
+    ensure!(!to.exists() && !to.is_symlink(), "{} already exists", to.display());
     let data = Box::pin(open(repository, &request).await?.bytes_stream());
     let progress = ctx.ui.progress("Downloading the database");
     save(to, PRIVATE, data, progress.counter(0)).await?;
@@ -116,6 +116,10 @@ async fn special_files(
 
 /// Returns the path to write. In a directory, the root of a backup gets the name of its instance or volume.
 fn place(request: &FilesPost, destination: &Path) -> anyhow::Result<PathBuf> {
+    // Only the links in `/dev`, such as `/dev/stdout`, are certainly those of this machine.
+    if !destination.starts_with("/dev") {
+        reject_link(destination)?;
+    }
     if !destination.is_dir() {
         let names_directory = destination.as_os_str().as_encoded_bytes().ends_with(b"/");
         ensure!(!names_directory, "{} is not a directory", destination.display());
@@ -124,7 +128,11 @@ fn place(request: &FilesPost, destination: &Path) -> anyhow::Result<PathBuf> {
     let names = [&request.path, &request.source.subject.name];
     let name = names.into_iter().find_map(|name| Path::new(name).file_name());
     let path = destination.join(name.context("Invalid name")?);
-    // An earlier download can have left a link that leads to any file of this machine.
+    reject_link(&path).map(|()| path)
+}
+
+/// An earlier download can have left a link that leads to any file of this machine.
+fn reject_link(path: &Path) -> anyhow::Result<()> {
     ensure!(!path.is_symlink(), "{} is a symbolic link; remove it first", path.display());
-    Ok(path)
+    Ok(())
 }

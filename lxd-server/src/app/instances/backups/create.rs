@@ -113,7 +113,7 @@ fn show_profile(profile: profiles::Profile) -> Profile {
 }
 
 /// Describes an instance of this member.
-pub(in crate::app::instances) async fn index(
+pub(in crate::app) async fn index(
     ctx: &Context,
     found: &Expanded,
     driver: &str,

@@ -1,9 +1,10 @@
 //! Backups of instances: files that the owner keeps until clients have fetched them, and instances created from such files.
 
 mod create;
+pub(in crate::app) mod offsite;
 mod restore;
 
-pub(super) use create::index;
+pub(in crate::app) use create::index;
 pub use create::{create_backup, export};
 pub use restore::restore_backup;
 pub(super) use restore::{Restored, check_changes, configuration, forget_host, saved};

@@ -11,7 +11,7 @@ use crate::app::model::projects::{self, Place};
 use crate::app::pools;
 use crate::context::Context;
 use crate::db::tables::profiles;
-use crate::db::tables::snapshots::{Saved, Snapshot};
+use crate::db::tables::snapshots::{Saved, Snapshot, TakenBy};
 use crate::error::{Error, Result};
 use base::id::SnapshotId;
 use host::facts;
@@ -85,7 +85,7 @@ pub(in crate::app::instances) fn check_changes(old: &InstancePut, new: &Instance
 }
 
 /// Returns the instance with the configuration of the backup.
-async fn draft(
+pub(super) async fn draft(
     ctx: &Context,
     place: &Place<'_>,
     name: String,
@@ -165,6 +165,7 @@ pub(in crate::app::instances) fn saved(draft: &Draft, index: &Index) -> Result<V
                 config,
                 devices,
                 last_used: date(snapshot.last_used_at),
+                taken_by: TakenBy::Hand,
             },
         })
     };

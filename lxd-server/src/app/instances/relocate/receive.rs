@@ -5,7 +5,6 @@ use crate::app::data::claims;
 use crate::app::data::moves::{Location, OldPlace, cancelled};
 use crate::app::data::original::Original;
 use crate::app::data::transfer::Purpose;
-use crate::app::instances::snapshots::restored;
 use crate::app::instances::values::check_privileges;
 use crate::app::instances::{admission, state};
 use crate::app::model::errors::host_error;
@@ -178,7 +177,7 @@ impl Handover<'_> {
                 snapshots::delete(tx, snapshot.id)?;
                 continue;
             }
-            let taken = restored(&arrived.row, &snapshot);
+            let taken = snapshot.saved.applied_to(&arrived.row);
             if let Some(devices) = destination::with_root_disk(tx, &taken, &arrived.devices)? {
                 snapshot.saved.devices = devices;
                 snapshots::set_saved(tx, snapshot.id, &snapshot.saved)?;

@@ -16,9 +16,9 @@ use shared_api::paths;
 use shared_api::reason::Reason;
 use tokio::time::timeout;
 
-/// Starts an instance that was stopped for a move, after a failure or a crash.
+/// Starts an instance that was stopped for a move or a restore, after a failure or a crash.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct StartMoved(pub(super) InstanceId);
+pub struct StartMoved(pub(in crate::app::instances) InstanceId);
 
 impl Undo for StartMoved {
     const NAME: &'static str = "start moved instance";

@@ -13,6 +13,7 @@ use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::snapshots::{self as table, Snapshot};
 use crate::error::{Error, Kind, Result};
 use crate::operations::Metadata;
+use base::clock;
 use jiff::Timestamp;
 use shared_api::operations::Operation;
 
@@ -125,8 +126,9 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
 
 /// Deletes the scheduled snapshots of instances that their keep rules do not need. A failure does not affect the others.
 pub(super) async fn delete_surplus(ctx: &Context, instances: &[Expanded]) -> Result<()> {
+    let now = clock::now();
     let read = ctx.db.read_local(|tx| {
-        let of = |one: &Expanded| surplus(tx, one.row.id.volume(), &one.config);
+        let of = |one: &Expanded| surplus(tx, one.row.id.volume(), &one.config, now);
         instances.iter().map(of).collect::<Result<Vec<_>>>()
     });
     let mut result = Ok(());

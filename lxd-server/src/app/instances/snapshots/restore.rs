@@ -21,6 +21,7 @@ use base::failpoint::reached;
 use base::id::{InstanceId, SnapshotId};
 use host::storage::volumes;
 use serde::{Deserialize, Serialize};
+use shared_api::config::protect;
 use shared_api::instances::identity::is_own_key;
 use shared_api::operations::Operation;
 
@@ -134,7 +135,8 @@ pub(in crate::app::instances) fn store_restored(
 ) -> Result<()> {
     let Expanded { mut row, devices, .. } = expand_saved(tx, vec![row])?.remove(0);
     addresses::add(tx, row.id, &mut row.config, &devices)?;
-    let former = expand::by_id(tx, row.id)?.config;
+    let former = expand::by_id(tx, row.id)?;
+    protect::keep_rules(&mut row.config, &former.row.config);
     change::store(tx, device, &row)?;
-    identities::update_cloud_init_id(tx, row.id, &former)
+    identities::update_cloud_init_id(tx, row.id, &former.config)
 }

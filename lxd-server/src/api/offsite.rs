@@ -1,0 +1,241 @@
+//! `/1.0/backup-targets`: off-site backups, and the requests that members exchange for them.
+
+use axum::body::Body as Data;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use base::id::RunId;
+use shared_api::offsite::{
+    Backup, File, FileKind, FilesPost, Plan, Reach, RestorePost, Subject, Target, TargetPut,
+    TargetsPost,
+};
+use shared_api::paths;
+
+use crate::access::{Action, Caller};
+use crate::app::model::projects::Place;
+use crate::app::offsite::{self, Downloaded, targets};
+use crate::context::Context;
+use crate::error::Result;
+use crate::http::etag::{ETag, IfMatch};
+use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::{Arrival, Choice, Owner};
+use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
+use crate::http::routing::{Router, Scope, delete, get, post, put};
+
+/// Returns the routes of this module.
+pub(super) fn routes() -> Router {
+    let server = Router::new(Scope::Server)
+        .route(paths::INTERNAL_BACKUP_RUNS, get(runs).needs(Action::Coordinate))
+        .route(paths::INTERNAL_BACKUP_TARGET, post(check).needs(Action::Coordinate))
+        .hosted()
+        .route(paths::BACKUP_TARGETS, get(list).needs(Action::View))
+        .route(paths::BACKUP_TARGETS, post(add).needs(Action::Administer))
+        .route(paths::BACKUP_TARGET, get(show).needs(Action::View))
+        .route(paths::TARGET_STATE, get(state).needs(Action::Administer))
+        .route(paths::BACKUP_TARGET, put(replace).delete(remove).needs(Action::Administer))
+        .route(paths::TARGET_BACKUP, delete(delete_backup).needs(Action::Administer))
+        .route(paths::TARGET_PLAN, get(plan).needs(Action::Administer))
+        .route(paths::TARGET_PRUNE, post(prune).needs(Action::Administer).at(Owner::Target));
+    let (owner, destination) = (Owner::ChosenBy(owner), Owner::ChosenBy(destination));
+    Router::new(Scope::Project)
+        .hosted()
+        .route(paths::TARGET_BACKUPS, get(list_backups).needs(Action::View).spans_projects())
+        .route(paths::TARGET_FILES, post(list_files).needs(Action::View))
+        .route(paths::TARGET_DOWNLOAD, post(download).needs(Action::View))
+        .route(paths::TARGET_BACKUPS, post(create).needs(Action::Change).at(owner))
+        .route(paths::TARGET_TEST, post(test).needs(Action::Change).at(owner))
+        .route(paths::TARGET_RESTORE, post(restore).needs(Action::Change).at(destination))
+        .merge(server)
+}
+
+fn owner(request: &mut Arrival) -> Choice<'_> {
+    Box::pin(async move {
+        let mut subject = request.peek().await?;
+        complete(&mut subject, &request.query);
+        offsite::owner(&request.ctx, &request.who, &subject, request.query.target()).await
+    })
+}
+
+fn destination(request: &mut Arrival) -> Choice<'_> {
+    Box::pin(async move {
+        let body = request.peek().await?;
+        let place = Place { project: request.query.project(), who: &request.who };
+        offsite::destination(&request.ctx, place, &body, request.query.target()).await
+    })
+}
+
+/// Gives an object without a project that of the request.
+fn complete(subject: &mut Subject, query: &Query) {
+    if subject.project.is_empty() {
+        query.project().clone_into(&mut subject.project);
+    }
+}
+
+async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
+    let all = targets::list(&ctx, &who).await?;
+    if query.recursive() {
+        return Ok(Sync(all).into_response());
+    }
+    Ok(Sync(Vec::from_iter(all.iter().map(|target| url(&target.name)))).into_response())
+}
+
+async fn add(
+    who: Caller,
+    State(ctx): State<Context>,
+    Body(request): Body<TargetsPost>,
+) -> Result<Created> {
+    let location = url(&request.name);
+    targets::create(&ctx, request).await?;
+    ctx.events.lifecycle("backup-target-created", &location, &who, None);
+    Ok(Created { location })
+}
+
+async fn show(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+) -> Result<Tagged<Target>> {
+    let target = targets::get(&ctx, &who, &name).await?;
+    let tag = tag(&target);
+    Ok(Tagged(target, tag))
+}
+
+async fn replace(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    condition: IfMatch,
+    Body(request): Body<TargetPut>,
+) -> Result<Empty> {
+    targets::replace(&ctx, &name, |target| condition.check(&tag(target)), request).await?;
+    ctx.events.lifecycle("backup-target-updated", url(&name), &who, None);
+    Ok(Empty)
+}
+
+async fn remove(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+) -> Result<Empty> {
+    targets::delete(&ctx, &name).await?;
+    ctx.events.lifecycle("backup-target-deleted", url(&name), &who, None);
+    Ok(Empty)
+}
+
+async fn state(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Sync<Vec<Reach>>> {
+    targets::state(&ctx, &name).await.map(Sync)
+}
+
+async fn check(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Empty> {
+    targets::check(&ctx, &name).await.map(|()| Empty)
+}
+
+async fn runs(State(ctx): State<Context>) -> Sync<Vec<RunId>> {
+    Sync(offsite::alive(&ctx))
+}
+
+async fn list_backups(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+) -> Result<Sync<Vec<Backup>>> {
+    offsite::list(&ctx, &who, &name, query.listed_project()).await.map(Sync)
+}
+
+async fn create(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    Body(mut subject): Body<Subject>,
+) -> Result<Accepted> {
+    complete(&mut subject, &query);
+    offsite::create(&ctx, &who, &name, &subject).await.map(Accepted)
+}
+
+async fn test(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    Body(mut subject): Body<Subject>,
+) -> Result<Accepted> {
+    complete(&mut subject, &query);
+    offsite::test(&ctx, &who, &name, &subject).await.map(Accepted)
+}
+
+async fn restore(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    Body(mut request): Body<RestorePost>,
+) -> Result<Accepted> {
+    complete(&mut request.source.subject, &query);
+    let place = Place { project: query.project(), who: &who };
+    offsite::restore(&ctx, place, &name, request).await.map(Accepted)
+}
+
+async fn delete_backup(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path((name, id)): Path<(String, String)>,
+) -> Result<Accepted> {
+    offsite::delete(&ctx, &who, &name, &id).await.map(Accepted)
+}
+
+async fn prune(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+) -> Result<Accepted> {
+    offsite::prune(&ctx, &who, &name).await.map(Accepted)
+}
+
+async fn plan(
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+) -> Result<Sync<Plan>> {
+    offsite::plan(&ctx, &name, query.get("cluster")).await.map(Sync)
+}
+
+async fn list_files(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    Body(mut request): Body<FilesPost>,
+) -> Result<Sync<Vec<File>>> {
+    complete(&mut request.source.subject, &query);
+    offsite::list_files(&ctx, &who, &name, &request).await.map(Sync)
+}
+
+async fn download(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    Body(mut request): Body<FilesPost>,
+) -> Result<Response> {
+    complete(&mut request.source.subject, &query);
+    let Downloaded { file, data } = offsite::download(&ctx, &who, &name, &request).await?;
+    let kind = if file.kind == FileKind::Directory { "directory" } else { "file" };
+    let headers = [
+        ("content-type", "application/octet-stream".to_owned()),
+        ("x-lxd-type", kind.to_owned()),
+        ("x-lxd-mode", format!("{:04o}", file.mode)),
+        ("x-lxd-uid", file.uid.to_string()),
+        ("x-lxd-gid", file.gid.to_string()),
+        ("x-lxd-prefix", paths::escape(file.path.trim_start_matches('/'))),
+    ];
+    Ok((headers, Data::from_stream(data)).into_response())
+}
+
+fn url(name: &str) -> String {
+    paths::of_target(paths::BACKUP_TARGET, name)
+}
+
+fn tag(Target { name, description, config, .. }: &Target) -> ETag {
+    ETag::of(&(name, description, config))
+}

@@ -1,0 +1,213 @@
+//! Instances that receive the files and the configuration of an off-site backup.
+
+use super::restore::{Restored, draft};
+use crate::access::Caller;
+use crate::app::data::download::Download;
+use crate::app::data::failed_over;
+use crate::app::data::foreign::Foreign;
+use crate::app::data::replacement::Replacement;
+use crate::app::instances::create::{self, Origin, build};
+use crate::app::instances::relocate::StartMoved;
+use crate::app::instances::state::{self, Stop};
+use crate::app::instances::{addresses, admission, delete, require_named, snapshots, values};
+use crate::app::model::expand::{self, Expanded, root_size};
+use crate::app::model::locks::{data_lock, files_lock, instance_lock, volume_lock};
+use crate::app::model::names::{instance_url, instance_volume};
+use crate::app::model::policy::Policy;
+use crate::app::model::projects::Place;
+use crate::app::volumes;
+use crate::context::Context;
+use crate::db::tables::instances::{self, Instance};
+use crate::db::tables::snapshots::Saved;
+use crate::db::tables::{failovers, volumes::Volume};
+use crate::db::{Tx, new_id};
+use crate::error::{Error, Kind, Result};
+use crate::jobs::{Finish, Outcome, Undo};
+use crate::operations::Progress;
+use base::failpoint::reached;
+use base::id::InstanceId;
+use host::facts;
+use host::programs::cancellable;
+use serde::{Deserialize, Serialize};
+use shared_api::backups::{Index, Overrides};
+use shared_api::config::Effective;
+use shared_api::config::instance::{APPLY_TEMPLATE, remove_state_keys};
+use shared_api::instances::identity::{is_own_key, remove_own_keys};
+use tokio_util::sync::CancellationToken;
+
+/// Creates an instance with the name and pool in the index.
+pub(in crate::app) async fn create(
+    ctx: &Context,
+    place: Place<'_>,
+    (id, index): (InstanceId, &Index),
+    files: Download,
+) -> Result<()> {
+    let (name, pool) = (index.name.clone(), index.pool.as_str());
+    let mut draft = draft(ctx, &place, name, index, (pool, &Overrides::default())).await?;
+    draft.id = id;
+    let template_event = draft.request.instance.config.remove(APPLY_TEMPLATE);
+    let data = Foreign::Download(Box::new(files));
+    let restored = Restored { data, snapshots: Vec::new(), template_event };
+    Box::pin(build(ctx, &draft, &Origin::Backup(Box::new(restored)))).await?;
+    let source = instance_url(&draft.project, &draft.name);
+    ctx.events.lifecycle_in(&draft.project, "instance-created", source, place.who, None);
+    Ok(())
+}
+
+/// Returns an error if an instance is protected from a replacement.
+pub(in crate::app) fn check_replaceable(found: &Expanded) -> Result<()> {
+    let text = "Instance is protected; unset \"security.protection.delete\" to replace it";
+    let is_protected = Effective::instance(&found.config).is_on("security.protection.delete");
+    if is_protected { Err(Error::invalid(text)) } else { Ok(()) }
+}
+
+/// Replaces the configuration and the files of an instance of this member, and the files of some of its volumes. It keeps
+/// running until all files have arrived, and is started again afterwards.
+pub(in crate::app) async fn replace(
+    ctx: &Context,
+    (who, progress): (&Caller, &Progress),
+    (named, index): (&Instance, &Index),
+    (files, attached): (Download, Vec<(Volume, Download)>),
+) -> Result<()> {
+    let id = named.id;
+    let check = |tx: &mut Tx<'_>| admit(tx, who, id, index);
+    let objects = attached.iter().map(|(volume, _)| volume_lock(volume.id));
+    let objects = Vec::from_iter(objects.chain([data_lock(id.volume()), files_lock(id)]));
+    // The instance can only start when the inner job has ended, so the outer one records that.
+    let restarted = ctx.jobs.run(ctx, "Restoring instance", [instance_lock(id)], async |outer| {
+        let found = require_named(ctx, named).await?;
+        check_replaceable(&found)?;
+        let (_, size) = ctx.db.read(check).await?;
+        let replaced = ctx.jobs.run(ctx, "Replacing instance", objects, async |job| {
+            let root = (&instance_volume(&named.project, &named.name), size);
+            let place = (named.project.as_str(), found.row.pool.as_str());
+            let mut volumes = vec![Replacement::download(ctx, job, place, root, &files).await?];
+            for (volume, files) in &attached {
+                volumes.push(volumes::offsite::download(ctx, job, volume, files).await?);
+            }
+            reached("restore: downloaded");
+            let (saved, _) = ctx.db.read(check).await?;
+            for (volume, _) in &attached {
+                volumes::offsite::require_only_user(ctx, volume, id).await?;
+            }
+            progress.check_cancelled()?;
+            let was_running = ctx.runtime.is_running(id);
+            if was_running {
+                outer.undo(&StartMoved(id)).await?;
+                state::stop(ctx, id, Stop::Forced).await?;
+            }
+            let action = ReplaceInstance { instance: id, saved, device: new_id(), volumes };
+            // From now on, a cancellation must not kill the programs that copy files.
+            cancellable(CancellationToken::new(), job.must_finish(action)).await?;
+            Ok(was_running)
+        });
+        let was_running = Box::pin(replaced).await?;
+        let source = instance_url(&named.project, &named.name);
+        ctx.events.lifecycle_in(&named.project, "instance-restored", source, who, None);
+        if was_running { Box::pin(state::start(ctx, id)).await } else { Ok(()) }
+    });
+    Box::pin(restarted).await
+}
+
+/// Checks the configuration in a backup like that of a changed instance. Returns it with the size of its root disk.
+fn admit(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    id: InstanceId,
+    index: &Index,
+) -> Result<(Saved, Option<u64>)> {
+    let (present, new) = (expand::by_id(tx, id)?.row, super::configuration(index)?);
+    let mut config = new.config;
+    super::forget_host(&mut config);
+    remove_state_keys(&mut config);
+    remove_own_keys(&mut config);
+    config.remove(APPLY_TEMPLATE);
+    admission::drop_host_keys(&Policy::of(tx, who, &present.project)?, &mut config);
+    config.extend(present.config.clone().into_iter().filter(|(key, _)| is_own_key(key)));
+    let saved = Saved {
+        architecture: facts::architecture_of(&new.architecture),
+        ephemeral: new.ephemeral,
+        profiles: new.profiles.unwrap_or_default(),
+        config,
+        devices: new.devices,
+        ..Saved::of(&present, String::new())
+    };
+    let mut after = snapshots::expand_saved(tx, vec![saved.applied_to(&present)])?.remove(0);
+    values::check_privileges(&after.config)?;
+    create::check_change(tx, who, &after)?;
+    addresses::add(tx, id, &mut after.row.config, &after.devices)?;
+    Ok((saved, root_size(&after.devices)))
+}
+
+/// Replaces the files of a stopped instance and of its volumes, then its configuration.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReplaceInstance {
+    instance: InstanceId,
+    saved: Saved,
+    /// The id of the first restored device.
+    device: i64,
+    volumes: Vec<Replacement>,
+}
+
+impl Finish for ReplaceInstance {
+    const NAME: &'static str = "replace instance";
+
+    async fn finish(self, ctx: &Context) -> Result<Outcome> {
+        let (id, node) = (self.instance, ctx.node.id());
+        if let Some(outcome) = failed_over::outcome(ctx, id.volume()).await? {
+            return Ok(outcome);
+        }
+        // The file helpers of the instance would still use the old files.
+        ctx.runtime.close_files(id).await;
+        for (number, volume) in self.volumes.into_iter().enumerate() {
+            match Box::pin(volume.finish(ctx)).await? {
+                Outcome::Complete => reached("restore: replaced"),
+                // A rollback would leave volumes of different times.
+                Outcome::Impossible(error) if number > 0 => return Err(error),
+                impossible @ Outcome::Impossible(_) => return Ok(impossible),
+            }
+        }
+        let stored = ctx.db.write_idempotent(|tx| {
+            failovers::require_kept(tx, id.volume(), node)?;
+            let row = self.saved.applied_to(&expand::by_id(tx, id)?.row);
+            snapshots::store_restored(tx, self.device, row)
+        });
+        match stored.await {
+            Err(error) if matches!(error.kind, Kind::Invalid | Kind::Conflict) => {
+                Ok(Outcome::Impossible(error.prefix("Only the files were restored")))
+            }
+            stored => stored.map(|()| Outcome::Complete),
+        }
+    }
+}
+
+/// Stops and deletes an instance that a restore test has created, if it exists.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct DeleteTested(pub(in crate::app) InstanceId);
+
+impl Undo for DeleteTested {
+    const NAME: &'static str = "delete tested instance";
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        let id = self.0;
+        // As a job, this waits for the rollback of an interrupted creation.
+        let deleted = ctx.jobs.run(ctx, "Ending restore test", [instance_lock(id)], async |_| {
+            let row = ctx.db.read(|tx| instances::by_id(tx, id)).await?;
+            let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
+            if ctx.runtime.is_running(id) {
+                state::stop(ctx, id, Stop::Forced).await?;
+            }
+            delete::delete_locked(ctx, &row).await?;
+            let source = instance_url(&row.project, &row.name);
+            ctx.events.lifecycle_in(
+                &row.project,
+                "instance-deleted",
+                source,
+                &Caller::Daemon,
+                None,
+            );
+            Ok(())
+        });
+        Box::pin(deleted).await
+    }
+}

@@ -1,0 +1,94 @@
+//! The repository of a target, as this member uses it.
+
+use super::catalog::{self, Entry};
+use super::manifest::{MANIFEST, Manifest};
+use super::{locks, targets};
+use crate::context::Context;
+use crate::db::tables::backup_records::Run;
+use crate::db::tables::backup_targets::{self as table, Target};
+use crate::error::{Error, Kind, Result};
+use base::id::RunId;
+use host::restic::{self, Repository};
+use shared_api::config::target::Settings;
+use shared_api::offsite::Backup;
+use std::path::PathBuf;
+
+/// One use of a repository.
+#[derive(Clone)]
+pub(super) struct Access {
+    pub target: Target,
+    pub settings: Settings,
+    pub repository: Repository,
+    pub run: Run,
+}
+
+impl Access {
+    pub(super) async fn open(ctx: &Context, name: &str) -> Result<Self> {
+        Ok(Self::of(ctx, ctx.db.read(|tx| targets::find(tx, name)).await?))
+    }
+
+    pub(super) fn of(ctx: &Context, target: Target) -> Self {
+        let settings = Settings::of(&target.config);
+        let run = Run { node: ctx.node.id(), id: RunId::random() };
+        let repository = Repository {
+            url: target.url.clone(),
+            secrets: target.secrets.clone(),
+            region: settings.region.clone(),
+            ca: settings.ca.clone(),
+            upload: settings.upload,
+            download: settings.download,
+            directory: directory(ctx),
+            hostname: locks::hostname(ctx, run),
+        };
+        Self { target, settings, repository, run }
+    }
+
+    /// Returns all complete backups, oldest first.
+    pub(super) async fn backups(&self, ctx: &Context) -> Result<Vec<Backup>> {
+        let all = self.entries(ctx, &[]).await?.into_iter();
+        Ok(all.filter(|entry| !entry.is_partial).map(|entry| entry.backup).collect())
+    }
+
+    /// Returns the snapshots that a cluster has written with these tags, oldest first.
+    pub(super) async fn entries(&self, ctx: &Context, tags: &[String]) -> Result<Vec<Entry>> {
+        let tags = [&[catalog::MARK.to_owned()], tags].concat();
+        let found = self.repository.snapshots(&tags).await.map_err(|error| self.error(&error))?;
+        let mut flaws = ctx.db.read(|tx| table::flaws(tx, self.target.id)).await?;
+        let mut entries = Vec::from_iter(found.into_iter().filter_map(Entry::parse));
+        for Entry { backup, .. } in &mut entries {
+            backup.warning = flaws.remove(&backup.id).unwrap_or_default();
+        }
+        Ok(entries)
+    }
+
+    pub(super) async fn manifest(&self, backup: &Backup) -> Result<Manifest> {
+        let text = self.repository.read(&backup.id, &format!("/{MANIFEST}")).await;
+        serde_json::from_slice(&text.map_err(|error| self.error(&error))?).map_err(|error| {
+            Error::invalid(format_args!("The backup has an invalid {MANIFEST}: {error}"))
+        })
+    }
+
+    /// Converts an error of the repository. Only a lock makes it [`Kind::Busy`].
+    pub(super) fn error(&self, error: &restic::Error) -> Error {
+        let kind = match error {
+            restic::Error::Locked(..) => Kind::Busy,
+            restic::Error::NoSuchFile => Kind::NotFound,
+            _ => Kind::Invalid,
+        };
+        Error::new(kind, error).prefix(format_args!("Backup target \"{}\"", self.target.name))
+    }
+}
+
+/// Returns the id that marks the backups of this cluster.
+pub(super) fn cluster_id(ctx: &Context) -> String {
+    ctx.node.replica().membership.cluster.clone()
+}
+
+/// Deletes the temporary files of an earlier run of the daemon.
+pub fn clean(ctx: &Context) {
+    restic::clean(&directory(ctx));
+}
+
+fn directory(ctx: &Context) -> PathBuf {
+    ctx.dir.join("restic")
+}

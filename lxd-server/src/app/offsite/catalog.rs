@@ -1,0 +1,215 @@
+//! The tags that describe backups, and the choice among backups. A listing needs nothing but the tags.
+
+use super::access::Access;
+use crate::access::Caller;
+use crate::app::model::projects;
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::projects as project_table;
+use crate::error::{Error, Result};
+use host::restic::Snapshot;
+use shared_api::config::Map;
+use shared_api::config::project::VOLUMES;
+use shared_api::offsite::{Backup, Kind, Selector, Subject};
+use shared_api::paths::{escape, unescape};
+
+/// The tag of all snapshots that a cluster writes.
+pub(super) const MARK: &str = "lxd";
+const PARTIAL: &str = "partial";
+const SCHEDULED: &str = "scheduled";
+const MOUNT: &str = "mount=";
+
+/// A snapshot of the repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Entry {
+    pub backup: Backup,
+    /// The attached volumes (`POOL/NAME`) by their paths in the instance.
+    pub mounts: Map,
+    /// Whether it is only the base for a backup. It then has no subject.
+    pub is_partial: bool,
+}
+
+impl Entry {
+    /// Returns the tags of a new snapshot.
+    pub(super) fn tags(&self) -> Vec<String> {
+        let Backup { subject, cluster, object, location, scheduled, .. } = &self.backup;
+        let mut tags = vec![MARK.to_owned()];
+        tags.extend(series(cluster, *object));
+        if self.is_partial {
+            tags.push(PARTIAL.to_owned());
+            return tags;
+        }
+        let values = [
+            ("type", subject.kind.name()),
+            ("project", &subject.project),
+            ("pool", &subject.pool),
+            ("name", &subject.name),
+            ("member", location),
+        ];
+        let values = values.into_iter().filter(|(_, value)| !value.is_empty());
+        tags.extend(values.map(|(key, value)| format!("{key}={}", escape(value))));
+        let mount =
+            |(path, key): (&String, &String)| format!("{MOUNT}{}={}", escape(path), escape(key));
+        tags.extend(self.mounts.iter().map(mount));
+        tags.extend(scheduled.then(|| SCHEDULED.to_owned()));
+        tags
+    }
+
+    /// Returns `None` for a snapshot of another program or of a kind that this release does not know.
+    pub(super) fn parse(Snapshot { id, time, tags }: Snapshot) -> Option<Self> {
+        let has = |name: &str| tags.iter().any(|tag| tag == name);
+        let get = |key: &str| {
+            let value = tags.iter().find_map(|tag| tag.strip_prefix(key)?.strip_prefix('='));
+            value.map(unescape).unwrap_or_default()
+        };
+        let (kind, is_partial) = (get("type"), has(PARTIAL));
+        let kind = Kind::ALL.into_iter().find(|known| known.name() == kind);
+        let kind = kind.or(is_partial.then(Kind::default))?;
+        let mounts = tags.iter().filter_map(|tag| tag.strip_prefix(MOUNT)?.split_once('='));
+        let backup = Backup {
+            id,
+            subject: Subject {
+                kind,
+                project: get("project"),
+                pool: get("pool"),
+                name: get("name"),
+            },
+            created_at: time,
+            size: get("bytes").parse().unwrap_or_default(),
+            scheduled: has(SCHEDULED),
+            cluster: get("cluster"),
+            object: get("object").parse().ok()?,
+            location: get("member"),
+            warning: String::new(),
+        };
+        let mounts = mounts.map(|(path, key)| (unescape(path), unescape(key))).collect();
+        Some(Self { backup, mounts, is_partial })
+    }
+}
+
+/// Returns the tags that all snapshots of an object have.
+pub(super) fn series(cluster: &str, object: i64) -> [String; 2] {
+    [format!("cluster={cluster}"), format!("object={object}")]
+}
+
+/// Returns the backups that a caller may see, oldest first: those of a project, or of all.
+pub async fn list(
+    ctx: &Context,
+    who: &Caller,
+    target: &str,
+    project: Option<&str>,
+) -> Result<Vec<Backup>> {
+    let mut all = Access::open(ctx, target).await?.backups(ctx).await?;
+    all.retain(|backup| is_visible(who, backup));
+    if let Some(project) = project {
+        let home = ctx.db.read(|tx| volume_home(tx, project)).await?;
+        all.retain(|Backup { subject, .. }| match subject.kind {
+            Kind::Instance => subject.project == project,
+            Kind::Volume => subject.project == home,
+            Kind::Database => true,
+        });
+    }
+    Ok(all)
+}
+
+/// Returns the backup that a request selects. Those of the object with the id `preferred` come before its namesakes'.
+pub(super) async fn select(
+    ctx: &Context,
+    who: &Caller,
+    access: &Access,
+    (selector, preferred): (&Selector, Option<i64>),
+) -> Result<Entry> {
+    let mut selector = selector.clone();
+    if selector.subject.kind == Kind::Volume {
+        let project = &selector.subject.project;
+        selector.subject.project = ctx.db.read(|tx| volume_home(tx, project)).await?;
+    }
+    let mut all = access.entries(ctx, &[]).await?;
+    all.retain(|entry| !entry.is_partial && is_visible(who, &entry.backup));
+    choose(all, &selector, preferred)
+}
+
+fn choose(mut all: Vec<Entry>, selector: &Selector, preferred: Option<i64>) -> Result<Entry> {
+    let Selector { subject, at, id } = selector;
+    all.retain(|Entry { backup, .. }| {
+        let is_named = match subject.kind {
+            Kind::Database => backup.subject.kind == Kind::Database,
+            // The object may have had another name then.
+            kind if !id.is_empty() => backup.subject.kind == kind,
+            _ => backup.subject == *subject,
+        };
+        is_named && backup.id.starts_with(id) && at.is_none_or(|at| backup.created_at <= at)
+    });
+    if !id.is_empty() && all.len() > 1 {
+        return Err(Error::invalid(format_args!("The ids of several backups begin with \"{id}\"")));
+    }
+    let order = |entry: &Entry| (Some(entry.backup.object) == preferred, entry.backup.created_at);
+    all.into_iter().max_by_key(order).ok_or_else(|| {
+        let with_id = if id.is_empty() { String::new() } else { format!(" with the id \"{id}\"") };
+        let until = at.map(|at| format!(" until {at:.0}")).unwrap_or_default();
+        Error::not_found(format_args!("No backup of {subject}{with_id}{until} was found"))
+    })
+}
+
+fn is_visible(who: &Caller, backup: &Backup) -> bool {
+    match backup.subject.kind {
+        Kind::Database => who.is_admin(),
+        Kind::Instance | Kind::Volume => who.sees(&backup.subject.project),
+    }
+}
+
+/// Returns the project with the volumes of a project, which may only exist in backups.
+fn volume_home(tx: &mut Tx<'_>, project: &str) -> Result<String> {
+    match project_table::id(tx, project)? {
+        Some(_) => Ok(projects::owner(tx, project, VOLUMES)?.name),
+        None => Ok(project.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use jiff::Timestamp;
+
+    fn entry(id: &str, name: &str, object: i64, second: i64) -> Entry {
+        let subject =
+            Subject { name: name.into(), project: "default".into(), ..Subject::default() };
+        let created_at = Timestamp::from_second(second).unwrap();
+        let backup = Backup { id: id.into(), subject, object, created_at, ..Backup::default() };
+        Entry { backup, ..Entry::default() }
+    }
+
+    #[test]
+    fn tags_keep_any_text() {
+        let mut new = entry("ab", "a,b=c ü%", 7, 1);
+        (new.backup.cluster, new.backup.scheduled) = ("one".into(), true);
+        new.mounts.insert("/srv/a,b=c".into(), "local/x=y".into());
+        let (tags, time) = (new.tags(), new.backup.created_at);
+        assert!(tags.iter().all(|tag| !tag.contains([',', ' '])), "{tags:?}");
+        assert_eq!(Entry::parse(Snapshot { id: "ab".into(), time, tags }), Some(new));
+        let tags = vec![MARK.to_owned(), "type=bucket".to_owned(), "object=1".to_owned()];
+        assert_eq!(Entry::parse(Snapshot { id: "cd".into(), time, tags }), None);
+    }
+
+    #[test]
+    fn the_newest_matching_backup_is_chosen() {
+        let all =
+            vec![entry("a1", "web", 1, 10), entry("a2", "web", 2, 20), entry("b", "db", 3, 30)];
+        let web = Selector { subject: all[0].backup.subject.clone(), ..Selector::default() };
+        let id = |selector: &Selector, preferred| {
+            let chosen = choose(all.clone(), selector, preferred);
+            chosen.map_or_else(|error| error.message, |entry| entry.backup.id)
+        };
+        assert_eq!(id(&web, None), "a2");
+        assert_eq!(id(&web, Some(1)), "a1");
+        let at = |second| Selector { at: Timestamp::from_second(second).ok(), ..web.clone() };
+        assert_eq!(id(&at(19), None), "a1");
+        assert_eq!(
+            id(&at(9), None),
+            "No backup of instance \"web\" until 1970-01-01T00:00:09Z was found"
+        );
+        let with = |id: &str| Selector { id: id.into(), ..web.clone() };
+        assert_eq!(id(&with("a1"), Some(2)), "a1");
+        assert_eq!(id(&with("a"), None), "The ids of several backups begin with \"a\"");
+    }
+}

@@ -1,0 +1,233 @@
+//! The contents of a new backup: its description, and views of its volumes from one moment.
+
+use super::catalog::Entry;
+use super::manifest::{INSTANCE, Manifest, SavedVolume};
+use super::{access, dependencies};
+use crate::app::data::daemon_storage;
+use crate::app::instances::{self, backups::index};
+use crate::app::model::errors::host_error;
+use crate::app::model::expand::Expanded;
+use crate::app::model::locks::{data_lock, volume_lock};
+use crate::app::model::names::instance_volume;
+use crate::app::model::volume_users;
+use crate::app::pools::{mounted_pool, no_pool};
+use crate::app::volumes::{attached, offsite};
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::instances::Instance;
+use crate::db::tables::volumes::{self as table, Volume};
+use crate::error::{Error, Result};
+use crate::jobs::{Locked, Object};
+use base::clock;
+use base::id::{InstanceId, TemporaryId, VolumeId};
+use host::restic::Tree;
+use host::storage::Pool;
+use host::storage::volumes::{self, Outgoing};
+use shared_api::config::{Map, device};
+use shared_api::offsite::{Backup, Kind, Subject};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// An object of this member that is backed up.
+#[derive(Clone, Debug)]
+pub(super) enum Item {
+    Instance(Box<Instance>),
+    Volume(Box<Volume>),
+    Database,
+}
+
+/// An instance with its volumes, a volume, or the database.
+pub(super) struct Contents {
+    pub manifest: Manifest,
+    pub mounts: Map,
+    /// The instances that can change the files.
+    pub users: Vec<InstanceId>,
+    sources: Vec<Source>,
+    customs: Vec<Volume>,
+}
+
+struct Source {
+    tree: PathBuf,
+    pool: Pool,
+    volume: volumes::Volume,
+}
+
+/// The files of all volumes. Those in pools with snapshots are temporary copies, which need no lock.
+pub(super) struct View(Vec<(PathBuf, Outgoing)>);
+
+impl Item {
+    pub(super) fn volume(&self) -> Option<VolumeId> {
+        match self {
+            Self::Instance(row) => Some(row.id.volume()),
+            Self::Volume(row) => Some(row.id),
+            Self::Database => None,
+        }
+    }
+
+    /// Returns the value of the tag `object`.
+    pub(super) fn object(&self) -> i64 {
+        self.volume().map_or(0, VolumeId::get)
+    }
+
+    pub(super) fn subject(&self) -> Subject {
+        let (kind, [project, pool, name]) = match self {
+            Self::Instance(row) => (Kind::Instance, [row.project.as_str(), "", &row.name]),
+            Self::Volume(row) => (Kind::Volume, [row.project.as_str(), &row.pool, &row.name]),
+            Self::Database => (Kind::Database, [""; 3]),
+        };
+        Subject { kind, project: project.to_owned(), pool: pool.to_owned(), name: name.to_owned() }
+    }
+
+    /// Describes a backup that begins now.
+    pub(super) fn entry(&self, ctx: &Context, scheduled: bool) -> Entry {
+        let backup = Backup {
+            subject: self.subject(),
+            created_at: clock::now(),
+            scheduled,
+            cluster: access::cluster_id(ctx),
+            object: self.object(),
+            location: ctx.events.location(),
+            ..Backup::default()
+        };
+        Entry { backup, ..Entry::default() }
+    }
+}
+
+impl Contents {
+    /// Describes an object. An instance is locked before that.
+    pub(super) async fn read(ctx: &Context, item: &Item) -> Result<(Option<Locked>, Self)> {
+        let (locked, found) = match item {
+            Item::Instance(row) => Some(instances::lock_named(ctx, row).await?).unzip(),
+            Item::Volume(_) | Item::Database => (None, None),
+        };
+        let read = ctx.db.read(|tx| {
+            let (objects, customs) = match (item, &found) {
+                (_, Some(found)) => {
+                    let customs = volumes_of(tx, found)?;
+                    (dependencies::of_instance(tx, found, &customs)?, customs)
+                }
+                (Item::Volume(named), None) => {
+                    let volume = reload(ctx, tx, named)?;
+                    (dependencies::of_volume(tx, &volume)?, vec![volume])
+                }
+                (_, None) => (dependencies::of_cluster(tx)?, Vec::new()),
+            };
+            Ok((volume_users::users(tx, &customs)?, objects, customs))
+        });
+        let (users, objects, customs) = read.await?;
+        let users = users.into_values().flatten().filter_map(|user| user.instance);
+        let users = BTreeSet::from_iter(users.chain(found.iter().map(|found| found.row.id)));
+        let mut contents = Self {
+            manifest: Manifest { objects, ..Manifest::default() },
+            mounts: Map::new(),
+            users: Vec::from_iter(users),
+            sources: Vec::new(),
+            customs: customs.clone(),
+        };
+        if let Some(found) = &found {
+            contents.add_instance(ctx, found).await?;
+        }
+        for volume in &customs {
+            contents.add_volume(ctx, volume).await?;
+        }
+        Ok((locked, contents))
+    }
+
+    /// Returns what the job locks that pauses the users. As one set, they have the same order as in moves.
+    pub(super) fn data_locks(&self) -> Vec<Object> {
+        let volumes = self.customs.iter().map(|volume| volume_lock(volume.id));
+        self.users.iter().map(|id| data_lock(id.volume())).chain(volumes).collect()
+    }
+
+    /// Returns an error if a volume has changed before its lock was taken.
+    pub(super) async fn require_unchanged(&self, ctx: &Context) -> Result<()> {
+        ctx.db
+            .read(|tx| self.customs.iter().try_for_each(|one| reload(ctx, tx, one).map(drop)))
+            .await
+    }
+
+    /// Writes the files of the pools to disk, because writes to a mapped file only change its ctime if the page was there.
+    pub(super) async fn flush(&self) -> Result<()> {
+        for source in
+            self.sources.iter().filter(|source| !volumes::copies_consistently(&source.pool))
+        {
+            volumes::flush(&source.pool).await.map_err(|error| host_error(&error))?;
+        }
+        Ok(())
+    }
+
+    /// Returns a view, which the caller deletes. The users must be paused.
+    pub(super) async fn view(&self) -> Result<View> {
+        let mut view = View(Vec::new());
+        for Source { tree, pool, volume } in &self.sources {
+            match volumes::prepare(pool, volume, &[None], TemporaryId::random()).await {
+                Ok(prepared) => view.0.push((tree.clone(), prepared)),
+                Err(error) => return view.delete().await.and(Err(host_error(&error))),
+            }
+        }
+        Ok(view)
+    }
+
+    async fn add_instance(&mut self, ctx: &Context, found: &Expanded) -> Result<()> {
+        let pool = mounted_pool(ctx, &found.row.pool).await?.ok_or_else(no_pool)?;
+        self.manifest.instance = Some(index(ctx, found, &pool.driver, true).await?);
+        self.manifest.was_running = ctx.runtime.is_running(found.row.id);
+        for (name, pool, source) in device::volumes(&found.devices) {
+            let path = device::get(&found.devices[name], "path").unwrap_or_default();
+            self.mounts.insert(path.to_owned(), format!("{pool}/{source}"));
+        }
+        let volume = instance_volume(&found.row.project, &found.row.name);
+        self.sources.push(Source { tree: INSTANCE.into(), pool, volume });
+        Ok(())
+    }
+
+    async fn add_volume(&mut self, ctx: &Context, row: &Volume) -> Result<()> {
+        daemon_storage::require_unreserved(ctx, row)?;
+        let Volume { id, project, pool, member, .. } = row.clone();
+        let saved = SavedVolume { id, project, pool, member, volume: offsite::describe(row) };
+        let pool = mounted_pool(ctx, &row.pool).await?.ok_or_else(no_pool)?;
+        self.sources.push(Source { tree: saved.tree(), pool, volume: row.on_host() });
+        self.manifest.volumes.push(saved);
+        Ok(())
+    }
+}
+
+impl View {
+    /// Returns whether the files stay as they are when the instances continue.
+    pub(super) fn is_fixed(&self) -> bool {
+        self.0.iter().all(|(_, prepared)| prepared.is_copy())
+    }
+
+    pub(super) fn trees(&self) -> Vec<Tree> {
+        let tree = |(name, prepared): &(PathBuf, Outgoing)| {
+            Some(Tree { name: name.clone(), directory: prepared.directories().pop()? })
+        };
+        self.0.iter().filter_map(tree).collect()
+    }
+
+    pub(super) async fn delete(self) -> Result<()> {
+        for (_, prepared) in self.0 {
+            prepared.delete().await.map_err(|error| host_error(&error))?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the custom volumes of an instance, each once.
+fn volumes_of(tx: &mut Tx<'_>, found: &Expanded) -> Result<Vec<Volume>> {
+    let names = device::volumes(&found.devices).map(|(_, pool, name)| (pool, name));
+    let find = |(pool, name)| {
+        let missing = || Error::invalid(format_args!("Storage volume \"{pool}/{name}\" not found"));
+        attached(tx, found.row.node, &found.row.project, pool, name)?.ok_or_else(missing)
+    };
+    BTreeSet::from_iter(names).into_iter().map(find).collect()
+}
+
+/// Returns a volume as it is now, unless it was renamed, moved or deleted.
+fn reload(ctx: &Context, tx: &mut Tx<'_>, named: &Volume) -> Result<Volume> {
+    let is_same = |row: &Volume| {
+        (&row.name, row.state) == (&named.name, named.state) && row.is_available_on(ctx.node.id())
+    };
+    let row = table::by_id(tx, named.id)?.filter(is_same);
+    row.ok_or_else(|| Error::conflict("The volume was changed in the meantime"))
+}

@@ -1,0 +1,197 @@
+//! Creating backups.
+//!
+//! A pool without snapshots is read twice: while its instances run, and then only for the changes while they are paused.
+
+use super::access::{Access, cluster_id};
+use super::catalog::{self, Entry};
+use super::contents::{Contents, Item, View};
+use super::duties::{self, Occasion, Work};
+use super::manifest::{DATABASE, MANIFEST, Manifest};
+use super::{PROGRESS, announce, locks, report, volume_of};
+use crate::access::{Action, Caller, Entity, authorize};
+use crate::app::cluster;
+use crate::app::data::{backups, pause};
+use crate::app::model::{expand, member, projects};
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::backup_targets;
+use crate::error::{Error, ErrorContext, Result};
+use crate::jobs::Locked;
+use crate::operations::{Metadata, Notes, Progress};
+use base::failpoint::reached;
+use base::limits::BACKUP_PAUSE_MAX;
+use futures::FutureExt;
+use host::restic::{NewSnapshot, Stored};
+use serde_json::json;
+use shared_api::offsite::{BACKUP_ID, Kind, Subject, TRANSFER, Transfer};
+use shared_api::operations::Operation;
+use shared_api::paths;
+use shared_api::size::Size;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use tokio::time::timeout;
+
+/// Backs up an instance or a volume of this member, or the database.
+pub async fn create(
+    ctx: &Context,
+    who: &Caller,
+    target: &str,
+    subject: &Subject,
+) -> Result<Operation> {
+    let (item, access) = (find(ctx, who, subject).await?, Access::open(ctx, target).await?);
+    duties::request(ctx, who, access, Work::Backup(item))
+}
+
+/// Returns the object that a client names, if the client may back it up.
+pub(super) async fn find(ctx: &Context, who: &Caller, subject: &Subject) -> Result<Item> {
+    let Subject { kind, project, name, .. } = subject;
+    if *kind == Kind::Database {
+        return authorize(who, Action::Administer, Entity::Server).map(|()| Item::Database);
+    }
+    authorize(who, Action::Change, Entity::Project(project))?;
+    if *kind == Kind::Instance {
+        let row = ctx.db.read(|tx| expand::find(tx, project, name)).await?.row;
+        return Ok(Item::Instance(Box::new(row)));
+    }
+    let mut all = ctx.db.read(|tx| volume_of(who, subject).find_all(tx)).await?.into_iter();
+    let row = all.find(|volume| volume.is_available_on(ctx.node.id()));
+    let row = row.ok_or_else(|| Error::not_found("Storage pool volume not found"))?;
+    Ok(Item::Volume(Box::new(row)))
+}
+
+/// One backup.
+struct Writer<'a> {
+    ctx: &'a Context,
+    access: &'a Access,
+    item: &'a Item,
+    is_scheduled: bool,
+    progress: &'a Progress,
+}
+
+/// Writes a backup, unless an interrupted run has already written the one that is due.
+pub(super) async fn back_up(
+    ctx: &Context,
+    (who, access): (&Caller, &Access),
+    (item, occasion): (&Item, Occasion),
+    progress: &Progress,
+) -> Result<()> {
+    let subject = item.subject();
+    if subject.kind != Kind::Database {
+        projects::require_allowed(&ctx.db, &subject.project, "backup").await?;
+    }
+    report(progress, "Opening the repository");
+    let earlier = access.entries(ctx, &catalog::series(&cluster_id(ctx), item.object())).await?;
+    let is_done =
+        |Entry { backup, .. }: &Entry| backup.scheduled && occasion.is_met(backup.created_at);
+    if earlier.iter().any(is_done) {
+        return Ok(());
+    }
+    let parent = earlier.last().map(|entry| entry.backup.id.as_str());
+    let writer = Writer { ctx, access, item, is_scheduled: occasion.is_scheduled(), progress };
+    let stored = locks::retry(ctx, access, progress, || writer.write(parent).boxed()).await?;
+    if !stored.problems.is_empty() {
+        let (target, warning) = (access.target.id, stored.problems.join("; "));
+        let flawed = |tx: &mut Tx<'_>| backup_targets::add_flaw(tx, target, &stored.id, &warning);
+        ctx.db.write_idempotent(flawed).await?;
+        tracing::warn!("The backup of {subject} has a flaw: {warning}");
+    }
+    reached("backup: stored");
+    let (notes, source) =
+        (Notes::new(progress), paths::target_backup(&access.target.name, &stored.id));
+    stored.problems.into_iter().for_each(|problem| notes.add(problem));
+    progress.add_metadata(BACKUP_ID, stored.id.into());
+    announce(ctx, who, "offsite-backup-created", source, &subject);
+    Ok(())
+}
+
+impl Writer<'_> {
+    async fn write(&self, parent: Option<&str>) -> Result<Stored> {
+        let (ctx, (locked, contents)) = (self.ctx, self.lock().await?);
+        contents.flush().await?;
+        let view = ctx.jobs.run(ctx, "Backing up", contents.data_locks(), async |job| {
+            contents.require_unchanged(ctx).await?;
+            pause::during(ctx, job, &contents.users, contents.view()).await
+        });
+        let view = view.await?;
+        // The instance can be stopped, moved and deleted during the upload.
+        drop(locked);
+        let entry = Entry { is_partial: !view.is_fixed(), ..self.entry(&contents) };
+        let stored = self.store(view, (&entry, &contents.manifest), parent).await?;
+        if entry.is_partial { self.complete(&stored.id).boxed().await } else { Ok(stored) }
+    }
+
+    /// Reads the changes since the first pass. A slow repository must not keep the instances paused and locked.
+    async fn complete(&self, parent: &str) -> Result<Stored> {
+        let (ctx, (locked, contents)) = (self.ctx, self.lock().await?);
+        let mut pass = Box::pin(async {
+            let view = contents.view().await?;
+            self.store(view, (&self.entry(&contents), &contents.manifest), Some(parent)).await
+        });
+        let in_time = ctx.jobs.run(ctx, "Backing up", contents.data_locks(), async |job| {
+            contents.require_unchanged(ctx).await?;
+            let limited = async { Ok(timeout(BACKUP_PAUSE_MAX, &mut pass).await) };
+            pause::during(ctx, job, &contents.users, limited).await
+        });
+        if let Ok(stored) = in_time.await? {
+            return stored;
+        }
+        let is_running = || contents.users.iter().any(|id| ctx.runtime.is_running(*id));
+        // Stopped instances stay locked, so that their backup has no flaw.
+        let was_running = is_running();
+        let _locked = locked.filter(|_| !was_running);
+        let (mut stored, seconds) = (pass.await?, BACKUP_PAUSE_MAX.as_secs());
+        if was_running || is_running() {
+            stored.problems.push(format!(
+                "The files are not from one moment, because their changes took more than {seconds} seconds to read"
+            ));
+        }
+        Ok(stored)
+    }
+
+    async fn lock(&self) -> Result<(Option<Locked>, Contents)> {
+        report(self.progress, "Taking a snapshot");
+        self.progress.unless_cancelled(Contents::read(self.ctx, self.item).boxed()).await?
+    }
+
+    fn entry(&self, contents: &Contents) -> Entry {
+        Entry { mounts: contents.mounts.clone(), ..self.item.entry(self.ctx, self.is_scheduled) }
+    }
+
+    /// Stores a view, and deletes it.
+    async fn store(
+        &self,
+        view: View,
+        (entry, manifest): (&Entry, &Manifest),
+        parent: Option<&str>,
+    ) -> Result<Stored> {
+        reached("backup: captured");
+        let (ctx, trees) = (self.ctx, view.trees());
+        let stored = async {
+            let directory = backups::unfinished(ctx)?;
+            let (files, text) = (directory.path(), serde_json::to_vec_pretty(manifest));
+            fs::set_permissions(files, Permissions::from_mode(0o700))
+                .and_then(|()| fs::write(files.join(MANIFEST), text?))
+                .context("describe the backup")?;
+            if matches!(self.item, Item::Database) && member::is_clustered(ctx) {
+                cluster::write_backup(ctx, &files.join(DATABASE)).await?;
+            }
+            let (tags, time) = (&entry.tags(), entry.backup.created_at);
+            let new = NewSnapshot { trees: &trees, files, tags, parent, time };
+            let stored = self.access.repository.store(new, |transfer| self.show(transfer));
+            stored.await.map_err(|error| self.access.error(&error))
+        };
+        let stored = stored.boxed().await;
+        if let Err(error) = view.delete().await {
+            tracing::warn!("A temporary snapshot remains until the next start: {}", error.chain());
+        }
+        stored
+    }
+
+    fn show(&self, transfer: Transfer) {
+        let size = |bytes| Size::from_bytes(bytes).unwrap_or(Size::MAX).rounded(1);
+        let text = format!("{} of {}", size(transfer.done), size(transfer.total));
+        let values = [(PROGRESS, text.into()), (TRANSFER, json!(transfer))];
+        let values = values.map(|(key, value)| (key.to_owned(), value));
+        self.progress.update_metadata(Metadata::from_iter(values));
+    }
+}

@@ -1,0 +1,180 @@
+//! Backups, restore tests and prunes as operations, and the records of their results.
+
+use super::access::Access;
+use super::contents::Item;
+use super::runs::Turn;
+use super::{create, prune, restore, task};
+use crate::access::Caller;
+use crate::context::Context;
+use crate::db::new_id;
+use crate::db::tables::backup_records::{self as table, Duty, Failure, Key, Record};
+use crate::db::tables::instances::Instance;
+use crate::error::Result;
+use crate::operations::{NewOperation, Progress};
+use base::clock;
+use base::id::TargetId;
+use futures::FutureExt;
+use jiff::Timestamp;
+use shared_api::operations::Operation;
+use tokio_util::sync::CancellationToken;
+
+/// Cancelled when the daemon waits for its operations in order to stop.
+#[derive(Default)]
+struct Interruption(CancellationToken);
+
+#[derive(Clone, Debug)]
+pub(super) enum Work {
+    Backup(Item),
+    Test(Box<Instance>),
+    Prune,
+}
+
+/// The reason for a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Occasion {
+    Request,
+    Schedule,
+    /// An earlier run for this time of the schedule has not succeeded, or has not recorded that.
+    Retry(Timestamp),
+}
+
+impl Occasion {
+    pub(super) fn is_scheduled(self) -> bool {
+        self != Self::Request
+    }
+
+    /// Returns whether a scheduled backup of this time makes the run unnecessary.
+    pub(super) fn is_met(self, created: Timestamp) -> bool {
+        matches!(self, Self::Retry(due) if created >= due)
+    }
+}
+
+impl Work {
+    pub(super) fn key(&self, target: TargetId) -> Key {
+        let duty = match self {
+            Self::Backup(_) => Duty::Backup,
+            Self::Test(_) => Duty::Test,
+            Self::Prune => Duty::Prune,
+        };
+        Key { target, volume: self.item().volume(), duty }
+    }
+
+    fn item(&self) -> Item {
+        match self {
+            Self::Backup(item) => item.clone(),
+            Self::Test(row) => Item::Instance(row.clone()),
+            Self::Prune => Item::Database,
+        }
+    }
+
+    fn task(&self) -> NewOperation {
+        let subject = self.item().subject();
+        let description = match self {
+            Self::Backup(_) => format!("Backing up {}", subject.kind.name()),
+            Self::Test(_) => "Testing backup".to_owned(),
+            Self::Prune => "Pruning backups".to_owned(),
+        };
+        task(&description, &subject)
+    }
+}
+
+/// Starts work for a client.
+pub(super) fn request(
+    ctx: &Context,
+    who: &Caller,
+    access: Access,
+    work: Work,
+) -> Result<Operation> {
+    let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
+    operations.spawn(work.task(), move |progress| async move {
+        let _turn = Turn::take(&ctx, &access, work.key(access.target.id), &progress).await?;
+        run(&ctx, (&who, &access), (&work, Occasion::Request), &progress).await
+    })
+}
+
+/// Ends scheduled work, so that it does not delay the end of the daemon. It is due again after the next start.
+pub fn interrupt_schedules(ctx: &Context) {
+    ctx.state::<Interruption>().0.cancel();
+}
+
+/// Starts scheduled work, unless another member has changed the record since it was `seen`. Returns false if the work has to
+/// wait for other runs of this member.
+pub(super) async fn start(
+    ctx: &Context,
+    access: Access,
+    (work, occasion): (Work, Occasion),
+    seen: &Record,
+) -> Result<bool> {
+    let interruption = ctx.state::<Interruption>().0.clone();
+    let (key, id) = (work.key(access.target.id), new_id());
+    let Some(turn) = Turn::try_take(ctx, &access, key) else { return Ok(false) };
+    let claimed = &Record { run: Some(access.run), ..seen.clone() };
+    let claim = ctx.db.write_idempotent(|tx| {
+        if table::get(tx, key)? == *seen {
+            table::store(tx, id, key, claimed)?;
+        }
+        Ok(table::get(tx, key)? == *claimed)
+    });
+    if interruption.is_cancelled() || !claim.await? {
+        return Ok(true);
+    }
+    let (ctx, operations) = (ctx.clone(), ctx.operations.clone());
+    let started = operations.spawn(work.task(), move |progress| async move {
+        let _turn = turn;
+        let done = run(&ctx, (&Caller::Daemon, &access), (&work, occasion), &progress).await;
+        done.inspect_err(|error| {
+            let (duty, subject) = (key.duty.name(), work.item().subject());
+            let target = access.target.name.as_str();
+            tracing::warn!(target, duty, %subject, "Scheduled work has failed: {}", error.chain());
+        })
+    });
+    let id = started?.id;
+    tokio::spawn(async move {
+        if interruption.run_until_cancelled(operations.wait(id, None)).await.is_none() {
+            // The operation may have ended in the meantime.
+            let _ = operations.cancel(id).await;
+        }
+    });
+    Ok(true)
+}
+
+async fn run(
+    ctx: &Context,
+    (who, access): (&Caller, &Access),
+    (work, occasion): (&Work, Occasion),
+    progress: &Progress,
+) -> Result<()> {
+    let began = clock::now();
+    let done = match work {
+        Work::Backup(item) => {
+            create::back_up(ctx, (who, access), (item, occasion), progress).boxed()
+        }
+        Work::Test(row) => restore::run_test(ctx, (who, access), row, progress).boxed(),
+        Work::Prune => prune::run(ctx, (who, access), occasion, progress).boxed(),
+    };
+    let done = done.await;
+    // The client of a failed request sees the error. Only a test says something about the backups.
+    let is_result = matches!(work, Work::Test(_)) && progress.check_cancelled().is_ok();
+    let is_interrupted = ctx.state::<Interruption>().0.is_cancelled();
+    if done.is_err() && (is_interrupted || !occasion.is_scheduled() && !is_result) {
+        return done;
+    }
+    let (key, id, date) = (work.key(access.target.id), new_id(), clock::now());
+    let recorded = ctx.db.write_idempotent(|tx| {
+        let mut record = table::get(tx, key)?;
+        record.run.take_if(|run| *run == access.run);
+        match (&done, record.failure.take()) {
+            (Ok(()), _) => {
+                record.succeeded = Some(began);
+                record.served = occasion.is_scheduled().then_some(began).or(record.served);
+            }
+            (Err(error), earlier) => {
+                let count = earlier.map_or(1, |old| old.count + u32::from(old.date != date));
+                record.failure = Some(Failure { date, error: error.message.clone(), count });
+            }
+        }
+        table::store(tx, id, key, &record)
+    });
+    let recorded = recorded.await;
+    done.and(recorded)
+}

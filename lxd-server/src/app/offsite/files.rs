@@ -1,0 +1,142 @@
+//! Single files and directories of backups.
+
+use super::access::Access;
+use super::catalog::{self, Entry};
+use super::manifest::{DATABASE, INSTANCE, volume_tree};
+use crate::access::Caller;
+use crate::context::Context;
+use crate::error::{Error, ErrorContext, Kind as ErrorKind, Result};
+use futures::stream::BoxStream;
+use shared_api::offsite::{File, FileKind, FilesPost, Kind};
+use std::io;
+use std::path::{Component, Path, PathBuf};
+use tokio_util::bytes::Bytes;
+
+/// A file of a backup, or the tarball of a directory.
+pub struct Downloaded {
+    /// Its path is that in the snapshot, as in the entries of the tarball.
+    pub file: File,
+    pub data: BoxStream<'static, io::Result<Bytes>>,
+}
+
+/// A path that a client has named.
+struct Located {
+    access: Access,
+    id: String,
+    /// The path in the instance or volume.
+    named: PathBuf,
+    /// The path in the snapshot.
+    stored: String,
+}
+
+/// Returns the entries of a directory in a backup, or a file.
+pub async fn list_files(
+    ctx: &Context,
+    who: &Caller,
+    target: &str,
+    request: &FilesPost,
+) -> Result<Vec<File>> {
+    let located = Located::find(ctx, who, target, request).await?;
+    let mut files = located.list(request.recursive).await?;
+    files.retain(|file| file.path != located.stored || file.kind != FileKind::Directory);
+    for file in &mut files {
+        let rest =
+            Path::new(&file.path).strip_prefix(&located.stored).context("list the backup")?;
+        file.path = PathBuf::from_iter(located.named.iter().chain(rest)).display().to_string();
+    }
+    Ok(files)
+}
+
+/// Returns the contents of a file or directory in a backup.
+pub async fn download(
+    ctx: &Context,
+    who: &Caller,
+    target: &str,
+    request: &FilesPost,
+) -> Result<Downloaded> {
+    let located = Located::find(ctx, who, target, request).await?;
+    // Both processes need most of their time to open the repository, so they start together.
+    let data = located.access.repository.dump(&located.id, &located.stored);
+    let file = located.list(false).await?.into_iter().next().context("find the file")?;
+    if !matches!(file.kind, FileKind::File | FileKind::Directory) {
+        let text = format_args!("{:?} is neither a regular file nor a directory", located.named);
+        return Err(Error::invalid(text));
+    }
+    Ok(Downloaded { file, data })
+}
+
+impl Located {
+    async fn find(ctx: &Context, who: &Caller, target: &str, request: &FilesPost) -> Result<Self> {
+        if request.path.contains('\0') {
+            return Err(Error::invalid("NUL is not allowed in a path"));
+        }
+        let access = Access::open(ctx, target).await?;
+        let entry = catalog::select(ctx, who, &access, (&request.source, None)).await?;
+        let named = absolute(&request.path);
+        let stored = stored_path(&entry, &named).display().to_string();
+        Ok(Self { access, id: entry.backup.id, named, stored })
+    }
+
+    async fn list(&self, is_recursive: bool) -> Result<Vec<File>> {
+        let listed = self.access.repository.list(&self.id, &self.stored, is_recursive).await;
+        listed.map_err(|error| match self.access.error(&error) {
+            error if error.kind != ErrorKind::NotFound => error,
+            _ if self.stored == format!("/{DATABASE}") => {
+                Error::not_found("The backup is from a standalone server, and has no database file")
+            }
+            _ => Error::not_found(format_args!("The backup has no file {:?}", self.named)),
+        })
+    }
+}
+
+/// Returns a path from the root, without `.` and `..`.
+fn absolute(path: &str) -> PathBuf {
+    let mut clean = PathBuf::from("/");
+    for component in Path::new(path).components() {
+        match component {
+            Component::Normal(name) => clean.push(name),
+            Component::ParentDir => drop(clean.pop()),
+            _ => {}
+        }
+    }
+    clean
+}
+
+/// Returns the place of an [`absolute`] path in a snapshot.
+fn stored_path(Entry { backup, mounts, .. }: &Entry, named: &Path) -> PathBuf {
+    let subject = &backup.subject;
+    let root = match subject.kind {
+        Kind::Instance => Path::new(INSTANCE).join("rootfs"),
+        Kind::Volume => volume_tree(&format!("{}/{}", subject.pool, subject.name)),
+        Kind::Database => DATABASE.into(),
+    };
+    let mounts = mounts.iter().map(|(path, key)| (absolute(path), volume_tree(key)));
+    let places = mounts
+        .chain([("/".into(), root)])
+        .filter_map(|(path, tree)| Some((named.strip_prefix(path).ok()?, tree)));
+    let (rest, tree) =
+        places.min_by_key(|(rest, _)| rest.iter().count()).unwrap_or((named, PathBuf::new()));
+    PathBuf::from_iter(Path::new("/").iter().chain(&tree).chain(rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_stay_in_the_root_disk_or_the_innermost_volume() {
+        let mounts = [("/srv", "local/a"), ("srv/b/", "local/b")];
+        let mounts = mounts.map(|(path, key)| (path.to_owned(), key.to_owned())).into();
+        let entry = Entry { mounts, ..Entry::default() };
+        for (named, stored) in [
+            ("", "/instance/rootfs"),
+            ("etc//./hosts/", "/instance/rootfs/etc/hosts"),
+            ("/../../backup.json", "/instance/rootfs/backup.json"),
+            ("/srv", "/volumes/local/a"),
+            ("/srv2", "/instance/rootfs/srv2"),
+            ("/srv/b/c", "/volumes/local/b/c"),
+        ] {
+            assert_eq!(stored_path(&entry, &absolute(named)).to_str(), Some(stored));
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! The file `backup.json` of a backup, and the places of the other parts. Repositories keep this format for years.
+
+use crate::db::inventory::Object;
+use base::id::VolumeId;
+use serde::{Deserialize, Serialize};
+use shared_api::backups::Index;
+use shared_api::volumes::Volume;
+use std::path::PathBuf;
+
+pub(super) const MANIFEST: &str = "backup.json";
+/// The file with the backup of the cluster database.
+pub(super) const DATABASE: &str = "database";
+/// The directory with the volume of an instance.
+pub(super) const INSTANCE: &str = "instance";
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Manifest {
+    pub instance: Option<Index>,
+    pub was_running: bool,
+    /// The volumes that are attached to the instance, or the volume that the backup is about.
+    pub volumes: Vec<SavedVolume>,
+    /// The objects that an empty cluster needs for the restore. A backup of the database has all objects.
+    pub objects: Vec<Object>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct SavedVolume {
+    pub id: VolumeId,
+    pub project: String,
+    pub pool: String,
+    pub member: String,
+    pub volume: Volume,
+}
+
+impl SavedVolume {
+    /// Returns `POOL/NAME`.
+    pub(super) fn key(&self) -> String {
+        format!("{}/{}", self.pool, self.volume.name)
+    }
+
+    /// Returns the directory with its files.
+    pub(super) fn tree(&self) -> PathBuf {
+        volume_tree(&self.key())
+    }
+}
+
+/// Returns the directory with the files of the volume `POOL/NAME`.
+pub(super) fn volume_tree(key: &str) -> PathBuf {
+    format!("volumes/{key}").into()
+}

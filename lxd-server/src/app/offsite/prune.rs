@@ -1,0 +1,184 @@
+//! Deleting backups: by keep rules, and on request.
+
+use super::access::{Access, cluster_id};
+use super::catalog::Entry;
+use super::contents::Item;
+use super::duties::{self, Occasion, Work};
+use super::runs::Turn;
+use super::{announce, locks, report, schedule, task};
+use crate::access::Caller;
+use crate::context::Context;
+use crate::db::tables::{backup_targets, instances, volumes};
+use crate::error::{Error, Result};
+use crate::operations::Progress;
+use base::clock;
+use base::failpoint::reached;
+use futures::{FutureExt, TryFutureExt};
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
+use shared_api::config::keep::Rules;
+use shared_api::offsite::Backup;
+use shared_api::operations::Operation;
+use shared_api::paths;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The age from which the first pass of a backup is deleted although no second one has followed it.
+const PARTIAL_AGE_MAX: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// Applies the keep rules now.
+pub async fn prune(ctx: &Context, who: &Caller, target: &str) -> Result<Operation> {
+    duties::request(ctx, who, Access::open(ctx, target).await?, Work::Prune)
+}
+
+/// Deletes the backup whose id begins with a text, and frees its space.
+pub async fn delete(ctx: &Context, who: &Caller, target: &str, id: &str) -> Result<Operation> {
+    let access = Access::open(ctx, target).await?;
+    let mut found = access.entries(ctx, &[]).await?;
+    found.retain(|entry| !entry.is_partial && entry.backup.id.starts_with(id));
+    match found.len() {
+        0 => return Err(Error::not_found("Backup not found")),
+        1 => {}
+        _ => {
+            return Err(Error::invalid(format_args!(
+                "The ids of several backups begin with \"{id}\""
+            )));
+        }
+    }
+    let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
+    let task = task("Deleting backup", &Item::Database.subject());
+    operations.spawn(task, move |progress| async move {
+        let _turn = Turn::take(&ctx, &access, Work::Prune.key(access.target.id), &progress).await?;
+        remove(&ctx, (&who, &access), &found, &progress).await
+    })
+}
+
+pub(super) async fn run(
+    ctx: &Context,
+    (who, access): (&Caller, &Access),
+    occasion: Occasion,
+    progress: &Progress,
+) -> Result<()> {
+    let own = access.entries(ctx, &[format!("cluster={}", cluster_id(ctx))]).await?;
+    let read = ctx.db.read(|tx| {
+        let (instances, volumes) = (instances::list(tx, None)?, volumes::list(tx)?);
+        schedule::settings(tx, instances, volumes)
+    });
+    let mut all = read.await?;
+    all.retain(|(_, backups)| backups.target == access.target.name);
+    let all = all.into_iter().map(|(item, backups)| (item, backups.keep));
+    let all = all.chain([(Item::Database, access.settings.database_keep.clone())]);
+    let rules = all.map(|(item, rules)| (item.object(), rules)).collect();
+    let expired = expired(own, &rules, clock::now(), &TimeZone::system());
+    // An interrupted prune may have left data without a backup.
+    if expired.is_empty() && occasion == Occasion::Schedule {
+        return Ok(());
+    }
+    remove(ctx, (who, access), &expired, progress).await
+}
+
+async fn remove(
+    ctx: &Context,
+    (who, access): (&Caller, &Access),
+    entries: &[Entry],
+    progress: &Progress,
+) -> Result<()> {
+    let (repository, failed) = (&access.repository, |error| access.error(&error));
+    let ids = Vec::from_iter(entries.iter().map(|entry| entry.backup.id.clone()));
+    if !ids.is_empty() {
+        report(progress, "Deleting backups");
+        let forget = || repository.forget(&ids).map_err(failed).boxed();
+        locks::retry(ctx, access, progress, forget).await?;
+    }
+    reached("prune: forgotten");
+    for Entry { backup, .. } in entries.iter().filter(|entry| !entry.is_partial) {
+        let (target, id) = (&access.target, &backup.id);
+        if !backup.warning.is_empty() {
+            ctx.db.write_idempotent(|tx| backup_targets::delete_flaw(tx, target.id, id)).await?;
+        }
+        let source = paths::target_backup(&target.name, id);
+        announce(ctx, who, "offsite-backup-deleted", source, &backup.subject);
+    }
+    report(progress, "Freeing space");
+    locks::retry(ctx, access, progress, || repository.prune().map_err(failed).boxed()).await
+}
+
+/// Returns the snapshots to delete among those of this cluster, which are sorted by time. `rules` are those of the objects
+/// that use the target, by their ids.
+fn expired(
+    own: Vec<Entry>,
+    rules: &BTreeMap<i64, Rules>,
+    now: Timestamp,
+    zone: &TimeZone,
+) -> Vec<Entry> {
+    let mut series: BTreeMap<i64, Vec<&Backup>> = BTreeMap::new();
+    // Backups from a clock that was ahead would displace all newer ones.
+    let counts = |entry: &&Entry| entry.backup.scheduled && entry.backup.created_at <= now;
+    for Entry { backup, .. } in own.iter().filter(counts) {
+        series.entry(backup.object).or_default().push(backup);
+    }
+    let mut doomed = BTreeSet::new();
+    for (rules, all) in series.iter().filter_map(|(id, all)| Some((rules.get(id)?, all))) {
+        doomed.extend(all.iter().map(|backup| backup.id.clone()));
+        // Flawed backups do not take the places of good ones.
+        let good = Vec::from_iter(all.iter().copied().filter(|backup| backup.warning.is_empty()));
+        for backups in [all, &good] {
+            let times = Vec::from_iter(backups.iter().map(|backup| backup.created_at));
+            for (backup, _) in backups.iter().zip(rules.keeps(&times, zone)).filter(|kept| kept.1) {
+                doomed.remove(&backup.id);
+            }
+        }
+    }
+    // The newest first pass may be the base of a backup that is running.
+    let newest =
+        BTreeMap::from_iter(own.iter().map(|one| (one.backup.object, one.backup.id.clone())));
+    let is_expired = |Entry { backup, is_partial, .. }: &Entry| match is_partial {
+        true => newest[&backup.object] != backup.id || backup.created_at + PARTIAL_AGE_MAX < now,
+        false => doomed.contains(&backup.id),
+    };
+    own.into_iter().filter(is_expired).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the ids that expire. An id consists of the object, a flag and a number. Flags: scheduled, manual, flawed, partial.
+    fn expire(ids: &str, objects: &[(i64, &str)]) -> String {
+        let entry = |(day, id): (i64, &str)| {
+            let backup = Backup {
+                id: id.into(),
+                object: id[..1].parse().unwrap(),
+                created_at: Timestamp::from_second(day * 86_400).unwrap(),
+                scheduled: id.contains(['s', 'f']),
+                warning: if id.contains('f') { "flaw".into() } else { String::new() },
+                ..Backup::default()
+            };
+            Entry { backup, is_partial: id.contains('p'), ..Entry::default() }
+        };
+        let own = Vec::from_iter((0..).zip(ids.split(' ')).map(entry));
+        let objects =
+            objects.iter().map(|(id, rules)| (*id, rules.parse().unwrap_or_default())).collect();
+        let now = own.last().unwrap().backup.created_at;
+        let expired = expired(own, &objects, now, &TimeZone::UTC);
+        Vec::from_iter(expired.into_iter().map(|entry| entry.backup.id)).join(" ")
+    }
+
+    #[test]
+    fn rules_spare_manual_backups_and_good_ones_behind_flawed_ones() {
+        let rules = [(1, "last=2")];
+        assert_eq!(expire("1m1 1s2 1s3 1s4 1m5", &rules), "1s2");
+        assert_eq!(expire("1s1 1s2 1s3 1f4 1f5 1f6", &rules), "1s1 1f4");
+    }
+
+    #[test]
+    fn backups_of_objects_without_rules_and_of_deleted_ones_stay() {
+        assert_eq!(expire("1s1 1s2 1s3", &[(1, "")]), "");
+        assert_eq!(expire("1s1 1s2 2s3 2s4", &[(2, "last=1")]), "2s3");
+    }
+
+    #[test]
+    fn a_first_pass_stays_while_its_second_may_follow() {
+        assert_eq!(expire("1p1 1m2 1p3", &[]), "1p1");
+        assert_eq!(expire("1p0 2m1 2m2 2m3 2m4 2m5 2m6 2m7 2m8", &[]), "1p0");
+    }
+}

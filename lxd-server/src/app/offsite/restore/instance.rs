@@ -1,0 +1,222 @@
+//! Restoring an instance with its attached volumes.
+
+use super::Restore;
+use super::surroundings::{self, Created, DiscardRestored};
+use crate::access::{Action, Entity};
+use crate::app::instances::backups::offsite;
+use crate::app::instances::state;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::projects::{self, Place};
+use crate::app::offsite::manifest::{INSTANCE, SavedVolume};
+use crate::app::offsite::report;
+use crate::app::volumes::{self, attached};
+use crate::db::Tx;
+use crate::db::tables::profiles;
+use crate::db::tables::volumes::Volume;
+use crate::error::{Error, Result};
+use crate::jobs::Job;
+use base::failpoint::reached;
+use base::id::{InstanceId, VolumeId};
+use shared_api::backups::Index;
+use shared_api::config::{Devices, Map, device};
+use shared_api::instances::Instance;
+use shared_api::offsite::RestorePost;
+use shared_api::profiles::Profile;
+
+/// The place of a volume of the backup.
+pub(super) struct Attachment {
+    pub saved: SavedVolume,
+    pub pool: String,
+    pub name: String,
+    pub fate: Fate,
+}
+
+pub(super) enum Fate {
+    Created(VolumeId),
+    Replaced(Box<Volume>),
+    /// An existing volume is attached as it is.
+    Reused,
+}
+
+impl Restore<'_> {
+    /// Creates the instance, or replaces the present one.
+    pub(super) async fn instance(
+        &self,
+        request: &RestorePost,
+        present: Option<&Expanded>,
+    ) -> Result<()> {
+        let (ctx, Place { who, project }) = (self.ctx, self.place);
+        let (mut index, mut instance, profiles) = self.described()?;
+        index.name = super::restored(self.place, request).name;
+        let id = present.map_or_else(InstanceId::random, |found| found.row.id);
+        let read = ctx.db.read(|tx| {
+            let pool = match present {
+                Some(found) => found.row.pool.clone(),
+                None => {
+                    surroundings::pool(tx, project, request.pool_for(&index.pool), &index.pool)?
+                }
+            };
+            Ok((pool, self.attachments(tx, request, (&index.name, present))?))
+        });
+        let attachments;
+        (index.pool, attachments) = read.await?;
+        let restored = ctx.jobs.run(ctx, "Restoring backup", [], async |job| {
+            self.create_volumes(job, id, &attachments).await?;
+            self.create_profiles(job, id, &profiles).await?;
+            let inherited = ctx.db.read(|tx| inherited(tx, project, &instance)).await?;
+            instance.devices = own_devices(&instance, &inherited, &index.pool, &attachments);
+            index.config.get_or_insert_default().container = Some(instance);
+            report(self.progress, "Downloading the instance");
+            let files = self.files(INSTANCE.into());
+            let Some(found) = present else {
+                return Box::pin(offsite::create(ctx, self.place, (id, &index), files)).await;
+            };
+            let replaced = attachments.iter().filter_map(|one| match &one.fate {
+                Fate::Replaced(row) => Some((Volume::clone(row), self.files(one.saved.tree()))),
+                Fate::Created(_) | Fate::Reused => None,
+            });
+            let files = (files, Vec::from_iter(replaced));
+            Box::pin(offsite::replace(ctx, (who, self.progress), (&found.row, &index), files)).await
+        });
+        restored.await?;
+        for Attachment { saved, pool, name, fate } in &attachments {
+            let old = saved.key();
+            match fate {
+                Fate::Reused if !request.reuse_volumes => {
+                    self.notes.add(format!(
+                        "Volume \"{old}\" was not replaced, because it is shared with others"
+                    ));
+                }
+                Fate::Created(_) if *name != saved.volume.name => {
+                    self.notes.add(format!("Volume \"{old}\" was restored as \"{pool}/{name}\""));
+                }
+                _ => {}
+            }
+        }
+        if request.start && !ctx.runtime.is_running(id) {
+            Box::pin(state::start_new(ctx, who, id)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the description of the instance in the backup, the instance itself, and its profiles.
+    pub(super) fn described(&self) -> Result<(Index, Instance, Vec<Profile>)> {
+        let index = self.manifest.instance.clone().unwrap_or_default();
+        let config = index.config.clone().unwrap_or_default();
+        let missing = || Error::invalid("The backup has no configuration of an instance");
+        Ok((index, config.container.ok_or_else(missing)?, config.profiles))
+    }
+
+    /// Creates the new ones among the volumes of an instance.
+    pub(super) async fn create_volumes(
+        &self,
+        job: &mut Job,
+        instance: InstanceId,
+        all: &[Attachment],
+    ) -> Result<()> {
+        let Place { who, project } = self.place;
+        for Attachment { saved, pool, name, fate } in all {
+            let Fate::Created(id) = *fate else { continue };
+            report(self.progress, format!("Downloading volume {name}"));
+            job.undo(&DiscardRestored { instance, object: Created::Volume(id) }).await?;
+            let new = volumes::Subject { who, project, pool, kind: volumes::CUSTOM, name };
+            let files = self.files(saved.tree());
+            let created = volumes::offsite::create(self.ctx, new, (id, &saved.volume), files).await;
+            created.map_err(|error| {
+                error.prefix(format_args!("Failed to restore volume \"{name}\""))
+            })?;
+        }
+        reached("restore: volumes restored");
+        Ok(())
+    }
+
+    /// Decides where the volumes of the backup go. Only those that the present instance alone uses are replaced.
+    fn attachments(
+        &self,
+        tx: &mut Tx<'_>,
+        request: &RestorePost,
+        (instance, present): (&str, Option<&Expanded>),
+    ) -> Result<Vec<Attachment>> {
+        let (node, project) = (self.ctx.node.id(), self.place.project);
+        let mut own = Vec::new();
+        for (_, pool, name) in present.iter().flat_map(|found| device::volumes(&found.devices)) {
+            own.extend(attached(tx, node, project, pool, name)?);
+        }
+        let mut all: Vec<Attachment> = Vec::new();
+        for saved in &self.manifest.volumes {
+            let wanted = request.volume_names.get(&saved.key()).unwrap_or(&saved.volume.name);
+            let prefixed = format!("{instance}-{wanted}");
+            let pool = surroundings::pool(tx, project, request.pool_for(&saved.pool), &saved.pool)?;
+            let is_named =
+                |row: &Volume| row.pool == pool && [wanted, &prefixed].contains(&&row.name);
+            let same = own.iter().position(|row| row.id == saved.id);
+            if let (Some(position), Some(found)) =
+                (same.or_else(|| own.iter().position(is_named)), present)
+            {
+                let row = own.swap_remove(position);
+                let (pool, name) = (row.pool.clone(), row.name.clone());
+                let is_kept = request.reuse_volumes
+                    || !self.place.who.may(Action::Change, Entity::Project(&row.project))
+                    || volumes::offsite::has_other_users(tx, row.id, found.row.id)?;
+                let fate = if is_kept { Fate::Reused } else { Fate::Replaced(Box::new(row)) };
+                all.push(Attachment { saved: saved.clone(), pool, name, fate });
+                continue;
+            }
+            let numbered = (2..).map(|number| format!("{prefixed}-{number}"));
+            for name in [wanted.clone(), prefixed.clone()].into_iter().chain(numbered) {
+                let is_planned =
+                    all.iter().any(|other| (&other.pool, &other.name) == (&pool, &name));
+                let fate = match attached(tx, node, project, &pool, &name)? {
+                    _ if is_planned => continue,
+                    Some(_) if request.reuse_volumes => Fate::Reused,
+                    Some(_) => continue,
+                    None => Fate::Created(VolumeId::random()),
+                };
+                all.push(Attachment { saved: saved.clone(), pool, name, fate });
+                break;
+            }
+        }
+        Ok(all)
+    }
+}
+
+/// Returns the devices that the profiles of an instance have in this cluster.
+fn inherited(tx: &mut Tx<'_>, project: &str, instance: &Instance) -> Result<Devices> {
+    let (home, mut used) = (projects::home(tx, project)?.id, Vec::new());
+    for name in &instance.profiles {
+        used.extend(profiles::by_name(tx, home, name)?);
+    }
+    Ok(expand::apply(used.iter(), &Map::new(), &Devices::new()).1)
+}
+
+/// Returns the devices that a restored instance needs besides the inherited ones, so that it uses the restored data.
+pub(super) fn own_devices(
+    saved: &Instance,
+    inherited: &Devices,
+    pool: &str,
+    attachments: &[Attachment],
+) -> Devices {
+    let mut devices = saved.devices.clone();
+    for (name, former, source) in device::volumes(&saved.expanded_devices) {
+        let is_used =
+            |one: &&Attachment| one.saved.pool == former && one.saved.volume.name == source;
+        let Some(new) = attachments.iter().find(is_used) else { continue };
+        let mut disk = saved.expanded_devices[name].clone();
+        disk.extend([
+            ("pool".to_owned(), new.pool.clone()),
+            ("source".to_owned(), new.name.clone()),
+        ]);
+        if devices.contains_key(name) || inherited.get(name) != Some(&disk) {
+            devices.insert(name.to_owned(), disk);
+        }
+    }
+    let all = |devices: &Devices| {
+        Devices::from_iter(inherited.clone().into_iter().chain(devices.clone()))
+    };
+    if let (Err(_), Ok((name, root))) =
+        (device::root(&all(&devices)), device::root(&saved.expanded_devices))
+    {
+        devices.insert(name.to_owned(), root.clone());
+    }
+    expand::with_pool(&devices, &all(&devices), pool).unwrap_or(devices)
+}

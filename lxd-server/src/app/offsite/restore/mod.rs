@@ -1,0 +1,201 @@
+//! Restoring instances and volumes.
+
+mod instance;
+mod surroundings;
+mod trial;
+
+pub use surroundings::DiscardRestored;
+pub(super) use trial::run_test;
+pub use trial::test;
+
+use super::access::Access;
+use super::manifest::Manifest;
+use super::{announce, catalog, owner, report, task, volume_of};
+use crate::access::Caller;
+use crate::app::data::download::Download;
+use crate::app::instances::backups::offsite::check_replaceable;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::projects::{self, Place};
+use crate::app::owned::{self, Needs};
+use crate::app::volumes;
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::instances;
+use crate::db::tables::volumes::Volume;
+use crate::error::{Error, ErrorContext, Result};
+use crate::operations::{Notes, Progress};
+use crate::peers::lookup::{self, OtherMember};
+use base::id::VolumeId;
+use futures::FutureExt;
+use host::storage::volumes::Saved;
+use shared_api::name::{InstanceName, VolumeName};
+use shared_api::offsite::{Backup, Kind, RestorePost, Subject};
+use shared_api::operations::Operation;
+use shared_api::paths;
+use std::path::PathBuf;
+
+/// A backup that is restored on this member.
+struct Restore<'a> {
+    ctx: &'a Context,
+    place: Place<'a>,
+    access: &'a Access,
+    backup: Backup,
+    manifest: Manifest,
+    progress: &'a Progress,
+    notes: Notes,
+}
+
+/// The object that has the name which a request restores.
+enum Present {
+    Instance(Box<Expanded>),
+    Volume(Box<Volume>),
+}
+
+/// Returns the member that serves a request, or `None` if it is this one. An object is replaced where it is.
+pub async fn destination(
+    ctx: &Context,
+    place: Place<'_>,
+    request: &RestorePost,
+    target: Option<&str>,
+) -> Result<Option<OtherMember>> {
+    let new = restored(place, request);
+    let exists = ctx.db.read(|tx| instances::has_row(tx, &new.project, &new.name)).await?;
+    match (new.kind, target) {
+        (Kind::Instance, _) if !exists => {
+            owned::place_instance(ctx, place, target, &Needs::default()).await
+        }
+        (Kind::Volume, Some(target)) => lookup::by_target(ctx, target).await,
+        _ => owner(ctx, place.who, &new, None).await,
+    }
+}
+
+/// Restores an instance or a volume on this member.
+pub async fn restore(
+    ctx: &Context,
+    place: Place<'_>,
+    target: &str,
+    request: RestorePost,
+) -> Result<Operation> {
+    let (new, access) = (restored(place, &request), Access::open(ctx, target).await?);
+    let present = ctx.db.read(|tx| present(ctx, tx, place.who, &new, &request)).await?;
+    let (ctx, who, operations) = (ctx.clone(), place.who.clone(), ctx.operations.clone());
+    operations.spawn(task("Restoring backup", &new), move |progress| async move {
+        let place = Place { project: &new.project, who: &who };
+        let preferred = present.as_ref().map(|present| match present {
+            Present::Instance(found) => found.row.id.get(),
+            Present::Volume(row) => row.id.get(),
+        });
+        report(&progress, "Opening the repository");
+        let backup =
+            catalog::select(&ctx, &who, &access, (&request.source, preferred)).await?.backup;
+        let mut restore = Restore::begin(&ctx, place, (&access, backup), &progress).await?;
+        restore.retarget().await?;
+        match (new.kind, present) {
+            (_, Some(Present::Instance(found))) => {
+                restore.instance(&request, Some(&found)).boxed().await?
+            }
+            (_, Some(Present::Volume(row))) => {
+                restore.volume(&request, &new.name, Some(&row)).boxed().await?
+            }
+            (Kind::Instance, None) => restore.instance(&request, None).boxed().await?,
+            (_, None) => restore.volume(&request, &new.name, None).boxed().await?,
+        }
+        let source = paths::target_backup(&access.target.name, &restore.backup.id);
+        announce(&ctx, &who, "offsite-backup-restored", source, &new);
+        Ok(())
+    })
+}
+
+/// Returns the object that a request creates or replaces.
+fn restored(place: Place<'_>, request: &RestorePost) -> Subject {
+    let old = &request.source.subject;
+    let or = |new: &str, old: &str| if new.is_empty() { old } else { new }.to_owned();
+    let (pool, name) = (or(request.pool_for(&old.pool), &old.pool), or(&request.name, &old.name));
+    Subject { kind: old.kind, project: place.project.to_owned(), pool, name }
+}
+
+/// Checks the new name, and returns the object that the request replaces.
+fn present(
+    ctx: &Context,
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    new: &Subject,
+    request: &RestorePost,
+) -> Result<Option<Present>> {
+    projects::home(tx, &new.project)?;
+    for pool in request.pools.values().chain([&request.pool]) {
+        if !pool.is_empty() && !surroundings::has_pool(tx, pool)? {
+            return Err(Error::not_found("Storage pool not found"));
+        }
+    }
+    let found = match new.kind {
+        Kind::Database => {
+            return Err(Error::invalid("The database is restored by \"lxd cluster restore\""));
+        }
+        Kind::Instance => {
+            new.name.parse::<InstanceName>().map_err(Error::invalid)?;
+            let rows = Vec::from_iter(instances::by_name(tx, &new.project, &new.name)?);
+            expand::expand_all(tx, rows)?.pop().map(Box::new).map(Present::Instance)
+        }
+        Kind::Volume => {
+            new.name.parse::<VolumeName>().map_err(Error::invalid)?;
+            let has_pool = surroundings::has_pool(tx, &new.pool)?;
+            let all = if has_pool { volume_of(who, new).find_all(tx)? } else { Vec::new() };
+            all.into_iter()
+                .find(|row| row.is_available_on(ctx.node.id()))
+                .map(Box::new)
+                .map(Present::Volume)
+        }
+    };
+    match &found {
+        Some(_) if !request.replace => Err(Error::conflict(format_args!(
+            "The {new} already exists; choose another name, or replace it"
+        ))),
+        Some(Present::Instance(one)) if !["", &one.row.pool].contains(&request.pool.as_str()) => {
+            Err(Error::invalid("A replaced instance stays in its storage pool"))
+        }
+        Some(Present::Instance(one)) => check_replaceable(one).map(|()| found),
+        _ => Ok(found),
+    }
+}
+
+impl<'a> Restore<'a> {
+    async fn begin(
+        ctx: &'a Context,
+        place: Place<'a>,
+        (access, backup): (&'a Access, Backup),
+        progress: &'a Progress,
+    ) -> Result<Self> {
+        let (manifest, notes) = (access.manifest(&backup).await?, Notes::new(progress));
+        if !backup.warning.is_empty() {
+            notes.add(format!("The backup has a flaw: {}", backup.warning));
+        }
+        Ok(Self { ctx, place, access, backup, manifest, progress, notes })
+    }
+
+    fn files(&self, tree: PathBuf) -> Download {
+        let (repository, id) = (self.access.repository.clone(), self.backup.id.clone());
+        Download { saved: Saved { repository, id, tree }, notes: self.notes.clone() }
+    }
+
+    async fn volume(
+        &self,
+        request: &RestorePost,
+        name: &str,
+        present: Option<&Volume>,
+    ) -> Result<()> {
+        let (ctx, Place { who, project }) = (self.ctx, self.place);
+        let saved = self.manifest.volumes.first().context("find the volume in the backup")?;
+        let files = self.files(saved.tree());
+        report(self.progress, "Downloading the volume");
+        if let Some(present) = present {
+            return volumes::offsite::replace(ctx, who, (present, &saved.volume), files).await;
+        }
+        let pool = ctx
+            .db
+            .read(|tx| surroundings::pool(tx, project, request.pool_for(&saved.pool), &saved.pool))
+            .await?;
+        let new = volumes::Subject { who, project, pool: &pool, kind: volumes::CUSTOM, name };
+        volumes::offsite::create(ctx, new, (VolumeId::random(), &saved.volume), files).await
+    }
+}

@@ -1,0 +1,163 @@
+//! Restore tests: the newest backup of an instance runs without a network, executes a command, and is deleted.
+
+use super::Restore;
+use super::instance::{Attachment, Fate, own_devices};
+use super::surroundings::{self, Created, DiscardRestored};
+use crate::access::Caller;
+use crate::app::instances::backups::offsite::{self, DeleteTested};
+use crate::app::instances::{exec_program, state};
+use crate::app::model::projects::Place;
+use crate::app::model::{expand, protect};
+use crate::app::offsite::access::{Access, cluster_id};
+use crate::app::offsite::contents::Item;
+use crate::app::offsite::duties::{self, Work};
+use crate::app::offsite::manifest::INSTANCE;
+use crate::app::offsite::{catalog, create, report};
+use crate::context::Context;
+use crate::db::tables::instances::Instance;
+use crate::error::{Error, ErrorContext, Result};
+use crate::jobs::Undo;
+use crate::operations::Progress;
+use base::failpoint::reached;
+use base::id::{InstanceId, VolumeId};
+use shared_api::config::protect::{Backups, SCHEDULE, TEST_SCHEDULE, is_protection_key};
+use shared_api::config::{Devices, Map, device, replicas};
+use shared_api::instances::{self, InstanceExecPost};
+use shared_api::offsite::Subject;
+use shared_api::operations::Operation;
+use std::time::Duration;
+
+/// The pause before the command is repeated.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The keys that keep the policy of the project away from the volumes of a test, and those for its instance.
+const VOLUME_KEYS: [(&str, &str); 2] = [(SCHEDULE, "@never"), ("snapshots.schedule", "@never")];
+const INSTANCE_KEYS: [(&str, &str); 5] = [
+    (TEST_SCHEDULE, "@never"),
+    (replicas::COUNT, "0"),
+    ("boot.autostart", "false"),
+    ("cluster.evacuate", "stop"),
+    ("security.protection.delete", "false"),
+];
+
+/// Tests the newest backup of an instance of this member.
+pub async fn test(
+    ctx: &Context,
+    who: &Caller,
+    target: &str,
+    subject: &Subject,
+) -> Result<Operation> {
+    let Item::Instance(row) = create::find(ctx, who, subject).await? else {
+        return Err(Error::invalid("Only the backups of instances can be tested"));
+    };
+    duties::request(ctx, who, Access::open(ctx, target).await?, Work::Test(row))
+}
+
+pub(in crate::app::offsite) async fn run_test(
+    ctx: &Context,
+    (who, access): (&Caller, &Access),
+    row: &Instance,
+    progress: &Progress,
+) -> Result<()> {
+    let read = ctx.db.read(|tx| {
+        let mut found = [expand::by_id(tx, row.id)?];
+        protect::apply(tx, &mut found).map(|()| Backups::of(&found[0].config))
+    });
+    let settings = read.await?;
+    report(progress, "Opening the repository");
+    let all = access.entries(ctx, &catalog::series(&cluster_id(ctx), row.id.get())).await?;
+    // The backups from before a move to this project belong to the former one. A first pass has no project.
+    let newest = all.into_iter().rfind(|entry| entry.backup.subject.project == row.project);
+    let newest =
+        newest.ok_or_else(|| Error::not_found("This instance has no backup in the target"))?;
+    let place = Place { project: &row.project, who };
+    let mut restore = Restore::begin(ctx, place, (access, newest.backup), progress).await?;
+    restore.manifest.volumes.iter_mut().for_each(|saved| disarm(&mut saved.volume.config, &[]));
+    Box::pin(restore.try_out(row, &settings)).await
+}
+
+impl Restore<'_> {
+    async fn try_out(&self, row: &Instance, settings: &Backups) -> Result<()> {
+        let (ctx, id) = (self.ctx, InstanceId::random());
+        let (mut index, mut instance, _) = self.described()?;
+        (index.name, index.pool) = (format!("backup-test-{id}"), row.pool.clone());
+        let mut attachments = Vec::new();
+        for (number, saved) in self.manifest.volumes.iter().enumerate() {
+            let pool =
+                ctx.db.read(|tx| surroundings::pool(tx, &row.project, "", &saved.pool)).await?;
+            let (name, fate) =
+                (format!("{}-{number}", index.name), Fate::Created(VolumeId::random()));
+            attachments.push(Attachment { saved: saved.clone(), pool, name, fate });
+        }
+        isolate(&mut instance);
+        instance.devices = own_devices(&instance, &Devices::new(), &index.pool, &attachments);
+        index.addresses.clear();
+        let config = instance.config.clone();
+        index.config.get_or_insert_default().container = Some(instance);
+        let tested = ctx.jobs.run(ctx, "Testing backup", [], async |job| {
+            self.create_volumes(job, id, &attachments).await?;
+            job.undo(&DeleteTested(id)).await?;
+            report(self.progress, "Downloading the instance");
+            Box::pin(offsite::create(ctx, self.place, (id, &index), self.files(INSTANCE.into())))
+                .await?;
+            reached("backup test: restored");
+            report(self.progress, "Running the command");
+            Box::pin(state::start_new(ctx, self.place.who, id)).await?;
+            self.progress.unless_cancelled(probe(ctx, id, &config, settings)).await??;
+            DeleteTested(id).undo(ctx).await?;
+            for attachment in &attachments {
+                let Fate::Created(volume) = attachment.fate else { continue };
+                DiscardRestored { instance: id, object: Created::Volume(volume) }.undo(ctx).await?;
+            }
+            Ok(())
+        });
+        tested.await
+    }
+}
+
+/// Gives an instance the keys of its profiles, and removes everything with which it could reach the outside.
+fn isolate(instance: &mut instances::Instance) {
+    instance.config.extend(instance.expanded_config.clone());
+    instance.config.remove("raw.lxc");
+    disarm(&mut instance.config, &INSTANCE_KEYS);
+    let is_stored =
+        |disk: &Map| device::get(disk, "type") == Some("disk") && disk.contains_key("pool");
+    instance.expanded_devices.retain(|_, disk| is_stored(disk));
+    instance.devices = instance.expanded_devices.clone();
+    (instance.profiles, instance.ephemeral) = (Vec::new(), false);
+}
+
+fn disarm(config: &mut Map, further: &[(&str, &str)]) {
+    config.retain(|key, _| !is_protection_key(key));
+    let keys = VOLUME_KEYS.iter().chain(further);
+    config.extend(keys.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+}
+
+/// Repeats the command until it succeeds, because services need time to start.
+async fn probe(ctx: &Context, id: InstanceId, config: &Map, settings: &Backups) -> Result<()> {
+    let command = Vec::from(["sh", "-c", &settings.test_command].map(str::to_owned));
+    let program =
+        exec_program(config, &InstanceExecPost { command, ..InstanceExecPost::default() });
+    let mut last = "it did not end".to_owned();
+    let repeated = tokio::time::timeout(settings.test_timeout, async {
+        loop {
+            // The instance has to survive the start of its first process.
+            tokio::time::sleep(PAUSE).await;
+            if !ctx.runtime.is_running(id) {
+                return Err(Error::invalid("The restored instance has stopped"));
+            }
+            let running = ctx.runtime.access(id).and_then(|access| access.run(&program, None));
+            let exit =
+                running.context("run the command")?.wait().await.context("run the command")?;
+            if exit.code == 0 {
+                return Ok(());
+            }
+            last = exit.failure.map_or_else(|| format!("exit status {}", exit.code), str::to_owned);
+        }
+    });
+    let (repeated, seconds) = (repeated.await, settings.test_timeout.as_secs());
+    repeated.unwrap_or_else(|_| {
+        Err(Error::invalid(format_args!(
+            "The test command did not succeed within {seconds} seconds: {last}"
+        )))
+    })
+}

@@ -1,0 +1,80 @@
+//! The work of this member that may hold a lock in a repository, and its limit for parallel jobs.
+
+use super::access::Access;
+use super::report;
+use crate::context::Context;
+use crate::db::tables::backup_records::{Duty, Key, Run};
+use crate::error::Result;
+use crate::operations::Progress;
+use crate::peers::lookup;
+use base::id::RunId;
+use shared_api::paths;
+use std::collections::HashMap;
+use tokio::sync::watch;
+
+#[derive(Default)]
+struct Runs(watch::Sender<HashMap<RunId, Key>>);
+
+/// A run that has begun. It ends when this is dropped.
+pub(super) struct Turn {
+    ctx: Context,
+    id: RunId,
+}
+
+impl Turn {
+    /// Begins a run, unless the same work or too many jobs are running. A prune mostly waits, so it does not count.
+    pub(super) fn try_take(ctx: &Context, access: &Access, key: Key) -> Option<Self> {
+        let is_job = |other: &&Key| other.target == key.target && other.duty != Duty::Prune;
+        let is_taken = ctx.state::<Runs>().0.send_if_modified(|runs| {
+            let is_free = !runs.values().any(|other| *other == key)
+                && (!is_job(&&key) || runs.values().filter(is_job).count() < access.settings.jobs);
+            is_free && runs.insert(access.run.id, key).is_none()
+        });
+        is_taken.then(|| Self { ctx: ctx.clone(), id: access.run.id })
+    }
+
+    /// Waits until a run can begin.
+    pub(super) async fn take(
+        ctx: &Context,
+        access: &Access,
+        key: Key,
+        progress: &Progress,
+    ) -> Result<Self> {
+        let mut changes = ctx.state::<Runs>().0.subscribe();
+        loop {
+            if let Some(turn) = Self::try_take(ctx, access, key) {
+                return Ok(turn);
+            }
+            report(progress, "Waiting for other jobs");
+            // The context keeps the sender.
+            let _ = progress.unless_cancelled(changes.changed()).await?;
+        }
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.ctx.state::<Runs>().0.send_modify(|runs| runs.retain(|id, _| *id != self.id));
+    }
+}
+
+/// Returns the runs of this member.
+pub fn alive(ctx: &Context) -> Vec<RunId> {
+    ctx.state::<Runs>().0.borrow().keys().copied().collect()
+}
+
+/// Returns whether a run is still going on, or `None` if its member does not answer.
+pub(super) async fn is_alive(ctx: &Context, run: Run) -> Option<bool> {
+    if run.node == ctx.node.id() {
+        return Some(alive(ctx).contains(&run.id));
+    }
+    let member = lookup::by_id(ctx, run.node).await.ok()??;
+    let runs: Vec<RunId> = lookup::ask(ctx, &member, paths::INTERNAL_BACKUP_RUNS).await?;
+    Some(runs.contains(&run.id))
+}
+
+/// Waits until one of these runs of this member has ended.
+pub(super) async fn any_ends(ctx: &Context, ids: &[RunId]) {
+    let mut changes = ctx.state::<Runs>().0.subscribe();
+    let _ = changes.wait_for(|runs| ids.iter().any(|id| !runs.contains_key(id))).await;
+}

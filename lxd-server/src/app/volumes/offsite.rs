@@ -1,0 +1,101 @@
+//! Custom volumes that receive the files of an off-site backup.
+
+use super::backups::forget_storage;
+use super::create::{Draft, Origin, announce, build};
+use super::data::{block_size, quota};
+use super::{Subject, refresh, reload_named};
+use crate::access::Caller;
+use crate::app::data::download::Download;
+use crate::app::data::foreign::Foreign;
+use crate::app::data::replacement::{Replacement, Supplier};
+use crate::app::model::volume_users::users_of;
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::volumes::Volume;
+use crate::error::{Error, Result};
+use crate::jobs::Job;
+use base::id::{InstanceId, VolumeId};
+use futures::FutureExt;
+use shared_api::volumes::{self, BLOCK};
+
+/// Returns a volume as a backup describes it.
+pub(in crate::app) fn describe(volume: &Volume) -> volumes::Volume {
+    super::list::show(volume.clone(), Vec::new())
+}
+
+/// Creates a volume on this member with the settings in a backup.
+pub(in crate::app) async fn create(
+    ctx: &Context,
+    subject: Subject<'_>,
+    (id, saved): (VolumeId, &volumes::Volume),
+    files: Download,
+) -> Result<()> {
+    let (mut config, description) = (saved.config.clone(), saved.description.clone());
+    forget_storage(&mut config);
+    let draft = Draft::new(ctx, subject, config, description, &saved.content_type).await?;
+    let draft = Draft { id, ..draft };
+    let data = Foreign::Download(Box::new(files));
+    let origin = Origin::Backup { data, parts: Vec::new(), snapshots: Vec::new() };
+    Box::pin(build(ctx, &draft, &origin)).await?;
+    announce(ctx, subject.who, &draft, &ctx.events.location());
+    Ok(())
+}
+
+/// Replaces the files of a volume of this member whose users are stopped. It keeps its settings and snapshots.
+pub(in crate::app) async fn replace(
+    ctx: &Context,
+    who: &Caller,
+    (present, saved): (&Volume, &volumes::Volume),
+    files: Download,
+) -> Result<()> {
+    let (config, is_block) = (saved.config.clone(), saved.content_type == BLOCK);
+    let original = Volume { config, is_block, ..present.clone() };
+    if original.is_block != present.is_block {
+        return Err(Error::invalid(
+            "The storage volume and its backup have different content types",
+        ));
+    }
+    if block_size(&original) > block_size(present) {
+        return Err(Error::invalid(
+            "The block volume is smaller than its backup; increase its size",
+        ));
+    }
+    let project = present.project.clone();
+    let supplier = Supplier::Backup { files: Box::new(files), project, snapshots: Vec::new() };
+    Box::pin(refresh::replace(ctx, who, (present, false), None, async { Ok(supplier) }.boxed()))
+        .await
+}
+
+/// Downloads the new files of a volume that a job has locked.
+pub(in crate::app) async fn download(
+    ctx: &Context,
+    job: &mut Job,
+    named: &Volume,
+    files: &Download,
+) -> Result<Replacement> {
+    let volume = reload_named(ctx, named).await?;
+    let place = (volume.project.as_str(), volume.pool.as_str());
+    Replacement::download(ctx, job, place, (&volume.on_host(), quota(&volume)), files).await
+}
+
+/// Returns whether other instances than this one use a volume.
+pub(in crate::app) fn has_other_users(
+    tx: &mut Tx<'_>,
+    id: VolumeId,
+    instance: InstanceId,
+) -> Result<bool> {
+    Ok(users_of(tx, id)?.iter().filter_map(|user| user.instance).any(|other| other != instance))
+}
+
+/// Returns an error if another instance has begun to use a volume.
+pub(in crate::app) async fn require_only_user(
+    ctx: &Context,
+    volume: &Volume,
+    instance: InstanceId,
+) -> Result<()> {
+    if ctx.db.read(|tx| has_other_users(tx, volume.id, instance)).await? {
+        let name = &volume.name;
+        return Err(Error::conflict(format_args!("Other instances use the volume \"{name}\"")));
+    }
+    Ok(())
+}
