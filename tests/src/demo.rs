@@ -5,7 +5,7 @@ use std::{
     fs::{self, File},
     net::Ipv4Addr,
     os::unix::process::CommandExt,
-    path::Path,
+    path::{Path, PathBuf},
     time::Instant,
 };
 
@@ -76,6 +76,12 @@ pub fn down(folder: &Path) -> Result<()> {
         }
     }
     keep::remove(folder)
+}
+
+/// Returns a directory for backups, which all hosts share and [`down`] keeps.
+#[must_use]
+pub fn backups(folder: &Path) -> PathBuf {
+    folder.with_extension("backups")
 }
 
 /// Kills all processes of a host at once and silences it on the network. Its files remain.

@@ -16,6 +16,7 @@ pub mod image_server;
 pub mod keep;
 pub mod load;
 pub mod namespace;
+pub mod offsite;
 pub mod program;
 pub mod proxy;
 pub mod rack;

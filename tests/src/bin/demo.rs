@@ -16,6 +16,9 @@ use clap::{Parser, Subcommand, ValueEnum};
 use tests::{demo, flavour::Flavour, host::Host, image, image_server};
 
 /// Run a cluster of three members on this machine, each on a simulated host
+///
+/// The hosts share this machine's files except for /run. A backup target in /var/tmp/lxd-demo.backups is therefore
+/// reachable from all members, and remains for the next demo.
 #[derive(Parser)]
 struct Arguments {
     /// Folder for the files of the hosts
@@ -33,7 +36,7 @@ enum Action {
         #[arg(long)]
         debian: bool,
     },
-    /// End the hosts and remove their files
+    /// End the hosts and remove their files, but keep the backups
     Down,
     /// Run a command as root on a host
     Exec {
@@ -109,9 +112,11 @@ fn up(folder: &Path, flavour: Flavour) -> Result<()> {
          ./tests/demo shell node1\n\
          ./tests/demo power-off node1    # power-on boots it again\n\
          ./tests/demo image debian    # adds the image demo:debian\n\
+         ./tests/demo exec node1 lxc backup target add offsite {backups}\n\
          ./tests/demo down\n\n\
-         Databases and logs are in {}.",
-        folder.display()
+         Databases and logs are in {}. All hosts share {backups}, which remains for the next demo.",
+        folder.display(),
+        backups = demo::backups(folder).display()
     );
     Ok(())
 }

@@ -60,6 +60,8 @@ mod network_tunnels;
 mod network_types;
 mod no_majority;
 mod normalize;
+mod offsite;
+mod offsite_rebuild;
 mod operations;
 mod partial_failures;
 mod preseeds;

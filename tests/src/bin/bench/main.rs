@@ -9,6 +9,7 @@ mod load;
 mod mesh;
 mod meter;
 mod objects;
+mod offsite;
 mod replicas;
 mod replication;
 mod report;
@@ -17,6 +18,7 @@ mod rows;
 mod spread;
 mod start;
 mod tls;
+mod tree;
 
 use std::{fs, path::PathBuf, time::Instant};
 
@@ -36,7 +38,7 @@ struct Arguments {
     /// Skip rows that take seconds: writes and changes of the leader
     #[arg(long)]
     quick: bool,
-    /// Add rows for many profiles, members, replicas, writes and protected containers
+    /// Add rows for many profiles, members, replicas, writes, protected containers and backups
     #[arg(long)]
     growth: bool,
     /// Add rows for a cluster on busy cores, measured for this time
@@ -105,6 +107,10 @@ fn measure(arguments: &Arguments, flavours: &[Flavour], report: &mut Report) -> 
             part("many replicas", Flavour::Ours, || replicas::run(report))?;
             part("protected containers", Flavour::Ours, || failover::run(report))?;
             part("rounds of replicas", Flavour::Ours, || replication::run(report))?;
+            part("off-site backups", Flavour::Ours, || offsite::run(report))?;
+        }
+        if flavours.contains(&Flavour::Debian) {
+            part("exports", Flavour::Debian, || offsite::export(report))?;
         }
     }
     match arguments

@@ -15,8 +15,23 @@ const WINDOW: Duration = Duration::from_secs(10);
 
 /// Returns the proportional memory (PSS) of a process in MiB.
 pub(crate) fn memory(id: u32) -> Result<f64> {
-    let text = fs::read_to_string(format!("/proc/{id}/smaps_rollup")).context("read memory")?;
-    let line = text.lines().find_map(|line| line.strip_prefix("Pss:")).context("find memory")?;
+    memory_field(id, "smaps_rollup", "Pss:")
+}
+
+/// Returns the largest resident memory (RSS) of a process since [`reset_peak`], in MiB.
+pub(crate) fn peak(id: u32) -> Result<f64> {
+    memory_field(id, "status", "VmHWM:")
+}
+
+/// Lowers the [`peak`] of a process to its present memory, and returns it.
+pub(crate) fn reset_peak(id: u32) -> Result<f64> {
+    fs::write(format!("/proc/{id}/clear_refs"), "5").context("reset the peak of memory")?;
+    peak(id)
+}
+
+fn memory_field(id: u32, file: &str, label: &str) -> Result<f64> {
+    let text = fs::read_to_string(format!("/proc/{id}/{file}")).context("read memory")?;
+    let line = text.lines().find_map(|line| line.strip_prefix(label)).context("find memory")?;
     let kibibytes: u64 = line.trim().trim_end_matches(" kB").parse().context("parse memory")?;
     Ok(mebibytes(kibibytes * 1024))
 }

@@ -1,11 +1,6 @@
 //! Rounds of a container with many files, beside `btrfs send` and rsync, and their effect on writes in the container.
 
-use std::{
-    fs::{self, File},
-    io::Read,
-    path::PathBuf,
-    time::Instant,
-};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use tests::{
@@ -15,9 +10,8 @@ use tests::{
     program,
 };
 
-use crate::{report::Report, round::milliseconds, rows::Row};
+use crate::{report::Report, round::milliseconds, rows::Row, tree::Tree};
 
-const FILE_BYTES: usize = 10_000;
 /// Number of samples of each value.
 const TIMES: u32 = 3;
 const ROUND: Rows = Rows {
@@ -75,7 +69,7 @@ struct Transfer {
 struct Subject {
     site: Site,
     driver: Driver,
-    files: u32,
+    tree: Tree,
 }
 
 pub(crate) fn run(report: &mut Report) -> Result<()> {
@@ -115,10 +109,8 @@ impl Subject {
     fn create(driver: Driver, files: u32) -> Result<Self> {
         let site = Site::form(&format!("bench-rounds-{}", driver.name()), 3, driver)?;
         site.host(0).lxc(&["launch", "busybox", "web", "--target", "node1"])?;
-        let subject = Self { site, driver, files };
-        subject.write(0..files)?;
-        subject.site.host(0).sh(&format!("sync -f {}", driver.directory()))?;
-        Ok(subject)
+        let tree = Tree::create(site.host(0), driver, files)?;
+        Ok(Self { site, driver, tree })
     }
 
     /// Adds a replica, and measures the writes before and after.
@@ -142,7 +134,7 @@ impl Subject {
         self.round()?;
         for sample in 0..TIMES {
             let unchanged = self.round()?;
-            self.change(sample)?;
+            self.tree.change(sample)?;
             self.add_transfers(report, ROUND, &unchanged, &self.round()?);
         }
         Ok(())
@@ -168,7 +160,7 @@ impl Subject {
         for sample in 0..TIMES {
             let (first, second) = (2 * sample + 1, 2 * sample + 2);
             let (sent, synchronised) = (incremental(first)?, self.rsync(first)?);
-            self.change(sample)?;
+            self.tree.change(sample)?;
             self.add_transfers(report, SEND, &sent, &incremental(second)?);
             self.add_transfers(report, RSYNC, &synchronised, &self.rsync(second)?);
         }
@@ -211,25 +203,6 @@ impl Subject {
         Ok(latencies)
     }
 
-    /// Replaces the content of every hundredth file.
-    fn change(&self, first: u32) -> Result<()> {
-        self.write((first..self.files).step_by(100))
-    }
-
-    /// Fills the files with these numbers with random bytes.
-    fn write(&self, numbers: impl Iterator<Item = u32>) -> Result<()> {
-        let (mut random, mut content) = (File::open("/dev/urandom")?, vec![0; FILE_BYTES]);
-        let (init, pool) = (self.site.host(0).namespace().init(), self.driver.directory());
-        let tree = PathBuf::from(format!("/proc/{init}/root{pool}/containers/web/rootfs/srv"));
-        for number in numbers {
-            let folder = tree.join((number / 1000).to_string());
-            fs::create_dir_all(&folder).context("create a folder")?;
-            random.read_exact(&mut content)?;
-            fs::write(folder.join(number.to_string()), &content).context("write a file")?;
-        }
-        Ok(())
-    }
-
     /// Returns the start of a command that sees the mounts and processes of a host.
     fn enter(&self, index: usize) -> String {
         format!("nsenter --mount --pid --target {}", self.site.host(index).namespace().init())
@@ -242,7 +215,7 @@ impl Subject {
     }
 
     fn add(&self, report: &mut Report, row: Row, value: f64) {
-        report.add_at(Flavour::Ours, row, self.files, Some(value));
+        report.add_at(Flavour::Ours, row, self.tree.files, Some(value));
     }
 }
 

@@ -103,6 +103,15 @@ pub(crate) enum Row {
     ProtectedDirWriteAlone,
     ProtectedDirWriteLongest,
     ProtectedDirWriteP99,
+    OffsiteFirst,
+    OffsiteResticFirst,
+    OffsiteRatio,
+    OffsiteChanged,
+    OffsiteResticChanged,
+    OffsiteBytes,
+    OffsiteResticBytes,
+    OffsiteFile,
+    OffsiteMemory,
     BusyLeaders,
     BusyP50,
     BusyP99,
@@ -187,7 +196,7 @@ const NETWORKS: &[(u32, Option<f64>)] = &[(20, None), (OBJECTS, None)];
 const PROFILES: &[(u32, Option<f64>)] = &[(1000, None), (5000, None), (20_000, None)];
 /// Numbers of replicas in one process.
 const CORE: &[(u32, Option<f64>)] = &[(3, None), (5, None), (20, None), (50, None)];
-/// Numbers of files in a protected container.
+/// Numbers of files in a container with replicas or backups.
 const FILES: &[(u32, Option<f64>)] = &[(2000, None), (100_000, None)];
 const OF_DAEMONS: &[(u32, Option<f64>)] = &[(DAEMONS as u32, None)];
 
@@ -394,4 +403,13 @@ pub(crate) const LINES: &[Line] = &[
     grown(Row::ProtectedDirWriteAlone, "ms", FILES, "longest write on dir without replicas"),
     grown(Row::ProtectedDirWriteLongest, "ms", FILES, "the same during rounds"),
     grown(Row::ProtectedDirWriteP99, "ms", FILES, "write during rounds, p99"),
+    grown(Row::OffsiteFirst, "s", FILES, "first backup by number of files (LXD: `lxc export`)"),
+    grown(Row::OffsiteResticFirst, "s", FILES, "the same with plain restic"),
+    grown(Row::OffsiteRatio, "%", &files(115.0), "first backup, compared with plain restic"),
+    grown(Row::OffsiteChanged, "s", FILES, "backup, 1 % of the files changed"),
+    grown(Row::OffsiteResticChanged, "s", FILES, "the same with plain restic"),
+    grown(Row::OffsiteBytes, "MB", &files(15.0), "data that this backup stores"),
+    grown(Row::OffsiteResticBytes, "MB", FILES, "the same with plain restic"),
+    grown(Row::OffsiteFile, "s", &files(3.0), "restore of one file"),
+    grown(Row::OffsiteMemory, "MiB", FILES, "peak growth of the daemon's memory (RSS) meanwhile"),
 ];

@@ -1,0 +1,119 @@
+//! The backups that restricted clients see and restore.
+
+use anyhow::{Context, Result, ensure};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tests::{
+    api::{Api, Reply, run_at},
+    failover::Driver,
+    host::Host,
+};
+
+use super::scene::{Scene, TARGET};
+use crate::commands::refused;
+
+#[test]
+fn restricted_clients_only_see_and_restore_their_projects() -> Result<()> {
+    let scene = Scene::form("restricted", 2, Driver::Dir)?;
+    scene.run(
+        0,
+        "lxc project create p -c features.images=false
+        lxc profile device add default root disk path=/ pool=local --project p
+        lxc init busybox secret; lxc init busybox own --project p --target node2
+        lxc init busybox mighty --project p -c security.privileged=true
+        lxc backup create offsite secret; lxc backup create offsite --database
+        lxc backup create offsite mighty --project p; lxc delete mighty --project p
+        lxc project set p restricted=true restricted.backups=allow",
+    )?;
+    let host = scene.host(0);
+    wait(host, post(host, "/backups?project=p", json!({"type": "instance", "name": "own"}))?)?;
+    for query in ["project=p", "all-projects=true"] {
+        let listed = get(host, &format!("/backups?{query}"))?.body["metadata"].to_string();
+        ensure!(!listed.contains("secret") && !listed.contains("database"), "{query}: {listed}");
+    }
+    ensure!(get(host, "/backups?project=p")?.metadata()?.as_array().map(Vec::len) == Some(2));
+    let target = get(host, "")?.metadata()?;
+    ensure!(target["url"] == "" && target["config"] == json!({}), "{target}");
+    wait(host, post(host, "/restore?project=p", restore_request("p", "own", "copy"))?)?;
+
+    let before = scene.inventory()?;
+    let privileged =
+        wait(host, post(host, "/restore?project=p", restore_request("p", "mighty", ""))?);
+    refused(privileged, "rivileged")?;
+    reject_foreign(&scene)?;
+    scene.wait_inventory(&before)?;
+    scene.finish()
+}
+
+/// Checks that requests for other projects, the database and the whole repository fail.
+fn reject_foreign(scene: &Scene) -> Result<()> {
+    let host = scene.host(0);
+    let id = scene.backups(0, "secret")?.remove(0)["id"].take();
+    let database = scene.backups(0, "")?.remove(0)["id"].take();
+    for source in [
+        json!({"type": "instance", "project": "default", "name": "secret"}),
+        json!({"type": "instance", "project": "p", "name": "secret", "id": id}),
+        json!({"type": "instance", "id": id}),
+        json!({"type": "database"}),
+        json!({"type": "instance", "id": database}),
+    ] {
+        let body = json!({"source": source, "name": "taken"});
+        let restored = wait(host, post(host, "/restore?project=p", body.clone())?);
+        ensure!(restored.is_err(), "{source} was restored");
+        for path in ["/files?project=p", "/download?project=p"] {
+            let reply = post(host, path, body.clone())?;
+            ensure!((400..500).contains(&reply.status), "{path}, {source}: {reply:?}");
+        }
+    }
+    let secret = json!({"type": "instance", "project": "default", "name": "secret"});
+    for reply in [
+        get(host, "/backups")?,
+        get(host, "/plan")?,
+        get(host, "/state")?,
+        post(host, "/backups?project=p", secret.clone())?,
+        post(host, "/backups?project=p", json!({"type": "database"}))?,
+        post(host, "/test?project=p", secret)?,
+        post(host, "/restore", restore_request("p", "own", "taken"))?,
+        post(host, "/prune", json!({}))?,
+        send(
+            host,
+            Method::DELETE,
+            &format!("{TARGET}/backups/{}", id.as_str().context("an id")?),
+            None,
+        )?,
+        send(host, Method::DELETE, TARGET, None)?,
+    ] {
+        ensure!((400..500).contains(&reply.status), "{reply:?}");
+    }
+    Ok(())
+}
+
+fn get(host: &Host, path: &str) -> Result<Reply> {
+    send(host, Method::GET, &format!("{TARGET}{path}"), None)
+}
+
+fn post(host: &Host, path: &str, body: Value) -> Result<Reply> {
+    send(host, Method::POST, &format!("{TARGET}{path}"), Some(&body))
+}
+
+/// Sends a request as a client of the project `p`. Connections end with the runtime of `run_at`, so each request has a
+/// new client.
+fn send(host: &Host, method: Method, path: &str, body: Option<&Value>) -> Result<Reply> {
+    let entry = json!({"type": "client", "restricted": true, "projects": ["p"]});
+    let tenant = Api::trusted(host, host, entry)?;
+    run_at(host, async || tenant.send(method, path, body).await)
+}
+
+/// Waits for the operation of a reply, and returns its failure or that of the request.
+fn wait(host: &Host, reply: Reply) -> Result<()> {
+    let id = reply.metadata()?["id"].take();
+    let id = id.as_str().context("an operation has an id")?;
+    let ended = Api::of(host).get(&format!("/1.0/operations/{id}/wait?project=p"))?;
+    ensure!(ended["status"] == "Success", "{}", ended["err"]);
+    Ok(())
+}
+
+/// Returns the body of a request that restores an instance of a project under a name.
+fn restore_request(project: &str, instance: &str, name: &str) -> Value {
+    json!({"source": {"type": "instance", "project": project, "name": instance}, "name": name})
+}

@@ -1,0 +1,114 @@
+//! Scheduled backups across members, and the backups that a prune keeps.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, ensure};
+use tests::{cluster, daemon::LIMIT, failover::Driver, tasks::run_task, wait::wait_until};
+
+use super::scene::{Scene, operations};
+
+/// Keys for backups that are only due again after [`pass_time`].
+const SCHEDULED: &str = "backups.target=offsite backups.schedule=@yearly";
+
+#[test]
+fn a_scheduled_backup_runs_once_across_members_moves_and_leaders() -> Result<()> {
+    let mut scene = Scene::form("schedule", 3, Driver::Dir)?;
+    scene
+        .run(0, &format!("lxc init busybox web --target node1; lxc config set web {SCHEDULED}"))?;
+    expect_backups(&scene, &[0, 1, 2], &["node1"])?;
+    scene.run(0, "lxc move web --target node2")?;
+    expect_backups(&scene, &[0, 1, 2], &["node1"])?;
+    pass_time(&scene, 0)?;
+    expect_backups(&scene, &[0, 1, 2], &["node1", "node2"])?;
+
+    let leader = cluster::leader(&scene.site.rack, scene.host(0))?;
+    scene.site.daemons[leader].take().context("the leader runs")?.stop()?;
+    cluster::wait_write(scene.host((leader + 1) % 3), "without-leader")?;
+    scene.restart(leader, None)?;
+    expect_backups(&scene, &[0, 1, 2], &["node1", "node2"])?;
+
+    // A backup that the owner has missed runs when it returns.
+    scene.site.daemons[1].take().context("the owner runs")?.stop()?;
+    pass_time(&scene, 0)?;
+    expect_backups(&scene, &[0, 2], &["node1", "node2"])?;
+    scene.restart(1, None)?;
+    expect_backups(&scene, &[0, 1, 2], &["node1", "node2", "node2"])?;
+    scene.finish()
+}
+
+#[test]
+fn one_member_backs_up_the_database() -> Result<()> {
+    let scene = Scene::form("database", 2, Driver::Dir)?;
+    scene
+        .run(0, "lxc backup target set offsite database.schedule=@yearly prune.schedule=@yearly")?;
+    run_due(&scene, &[1, 0, 1, 0])?;
+    let backups = scene.backups(1, "")?;
+    ensure!(backups.len() == 1 && backups[0]["type"] == "database", "{backups:?}");
+    let head = scene.run(1, "lxc backup restore offsite --database saved >&2; head -c 15 saved")?;
+    ensure!(head == "SQLite format 3", "{head:?}");
+    scene.finish()
+}
+
+#[test]
+fn a_prune_only_deletes_superseded_scheduled_backups_of_this_cluster() -> Result<()> {
+    let scene = Scene::form("keep", 1, Driver::Btrfs)?;
+    for name in ["web", "gone"] {
+        scene.run(0, &format!("lxc init busybox {name}; lxc backup create offsite {name}"))?;
+        scene.run(0, &format!("lxc config set {name} {SCHEDULED} backups.keep=last=1"))?;
+    }
+    for _ in 0..3 {
+        pass_time(&scene, 0)?;
+        run_due(&scene, &[0])?;
+    }
+    scene.run(0, "lxc delete gone")?;
+    let ids = || -> Result<BTreeSet<String>> {
+        Ok(scene.repository.snapshots()?.into_iter().map(|snapshot| snapshot.id).collect())
+    };
+    let web = scene.backups(0, "web")?;
+    let web = Vec::from_iter(web.iter().filter_map(|backup| backup["id"].as_str()));
+    let [_manual, superseded, _last_good, newest] = web[..] else { anyhow::bail!("{web:?}") };
+    let flaw =
+        format!("INSERT INTO backup_flaws SELECT id, '{newest}', 'Unreadable' FROM backup_targets");
+    scene.host(0).lxd(&["sql", "global", &flaw], "")?;
+
+    // Another program and another cluster have written older snapshots.
+    let snapshots = scene.repository.snapshots()?;
+    let tags = &snapshots.iter().find(|one| one.id == superseded).context("restic lists it")?.tags;
+    let foreign = ["backup", "/etc/hostname", "--time", "2001-01-01 00:00:00"];
+    scene.repository.restic(&foreign)?;
+    let tags = tags.join(",").replace("cluster=", "cluster=0");
+    scene.repository.restic(&[&foreign[..], &["--tag", &tags]].concat())?;
+
+    let mut expected = ids()?;
+    expected.remove(superseded);
+    scene.run(0, "lxc backup prune offsite")?;
+    ensure!(ids()? == expected, "{:#?}", scene.repository.snapshots()?);
+    scene.finish()
+}
+
+/// Lets some members run their due work twice, and checks which ones have written the backups of `web`.
+fn expect_backups(scene: &Scene, members: &[usize], writers: &[&str]) -> Result<()> {
+    run_due(scene, &members.repeat(2))?;
+    let backups = scene.backups(members[0], "web")?;
+    let found = Vec::from_iter(backups.iter().filter_map(|backup| backup["location"].as_str()));
+    ensure!(found == writers && backups.iter().all(|one| one["scheduled"] == true), "{backups:?}");
+    Ok(())
+}
+
+/// Starts the due work of some members, and waits for its end.
+pub(super) fn run_due(scene: &Scene, members: &[usize]) -> Result<()> {
+    for member in members {
+        run_task(scene.host(*member), "backups")?;
+    }
+    wait_until("the scheduled work ends", LIMIT, || {
+        let is_idle =
+            |member: &usize| operations(scene.host(*member)).is_ok_and(|all| all.is_empty());
+        members.iter().all(is_idle).then_some(())
+    })
+}
+
+/// Moves the recorded runs into the past, so that all schedules are due.
+fn pass_time(scene: &Scene, member: usize) -> Result<()> {
+    let update = r#"UPDATE backup_records SET record = '{"served": "2001-01-01T00:00:00Z"}'"#;
+    scene.host(member).lxd(&["sql", "global", update], "").map(drop)
+}
