@@ -41,7 +41,7 @@ pub(super) fn replicate(member: &Member) {
 }
 
 fn copies(member: &Member, name: &str) -> usize {
-    member.count_files("storage-pools/local/replicas", name)
+    member.count_files("storage-pools/local/.replicas", name)
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn replicas_avoid_the_failure_domain_and_disappear_with_their_key() -> Outcome {
     wait_until_eq(|| one.get("/1.0/protection").ok(), Some(json!([])));
     wait_until_eq(|| one.ctx().runtime.marks().len(), 0);
     let stores = |member: &Member| {
-        std::fs::read_dir(member.path("local/replicas")).map_or(0, Iterator::count)
+        std::fs::read_dir(member.path("local/.replicas")).map_or(0, Iterator::count)
     };
     wait_until_eq(|| [stores(&one), stores(&three)], [0, 0]);
     assert_eq!(one.containers.take_calls(), ["start web"]);
@@ -81,13 +81,13 @@ fn lost_data_of_either_side_is_sent_again() -> Outcome {
     wait_until_eq(|| holders(&one, "web"), ["node2"]);
     for (number, member) in [&one, &two].into_iter().enumerate() {
         replicate(&one);
-        std::fs::remove_dir_all(member.path("local/replicas")).unwrap();
+        std::fs::remove_dir_all(member.path("local/.replicas")).unwrap();
         std::fs::write(one.path(ROOT).join(format!("file{number}")), "new").unwrap();
         replicate(&one);
         assert_eq!([copies(&two, "file0"), copies(&two, "file1")], [1, number]);
     }
     // Without changes, only the holder can notice the loss.
-    std::fs::remove_dir_all(two.path("local/replicas")).unwrap();
+    std::fs::remove_dir_all(two.path("local/.replicas")).unwrap();
     wait_until_eq(|| copies(&two, "file0"), 1);
     Ok(())
 }
@@ -131,7 +131,7 @@ fn an_evacuation_uses_the_replica_and_reverses_it() -> Outcome {
     replicate(&one);
     let inode =
         |path: std::path::PathBuf| std::os::unix::fs::MetadataExt::ino(&path.metadata().unwrap());
-    let stores = std::fs::read_dir(two.path("local/replicas")).unwrap().flatten();
+    let stores = std::fs::read_dir(two.path("local/.replicas")).unwrap().flatten();
     let points =
         stores.flat_map(|store| std::fs::read_dir(store.path().join("root")).unwrap().flatten());
     let kept = points.map(|point| point.path().join("rootfs/kept")).find(|path| path.exists());

@@ -50,7 +50,7 @@ is_idle() {
     [ "$bytes" = 0 ] && [ $((age + 1)) -lt $elapsed ]
 }
 # Prints the number of points that a member has in a pool.
-points() { find "/var/lib/$2/storage-pools/$1/replicas" -mindepth 3 -maxdepth 3 -type l | wc -l; }
+points() { find "/var/lib/$2/storage-pools/$1/.replicas" -mindepth 3 -maxdepth 3 -type l | wc -l; }
 
 form_cluster() {
     local name number=0

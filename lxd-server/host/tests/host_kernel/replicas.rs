@@ -67,7 +67,7 @@ impl Link<'_> {
     }
 
     fn replica(self, number: i64) -> PathBuf {
-        self.to.path().join(format!("replicas/{INSTANCE}/root")).join(number.to_string())
+        self.to.path().join(format!(".replicas/{INSTANCE}/root")).join(number.to_string())
     }
 
     fn assert_same(self, number: i64) {

@@ -126,6 +126,22 @@ fn source_is_mounted_at_the_pool_path() {
 }
 
 #[test]
+fn deletion_keeps_an_operators_folder_named_replicas() {
+    inside("storage::deletion_keeps_an_operators_folder_named_replicas", |sandbox| async move {
+        let source = sandbox.scratch().join("source");
+        fs::create_dir(&source).unwrap();
+        let pool = pool(&sandbox, "p1", Some(&source));
+        storage::create(&pool).await.unwrap();
+        for folder in ["replicas", ".replicas"] {
+            fs::create_dir(source.join(folder)).unwrap();
+            fs::write(source.join(folder).join("file"), "data").unwrap();
+        }
+        storage::delete(&pool).await.unwrap();
+        assert!(source.join("replicas/file").exists() && !source.join(".replicas").exists());
+    });
+}
+
+#[test]
 fn invalid_source_is_rejected_without_leftovers() {
     inside("storage::invalid_source_is_rejected_without_leftovers", |sandbox| async move {
         let scratch = sandbox.scratch();

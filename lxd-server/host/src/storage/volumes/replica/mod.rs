@@ -30,8 +30,9 @@ use crate::path::Directory;
 use crate::storage::driver::{self, Kind};
 use crate::storage::{Error, Pool, dir};
 
-/// The directory of a pool with the stores of all instances. It is created with the first one.
-pub(in crate::storage) const FOLDER: &str = "replicas";
+/// The directory of a pool with the stores of all instances. It is created with the first one, and deleted with the pool, so
+/// its name must not be one that operators use in the pool's source.
+pub(in crate::storage) const FOLDER: &str = ".replicas";
 
 /// The format in which a point is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
