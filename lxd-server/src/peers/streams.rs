@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use base::id::TemporaryId;
 use base::limits::{self, TRANSFER_WINDOW_BYTES};
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::collections::HashMap;
@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::bytes::BytesMut;
 use tokio_util::io::StreamReader;
+use tokio_util::task::AbortOnDropHandle;
 
 /// Bytes that are passed on at once.
 pub const CHUNK_BYTES: usize = 128 << 10;
@@ -104,7 +105,13 @@ pub fn receive(
         let chunk = receiver.next().await.map_err(|error| io::Error::other(error.message))?;
         io::Result::Ok((!chunk.is_empty()).then_some((chunk, receiver)))
     });
-    StreamReader::new(chunks.boxed())
+    // The sender gives up on a receiver that does not connect, but the caller may need long to prepare a volume.
+    let first = AbortOnDropHandle::new(tokio::spawn(chunks.boxed().into_future()));
+    let chunks = first.map(|first| match first {
+        Ok((first, rest)) => stream::iter(first).chain(rest).boxed(),
+        Err(failed) => stream::iter([Err(failed.into())]).boxed(),
+    });
+    StreamReader::new(chunks.flatten_stream())
 }
 
 /// The data of a stream, with its latest bytes in a ring buffer.

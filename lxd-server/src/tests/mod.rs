@@ -22,6 +22,7 @@ mod rebuilds;
 mod replicas;
 mod restrictions;
 mod snapshots;
+mod streams;
 mod volumes;
 
 pub(crate) use member::loopback;
