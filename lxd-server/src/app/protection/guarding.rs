@@ -83,7 +83,7 @@ pub async fn suspend(ctx: &Context) -> Result<()> {
         let mut free = Vec::new();
         for &id in &guarded {
             // Another instance may be about to be taken over by this member.
-            if is_owner(tx, id, node)? {
+            if instances::is_on_member(tx, id, node)? {
                 free.extend(unguard(tx, id, node, version)?);
             }
         }
@@ -153,7 +153,7 @@ async fn report(ctx: &Context, changes: &[Change]) -> Result<()> {
     let written = ctx.db.write_idempotent(|tx| {
         for Change { id, old, new } in changes {
             // After an error, this write can still take effect. It must not overtake a later release.
-            if is_owner(tx, *id, node)? && reports::get(tx, *id)? == *old {
+            if instances::is_on_member(tx, *id, node)? && reports::get(tx, *id)? == *old {
                 reports::store(tx, *id, *new)?;
             }
         }
@@ -175,7 +175,7 @@ async fn release_unused(ctx: &Context, id: InstanceId) -> Result<()> {
     let released = ctx.db.write_idempotent(|tx| {
         // The instance may just have been taken over by this member.
         let is_needed = is_guarded
-            && is_owner(tx, id, node)?
+            && instances::is_on_member(tx, id, node)?
             && scope::by_id(tx, id).is_ok_and(|one| one.needs_guard());
         if is_needed { Ok(None) } else { unguard(tx, id, node, version) }
     });
@@ -185,13 +185,9 @@ async fn release_unused(ctx: &Context, id: InstanceId) -> Result<()> {
 /// Reports that the member `node` does not guard an instance. Returns `None` if its mark has to stay, because the instance
 /// has failed over.
 fn unguard(tx: &mut Tx<'_>, id: InstanceId, node: u64, version: i64) -> Result<Option<InstanceId>> {
-    if is_owner(tx, id, node)? {
+    if instances::is_on_member(tx, id, node)? {
         let old = reports::get(tx, id)?.unwrap_or_default();
         reports::store(tx, id, Report { is_guarded: false, version, ..old })?;
     }
     Ok((!failovers::is_pending(tx, id, node)?).then_some(id))
-}
-
-fn is_owner(tx: &mut Tx<'_>, id: InstanceId, node: u64) -> Result<bool> {
-    Ok(instances::by_id(tx, id)?.is_some_and(|row| row.node == node))
 }

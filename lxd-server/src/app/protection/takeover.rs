@@ -250,7 +250,7 @@ impl Undo for ActivatedReplica {
             {
                 replicas::store(tx, &Replica { pending: None, ..replica })?;
             }
-            let is_owner = instances::by_id(tx, id)?.is_some_and(|row| row.node == node);
+            let is_owner = instances::is_on_member(tx, id, node)?;
             // The instance may already have failed over from this member.
             Ok(is_owner || failovers::is_pending(tx, id, node)?)
         });

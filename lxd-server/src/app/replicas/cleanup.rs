@@ -92,7 +92,7 @@ async fn clean(ctx: &Context, pools: &[Pool], id: InstanceId) -> Result<()> {
 
 /// Returns the volumes of an instance whose stores the member `node` needs, or `None` if data may be on its way.
 fn needed(tx: &mut Tx<'_>, id: InstanceId, node: u64) -> Result<Option<Vec<Replicated>>> {
-    let is_owner = instances::by_id(tx, id)?.is_some_and(|row| row.node == node);
+    let is_owner = instances::is_on_member(tx, id, node)?;
     let mut rows = replicas::of_instance(tx, id)?;
     rows.retain(|row| is_owner || row.node == node);
     let is_busy = rows.iter().any(|row| row.pending.is_some())

@@ -77,7 +77,7 @@ impl Default for Turns {
 impl Outcome {
     /// Records the time, if the replica still has the point and the member `owner` the instance.
     pub(in crate::app) fn confirm(&self, tx: &mut Tx<'_>, owner: u64) -> Result<()> {
-        let is_owner = instances::by_id(tx, self.instance)?.is_some_and(|row| row.node == owner);
+        let is_owner = instances::is_on_member(tx, self.instance, owner)?;
         let has_point = |one: &Replica| one.complete().is_some_and(|held| held.point == self.point);
         match replicas::get(tx, self.instance, self.holder)?.filter(has_point) {
             Some(replica) if is_owner => {

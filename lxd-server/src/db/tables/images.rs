@@ -1,7 +1,7 @@
 //! Images (`images`), their aliases (`images_aliases`) and the members that have their files (`images_nodes`).
 
 use crate::db::Tx;
-use crate::db::tables::{insert_keys, json};
+use crate::db::tables::{insert_keys, json, signed};
 use crate::error::{Error, ErrorContext, Result};
 use base::id::ProjectId;
 use replicated_sqlite::SqliteRow;
@@ -222,7 +222,7 @@ pub fn without_files(tx: &mut Tx<'_>) -> Result<Vec<String>> {
 
 /// Records that a member has the files of an image, or that it is downloading them.
 pub fn set_member(tx: &mut Tx<'_>, fingerprint: &str, node: u64, complete: bool) -> Result<()> {
-    let node = i64::try_from(node).context("write a node id")?;
+    let node = signed(node)?;
     let write = "REPLACE INTO images_nodes (fingerprint, node_id, state) VALUES (?, ?, ?)";
     tx.execute(sqlx::query(write).bind(fingerprint).bind(node).bind(complete))
         .context("record the location of the image")
@@ -231,7 +231,7 @@ pub fn set_member(tx: &mut Tx<'_>, fingerprint: &str, node: u64, complete: bool)
 
 /// Records that a member does not have the files of an image.
 pub fn forget_member(tx: &mut Tx<'_>, fingerprint: &str, node: u64) -> Result<()> {
-    let node = i64::try_from(node).context("write a node id")?;
+    let node = signed(node)?;
     let delete = sqlx::query("DELETE FROM images_nodes WHERE fingerprint = ? AND node_id = ?");
     tx.execute(delete.bind(fingerprint).bind(node))
         .context("delete the location of the image")
@@ -240,7 +240,7 @@ pub fn forget_member(tx: &mut Tx<'_>, fingerprint: &str, node: u64) -> Result<()
 
 /// Records that the downloads of a member have ended without a result: that of one image, or of all.
 pub fn forget_downloads(tx: &mut Tx<'_>, node: u64, fingerprint: Option<&str>) -> Result<()> {
-    let node = i64::try_from(node).context("write a node id")?;
+    let node = signed(node)?;
     let delete = "DELETE FROM images_nodes
         WHERE node_id = ? AND state = 0 AND fingerprint = ifnull(?, fingerprint)";
     tx.execute(sqlx::query(delete).bind(node).bind(fingerprint))

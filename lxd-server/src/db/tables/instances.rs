@@ -124,6 +124,11 @@ pub fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Option<Instance>> {
     Ok(all(tx, sqlx::query(AssertSqlSafe(select("instances.id = ?"))).bind(id))?.pop())
 }
 
+/// Returns whether an instance exists and belongs to the member `node`.
+pub fn is_on_member(tx: &mut Tx<'_>, id: InstanceId, node: u64) -> Result<bool> {
+    Ok(by_id(tx, id)?.is_some_and(|row| row.node == node))
+}
+
 /// Returns the node id of the owner of a ready instance.
 pub fn owner(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Option<u64>> {
     let query = "SELECT node_id FROM instances JOIN projects ON projects.id = project_id

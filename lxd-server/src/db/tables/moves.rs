@@ -3,6 +3,7 @@
 
 use base::id::{InstanceId, MoveId};
 
+use super::signed;
 use crate::db::Tx;
 use crate::error::{Error, ErrorContext, Result};
 
@@ -30,7 +31,7 @@ pub fn begin(tx: &mut Tx<'_>, id: MoveId, to: &Place<'_>) -> Result<()> {
         SELECT ?, storage_pools.id, ?, projects.id, 0, ?
         FROM storage_pools JOIN projects ON projects.name = ? WHERE storage_pools.name = ?
         ON CONFLICT DO NOTHING";
-    let node = i64::try_from(to.node).context("write a node id")?;
+    let node = signed(to.node)?;
     let insert = sqlx::query(insert).bind(id).bind(node).bind(to.name).bind(to.project);
     match tx.execute(insert.bind(to.pool)).context("reserve the volume")?.rows_affected() {
         0 => Err(Error::conflict("Volume by that name already exists")),
@@ -50,7 +51,7 @@ pub fn is_open(tx: &mut Tx<'_>, id: MoveId) -> Result<bool> {
 /// # Errors
 /// Conflict: the move was cancelled.
 pub fn complete(tx: &mut Tx<'_>, id: MoveId, instance: InstanceId, to: &Place<'_>) -> Result<()> {
-    let node = i64::try_from(to.node).context("write a node id")?;
+    let node = signed(to.node)?;
     let delete = sqlx::query("DELETE FROM storage_volumes WHERE id = ?").bind(id);
     if tx.execute(delete).context("end the move")?.rows_affected() == 0 {
         // This may be the repetition of a successful write.
@@ -89,7 +90,7 @@ pub fn is_at(tx: &mut Tx<'_>, place: &Place<'_>) -> Result<bool> {
             JOIN instances ON instances.id = storage_volumes.id
         WHERE storage_volumes.node_id = ? AND storage_pools.name = ? AND projects.name = ?
             AND storage_volumes.name = ?";
-    let node = i64::try_from(place.node).context("write a node id")?;
+    let node = signed(place.node)?;
     let query = sqlx::query_scalar(query).bind(node).bind(place.pool).bind(place.project);
     let count: i64 = tx.fetch_one(query.bind(place.name)).context("look for the volume")?;
     Ok(count > 0)
