@@ -2,7 +2,7 @@
 
 use super::holder::{Step, Stock, replaced};
 use super::scope::{self, Scope};
-use super::sender::Sender;
+use super::sender::{Base, Sender};
 use super::{pause_lock, store, store_error};
 use crate::app::data::pause;
 use crate::app::model::locks::{instance_lock, volume_lock};
@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::replicas::{self, Contents, Replica, Replicated};
 use crate::db::tables::{instances, snapshots, volumes as table};
-use crate::error::{Kind, Result};
+use crate::error::Result;
 use crate::jobs::{Job, Object};
 use crate::peers::lookup::OtherMember;
 use base::clock;
@@ -105,7 +105,9 @@ impl<'a> Round<'a> {
         let (contents, taken) = match scope.usable(replica) {
             Some(held) if self.is_unchanged(scope, held).await? => (held.clone(), now),
             _ => {
-                let sent = self.send_changes().boxed().await;
+                let (instance, member) = (&scope.instance.row.name, &self.holder.name);
+                let send = |usage| self.send_point(usage).boxed();
+                let sent = Base::with_fallback(instance, member, send).await;
                 // The point of a failed round stays pending until the next one.
                 self.prune(scope).await?;
                 sent?
@@ -139,20 +141,6 @@ impl<'a> Round<'a> {
         Ok(held.volumes.len() == scope.volumes.len())
     }
 
-    async fn send_changes(&self) -> Result<(Contents, Timestamp)> {
-        let (sender, scope) = self.begin().await?;
-        let base = self.replica(&scope)?.contents.as_ref().map(|held| held.point);
-        match self.send_point(&sender, &scope, base, base).await {
-            Err(error) if error.kind == Kind::Stale => {
-                let (instance, member) = (&scope.instance.row.name, &self.holder.name);
-                tracing::warn!(instance, member, "All data is sent again: {}", error.chain());
-                let (sender, scope) = self.begin().await?;
-                self.send_point(&sender, &scope, base, None).await
-            }
-            sent => sent,
-        }
-    }
-
     /// Makes a new round the pending one of the replica, which ends all earlier ones.
     async fn begin(&self) -> Result<(Sender<'a>, Scope)> {
         let Self { ctx, id, holder, .. } = *self;
@@ -166,14 +154,11 @@ impl<'a> Round<'a> {
         Ok((Sender { ctx, instance: id, receiver: holder, round, is_urgent, bytes }, begun.await?))
     }
 
-    /// Sends and commits a point of all volumes. The holder has the point `held`, and gets the changes since `base`.
-    async fn send_point(
-        &self,
-        sender: &Sender<'_>,
-        scope: &Scope,
-        held: Option<PointId>,
-        base: Option<PointId>,
-    ) -> Result<(Contents, Timestamp)> {
+    /// Sends and commits a point of all volumes.
+    async fn send_point(&self, usage: Base) -> Result<(Contents, Timestamp)> {
+        let (sender, scope) = &self.begin().await?;
+        let held = self.replica(scope)?.contents.as_ref().map(|held| held.point);
+        let base = held.filter(|_| usage == Base::Used);
         let (point, mut volumes) = (sender.round.ok_or_else(replaced)?, scope.volumes.clone());
         let stocks =
             sender.request(Step::Begin { volumes: volumes.clone(), point, base: held }).await?;

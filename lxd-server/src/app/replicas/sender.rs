@@ -17,6 +17,7 @@ use shared_api::config::server::REPLICAS_BANDWIDTH;
 use shared_api::config::{Effective, pool as pool_config};
 use shared_api::paths;
 use shared_api::size::Size;
+use std::fmt::Display;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,9 +38,26 @@ pub(in crate::app) struct Sender<'a> {
 
 /// Whether only the changes since a base are sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Base {
+pub(super) enum Base {
     Used,
     Ignored,
+}
+
+impl Base {
+    /// Sends the changes of an instance to a member, and then all data if that member cannot apply them.
+    pub(super) async fn with_fallback<T, F: Future<Output = Result<T>>>(
+        instance: impl Display,
+        member: &str,
+        send: impl Fn(Self) -> F,
+    ) -> Result<T> {
+        match send(Self::Used).await {
+            Err(error) if error.kind == Kind::Stale => {
+                tracing::warn!(%instance, member, "All data is sent again: {}", error.chain());
+                send(Self::Ignored).await
+            }
+            sent => sent,
+        }
+    }
 }
 
 impl Sender<'_> {
@@ -72,12 +90,8 @@ impl Sender<'_> {
         point: PointId,
         base: PointId,
     ) -> Result<()> {
-        match self.send_beside(store, source.clone(), volume, point, base, Base::Used).await {
-            Err(error) if error.kind == Kind::Stale => {
-                self.send_beside(store, source, volume, point, base, Base::Ignored).await
-            }
-            sent => sent,
-        }
+        let send = |usage| self.send_beside(store, source.clone(), volume, point, base, usage);
+        Base::with_fallback(self.instance, &self.receiver.name, send).await
     }
 
     async fn send_beside(
