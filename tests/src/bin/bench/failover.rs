@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use tests::{
+    api::Api,
     failover::{
         Driver, Site,
         protection::{LIMIT, Protection},
@@ -56,6 +57,12 @@ fn outage(count: u32) -> Result<f64> {
 /// Returns the CPU time of all processes of the three hosts during one interval, in percent of one core.
 fn idle(count: u32) -> Result<f64> {
     let site = protect("bench-idle", count)?;
+    // A container's first rounds still send the files that it has written during its boot.
+    wait_until_with_interval("no container has changes", 5 * INTERVAL, INTERVAL / 12, || {
+        let metrics = Api::of(site.host(0)).text("/1.0/metrics").ok()?;
+        let rounds = metrics.lines().filter(|line| line.starts_with("lxd_replica_round_bytes{"));
+        (rounds.filter(|line| line.ends_with(" 0")).count() == count as usize).then_some(())
+    })?;
     let cpu = || site.rack.hosts.iter().map(cpu_of_host).sum::<Result<f64>>();
     let (before, begin) = (cpu()?, Instant::now());
     wait_until("the interval ends", 2 * INTERVAL, || (begin.elapsed() >= INTERVAL).then_some(()))?;
