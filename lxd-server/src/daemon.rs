@@ -169,7 +169,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Serving, "history", |_| cluster::history::Recorder);
     all.add(ctx, Serving, "daily-backup", |_| cluster::DailyBackup);
     all.add(ctx, Serving, "request-expiry", |_| runs::Expiry);
-    all.add(ctx, Serving, "lease", |_| replicas::lease::Renewal);
+    all.add(ctx, Serving, "lease", |_| replicas::lease::Renewal::default());
     all.add(ctx, Serving, "failover", |_| protection::Supervisor::default());
     all.add(ctx, Mounted, "volume-descriptions", instances::Descriptions::new);
     all.add(ctx, Ready, "storage-pools", |_| everywhere::Reconciliation::<Pools>::default());
@@ -184,7 +184,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Ready, "image-maintenance", |_| images::Maintenance::default());
     all.add(ctx, Ready, "image-copies", images::Copies::new);
     all.add(ctx, Ready, "rounds", |_| replicas::Rounds::default());
-    all.add(ctx, Ready, "replica-stores", |_| replicas::StoreCleanup);
+    all.add(ctx, Ready, "replica-stores", replicas::StoreCleanup::new);
     all.add(ctx, Ready, tasks::GUARDING, protection::Guarding::new);
     all.add(ctx, Ready, tasks::GUARDED_STARTS, |_| instances::GuardedStarts);
     all.add(ctx, Ready, "salvage", |_| protection::Salvage);

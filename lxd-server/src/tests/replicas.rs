@@ -88,6 +88,7 @@ fn lost_data_of_either_side_is_sent_again() -> Outcome {
     }
     // Without changes, only the holder can notice the loss.
     std::fs::remove_dir_all(two.path("local/.replicas")).unwrap();
+    two.block_on(two.ctx().tasks.run_once("replica-stores")).unwrap();
     wait_until_eq(|| copies(&two, "file0"), 1);
     Ok(())
 }

@@ -4,24 +4,46 @@ use super::{replica_lock, store_error};
 use crate::app::model::locks::place_lock;
 use crate::app::pools::all_on_host;
 use crate::context::Context;
-use crate::db::Tx;
 use crate::db::tables::replicas::{self, Replica, Replicated};
 use crate::db::tables::{failovers, instances};
+use crate::db::{Changes, Tx};
 use crate::error::Result;
-use crate::tasks::Task;
+use crate::tasks::{LastRun, Task};
 use base::id::InstanceId;
 use host::storage::Pool;
 use host::storage::volumes::replica::{self, Store};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+/// Shortest time between two runs, each of which reads the database for every store.
+const PAUSE: Duration = Duration::from_secs(10);
+
 /// The task that deletes stores without a replica, and reports replicas without data, which their owners then send again.
-pub struct StoreCleanup;
+pub struct StoreCleanup {
+    changes: Changes,
+    /// Whether the last run has skipped a store that was in use.
+    is_delayed: bool,
+}
+
+impl StoreCleanup {
+    pub fn new(ctx: &Context) -> Self {
+        Self { changes: ctx.db.changes(), is_delayed: false }
+    }
+}
 
 impl Task<Context> for StoreCleanup {
-    const PERIOD: Option<Duration> = Some(Duration::from_secs(10));
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(120));
+    const RETRY: Option<Duration> = Some(PAUSE);
+
+    async fn wake_up(&mut self, _: &Context, _: LastRun) {
+        tokio::time::sleep(PAUSE).await;
+        if !self.is_delayed {
+            self.changes.next().await;
+        }
+    }
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
+        self.is_delayed = false;
         let (node, pools) = (ctx.node.id(), all_on_host(ctx).await?);
         // A pool that is not mounted has no stores.
         let stored = pools.iter().flat_map(|pool| replica::instances(pool).unwrap_or_default());
@@ -37,14 +59,16 @@ impl Task<Context> for StoreCleanup {
         for id in ids {
             let lock = replica_lock(id, node);
             if ctx.jobs.is_locked(&lock) {
+                self.is_delayed = true;
                 continue;
             }
             let _locked = ctx.jobs.lock([lock]).await;
             // A takeover or move can have the data of the replica until it is rolled back.
-            if !ctx.jobs.is_locked(&place_lock(id)) && !ctx.jobs.is_unfinished(&place_lock(id)) {
-                result =
-                    result.and(verify(ctx, &pools, id).await).and(clean(ctx, &pools, id).await);
+            if ctx.jobs.is_locked(&place_lock(id)) || ctx.jobs.is_unfinished(&place_lock(id)) {
+                self.is_delayed = true;
+                continue;
             }
+            result = result.and(verify(ctx, &pools, id).await).and(clean(ctx, &pools, id).await);
         }
         result.inspect_err(|error| tracing::warn!("Replicas were not checked: {}", error.chain()))
     }

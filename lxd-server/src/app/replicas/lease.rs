@@ -32,14 +32,20 @@ struct Lease {
 }
 
 /// The task that renews the lease while this member has guarded instances.
-pub struct Renewal;
+#[derive(Default)]
+pub struct Renewal {
+    /// One of these instances. While it is guarded, the marks of the others need not be read.
+    example: Option<InstanceId>,
+}
 
 impl Task<Context> for Renewal {
     const PERIOD: Option<Duration> = Some(PERIOD);
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let node = ctx.node.id();
-        if guarded(ctx).is_empty() {
+        let is_guarded = |id: &InstanceId| ctx.runtime.mark(*id) == Some(Mark::Guarded);
+        self.example = self.example.filter(is_guarded).or_else(|| guarded(ctx).pop());
+        if self.example.is_none() {
             *lease(ctx) = Lease::default();
             // Instances without a guard may have been failed over by hand.
             return revoke(ctx, ctx.db.read_local(|tx| taken_over(tx, node)).await?).await;
@@ -65,7 +71,7 @@ impl Task<Context> for Renewal {
 pub async fn keep(ctx: &Context) -> ! {
     loop {
         // The end of the lease is logged.
-        let _ = Renewal.run(ctx).await;
+        let _ = Renewal::default().run(ctx).await;
         sleep(PERIOD).await;
     }
 }
