@@ -24,6 +24,7 @@ mod rebuilds;
 mod replicas;
 mod restrictions;
 mod snapshots;
+mod streams;
 mod volumes;
 
 pub(crate) use member::loopback;
