@@ -12,10 +12,11 @@ use shared_api::config::{Usage, tables, volume};
 /// The folders of the daemon that use configurations.
 const DAEMON: [&str; 4] = ["src/app", "host/src", "src/http", "src/peers"];
 /// The files of shared-api with functions that read keys for the daemon.
-const ACCESSORS: [&str; 4] = ["load_balancer.rs", "network.rs", "pool.rs", "replicas.rs"];
+const ACCESSORS: [&str; 5] = ["fan.rs", "load_balancer.rs", "network.rs", "pool.rs", "replicas.rs"];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 6] = [
+const CONSTANTS: [&str; 7] = [
     "../instances/identity.rs",
+    "fan.rs",
     "instance.rs",
     "pool.rs",
     "project.rs",

@@ -7,6 +7,7 @@ use super::check::{self, Checked, Cidr, any, ensure};
 use super::device::get;
 use super::keys::Type::Text;
 use super::keys::{Key, check_options, key};
+use super::network::subnet;
 use super::{Invalid, Map};
 use crate::networks::{NetworkForwardPort, NetworkForwardPut};
 
@@ -66,8 +67,8 @@ fn check_target(listen: IpAddr, target: &str, network: &Map) -> Result<(), Targe
     if target.is_ipv4() != listen.is_ipv4() {
         return Err(Target::OtherFamily);
     }
-    let key = if target.is_ipv4() { "ipv4.address" } else { "ipv6.address" };
-    let subnet = get(network, key).and_then(|subnet| subnet.parse::<Cidr>().ok());
+    let family = if target.is_ipv4() { "ipv4" } else { "ipv6" };
+    let subnet = subnet(network, family).and_then(|subnet| subnet.parse::<Cidr>().ok());
     if subnet.is_some_and(|subnet| subnet.contains(target)) { Ok(()) } else { Err(Target::Outside) }
 }
 

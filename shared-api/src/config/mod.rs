@@ -6,6 +6,7 @@ mod check;
 pub mod device;
 pub mod effect;
 mod effective;
+pub mod fan;
 pub mod forward;
 pub mod idmap;
 pub mod instance;

@@ -6,7 +6,7 @@ use super::check::{
 };
 use super::keys::Type::{Boolean, OneOf, Text};
 use super::keys::{Key, Problem, Scope, key, unsupported, validate as check_keys};
-use super::{Invalid, Map, device, tunnel};
+use super::{Effective, Invalid, Map, device, fan, tunnel};
 
 /// The type of a network whose request or job record names none.
 pub const DEFAULT_TYPE: &str = "bridge";
@@ -59,7 +59,7 @@ pub const BRIDGE: &[Key] = &[
     key("bridge.driver", Text(driver), "native", "Bridge driver; only `native`").fixed(),
     key("bridge.external_interfaces", Text(external_interfaces), "", "Attached interfaces").local(),
     key("bridge.hwaddr", Text(hwaddr), "", "MAC address of the bridge"),
-    key("bridge.mode", Text(mode), "standard", "Mode of operation; only `standard`").fixed(),
+    key("bridge.mode", OneOf(&["standard", "fan"]), "standard", "Mode of operation"),
     key("bridge.mtu", Text(mtu), "1500", "MTU of the bridge, 1450 if it connects members"),
     key("dns.domain", Text(domain), "lxd", "Domain of the instances' names"),
     key("dns.mode", OneOf(&["dynamic", "managed", "none"]), "managed", "Source of DNS records"),
@@ -67,6 +67,9 @@ pub const BRIDGE: &[Key] = &[
     key("dns.zone.forward", Text(any), "", "DNS zone for names"),
     key("dns.zone.reverse.ipv4", Text(any), "", "DNS zone for IPv4 addresses"),
     key("dns.zone.reverse.ipv6", Text(any), "", "DNS zone for IPv6 addresses"),
+    key("fan.overlay_subnet", Text(check::ipv4_network), "240.0.0.0/8", "Subnet of a Fan"),
+    key("fan.type", Text(fan_type), "vxlan", "Tunnel of a Fan; only `vxlan`").fixed(),
+    key(fan::UNDERLAY, Text(fan::underlay), "", "Subnet of the hosts of a Fan, or auto"),
     key("ipv4.address", Text(ipv4_subnet), "", "Address with prefix length, auto or none"),
     key("ipv4.dhcp", Boolean, "true", "Whether to offer DHCP"),
     key("ipv4.dhcp.expiry", Text(lease_time), "1h", "Lifetime of DHCP leases"),
@@ -98,7 +101,7 @@ pub const BRIDGE: &[Key] = &[
     key("tunnel.cluster.id", Text(tunnel::id), "", "VXLAN ID; by default derived from the name"),
     key("tunnel.cluster.local", Text(ip), "", "Address to use instead of the cluster address")
         .local(),
-    key("tunnel.cluster.port", Text(tunnel::port), "4789", "UDP port between the members"),
+    key("tunnel.cluster.port", Text(tunnel::port), "4789", "UDP port; 8472 in a Fan"),
     key(
         "tunnel.cluster.protocol",
         OneOf(&["vxlan", "none"]),
@@ -115,6 +118,7 @@ pub const BRIDGE: &[Key] = &[
     key("tunnel.*.remote", Text(ip), "", "Address of the other host"),
     key("tunnel.*.ttl", Text(tunnel::ttl), "1", "TTL of multicast packets"),
     key("user.*", Text(any), "", "Free text"),
+    key(fan::UNDERLAY_ADDRESS, Text(ipv4), "", "Address of the member in the underlay").local(),
     key("volatile.network.ipv4.address", Text(ipv4), "", "Address of the member").local(),
 ];
 
@@ -124,9 +128,6 @@ const UNSUPPORTED: &[Key] = &[
     unsupported("bgp.peers.*.address"),
     unsupported("bgp.peers.*.asn"),
     unsupported("bgp.peers.*.password"),
-    unsupported("fan.overlay_subnet"),
-    unsupported("fan.type"),
-    unsupported("fan.underlay_subnet"),
     unsupported("ipv4.ovn.ranges"),
     unsupported("ipv6.ovn.ranges"),
     unsupported("maas.subnet.ipv4"),
@@ -181,9 +182,25 @@ const PHYSICAL_UNSUPPORTED: &[Key] = &[
 pub fn has_tunnel(config: &Map) -> bool {
     let get = |key: &str| config.get(key).map_or("", String::as_str);
     match get("tunnel.cluster.protocol") {
+        "" if fan::is_enabled(config) => true,
         "" => get("bridge.external_interfaces").is_empty() && get("bridge.hwaddr").is_empty(),
         protocol => protocol != "none",
     }
+}
+
+/// Returns the subnet of a network's instances in a family, `ipv4` or `ipv6`. It may also be `none` or `auto`.
+pub fn subnet<'a>(config: &'a Map, family: &str) -> Option<&'a str> {
+    match family {
+        "ipv4" if fan::is_enabled(config) => {
+            Some(Effective::network(config).get("fan.overlay_subnet"))
+        }
+        _ => device::get(config, &format!("{family}.address")),
+    }
+}
+
+/// Returns whether members of earlier releases would misread these keys.
+pub fn needs_upgrade(config: &Map) -> bool {
+    fan::is_enabled(config)
 }
 
 /// Returns the keys that have their own value on each member.
@@ -220,6 +237,7 @@ fn check_values(name: &str, tables: &[&'static [Key]], config: &Map) -> Result<(
 }
 
 fn check_bridge(name: &str, config: &Map) -> Result<(), Invalid> {
+    fan::check(name, config)?;
     if device::get(config, "bridge.hwaddr").is_some() && has_tunnel(config) {
         let reason = "Members that are connected need different MAC addresses";
         return Err(invalid(name, "bridge.hwaddr", reason));
@@ -285,8 +303,8 @@ fn driver(value: &str) -> Result<(), String> {
     only(value, "native", &["native", "openvswitch"])
 }
 
-fn mode(value: &str) -> Result<(), String> {
-    only(value, "standard", &["standard", "fan"])
+fn fan_type(value: &str) -> Result<(), String> {
+    only(value, "vxlan", &["vxlan", "ipip"])
 }
 
 /// Checks a key for which LXD accepts several words, of which this server supports only one.
@@ -389,7 +407,7 @@ mod tests {
             ("bridge.mtu", "abc", "Invalid MTU \"abc\""),
             ("bridge.driver", "foo", "Invalid value \"foo\" (not one of [native openvswitch])"),
             ("bridge.driver", "openvswitch", "Not supported by this server"),
-            ("bridge.mode", "fan", "Not supported by this server"),
+            ("bridge.mode", "foo", "Invalid value \"foo\" (not one of [standard fan])"),
             (
                 "bridge.external_interfaces",
                 "a/b",

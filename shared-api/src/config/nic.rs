@@ -9,6 +9,7 @@ use super::check::{
 use super::device::{Rules, Tables, get, independent, present};
 use super::keys::Type::{Boolean, Text};
 use super::keys::{Key, key};
+use super::network::subnet;
 use super::{Effective, Map};
 
 /// Returns the rules for an interface by its `network` or `nictype`, or `None` if there is no such
@@ -51,7 +52,7 @@ pub(super) fn check_addresses(device: &Map, name: &str, network: &Map) -> Result
             })?;
             continue;
         }
-        let subnet = get(network, &format!("{family}.address")).and_then(|text| text.parse().ok());
+        let subnet = subnet(network, family).and_then(|text| text.parse().ok());
         let address: Option<IpAddr> = address.parse().ok();
         let within = subnet.zip(address).is_some_and(|(net, found): (Cidr, _)| net.contains(found));
         ensure(within, || {
