@@ -7,7 +7,7 @@ use rand::Rng;
 use shared_api::config::Map;
 
 use super::netlink::Netlink;
-use super::{Error, sysctl};
+use super::{Error, fan, sysctl};
 
 /// Limit of random subnets that are tried.
 const TRIES_MAX: usize = 1000;
@@ -31,8 +31,9 @@ pub async fn fill(mut config: Map) -> Result<Map, Error> {
     choose(config).await
 }
 
-/// Replaces `auto` with a random subnet that no interface or route of this host uses.
-pub async fn choose(mut config: Map) -> Result<Map, Error> {
+/// Replaces `auto` with a random subnet that no interface or route of this host uses, and chooses the underlay of a Fan.
+pub async fn choose(config: Map) -> Result<Map, Error> {
+    let mut config = fan::choose(config).await?;
     let is_auto = |config: &Map, key| config.get(key).is_some_and(|value| value == "auto");
     if !is_auto(&config, "ipv4.address") && !is_auto(&config, "ipv6.address") {
         return Ok(config);

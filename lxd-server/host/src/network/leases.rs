@@ -12,6 +12,7 @@ use shared_api::name::NetworkName;
 
 use super::dnsmasq_syntax::lease_line;
 use super::plan::CONF_FILE;
+use super::release::release;
 use super::{Error, Word, orphan};
 use crate::path::Directory;
 
@@ -56,6 +57,10 @@ pub fn set_leases(root: &Path, instance: InstanceId, leases: &[Lease]) -> Result
                 continue;
             }
             is_outdated = true;
+            let hwaddr = present.trim_end().split(',').next().unwrap_or_default();
+            if wanted.iter().all(|(_, line)| !line.starts_with(hwaddr)) {
+                release(&network.path(), hwaddr);
+            }
             match fs::remove_file(&path) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
                     return Err(Error::host("delete", &path)(error));

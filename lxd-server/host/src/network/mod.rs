@@ -11,6 +11,7 @@ mod dnsmasq;
 mod dnsmasq_syntax;
 mod drivers;
 mod external_tunnels;
+mod fan;
 mod firewall;
 mod forwards;
 mod health;
@@ -24,6 +25,7 @@ mod nft;
 mod obstacles;
 mod orphan;
 mod plan;
+mod release;
 mod supervisor;
 mod sysctl;
 mod together;
@@ -53,8 +55,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use ipnet::IpNet;
-use shared_api::config::Map;
+use ipnet::{IpNet, Ipv4Net};
+use shared_api::config::{Invalid, Map};
 use shared_api::name::NetworkName;
 
 use crate::programs;
@@ -67,7 +69,7 @@ use plan::Plan;
 pub struct Network {
     /// The name of the network, and of its bridge if it has one.
     pub name: NetworkName,
-    /// The shared and the member-specific keys. `auto` addresses must have been replaced.
+    /// The keys from [`NetworkDriver::effective`]. `auto` addresses must have been replaced.
     pub config: Map,
     /// The daemon's directory (`LXD_DIR`). The network's files are in `networks/NAME`.
     pub root: PathBuf,
@@ -168,6 +170,20 @@ pub enum Error {
     /// No unused subnet was found.
     #[error("Failed to find a free subnet for {0:?}")]
     NoSubnet(&'static str),
+    /// The subnets of a Fan are invalid.
+    #[error(transparent)]
+    Fan(#[from] Invalid),
+    /// The underlay of a Fan cannot be chosen automatically.
+    #[error("No default gateway for IPv4; set \"fan.underlay_subnet\" to the subnet of the hosts")]
+    NoGateway,
+    /// The host has no address in the underlay of a Fan.
+    #[error("No address found in subnet {underlay}, the underlay of the Fan{}", advice(*.wider))]
+    OutsideUnderlay {
+        /// The underlay.
+        underlay: Ipv4Net,
+        /// A larger underlay that contains an address of the host.
+        wider: Option<Ipv4Net>,
+    },
     /// dnsmasq exited right after its start.
     #[error(
         "The DNS and DHCP service exited prematurely: Process exited with non-zero value {status} ({message:?})"
@@ -208,6 +224,11 @@ impl Error {
         let path = path.to_owned();
         move |source| Self::Host { action, path, source }
     }
+}
+
+fn advice(underlay: Option<Ipv4Net>) -> String {
+    let advice = |underlay| format!("; set fan.underlay_subnet={underlay} to include this host");
+    underlay.map(advice).unwrap_or_default()
 }
 
 /// Creates a network. If that fails, it is removed again.

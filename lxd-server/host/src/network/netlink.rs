@@ -18,7 +18,7 @@ use rtnetlink::packet_route::neighbour::{
     NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState,
 };
 use rtnetlink::packet_route::route::{
-    RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteScope,
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope,
 };
 use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 use rtnetlink::sys::AsyncSocket;
@@ -236,17 +236,23 @@ impl Netlink {
             let link = self.link(name).await?;
             return link.map(|link| link.index).ok_or_else(|| Error::NoParent(name.to_owned()));
         }
+        self.default_interface().await?.ok_or_else(|| Error::NoParent("default route".to_owned()))
+    }
+
+    /// Returns the index of the interface of the default route for IPv4.
+    pub(super) async fn default_interface(&self) -> Result<Option<u32>, Error> {
         let mut request = RouteMessage::default();
         request.header.address_family = AddressFamily::Inet;
         let routes = all(self.handle.route().get(request).execute(), "list routes").await?;
-        let default = routes.iter().find(|route| route.header.destination_prefix_length == 0);
-        let index = default.and_then(|route| {
+        let defaults = routes.iter().filter(|route| route.header.destination_prefix_length == 0);
+        // VPNs add default routes to other tables.
+        let default = defaults.min_by_key(|route| route.header.table != RouteHeader::RT_TABLE_MAIN);
+        Ok(default.and_then(|route| {
             route.attributes.iter().find_map(|attribute| match attribute {
                 RouteAttribute::Oif(index) => Some(*index),
                 _ => None,
             })
-        });
-        index.ok_or_else(|| Error::NoParent("default route".to_owned()))
+        }))
     }
 
     /// Returns the addresses to which a VXLAN interface sends packets for unknown and for all destinations.

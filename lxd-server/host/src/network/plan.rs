@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use sha2::{Digest, Sha256};
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, fan};
 
 use super::acls::Access;
 use super::address::autoconfigured;
@@ -50,6 +50,8 @@ pub(super) struct Plan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct V4 {
     pub(super) address: Ipv4Net,
+    /// Whether the bridges of all members have this address.
+    pub(super) is_shared: bool,
     pub(super) nat: Option<Nat<Ipv4Addr>>,
     pub(super) dhcp: Option<Dhcp4>,
     pub(super) routing: bool,
@@ -120,7 +122,8 @@ impl Plan {
 
     /// Parses the configuration of a network whose tunnel uses an interface with this MTU.
     pub(super) fn on_link(network: &Network, link_mtu: Option<u32>) -> Result<Self, Error> {
-        let default_mtu = network.tunnel.as_ref().map_or(MTU, |tunnel| tunnel.mtu(link_mtu));
+        let separate_mtu = if fan::is_enabled(&network.config) { fan::MTU } else { MTU };
+        let default_mtu = network.tunnel.as_ref().map_or(separate_mtu, |one| one.mtu(link_mtu));
         let config = Config(&network.config);
         let (ipv4, ipv6) = (v4(&config)?, v6(&config)?);
         let has_family = [ipv4.is_some(), ipv6.is_some()];
@@ -257,6 +260,7 @@ fn v4(config: &Config) -> Result<Option<V4>, Error> {
     };
     Ok(Some(V4 {
         address,
+        is_shared: !fan::is_enabled(config.0),
         nat: config.nat("ipv4.nat", "ipv4.nat.address")?,
         dhcp: config.is_enabled("ipv4.dhcp").then_some(dhcp),
         routing: config.is_enabled("ipv4.routing"),

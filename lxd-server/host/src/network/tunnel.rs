@@ -207,7 +207,7 @@ fn local_traffic(plan: &Plan) -> Vec<Script> {
     if plan.ipv6.as_ref().is_some_and(|v6| v6.dhcp != Dhcp6::Off) {
         rules.push(nft!("udp dport {{ 546, 547 }} drop"));
     }
-    if let Some(v4) = &plan.ipv4 {
+    if let Some(v4) = plan.ipv4.as_ref().filter(|v4| v4.is_shared) {
         let gateway = v4.address.addr();
         rules.push(nft!("arp daddr ip {gateway} drop\narp saddr ip {gateway} drop", gateway));
     }

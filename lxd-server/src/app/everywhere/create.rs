@@ -55,7 +55,7 @@ pub async fn create<K: ObjectKind>(ctx: &Context, request: K::Request) -> Result
         return ended;
     }
     let requested = &check::<K>(request)?;
-    let config = &K::complete(requested).await?;
+    let config = &K::complete(ctx, requested).await?;
     let description = format!("Creating {} on all members", K::RULES.noun);
     let created = ctx.jobs.run(ctx, &description, [], async |job| {
         job.undo(&EndCreation::<K> { name: requested.name.clone(), of: PhantomData }).await?;

@@ -132,7 +132,10 @@ async fn plan<K: ObjectKind>(
     object.config.extend(own.clone());
     object.config.remove(INITIAL_SOURCE);
     (rules.check)(&object.name, &object.kind, &object.config).map_err(Error::invalid)?;
-    if existing.is_none() {
+    if existing.is_some() {
+        let checked = K::check_take_over(&object).await;
+        checked.map_err(|error| rules.not_created(&object.name, error))?;
+    } else {
         let planned = K::plan(ctx, &object).await;
         object.config = planned.map_err(|error| rules.not_created(&object.name, error))?;
         own = rules.split(&object.config).0;

@@ -71,12 +71,12 @@ pub trait ObjectKind: Send + Sync + 'static {
     }
 
     /// Completes the keys of a new object, once for all members.
-    fn complete(new: &Requested) -> impl Future<Output = Result<Map>> + Send {
+    fn complete(_: &Context, new: &Requested) -> impl Future<Output = Result<Map>> + Send {
         ready(Ok(new.config.clone()))
     }
 
     /// Replaces values such as `auto` in an update with concrete ones.
-    fn choose(update: Update) -> impl Future<Output = Result<Update>> + Send {
+    fn choose(_: &Context, update: Update) -> impl Future<Output = Result<Update>> + Send {
         ready(Ok(update))
     }
 
@@ -107,6 +107,11 @@ pub trait ObjectKind: Send + Sync + 'static {
     /// member-specific keys that were chosen for it. Returns the keys to store.
     fn check_existing(_existing: &HostObject, _new: &HostObject, own: Map) -> Result<Map> {
         Ok(own)
+    }
+
+    /// Returns an error if a joining host cannot apply the cluster's keys to its existing object. Changes nothing.
+    fn check_take_over(_new: &HostObject) -> impl Future<Output = Result<()>> + Send {
+        ready(Ok(()))
     }
 
     /// Applies the cluster's keys to an existing object of a joining host.

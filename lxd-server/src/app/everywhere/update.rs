@@ -73,7 +73,7 @@ pub async fn update<K: ObjectKind>(
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
-    let (rules, view, update) = (K::RULES, View::of(ctx), &K::choose(update).await?);
+    let (rules, view, update) = (K::RULES, View::of(ctx), &K::choose(ctx, update).await?);
     let (is_standalone, unchanged) = (view != View::Cluster, &unchanged);
     let write = ctx.db.write("update", |tx| {
         let view = view.or_target(tx, target)?;

@@ -3,8 +3,10 @@
 use super::{change, identities};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::networks::addresses::choose;
+use crate::app::networks::member_keys::effective;
 use crate::context::Context;
 use crate::db::tables::addresses::{self, Owner};
+use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::objects::NETWORKS;
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
@@ -20,13 +22,14 @@ use std::collections::HashSet;
 const FAMILIES: [(&str, &str); 2] = [("ipv4", "IPv4"), ("ipv6", "IPv6")];
 
 /// Chooses the MAC and IP addresses of network interfaces that have none. They stay the same until the interface is
-/// removed, or the subnet of its network changes.
+/// removed, or is outside the range that its network has on the member `node`.
 ///
 /// Every configuration passes through this function before it is stored, so it also renews the identities that came
 /// along with another instance.
 pub(super) fn add(
     tx: &mut Tx<'_>,
     id: InstanceId,
+    node: u64,
     config: &mut Map,
     devices: &Devices,
 ) -> Result<()> {
@@ -44,12 +47,44 @@ pub(super) fn add(
             config.insert(key, choose_hwaddr(tx, id, &format!("{id} {name}"))?);
         }
     }
-    FAMILIES.iter().try_for_each(|(family, _)| add_family(tx, id, family, config, devices))
+    FAMILIES.iter().try_for_each(|(family, _)| add_family(tx, id, node, family, config, devices))
+}
+
+/// Gives an instance that has changed its member the IPv4 addresses that it needs there. Those in its `former`
+/// configuration stay if they are valid on that member.
+pub(in crate::app) fn follow_move(tx: &mut Tx<'_>, id: InstanceId, former: &Map) -> Result<()> {
+    let Expanded { row, devices, .. } = expand::by_id(tx, id)?;
+    let mut config = former.clone();
+    add_family(tx, id, row.node, "ipv4", &mut config, &devices)?;
+    for key in nics(&devices).map(|(name, _)| ipv4_key(name)) {
+        if config.get(&key) != row.config.get(&key) {
+            instances::delete_key(tx, id, &key)?;
+            instances::add_keys(tx, id, &Map::from_iter(config.remove_entry(&key)))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns an error if an instance has lost an IPv4 address by its move, because the new member has none left.
+pub(super) fn require_after_move(tx: &mut Tx<'_>, former: &Instance) -> Result<()> {
+    let Expanded { row, devices, .. } = expand::by_id(tx, former.id)?;
+    for (name, nic) in nics(&devices) {
+        let key = ipv4_key(name);
+        let is_lost = former.config.contains_key(&key) && !row.config.contains_key(&key);
+        if is_lost && network(tx, row.node, "ipv4", nic)?.is_some() {
+            return Err(Error::invalid(format_args!(
+                "The network of device \"{name}\" has no free IPv4 address on member \"{}\"",
+                row.member
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn add_family(
     tx: &mut Tx<'_>,
     id: InstanceId,
+    node: u64,
     family: &'static str,
     config: &mut Map,
     devices: &Devices,
@@ -59,7 +94,7 @@ fn add_family(
         let owner = format!("{id} {name}");
         let key = format!("volatile.{name}.{family}.address");
         let former = config.remove(&key);
-        let Some(network) = network(tx, family, nic)? else { continue };
+        let Some(network) = network(tx, node, family, nic)? else { continue };
         let used = match &mut used {
             Some(used) => used,
             none => none.insert(addresses::used(tx, family, Owner::Instance(id))?),
@@ -83,14 +118,14 @@ pub(super) fn are_complete(config: &Map, devices: &Devices) -> bool {
 }
 
 /// Returns an error if a network has no address left for an interface.
-pub(super) fn require(tx: &mut Tx<'_>, config: &Map, devices: &Devices) -> Result<()> {
+pub(super) fn require(tx: &mut Tx<'_>, node: u64, config: &Map, devices: &Devices) -> Result<()> {
     for (name, nic) in nics(devices) {
         for (family, word) in FAMILIES {
             let key = format!("volatile.{name}.{family}.address");
-            if !config.contains_key(&key) && network(tx, family, nic)?.is_some() {
+            if !config.contains_key(&key) && network(tx, node, family, nic)?.is_some() {
                 return Err(Error::invalid(format_args!(
                     "The network of device \"{name}\" has no free {word} address. Enlarge its subnet \
-                     ({family}.address) or {family}.dhcp.ranges"
+                     ({family}.address) or {family}.dhcp.ranges, or use another member if each has its own range"
                 )));
             }
         }
@@ -100,6 +135,10 @@ pub(super) fn require(tx: &mut Tx<'_>, config: &Map, devices: &Devices) -> Resul
 
 fn nics(devices: &Devices) -> impl Iterator<Item = (&String, &Map)> {
     devices.iter().filter(|(_, nic)| device::get(nic, "type") == Some("nic"))
+}
+
+fn ipv4_key(device: &str) -> String {
+    format!("volatile.{device}.ipv4.address")
 }
 
 /// Returns a MAC address that no other instance has.
@@ -114,14 +153,14 @@ fn choose_hwaddr(tx: &mut Tx<'_>, id: InstanceId, owner: &str) -> Result<String>
     }
 }
 
-/// Returns the configuration of the network that assigns an address to an interface, if any does.
-fn network(tx: &mut Tx<'_>, family: &str, nic: &Map) -> Result<Option<Map>> {
+/// Returns the configuration of the network that assigns an address to an interface on a member, if any does.
+fn network(tx: &mut Tx<'_>, node: u64, family: &str, nic: &Map) -> Result<Option<Map>> {
     let Some(name) =
         bridge(nic).filter(|_| device::get(nic, &format!("{family}.address")).is_none())
     else {
         return Ok(None);
     };
-    let found = NETWORKS.by_name(tx, name)?.map(|network| network.config);
+    let found = NETWORKS.by_name(tx, name)?.map(|network| effective(&network, node));
     Ok(found.filter(|config| {
         Effective::network(config).is_on(&format!("{family}.dhcp"))
             && !address_ranges(config, family).is_empty()
@@ -138,7 +177,7 @@ pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> 
         .db
         .read_local(|tx| {
             let mut config = found.row.config.clone();
-            add(tx, id, &mut config, &found.devices)?;
+            add(tx, id, found.row.node, &mut config, &found.devices)?;
             Ok((config != found.row.config, conflict(tx, &found)?))
         })
         .await?;
@@ -151,7 +190,7 @@ pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> 
     let device = new_id();
     let written = ctx.db.write_idempotent(|tx| {
         let mut now = expand::by_id(tx, id)?;
-        add(tx, id, &mut now.row.config, &now.devices)?;
+        add(tx, id, now.row.node, &mut now.row.config, &now.devices)?;
         change::store(tx, device, &now.row)
     });
     if let Err(error) = written.await {

@@ -176,12 +176,12 @@ pub fn check_profile(
         check(tx, who, &changed).map_err(|error| failed(error, &changed.row))?;
         let together = usable::check_together(&changed.config, &changed.devices, devices);
         together.map_err(|error| failed(Error::invalid(error), &changed.row))?;
-        let Instance { id, config, .. } = &changed.row;
+        let Instance { id, node, config, .. } = &changed.row;
         if addresses::are_complete(config, &changed.devices) {
             continue;
         }
         let mut new = config.clone();
-        addresses::add(tx, *id, &mut new, &changed.devices)?;
+        addresses::add(tx, *id, *node, &mut new, &changed.devices)?;
         new.retain(|key, _| !config.contains_key(key));
         instances::add_keys(tx, *id, &new)?;
     }

@@ -143,7 +143,7 @@ fn update(
     let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);
     let requested = Expanded { row: row.clone(), config, devices: devices.clone() };
     identities::check_change(tx, present, &requested)?;
-    addresses::add(tx, row.id, &mut row.config, &devices)?;
+    addresses::add(tx, row.id, row.node, &mut row.config, &devices)?;
     let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);
     let changed = Expanded { row, config, devices };
     apply::check(tx, who, &changed)?;

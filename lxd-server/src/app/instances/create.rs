@@ -116,7 +116,7 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         // Checks the request before anything is recorded, and finds the pool.
         let checked = ctx.db.read(|tx| {
             draft.architecture().map_err(failed)?;
-            let own = draft.own(tx, image).map_err(failed)?;
+            let own = draft.own(tx, node, image).map_err(failed)?;
             let expanded = draft.expand(tx, &own).map_err(failed)?;
             let stored = draft.check(tx, node, &expanded).map_err(failed)?;
             draft.check_limits(tx, &expanded)?;
@@ -208,7 +208,7 @@ impl Draft {
         let is_backup = matches!(origin, Origin::Backup(_));
         let read = ctx.db.read_local(|tx| {
             admission::check_snapshots(tx, who, (project, name), origin.snapshots())?;
-            let own = self.own(tx, None)?;
+            let own = self.own(tx, ctx.node.id(), None)?;
             let expanded = self.expand(tx, &own)?;
             values::check_privileges(&expanded.0)?;
             if !is_backup {
@@ -231,7 +231,7 @@ impl Draft {
 
     /// Stores the instance in state `Creating`. The request may have become invalid since it was checked.
     fn insert(&self, tx: &mut Tx<'_>, node: u64, image: Option<&str>) -> Result<()> {
-        let own = self.own(tx, image)?;
+        let own = self.own(tx, node, image)?;
         let expanded = self.expand(tx, &own)?;
         let Stored { pool, .. } = self.check(tx, node, &expanded)?;
         self.check_limits(tx, &expanded)?;
@@ -308,7 +308,7 @@ impl Draft {
     }
 
     /// Returns the instance's own configuration, with the keys that the server sets, and its own devices.
-    fn own(&self, tx: &mut Tx<'_>, image: Option<&str>) -> Result<(Map, Devices)> {
+    fn own(&self, tx: &mut Tx<'_>, node: u64, image: Option<&str>) -> Result<(Map, Devices)> {
         let mut config = self.request.instance.config.clone();
         config.retain(|_, value| !value.is_empty());
         instance::remove_state_keys(&mut config);
@@ -329,8 +329,8 @@ impl Draft {
             devices.extend(profile_table::by_name(tx, home.id, name)?.unwrap_or_default().devices);
         }
         devices.extend(self.request.instance.devices.clone());
-        addresses::add(tx, self.id, &mut config, &devices)?;
-        addresses::require(tx, &config, &devices)?;
+        addresses::add(tx, self.id, node, &mut config, &devices)?;
+        addresses::require(tx, node, &config, &devices)?;
         Ok((config, self.request.instance.devices.clone()))
     }
 }

@@ -11,7 +11,8 @@ use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::{instances, load_balancers, network_forwards};
 use crate::error::Result;
 use ipnet::IpNet;
-use shared_api::config::{Effective, device};
+use shared_api::config::Effective;
+use shared_api::config::network::subnet;
 use shared_api::networks::NetworkAllocation;
 use shared_api::paths;
 use std::collections::BTreeSet;
@@ -51,8 +52,8 @@ pub async fn list(
 fn of_network(tx: &mut Tx<'_>, network: &Object) -> Result<Vec<NetworkAllocation>> {
     let name = &network.name;
     let mut all = Vec::new();
-    for key in ["ipv4.address", "ipv6.address"] {
-        let subnet = device::get(&network.config, key).and_then(|text| text.parse::<IpNet>().ok());
+    for family in ["ipv4", "ipv6"] {
+        let subnet = subnet(&network.config, family).and_then(|text| text.parse::<IpNet>().ok());
         all.extend(subnet.map(|subnet| NetworkAllocation {
             nat: has_nat(network, subnet),
             ..allocation(network, subnet.trunc(), paths::network(name), "network")

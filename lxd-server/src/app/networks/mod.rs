@@ -8,6 +8,7 @@ pub mod dns;
 pub mod forwards;
 mod leases;
 pub mod load_balancers;
+pub mod member_keys;
 pub mod rename;
 pub mod state;
 mod traffic;
@@ -20,6 +21,7 @@ use crate::app::everywhere::reconcile::stored;
 use crate::app::everywhere::update::Update;
 use crate::app::everywhere::view::View;
 use crate::app::model::errors::host_error;
+use crate::app::model::schema;
 use crate::app::model::users::Users;
 use crate::context::Context;
 use crate::db::Tx;
@@ -28,7 +30,7 @@ use crate::db::tables::references;
 use crate::error::{Error, Kind, Result};
 use crate::jobs::{Job, Undo};
 use base::failpoint::reached;
-use host::network::{self, Interface, NetworkDriver, Traffic, Vlan};
+use host::network::{self, Interface, NetworkDriver, Traffic, Tunnel, Vlan};
 use serde::{Deserialize, Serialize};
 use shared_api::config::network::LXD_TYPES;
 use shared_api::config::{self, Map, device};
@@ -103,16 +105,18 @@ impl ObjectKind for Networks {
     }
 
     /// Sets defaults, and chooses subnets for `auto`.
-    async fn complete(new: &Requested) -> Result<Map> {
+    async fn complete(ctx: &Context, new: &Requested) -> Result<Map> {
+        require_upgraded(ctx, &new.config)?;
         driver(&new.kind)?.complete(new.config.clone()).await.map_err(|error| host_error(&error))
     }
 
     /// Chooses subnets for `auto`.
-    async fn choose(mut update: Update) -> Result<Update> {
+    async fn choose(ctx: &Context, mut update: Update) -> Result<Update> {
         let config = match &mut update {
             Update::Replace(config, _) => config,
             Update::Patch(patch) => &mut patch.config,
         };
+        require_upgraded(ctx, config)?;
         *config =
             network::choose(std::mem::take(config)).await.map_err(|error| host_error(&error))?;
         Ok(update)
@@ -141,9 +145,10 @@ impl ObjectKind for Networks {
     }
 
     async fn plan(ctx: &Context, object: &HostObject) -> Result<Map> {
-        let network = separate(ctx, object)?;
+        let object = member_keys::locate(object).await?;
+        let network = separate(ctx, &object)?;
         driver(&object.kind)?.check(&network).await.map_err(|error| host_error(&error))?;
-        Ok(network.config)
+        Ok(object.config)
     }
 
     async fn create(ctx: &Context, network: &HostObject) -> Result<()> {
@@ -186,6 +191,10 @@ impl ObjectKind for Networks {
         driver.delete(&ctx.networks, &network).await.map_err(|error| host_error(&error))
     }
 
+    async fn check_take_over(new: &HostObject) -> Result<()> {
+        member_keys::locate(new).await.map(drop)
+    }
+
     async fn take_over(
         ctx: &Context,
         job: &mut Job,
@@ -221,6 +230,14 @@ fn driver(kind: &str) -> Result<&'static dyn NetworkDriver> {
     })
 }
 
+/// Rejects keys that members of earlier releases would misread, until all members are upgraded.
+fn require_upgraded(ctx: &Context, keys: &Map) -> Result<()> {
+    match config::network::needs_upgrade(keys) {
+        true => schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE),
+        false => Ok(()),
+    }
+}
+
 /// Checks that no other network uses a parent that instances take from the host, except with another VLAN.
 fn check_exclusive_parent(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     if !network::capabilities(&network.kind).takes_parent {
@@ -247,14 +264,17 @@ fn check_exclusive_parent(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
 
 /// Returns a network as this host has it.
 async fn on_host(ctx: &Context, network: &HostObject) -> Result<network::Network> {
-    let tunnel = tunnel::tunnel(ctx, network).await?;
+    let network = &member_keys::publish(ctx, network).await?;
+    let separate = separate(ctx, network)?;
+    let tunnel = tunnel::tunnel(ctx, network, Tunnel::chosen_address(&separate.config)).await?;
     let traffic = traffic::traffic(ctx, network, tunnel.as_ref()).await?;
-    Ok(network::Network { tunnel, traffic, ..separate(ctx, network)? })
+    Ok(network::Network { tunnel, traffic, ..separate })
 }
 
 /// Returns a network without its connection to other members.
 pub(in crate::app) fn separate(ctx: &Context, network: &HostObject) -> Result<network::Network> {
-    let HostObject { name, config, .. } = network.clone();
+    let HostObject { name, kind, config } = network.clone();
+    let config = driver(&kind)?.effective(config);
     let name: NetworkName = name.parse().map_err(Error::internal)?;
     let (root, traffic) = (ctx.dir.clone(), Traffic::default());
     Ok(network::Network { name, config, root, tunnel: None, traffic })

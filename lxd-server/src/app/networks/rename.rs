@@ -31,6 +31,8 @@ pub async fn rename_network(ctx: &Context, name: &str, new_name: &str) -> Result
         let network = ctx.db.read(|tx| find_unused(tx, name, new_name)).await?;
         let old = HostObject::of(&network, ctx.node.id());
         let new = HostObject { name: new_name.to_owned(), ..old.clone() };
+        // The longest valid name depends on the keys.
+        (Networks::RULES.check)(new_name, &new.kind, &new.config).map_err(Error::invalid)?;
         network::check(&separate(ctx, &new)?).await.map_err(|error| host_error(&error))?;
         job.undo(&RenameNetwork { id: network.id, old: old.clone(), new: new.clone() }).await?;
         Networks::delete(ctx, &old).await?;

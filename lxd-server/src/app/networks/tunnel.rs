@@ -1,6 +1,7 @@
 //! The connection of a network to the same network on the other members.
 
 use super::addresses::choose;
+use super::member_keys::effective;
 use crate::app::everywhere::kind::HostObject;
 use crate::app::model::member;
 use crate::context::Context;
@@ -16,19 +17,25 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Mutex, PoisonError};
 
 /// Returns the connection of a network on this member, or `None` if it is separate from that of the others.
-pub(in crate::app) async fn tunnel(ctx: &Context, network: &HostObject) -> Result<Option<Tunnel>> {
+/// `chosen` is the address that its keys select for the tunnel.
+pub(in crate::app) async fn tunnel(
+    ctx: &Context,
+    network: &HostObject,
+    chosen: Option<IpAddr>,
+) -> Result<Option<Tunnel>> {
     let segment = driver(&network.kind).and_then(|one| one.segment(&network.name, &network.config));
     let Some(segment) = segment.filter(|_| member::is_clustered(ctx)) else { return Ok(None) };
     let read = ctx.db.read_local(|tx| {
         Ok((members::without_witnesses(tx)?, NETWORKS.by_name(tx, &network.name)?))
     });
     let (members, stored) = read.await?;
-    let stored = stored.as_ref();
     let (own, others): (Vec<_>, Vec<_>) =
         members.iter().partition(|member| member.id == ctx.node.id());
     let Some(own) = own.first() else { return Ok(None) };
-    let Some(local) = endpoint(stored, own).await else { return Ok(None) };
-    let peers = futures::future::join_all(others.iter().map(|member| endpoint(stored, member)));
+    let Some(local) = endpoint(chosen, own).await else { return Ok(None) };
+    let chosen_by = |node| Tunnel::chosen_address(&effective(stored.as_ref()?, node));
+    let peers = others.iter().map(|member| endpoint(chosen_by(member.id), member));
+    let peers = futures::future::join_all(peers);
     // A tunnel uses one version of IP.
     let peers = peers.await.into_iter().flatten().filter(|peer| peer.is_ipv4() == local.is_ipv4());
     let address = own_address(ctx, network).await;
@@ -53,8 +60,8 @@ pub(in crate::app) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result
 }
 
 /// Returns the address at which a member receives the packets of a network.
-async fn endpoint(network: Option<&Object>, member: &Member) -> Option<IpAddr> {
-    match network.and_then(|network| Tunnel::chosen_address(&network.part(member.id)?.config)) {
+async fn endpoint(chosen: Option<IpAddr>, member: &Member) -> Option<IpAddr> {
+    match chosen {
         None => resolve(&member.address).await,
         chosen => chosen,
     }

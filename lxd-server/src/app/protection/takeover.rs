@@ -201,7 +201,8 @@ impl New {
             pending: true,
         };
         let failover = Failover { id: self.id, instance: row.id, node: row.node, summary, remains };
-        failovers::take_over(tx, &failover, self.node).map(|()| failover)
+        failovers::take_over(tx, &failover, self.node)?;
+        app_instances::follow_move(tx, row.id, &row.config).map(|()| failover)
     }
 
     /// Describes the snapshot that will have the newer contents of a volume.

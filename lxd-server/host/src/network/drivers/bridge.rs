@@ -2,10 +2,11 @@
 
 use async_trait::async_trait;
 use shared_api::config::Map;
+use shared_api::config::fan::is_enabled as is_fan;
 use shared_api::config::network::has_tunnel;
 
 use super::{Capabilities, NetworkDriver};
-use crate::network::{Error, Network, Networks, Segment, address, conflicts, tunnel};
+use crate::network::{Error, Network, Networks, Segment, address, conflicts, fan, tunnel};
 
 pub(super) struct Bridge;
 
@@ -25,11 +26,19 @@ impl NetworkDriver for Bridge {
     }
 
     async fn complete(&self, config: Map) -> Result<Map, Error> {
-        address::fill(config).await
+        if is_fan(&config) { fan::fill(config).await } else { address::fill(config).await }
+    }
+
+    async fn locate(&self, config: Map) -> Result<Map, Error> {
+        fan::locate(config).await
+    }
+
+    fn effective(&self, config: Map) -> Map {
+        fan::as_bridge(config)
     }
 
     fn segment(&self, name: &str, config: &Map) -> Option<Segment> {
-        has_tunnel(config).then(|| Segment::of(name, config))
+        has_tunnel(config).then(|| Segment::of(name, &self.effective(config.clone())))
     }
 
     async fn check(&self, network: &Network) -> Result<(), Error> {

@@ -26,6 +26,16 @@ pub trait NetworkDriver: Sync {
         Ok(config)
     }
 
+    /// Updates the member-specific keys that describe this host. Other members need them, so the caller stores them.
+    async fn locate(&self, config: Map) -> Result<Map, Error> {
+        Ok(config)
+    }
+
+    /// Adds the keys that follow from the stored ones on a member, such as its range of addresses.
+    fn effective(&self, config: Map) -> Map {
+        config
+    }
+
     /// Returns the VXLAN segment of a network, if the daemon connects it to the other members.
     fn segment(&self, _name: &str, _config: &Map) -> Option<Segment> {
         None

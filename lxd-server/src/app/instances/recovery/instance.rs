@@ -106,7 +106,7 @@ fn insert_instance(
     let (mut config, devices) = settings(one, &used);
     let (_, expanded) = expand::apply(used.iter(), &config, &devices);
     config.entry(identities::UUID.to_owned()).or_insert(identities::derive(&[&id.to_string()]));
-    addresses::add(tx, id, &mut config, &expanded)?;
+    addresses::add(tx, id, chosen.node, &mut config, &expanded)?;
     let project = project_table::id(tx, &one.project)?;
     let new = New {
         id,

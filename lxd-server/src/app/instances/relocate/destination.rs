@@ -131,7 +131,7 @@ pub(super) fn check_limits(tx: &mut Tx<'_>, present: &Expanded, arrived: &Expand
     project_limits::check_sums(tx, &project, &row.name, config, devices)
 }
 
-/// Stores the settings of an instance whose row has moved. Devices get ids from `device_id` on.
+/// Stores the settings and addresses of an instance whose row has moved. Devices get ids from `device_id` on.
 pub(super) fn store(
     tx: &mut Tx<'_>,
     device_id: i64,
@@ -139,10 +139,10 @@ pub(super) fn store(
     arrived: &Expanded,
 ) -> Result<()> {
     if !is_changed(&present.row, &arrived.row) {
-        return Ok(());
+        return addresses::follow_move(tx, present.row.id, &present.row.config);
     }
     let mut row = arrived.row.clone();
-    addresses::add(tx, row.id, &mut row.config, &arrived.devices)?;
+    addresses::add(tx, row.id, row.node, &mut row.config, &arrived.devices)?;
     change::store(tx, device_id, &row)?;
     identities::update_cloud_init_id(tx, row.id, &present.config)
 }

@@ -7,7 +7,7 @@ use crate::app::data::original::Original;
 use crate::app::data::transfer::Purpose;
 use crate::app::instances::snapshots::restored;
 use crate::app::instances::values::check_privileges;
-use crate::app::instances::{admission, state};
+use crate::app::instances::{addresses, admission, state};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded, root_size};
 use crate::app::model::locks::{data_lock, instance_lock, place_lock};
@@ -171,6 +171,7 @@ impl Handover<'_> {
             moves::begin(tx, new.return_id, &place(&present.row))?;
         }
         destination::store(tx, device_id, &present, &arrived)?;
+        addresses::require_after_move(tx, &present.row)?;
         volumes.iter().try_for_each(|volume| volume.take_over(tx))?;
         check_attached(tx, node, &arrived.row.project, &arrived.devices)?;
         for mut snapshot in snapshots::of_instance(tx, id)? {
@@ -205,6 +206,7 @@ impl Handover<'_> {
             return Ok(());
         }
         moves::complete(tx, self.new.return_id, self.id, &place(former))?;
+        addresses::follow_move(tx, self.id, &former.config)?;
         self.volumes.iter().try_for_each(|volume| volume.give_back(tx))
     }
 }

@@ -130,7 +130,7 @@ impl RestoreSnapshot {
     /// Restores the configuration.
     fn restore_row(&self, tx: &mut Tx<'_>, row: instances::Instance) -> Result<()> {
         let mut row = expand_saved(tx, vec![row])?.remove(0);
-        addresses::add(tx, row.row.id, &mut row.row.config, &row.devices)?;
+        addresses::add(tx, row.row.id, row.row.node, &mut row.row.config, &row.devices)?;
         let former = expand::by_id(tx, self.instance)?.config;
         change::store(tx, self.device, &row.row)?;
         identities::update_cloud_init_id(tx, self.instance, &former)
