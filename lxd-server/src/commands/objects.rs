@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use shared_api::cluster::WITNESS;
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
-use shared_api::config::{Map, project};
+use shared_api::config::{Map, fan, project};
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
 use std::collections::BTreeMap;
@@ -111,13 +111,18 @@ pub(super) fn urls(object: &Object) -> [String; 2] {
     urls.map(|url| paths::with_query(&url, &query))
 }
 
-/// Sets the addresses that a network lacks to `none`, because the server would choose them.
+/// Disables the addresses that a network lacks, or the NAT that a Fan lacks, because the server would add them.
 pub(super) fn fix_addresses(object: &mut Object) {
-    if object.kind == Kind::Network && host::network::capabilities(object.text("type")).has_subnets
+    if object.kind != Kind::Network || !host::network::capabilities(object.text("type")).has_subnets
     {
-        for key in ["ipv4.address", "ipv6.address"] {
-            object.config.entry(key.to_owned()).or_insert_with(|| "none".to_owned());
-        }
+        return;
+    }
+    let disabled: &[_] = match fan::is_enabled(&object.config) {
+        true => &[("ipv4.nat", "false")],
+        false => &[("ipv4.address", "none"), ("ipv6.address", "none")],
+    };
+    for (key, value) in disabled {
+        object.config.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());
     }
 }
 

@@ -4,6 +4,7 @@ use crate::commands::Client;
 use crate::error::Result;
 use serde::Serialize;
 use shared_api::config::Values;
+use shared_api::config::fan::UNDERLAY_ADDRESS;
 use shared_api::config::pool::{MEMBER_ID, WIPE};
 use shared_api::server::Server;
 use shared_api::{init, networks, paths, profiles, projects, storage, yaml};
@@ -38,7 +39,9 @@ pub(super) async fn dump(client: &Client) -> Result<String> {
 }
 
 fn network(network: networks::Network) -> init::Network {
-    let networks::Network { config, description, name, kind, .. } = network;
+    let networks::Network { mut config, description, name, kind, .. } = network;
+    // Each server finds its own.
+    config.remove(UNDERLAY_ADDRESS);
     let project = "default".to_owned();
     init::Network { config, description, name, kind, project, ..init::Network::default() }
 }

@@ -1,7 +1,7 @@
 //! Adapts the preseeds that releases of LXD print, which describe the host and the features of that release.
 
 use shared_api::config::pool::INITIAL_SOURCE;
-use shared_api::init::{Network, Pool, Preseed};
+use shared_api::init::{Pool, Preseed};
 use shared_api::projects::DEFAULT;
 use std::path::Path;
 
@@ -21,7 +21,6 @@ pub(super) fn adapt(preseed: &mut Preseed, directory: &Path) -> Vec<String> {
     }
     for network in &mut preseed.networks {
         network.config.remove("volatile.bridge.hwaddr");
-        notices.extend(replace_fan(network));
     }
     for project in &mut preseed.projects {
         for key in FEATURES {
@@ -33,18 +32,6 @@ pub(super) fn adapt(preseed: &mut Preseed, directory: &Path) -> Vec<String> {
         }
     }
     notices
-}
-
-/// Turns a Fan network into an ordinary bridge, which also connects the instances of all members.
-fn replace_fan(network: &mut Network) -> Option<String> {
-    let config = &mut network.config;
-    config.get("bridge.mode").filter(|mode| *mode == "fan")?;
-    config.retain(|key, _| key != "bridge.mode" && !key.starts_with("fan."));
-    for (key, value) in [("ipv4.address", "auto"), ("ipv6.address", "none")] {
-        config.entry(key.to_owned()).or_insert_with(|| value.to_owned());
-    }
-    let name = &network.name;
-    Some(format!("Network \"{name}\": a bridge that connects all members replaces the Fan"))
 }
 
 /// Moves a pool from its default place in a directory of LXD to that in the directory of this daemon.

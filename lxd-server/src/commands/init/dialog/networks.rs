@@ -4,7 +4,9 @@ use super::ask::Answer;
 use super::{Dialog, Host, Interface, Terminal};
 use crate::commands::init::automatic;
 use crate::error::Result;
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net};
+use shared_api::config::{Map, fan};
+use shared_api::init::Network;
 use shared_api::name::NetworkName;
 
 /// The name of the Fan network in LXD.
@@ -53,7 +55,7 @@ impl<T: Terminal, H: Host> Dialog<'_, T, H> {
         Ok(())
     }
 
-    /// Asks for the network of a new cluster. LXD only offers a Fan, which a bridge replaces here.
+    /// Asks for the network of a new cluster. LXD's questions only offer a Fan.
     pub(super) async fn cluster_network(&mut self) -> Result<()> {
         if !self.questions.is_lxd {
             let question =
@@ -69,10 +71,12 @@ impl<T: Terminal, H: Host> Dialog<'_, T, H> {
             return Ok(());
         }
         let question = "What subnet should be used as the Fan underlay? [default=auto]: ";
-        self.ask_value(question, "auto", |text| parse_subnet(text, "IPv4"))?;
+        let underlay = self.ask_value(question, "auto", parse_underlay)?;
+        let keys = [("bridge.mode", "fan".to_owned()), (fan::UNDERLAY, underlay)];
+        let config = Map::from(keys.map(|(key, value)| (key.to_owned(), value)));
         self.add_device("eth0", automatic::nic(FAN));
-        self.preseed.networks = vec![automatic::bridge(FAN.to_owned())];
-        self.terminal.print("A bridge that connects all members replaces the Fan.\n")
+        self.preseed.networks = vec![Network { config, ..automatic::bridge(FAN.to_owned()) }];
+        Ok(())
     }
 
     /// Asks for an existing interface, to which instances will be connected. Returns whether the user chose one.
@@ -102,6 +106,18 @@ impl<T: Terminal, H: Host> Dialog<'_, T, H> {
             self.add_device("eth0", device);
             return Ok(true);
         }
+    }
+}
+
+/// Checks the underlay of a Fan, which is a subnet or `auto`.
+fn parse_underlay(text: &str) -> Result<String, String> {
+    if text == "auto" {
+        return Ok(text.to_owned());
+    }
+    let subnet: Ipv4Net = text.parse().map_err(|_| format!("invalid CIDR address: {text}"))?;
+    match subnet.prefix_len() {
+        16 | 24 => Ok(subnet.trunc().to_string()),
+        _ => Err("The underlay subnet must be a /16 or a /24".to_owned()),
     }
 }
 

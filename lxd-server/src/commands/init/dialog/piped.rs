@@ -151,7 +151,10 @@ mod tests {
         let host = FakeHost { pool: "old" };
         let questions = choose(&script, &host, &facts).await;
         let preseed = run(&mut Rehearsal(script.iter()), &host, facts, questions).await.unwrap();
-        let networks = preseed.networks.into_iter().map(|network| network.name);
+        let networks = preseed.networks.into_iter().flat_map(|mut network| {
+            let fan = ["bridge.mode", "fan.underlay_subnet"].map(|key| network.config.remove(key));
+            [network.name].into_iter().chain(fan.into_iter().flatten())
+        });
         Vec::from_iter(networks.chain(preseed.config.into_keys())).join(" ")
     }
 
@@ -181,7 +184,11 @@ mod tests {
             ("yes,10.0.0.1,no,node1,no,yes,dir,no,no,no,yes,yes", "core.https_address"),
             (
                 "yes,10.0.0.1,no,node1,yes,dir,no,no,no,yes,auto,yes,no",
-                "lxdfan0 core.https_address",
+                "lxdfan0 fan auto core.https_address",
+            ),
+            (
+                "yes,10.0.0.1,no,node1,yes,dir,no,no,no,yes,10.0.0.1/16,yes,no",
+                "lxdfan0 fan 10.0.0.0/16 core.https_address",
             ),
         ] {
             assert_eq!(outcome(answers).await, expected, "{answers}");
