@@ -12,6 +12,8 @@ use tests::{
     wait::wait_until,
 };
 
+use crate::instances;
+
 /// Creates objects without files, with either daemon.
 const OBJECTS: &str = r#"
 lxc config set user.note "it's;
@@ -128,14 +130,30 @@ fn a_stopped_lxd_is_imported_despite_a_crash() -> Result<()> {
     rack.finish()
 }
 
+/// Creates a Fan in the database of LXD, which can only start one on the kernels of Ubuntu.
+const FAN: &str = r#"
+for member in node1 node2; do lxc network create lxdfan0 --target $member; done
+lxc network create lxdfan0 ipv4.address=none ipv6.address=none
+lxc init busybox two --target node2 --network lxdfan0 -c volatile.eth0.hwaddr=00:16:3e:00:00:77
+replace() {
+    lxd sql global "UPDATE networks_config SET key = '$2', value = '$3'
+        WHERE key = '$1' AND network_id = (SELECT id FROM networks WHERE name = 'lxdfan0')"
+}
+replace ipv4.address bridge.mode fan
+replace ipv6.address fan.underlay_subnet 10.0.0.0/24
+"#;
+const FAN_LEASE: &str =
+    "echo '0 00:16:3e:00:00:77 240.2.0.77 two *' >old/networks/lxdfan0/dnsmasq.leases";
+
 #[test]
 fn a_cluster_of_lxd_is_imported_member_by_member() -> Result<()> {
     let mut rack = Rack::new("import-cluster", Flavour::Debian, 2)?;
     let daemons = Cluster::form(&rack)?.daemons;
     add_image(&rack.hosts[0])?;
+    script(&rack.hosts[0], FAN)?;
     script(
         &rack.hosts[0],
-        "lxc init busybox one --target node1; lxc init busybox two --target node2
+        "lxc init busybox one --target node1
         lxc storage volume create local data --target node2
         lxd sql global .dump >../lxd.sql",
     )?;
@@ -157,7 +175,9 @@ fn a_cluster_of_lxd_is_imported_member_by_member() -> Result<()> {
     script(one, "lxc storage create local dir --target new; lxd import-lxd ../lxd.sql")?;
     cluster::check_host(two)?;
     script(one, "lxd import-lxd ../lxd.sql --data old")?;
-    script(two, "lxd import-lxd ../lxd.sql --data old --member node2")?;
+    script(two, FAN_LEASE)?;
+    script(two, "lxd import-lxd ../lxd.sql --data old --member node2; lxc start two")?;
+    ensure!(instances::address(two, "two")? == "240.2.0.77");
     script(one, "lxc storage volume show local data --target new")?;
     ensure!(script(one, "lxc list -f csv -c nL")? == "one,node1\ntwo,new\n");
     rack.finish()

@@ -175,6 +175,10 @@ fn moved_instances_keep_their_address(rack: &Rack, address: &str) -> Result<()> 
     three.sh("nft 'table ip deaf { chain in { type filter hook input priority 0; udp dport 4789 drop; }; }'")?;
     one.lxc(&["move", "a", "--stateless", "--target", &two.name])?;
     ensure!(instances::address(two, "a")? == address);
+    wait_until("the former member ends the lease", LIMIT, || {
+        let leases = one.sh("cat /run/lxd/networks/lxdbr0/dnsmasq.leases").ok()?;
+        (!leases.contains(hwaddr.trim())).then_some(())
+    })?;
     wait_until("the former location is forgotten", LIMIT, || {
         three.sh(&format!("! bridge fdb show | grep '{}.* dst '", hwaddr.trim())).ok()
     })?;

@@ -13,7 +13,7 @@ use tests::{
     daemon::Daemon,
     flavour::{Flavour, workspace},
     host::Host,
-    rack::Rack,
+    rack::{Rack, SWITCH_ADDRESS},
     releases::interface,
 };
 
@@ -67,6 +67,8 @@ fn the_manual_lists_the_missing_endpoints() -> Result<()> {
 fn preseeds_of_lxd_3_to_6_are_applied_and_idempotent() -> Result<()> {
     let rack = Rack::new("lxd-preseeds", Flavour::Ours, 1)?;
     let host = &rack.hosts[0];
+    // The Fan takes its underlay from this route.
+    host.sh(&format!("ip route add default via {SWITCH_ADDRESS}"))?;
     let _daemon = Daemon::start_ready(host)?;
     for (name, command, expected) in PRESEEDS {
         let preseed = &read(&format!("{name}.yaml"))?;

@@ -21,6 +21,7 @@ mod doctor;
 mod evacuation;
 mod events;
 mod failover;
+mod fan;
 mod faults;
 mod firewalls;
 mod forming;

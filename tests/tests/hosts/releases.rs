@@ -60,6 +60,10 @@ fn upgrade(release: Release) -> Result<()> {
     objects.check(first)?;
     get_everything(first)?;
     ensure!(!offers_push(first)?, "an owner of the release would ignore the target of a push");
+    for change in ["create fan", "set lxdbr0"] {
+        let error = format!("{:?}", first.sh(&format!("lxc network {change} bridge.mode=fan")));
+        ensure!(error.contains("finish the upgrade"), "{error}");
+    }
     // A follower also sends its statements to the leader.
     let follower = &rack.hosts[1 - cluster::leader(&rack, first)?];
     let round = requests::begin_round(follower, Flavour::Ours)?;

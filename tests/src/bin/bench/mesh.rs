@@ -1,11 +1,17 @@
-//! Traffic between instances on two members, compared with traffic between their hosts.
+//! Traffic between instances on two members: a bridge compared with their hosts, and a Fan compared with the bridge.
 
 use anyhow::{Context, Result};
-use tests::{cluster::Cluster, flavour::Flavour, host::Host, rack::Rack};
+use tests::{
+    cluster::{BRIDGE, Cluster},
+    flavour::Flavour,
+    host::Host,
+    rack::Rack,
+};
 
 use crate::{report::Report, round::time_command, rows::Row};
 
-const ROWS: &[Row] = &[Row::MeshTransfer, Row::MeshLatency];
+const ROWS: &[Row] = &[Row::MeshTransfer, Row::MeshLatency, Row::FanTransfer];
+const FAN: &str = "lxdfan0";
 const PORT: u16 = 5001;
 /// Megabytes to send.
 const SIZE: u32 = 2000;
@@ -34,18 +40,24 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
         address: host.address.to_string(),
     });
     let hosts: Vec<_> = hosts.collect();
-    let instances: Vec<_> = rack.hosts.iter().map(instance).collect::<Result<_>>()?;
+    let on =
+        |network| rack.hosts.iter().map(|host| instance(host, network)).collect::<Result<Vec<_>>>();
+    let instances = on(BRIDGE)?;
     let [(host_speed, host_delay), (speed, delay)] = [measure(&hosts)?, measure(&instances)?];
     report.add(Flavour::Ours, Row::MeshTransfer, 100.0 * host_speed / speed);
     report.add(Flavour::Ours, Row::MeshLatency, 100.0 * delay / host_delay);
+    let fan = ["network", "create", FAN, "bridge.mode=fan", "fan.underlay_subnet=10.0.0.0/24"];
+    rack.hosts[0].lxc(&fan)?;
+    let (fan_speed, _) = measure(&on(FAN)?)?;
+    report.add(Flavour::Ours, Row::FanTransfer, 100.0 * speed / fan_speed);
     drop((hosts, instances));
     rack.finish()
 }
 
-/// Starts an instance on a host.
-fn instance(host: &Host) -> Result<Place<'_>> {
-    let name = format!("on-{}", host.name);
-    host.lxc(&["launch", "demo:busybox", &name, "--target", &host.name])?;
+/// Starts an instance on a host and a network.
+fn instance<'a>(host: &'a Host, network: &str) -> Result<Place<'a>> {
+    let name = format!("{network}-on-{}", host.name);
+    host.lxc(&["launch", "demo:busybox", &name, "--network", network, "--target", &host.name])?;
     let state = format!("/1.0/instances/{name}/state");
     let ready = || {
         let state: serde_json::Value =

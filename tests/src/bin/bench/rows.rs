@@ -58,6 +58,7 @@ pub(crate) enum Row {
     VolumeCopy,
     MeshTransfer,
     MeshLatency,
+    FanTransfer,
     MemoryIdle,
     IdleCpu,
     IdleNetwork,
@@ -268,6 +269,7 @@ pub(crate) const LINES: &[Line] = &[
         "sending 2 GB between instances on two members, compared with their hosts",
     ),
     at(Row::MeshLatency, Long, "%", 200.0, "the same for the duration of a ping"),
+    at(Row::FanTransfer, Long, "%", 110.0, "sending 2 GB over a Fan, compared with a bridge"),
     at(Row::MemoryIdle, Always, "MiB", 15.0, "memory of a member (PSS), after joining"),
     at(
         Row::WrittenMemory,
