@@ -58,7 +58,8 @@ pub fn set_leases(root: &Path, instance: InstanceId, leases: &[Lease]) -> Result
             }
             is_outdated = true;
             let hwaddr = present.trim_end().split(',').next().unwrap_or_default();
-            if wanted.iter().all(|(_, line)| !line.starts_with(hwaddr)) {
+            let mut here = wanted.iter().filter(|(path, _)| path.starts_with(network.path()));
+            if here.all(|(_, line)| !line.starts_with(hwaddr)) {
                 release(&network.path(), hwaddr);
             }
             match fs::remove_file(&path) {
