@@ -193,7 +193,10 @@ fn name(key: &Key) -> &'static str {
 /// Returns `key=` for all keys of a noun, or `key=value` for all values of the key that `current` names.
 fn pairs(noun: &str, current: &str) -> Vec<CompletionCandidate> {
     let Some((current, _)) = current.split_once('=') else {
-        return keys(noun).into_iter().map(|key| described(format!("{}=", name(key)), key)).collect();
+        return keys(noun)
+            .into_iter()
+            .map(|key| described(format!("{}=", name(key)), key))
+            .collect();
     };
     let values = match keys(noun).into_iter().find(|key| key.name == current).map(|key| key.kind) {
         Some(Type::Boolean) => &["true", "false"][..],

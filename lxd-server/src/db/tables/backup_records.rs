@@ -95,7 +95,8 @@ pub fn store(tx: &mut Tx<'_>, id: i64, key: Key, record: &Record) -> Result<()> 
     let delete = sqlx::query(concat!("DELETE FROM backup_records", of_key!()));
     let delete = delete.bind(key.target).bind(key.volume).bind(key.duty.name());
     tx.execute(delete).context("store the result of a backup")?;
-    let insert = "INSERT INTO backup_records (id, backup_target_id, storage_volume_id, duty, record)
+    let insert =
+        "INSERT INTO backup_records (id, backup_target_id, storage_volume_id, duty, record)
         SELECT ?1, id, ?3, ?4, ?5 FROM backup_targets
         WHERE id = ?2 AND (?3 IS NULL OR EXISTS (SELECT 1 FROM storage_volumes WHERE id = ?3))";
     let insert = sqlx::query(insert)

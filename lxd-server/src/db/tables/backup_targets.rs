@@ -36,7 +36,8 @@ pub fn by_name(tx: &mut Tx<'_>, name: &str) -> Result<Option<Target>> {
 
 /// Stores a new target, or the description, configuration and secrets of an existing one.
 pub fn store(tx: &mut Tx<'_>, target: &Target) -> Result<()> {
-    let insert = "INSERT INTO backup_targets (id, name, description, url, repository, config, secrets)
+    let insert =
+        "INSERT INTO backup_targets (id, name, description, url, repository, config, secrets)
         VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)
         ON CONFLICT (id) DO UPDATE SET description = ?3, config = ?6, secrets = ?7";
     let insert = sqlx::query(insert)

@@ -134,7 +134,7 @@ pub(in crate::app::instances) fn store_restored(
     row: instances::Instance,
 ) -> Result<()> {
     let Expanded { mut row, devices, .. } = expand_saved(tx, vec![row])?.remove(0);
-    addresses::add(tx, row.id, &mut row.config, &devices)?;
+    addresses::add(tx, row.id, row.node, &mut row.config, &devices)?;
     let former = expand::by_id(tx, row.id)?;
     protect::keep_rules(&mut row.config, &former.row.config);
     change::store(tx, device, &row)?;
