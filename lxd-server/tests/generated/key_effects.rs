@@ -22,7 +22,7 @@ const ACCESSORS: [&str; 7] = [
     "target.rs",
 ];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 7] = [
+const CONSTANTS: [&str; 8] = [
     "../instances/identity.rs",
     "fan.rs",
     "instance.rs",

@@ -372,7 +372,7 @@ async fn open(
     tokio::spawn(async move {
         let _locked = locked;
         // The receiver notices that the end is missing.
-        if let Err(error) = send(&ctx, &source, &pool, (&request, base), to).await {
+        if let Err(error) = Box::pin(send(&ctx, &source, &pool, (&request, base), to)).await {
             let volume = source.volume;
             tracing::warn!(?volume, "The data was not sent: {}", error.chain());
         }
@@ -407,7 +407,7 @@ async fn send(
             }
         }
     });
-    sent.await
+    Box::pin(sent).await
 }
 
 /// Reads the files of a volume that the caller has locked, while they do not change. `parts` contains the names of

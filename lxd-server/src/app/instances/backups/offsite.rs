@@ -141,7 +141,7 @@ fn admit(
 
 /// Replaces the files of a stopped instance and of its volumes, then its configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ReplaceInstance {
+pub(in crate::app) struct ReplaceInstance {
     instance: InstanceId,
     saved: Saved,
     /// The id of the first restored device.
@@ -183,7 +183,7 @@ impl Finish for ReplaceInstance {
 
 /// Stops and deletes an instance that a restore test has created, if it exists.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct DeleteTested(pub(in crate::app) InstanceId);
+pub(in crate::app) struct DeleteTested(pub InstanceId);
 
 impl Undo for DeleteTested {
     const NAME: &'static str = "delete tested instance";

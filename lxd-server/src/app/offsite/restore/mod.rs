@@ -92,10 +92,10 @@ pub async fn restore(
         restore.retarget().await?;
         match (new.kind, present) {
             (_, Some(Present::Instance(found))) => {
-                restore.instance(&request, Some(&found)).boxed().await?
+                restore.instance(&request, Some(&found)).boxed().await?;
             }
             (_, Some(Present::Volume(row))) => {
-                restore.volume(&request, &new.name, Some(&row)).boxed().await?
+                restore.volume(&request, &new.name, Some(&row)).boxed().await?;
             }
             (Kind::Instance, None) => restore.instance(&request, None).boxed().await?,
             (_, None) => restore.volume(&request, &new.name, None).boxed().await?,
