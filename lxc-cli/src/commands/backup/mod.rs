@@ -8,7 +8,7 @@ mod prune;
 mod repository;
 mod restore;
 mod selection;
-mod target;
+mod targets;
 mod test;
 mod time;
 
@@ -39,7 +39,7 @@ enum Verb {
     List(list::Arguments),
     Prune(prune::Arguments),
     Restore(restore::Arguments),
-    Target(target::Group),
+    Target(targets::Group),
     Test(test::Arguments),
 }
 
@@ -51,7 +51,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::List(arguments) => list::run(ctx, arguments).await,
         Verb::Prune(arguments) => prune::run(ctx, arguments).await,
         Verb::Restore(arguments) => restore::run(ctx, arguments).await,
-        Verb::Target(group) => target::run(ctx, group).await,
+        Verb::Target(group) => targets::run(ctx, group).await,
         Verb::Test(arguments) => test::run(ctx, arguments).await,
     }
 }

@@ -1,0 +1,68 @@
+//! `lxc backup target check`
+
+use anyhow::ensure;
+use shared_api::offsite::Reach;
+use shared_api::paths;
+
+use crate::commands::backup::repository::{Repository, TargetName};
+use crate::context::Context;
+use crate::table::{self, OutputArguments, Rows};
+
+/// Check that all cluster members can open a backup target
+///
+/// The exit code is 1 if a member cannot.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    target: TargetName,
+    #[command(flatten)]
+    output: OutputArguments,
+}
+
+pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
+    let members = reach(&arguments.target.connect(ctx).await?).await?;
+    ctx.ui.data(table::render(arguments.output.format, &members, rows)?)?;
+    let failed = Vec::from_iter(members.iter().filter(|one| !one.error.is_empty()).map(member));
+    ensure!(failed.is_empty(), "The repository cannot be opened on {}", failed.join(", "));
+    Ok(())
+}
+
+/// Warns of the members that cannot open the repository after a change that has succeeded.
+pub(super) async fn warn(repository: &Repository) -> anyhow::Result<()> {
+    let problems = match reach(repository).await {
+        Ok(members) => {
+            let failed = members.iter().filter(|one| !one.error.is_empty());
+            let text = |one| format!("The repository cannot be opened on {}", member(one));
+            failed.map(|one| format!("{}: {}", text(one), one.error)).collect()
+        }
+        Err(error) => vec![format!("Failed to check the other members: {error}")],
+    };
+    for problem in &problems {
+        repository.ui.diagnose(format_args!("Warning: {problem}\n"))?;
+    }
+    if !problems.is_empty() {
+        let hint = format_args!("Check again with \"lxc backup target check {}\"", repository.name);
+        repository.ui.remark(hint)?;
+    }
+    Ok(())
+}
+
+async fn reach(repository: &Repository) -> anyhow::Result<Vec<Reach>> {
+    let _progress = repository.ui.progress("Opening the repository on all members");
+    repository.client.get(&repository.url(paths::TARGET_STATE, &[])).await
+}
+
+fn member(reach: &Reach) -> &str {
+    match reach.member.as_str() {
+        "" | "none" => "the server",
+        name => name,
+    }
+}
+
+fn rows(members: &[Reach]) -> Rows {
+    let row = |Reach { member, error }: &Reach| {
+        let state = if error.is_empty() { "OK" } else { "FAILED" };
+        vec![member.clone(), state.to_owned(), error.clone()]
+    };
+    Rows { columns: vec!["MEMBER", "STATE", "ERROR"], rows: members.iter().map(row).collect() }
+}
