@@ -4,7 +4,7 @@ fail() {
     lxc list || :
     for name in $(lxc list --format csv --columns n); do lxc info --show-log "$name" || :; done
     journalctl --no-pager --dmesg --grep DENIED --lines 10 || :
-    journalctl --no-pager --unit lxd --lines 30
+    journalctl --no-pager --identifier lxd --lines 30
     systemctl poweroff
 }
 # Failures within command substitutions reach the main shell.

@@ -51,6 +51,29 @@ is_idle() {
 }
 # Prints the number of points that a member has in a pool.
 points() { find "/var/lib/$2/storage-pools/$1/.replicas" -mindepth 3 -maxdepth 3 -type l | wc -l; }
+# Prints the number of volumes that a driver has for a member, with the snapshots of ZFS.
+volumes() {
+    case $1 in
+    lvm) lvs --noheadings "lvm-$2" ;;
+    zfs) zfs list -H -t all -r "zfs-$2" ;;
+    esac | wc -l
+}
+# Prints the snapshots of a member's points in ZFS, which have the names of their datasets.
+bases() { zfs list -H -t snapshot -o name -r "zfs-$1" | grep -E '/(\w+)@\1$'; }
+guid() { zfs get -H -o value guid "$(bases "$1")"; }
+# Succeeds if each member has one point in ZFS, and one of these was received from the other.
+has_common_base() { local one && one=$(guid one) && prints "$one" guid two; }
+# Prints the process that receives a stream of ZFS, once it has created a clone of this base.
+receiver() {
+    zfs list -H -o origin -r zfs-two | grep -qx "$1" &&
+        grep -lsa "origin[=]$1" /proc/[0-9]*/cmdline | cut -d / -f 3 | grep .
+}
+# Runs a command while the instance in ZFS has no rounds.
+between_rounds() {
+    lxc config set zfs replicas.interval=1h
+    "$@"
+    lxc config set zfs replicas.interval=10s
+}
 
 form_cluster() {
     local name number=0
@@ -134,6 +157,44 @@ move() {
     synced "$1" "$2"
 }
 
+# Leaves the holder with a part of a round in ZFS, and sets `base` to its base.
+begin_slow_round() {
+    await has_common_base
+    base=$(bases two)
+    lxc config set cluster.replicas_bandwidth=10kB
+    between_rounds inside zfs 'dd if=/dev/urandom of=/slow bs=1M count=4'
+    await receiver "$base"
+}
+
+# The round after an interrupted one has the same base.
+interrupt_round() {
+    local first
+    begin_slow_round
+    first=$(receiver "$base")
+    kill -KILL "$first"
+    await [ ! -e "/proc/$first" ]
+    await receiver "$base"
+    lxc config unset cluster.replicas_bandwidth
+    kill -KILL "$(receiver "$base")"
+    synced zfs one
+}
+
+# lose_base MEMBER: a deleted base is replaced.
+lose_base() {
+    await has_common_base
+    between_rounds "destroy_base_on_$1" "$(bases "$1")"
+    inside zfs "echo $1 >>/file"
+    synced zfs one
+    await has_common_base
+}
+destroy_base_on_two() { zfs destroy "$1"; }
+# The instance's volume is a clone of the base.
+destroy_base_on_one() {
+    zfs destroy -d "$1"
+    zfs promote "$(zfs get -H -o value clones "$1")"
+    zfs destroy "${1%@*}"
+}
+
 # Writes data that no round sends.
 get_ahead() {
     inside "$1" 'rm /filler'
@@ -143,26 +204,72 @@ get_ahead() {
     inside "$1" 'echo newer >/file'
 }
 
-fail_over() {
-    local init
-    init=$(pid "$1")
-    systemctl kill --kill-whom main --signal KILL one
-    kill -KILL "$init"
-    await lxc protect failover --member one --yes
-    prints "$(cat "/run/$1.content")" content "$1"
+is_guarded() { lxc query "/1.0/protection?instance=$1" | grep -q 'guarded.: true'; }
+guard() {
+    lxc config set "$1" replicas.failover=automatic
+    await is_guarded "$1"
+    pid "$1" >"/run/$1.pid"
+}
+
+# The guard has ended the instance, which continues with the last complete round.
+take_over() {
+    await prints RUNNING,two lxc list "$1" --columns sL --format csv
+    fails [ -e "/proc/$(cat "/run/$1.pid")" ]
+    lxc config set "$1" replicas.failover=manual
+    await prints "$(cat "/run/$1.content")" content "$1"
+}
+
+lost() { lxc query "/1.0/instances/$1/snapshots" | grep -o 'lost-[0-9-]*'; }
+# The former owner delivers its newer data, and then holds the replica.
+rejoin() {
+    await lost "$1"
+    lxc config set "$1" replicas.interval=10s
+    await prints 3 points "$1" one
+    synced "$1" two
+    small_round "$1" two
+}
+
+# Copies outlast their original with its snapshots and points, and have the data of the snapshots.
+delete() {
+    local name options=(--target two --config replicas.count=0)
+    inside "$1" 'echo last >/file'
+    lxc copy "$1/$(lost "$1")" "$1-newer" "${options[@]}"
+    lxc copy "$1/kept" "$1-kept" "${options[@]}"
+    lxc copy "$1" "$1-last" --instance-only "${options[@]}"
+    lxc delete --force "$1"
+    for name in one two; do await prints "" ls "/var/lib/$name/storage-pools/$1/.replicas"; done
+    for name in newer kept last; do
+        prints $name lxc file pull "$1-$name/file" -
+        lxc delete "$1-$name"
+    done
 }
 
 form_cluster
 both launch
 both first_round
 both small_round one
-lxc delete --force zfs
-snapshots lvm
-restore lvm
-grow lvm
-move lvm two
-move lvm one
-get_ahead lvm
-fail_over lvm
+both snapshots
+both restore
+both grow
+interrupt_round
+lose_base one
+lose_base two
+both move two
+both move one
+both get_ahead
+begin_slow_round
+both guard
+systemctl kill --kill-whom main --signal KILL one
+both take_over
+lxc config unset cluster.replicas_bandwidth
+start one
+both rejoin
+both delete
+lxc image delete busybox
+# The volume with the pool's directory remains, and the thin pool or the two parent datasets.
+for name in one two; do
+    await prints 2 volumes lvm $name
+    await prints 3 volumes zfs $name
+done
 touch /srv/passed
 systemctl poweroff

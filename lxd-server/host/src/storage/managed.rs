@@ -237,8 +237,7 @@ impl Managed {
             Some(from) => self.manager.copy_volume(from, &id)?,
             None => self.manager.create_volume(&id)?,
         }
-        dir::make(at.parent().unwrap_or(&at), 0o700)?;
-        dir::make(&at, 0o700)?;
+        make_mount_point(&at)?;
         self.manager.mount_volume(&id, &at)?;
         remove_lost_and_found(&at);
         Ok(())
@@ -345,6 +344,14 @@ pub(super) fn mount_point(pool: &Pool, id: &str) -> PathBuf {
     pool.path().join(MOUNTS).join(id).join(MOUNT)
 }
 
+/// Creates the link and the mount point of a volume that the caller creates and never mounts, and returns its id.
+pub(super) fn reserve(pool: &Pool, path: &Path) -> Result<String, Error> {
+    let id = Uuid::new_v4().simple().to_string();
+    let at = mount_point(pool, &id);
+    symlink(&at, path).map_err(Error::host("create", path))?;
+    make_mount_point(&at).map(|()| id)
+}
+
 /// Returns the id of a volume and the directory where it is mounted.
 pub(super) fn volume(path: &Path) -> Result<(String, PathBuf), Error> {
     let at = fs::read_link(path).map_err(Error::host("find", path))?;
@@ -365,6 +372,11 @@ pub fn open_to_instance(volume: &Path) -> io::Result<()> {
 /// Removes a directory of ext4, which is not a part of the volume. The tools that repair the file system create it again.
 fn remove_lost_and_found(volume: &Path) {
     let _ = fs::remove_dir(volume.join("lost+found"));
+}
+
+fn make_mount_point(at: &Path) -> Result<(), Error> {
+    dir::make(at.parent().unwrap_or(at), 0o700)?;
+    dir::make(at, 0o700)
 }
 
 fn create_layout(path: &Path) -> Result<(), Error> {

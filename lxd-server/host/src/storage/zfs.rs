@@ -26,6 +26,70 @@ const POOL_SIZE: &str = "1G";
 pub(super) struct Dataset(pub(super) Pool);
 
 impl Dataset {
+    /// Creates a volume whose [state](Self::state) is the present one of another.
+    pub(super) fn capture(&self, from: &str, id: &str) -> Result<(), Failed> {
+        let _locked = lock();
+        self.clone_volume(from, id)?;
+        // The deletion of the original would otherwise have to move the snapshot, which fails while it is sent.
+        run("zfs", &["promote", &self.volume(id)]).map(drop)
+    }
+
+    /// Returns the program that prints the state of a volume, as the changes since that of `base`.
+    pub(super) fn send(&self, id: &str, base: Option<&str>) -> Program {
+        let base = base.into_iter().flat_map(|base| ["-i".to_owned(), self.state(base)]);
+        Program::worker("zfs").arg("send").args(base).arg(self.state(id))
+    }
+
+    /// Returns the program that creates a volume from the output of [`Self::send`].
+    pub(super) fn receive(&self, id: &str, base: Option<&str>) -> Program {
+        let origin = |base| ["-o".to_owned(), format!("origin={}", self.state(base))];
+        let receive = Program::worker("zfs").args(["receive", "-u"]);
+        receive.args(base.into_iter().flat_map(origin)).arg(self.state(id))
+    }
+
+    /// Returns the GUID of the state of a volume, if it has one.
+    pub(super) fn guid(&self, id: &str) -> Result<Option<u64>, Failed> {
+        number(&self.state(id), "guid")
+    }
+
+    /// Returns the bytes that were written to a volume since it had the state of `base`, or `None` if it never had it.
+    pub(super) fn written(&self, id: &str, base: &str) -> Result<Option<u64>, Failed> {
+        number(&self.volume(id), &format!("written@{}", self.state(base)))
+    }
+
+    /// Commits the open transactions of the zpool. A sync of a file system only writes its log.
+    pub(super) fn commit(&self) -> Result<(), Failed> {
+        run("zpool", &["sync", self.zpool()]).map(drop)
+    }
+
+    /// Returns the snapshot with the state of a captured or received volume. It exists as long as the volume, because
+    /// snapshots only move when their volume is deleted, or is the original of a capture.
+    fn state(&self, id: &str) -> String {
+        format!("{}@{id}", self.volume(id))
+    }
+
+    /// Creates a volume from a new snapshot of another, which has the id of the new one, and returns the snapshot.
+    fn clone_volume(&self, from: &str, id: &str) -> Result<String, Failed> {
+        let snapshot = format!("{}@{id}", self.volume(from));
+        run("zfs", &["snapshot", &snapshot])?;
+        run("zfs", &["clone", &snapshot, &self.volume(id)])?;
+        Ok(snapshot)
+    }
+
+    /// Returns the snapshot with the id of a volume. After a crash, it can exist without the volume.
+    fn find_snapshot(&self, id: &str) -> Result<Option<String>, Failed> {
+        if exists(&self.state(id))? {
+            return Ok(Some(self.state(id)));
+        }
+        let list = ["list", "-H", "-t", "snapshot", "-o", "name", "-s", "name", "-r"];
+        let (all, end) = (run("zfs", &[&list[..], &[&self.dataset()]].concat())?, format!("@{id}"));
+        Ok(all.lines().find(|name| name.ends_with(&end)).map(str::to_owned))
+    }
+
+    fn zpool(&self) -> &str {
+        self.parent().split('/').next().unwrap_or_default()
+    }
+
     /// Returns the name of the zpool or of an existing dataset in which the pool's dataset is.
     fn parent(&self) -> &str {
         self.0.get(NAME_KEY).unwrap_or(self.0.name.as_str())
@@ -93,13 +157,12 @@ impl Manager for Dataset {
 
     fn start(&self) -> Result<(), Error> {
         if !exists(self.parent())? {
-            let name = self.parent().split('/').next().unwrap_or_default();
             let import = Program::new("zpool").args(["import", "-N"]);
             let import = match Source::of(&self.0) {
                 Source::File => import.arg("-d").arg(file::path(&self.0)),
                 Source::Device(_) | Source::Existing(_) => import,
             };
-            device::run(import.arg(name))?;
+            device::run(import.arg(self.zpool()))?;
         }
         self.expand()
     }
@@ -150,9 +213,8 @@ impl Manager for Dataset {
     }
 
     fn resources(&self) -> Result<Resources, Error> {
-        let number =
-            |name| Ok::<u64, Failed>(property(&self.dataset(), name)?.parse().unwrap_or(0));
-        Ok(Resources::of_space(number("used")?, number("available")?))
+        let bytes = |name| Ok::<u64, Failed>(property(&self.dataset(), name)?.parse().unwrap_or(0));
+        Ok(Resources::of_space(bytes("used")?, bytes("available")?))
     }
 
     fn create_volume(&self, id: &str) -> Result<(), Error> {
@@ -167,9 +229,7 @@ impl Manager for Dataset {
 
     fn copy_volume(&self, from: &str, id: &str) -> Result<(), Error> {
         let _locked = lock();
-        let (snapshot, volume) = (format!("{}@{id}", self.volume(from)), self.volume(id));
-        run("zfs", &["snapshot", &snapshot])?;
-        run("zfs", &["clone", &snapshot, &volume])?;
+        let snapshot = self.clone_volume(from, id)?;
         // The snapshot disappears with the last volume that needs it.
         run("zfs", &["destroy", "-d", &snapshot])?;
         Ok(())
@@ -186,12 +246,16 @@ impl Manager for Dataset {
 
     fn delete_volume(&self, id: &str) -> Result<(), Error> {
         let _locked = lock();
+        if let Some(snapshot) = self.find_snapshot(id)? {
+            run("zfs", &["destroy", "-d", &snapshot])?;
+        }
         let volume = self.volume(id);
         if !exists(&volume)? {
             return Ok(());
         }
-        // A copy that needs a snapshot of this volume takes it over.
-        let clones = ["list", "-H", "-t", "snapshot", "-d", "1", "-o", "clones", &volume];
+        // The latest copy takes over the snapshots of this volume.
+        let latest_first = ["list", "-H", "-t", "snapshot", "-S", "createtxg", "-d", "1"];
+        let clones = [&latest_first[..], &["-o", "clones", &volume]].concat();
         while let Some(clone) =
             run("zfs", &clones)?.split([',', '\n']).find(|name| name.contains('/'))
         {
@@ -227,6 +291,14 @@ fn exists(name: &str) -> Result<bool, Failed> {
 fn property(dataset: &str, name: &str) -> Result<String, Failed> {
     let value = run("zfs", &["get", "-H", "-p", "-o", "value", name, dataset])?;
     Ok(value.trim().to_owned())
+}
+
+/// Returns a numeric property, or `None` if it has no value or the dataset is missing.
+fn number(dataset: &str, name: &str) -> Result<Option<u64>, Failed> {
+    match property(dataset, name) {
+        Err(failed) if failed.stderr.contains("does not exist") => Ok(None),
+        value => Ok(value?.parse().ok()),
+    }
 }
 
 fn run(program: &'static str, arguments: &[&str]) -> Result<String, Failed> {

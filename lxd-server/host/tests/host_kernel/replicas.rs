@@ -34,11 +34,8 @@ type Sections = Vec<(Part, Vec<u8>)>;
 
 impl Link<'_> {
     async fn begin(self, source: Source, number: i64, base: Option<i64>) -> Capture {
-        let accepts_native = store(self.to).accepts_native();
-        store(self.from)
-            .begin(source, point(number), base.map(point), accepts_native)
-            .await
-            .unwrap()
+        let accepted = store(self.to).best_format();
+        store(self.from).begin(source, point(number), base.map(point), accepted).await.unwrap()
     }
 
     async fn record(self, number: i64, base: Option<i64>) -> Sections {
@@ -171,7 +168,7 @@ fn native_points_are_bases_in_both_directions() {
         let [_, _, from, to] = &pools(&sandbox).await;
         let (link, root) = (Link { from, to }, create(from).await);
         let mut capture = link.begin(Source::Volume(volume("c1")), 1, None).await;
-        assert_eq!((capture.part.format, capture.next_live()), (Format::Native, None));
+        assert_eq!((capture.part.format, capture.next_live()), (Format::Btrfs, None));
         assert!(!capture.needs_pause() && link.round(1, None).await > 1 << 20);
         take_snapshot(from, &volume("c1"), "s1").await;
         fs::write(root.join("new"), "data").unwrap();
@@ -329,7 +326,7 @@ fn pools_in_directories_are_deleted_with_their_replicas() {
                 let (name, driver) = ("inner".parse().unwrap(), driver.to_owned());
                 let inner = Pool { name, driver, config, root: sandbox.root() };
                 storage::create(&inner).await.unwrap();
-                assert!(!store(&inner).accepts_native());
+                assert_eq!(store(&inner).best_format(), Format::Files);
                 for (from, to, first) in [(&inner, &whole, 1), (&whole, &inner, 3)] {
                     let (link, original) = (Link { from, to }, claim(from, &volume("c1")));
                     let root = create(from).await;

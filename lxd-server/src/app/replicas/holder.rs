@@ -10,7 +10,7 @@ use crate::peers::{lookup, streams};
 use base::failpoint::reached;
 use base::id::{InstanceId, PointId, SnapshotId, TemporaryId};
 use futures::StreamExt;
-use host::storage::volumes::replica::Part;
+use host::storage::volumes::replica::{Format, Part};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -43,7 +43,8 @@ pub(in crate::app) enum Step {
 pub struct Stock {
     pub(super) has_base: bool,
     pub(super) snapshots: Vec<SnapshotId>,
-    pub(super) accepts_native: bool,
+    /// The best format that the store accepts.
+    pub(super) format: Format,
 }
 
 /// Takes a step. Only the first step of a transfer has a result.
@@ -158,7 +159,7 @@ impl Receiver<'_> {
             let kept = Vec::from_iter(snapshots.iter().map(|id| id.point()));
             store.prune(&kept, &unused).await.map_err(store_error)?;
             let has_base = base.is_some_and(|base| store.has(base));
-            all.push(Stock { has_base, snapshots, accepts_native: store.accepts_native() });
+            all.push(Stock { has_base, snapshots, format: store.best_format() });
         }
         Ok(all)
     }

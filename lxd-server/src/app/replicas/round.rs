@@ -163,13 +163,10 @@ impl<'a> Round<'a> {
         let stocks =
             sender.request(Step::Begin { volumes: volumes.clone(), point, base: held }).await?;
         let (mut captures, mut has_bases) = (Vec::new(), true);
-        for (volume, Stock { has_base, snapshots, accepts_native }) in
-            volumes.iter_mut().zip(stocks)
-        {
+        for (volume, Stock { has_base, snapshots, format }) in volumes.iter_mut().zip(stocks) {
             let store = store(self.ctx, self.id, volume).await?;
             let base = base.filter(|base| has_base && store.can_send_from(*base));
-            let capture =
-                store.begin(Source::Volume(volume.name.on_host()), point, base, accepts_native);
+            let capture = store.begin(Source::Volume(volume.name.on_host()), point, base, format);
             captures.push(capture.await.map_err(store_error)?);
             volume.snapshots.retain(|id| snapshots.contains(id));
             has_bases &= base.is_some();

@@ -112,7 +112,7 @@ impl Sender<'_> {
         let discard = async || store.prune(&[], &[point]).await.map_err(store_error);
         discard().await?;
         let sent = async {
-            let capture = store.begin(source, point, base, stock.accepts_native).await;
+            let capture = store.begin(source, point, base, stock.format).await;
             let mut capture = capture.map_err(store_error)?;
             capture.keep_base();
             self.send_live(&mut capture, volume).await?;

@@ -12,7 +12,7 @@ use tokio::io::AsyncWrite;
 use super::manifest::Manifest;
 use super::pass::{self, Activity};
 use super::tree::Tree;
-use super::{Format, Part, Store, bridge, exists, native};
+use super::{Format, Part, Store, bridge, exists, native, zfs};
 use crate::storage::managed::contents;
 use crate::storage::volumes::{Volume, nested, snapshot_path, subvolume, sync};
 use crate::storage::{Error, blocking, driver};
@@ -58,6 +58,8 @@ enum State {
     Open,
     /// The last section is a stream of this btrfs snapshot.
     Snapshot(PathBuf),
+    /// The last section is a stream of the point's volume in ZFS.
+    Captured,
     /// The last section is read from a tree that does not change.
     Still(Tree),
     /// The last section is in a file.
@@ -69,7 +71,9 @@ enum State {
 impl Store {
     /// Returns whether the store can send the changes since a point.
     pub fn can_send_from(&self, base: PointId) -> bool {
-        exists(&self.manifest(base)) || self.is_btrfs() && native::is_base(&self.tree(base))
+        exists(&self.manifest(base))
+            || self.is_btrfs() && native::is_base(&self.tree(base))
+            || self.has_zfs_point(base)
     }
 
     /// Returns whether a volume certainly has the contents of a point that was sent. Reads no contents and pauses nothing.
@@ -79,19 +83,23 @@ impl Store {
             if store.is_btrfs() && native::is_base(&store.tree(base)) {
                 return native::is_unchanged(&path, &store.tree(base));
             }
+            if store.has_zfs_point(base) {
+                return zfs::is_unchanged(&store, &path, base);
+            }
             let Some(manifest) = Manifest::load(&store.manifest(base)) else { return Ok(false) };
             manifest.for_origin(contents(&path)).describes(&Tree::open(&path, store.is_btrfs())?)
         })
         .await
     }
 
-    /// Begins a point. A base that the store lacks in the chosen format is not used.
+    /// Begins a point for a receiver with this [`Self::best_format`]. A base that the store lacks in the chosen
+    /// format is not used.
     pub async fn begin(
         &self,
         source: Source,
         point: PointId,
         base: Option<PointId>,
-        accepts_native: bool,
+        accepted: Format,
     ) -> Result<Capture, Error> {
         let (path, is_snapshot) = match &source {
             Source::Volume(volume) => (volume.path(&self.pool.path()), false),
@@ -99,13 +107,20 @@ impl Store {
         };
         self.create_folder()?;
         let has_nested = !nested::list(&driver::of(&self.pool)?, &path).await?.is_empty();
-        let (format, base, manifest) = if self.is_btrfs() && accepts_native && !has_nested {
-            (Format::Native, base.filter(|base| native::is_base(&self.tree(*base))), None)
-        } else {
-            let file = base.map(|base| self.manifest(base));
-            let manifest =
-                blocking(move || Ok(file.and_then(|file| Manifest::load(&file)))).await?;
-            (Format::Files, base.filter(|_| manifest.is_some()), manifest)
+        let (format, base, manifest) = match accepted {
+            Format::Btrfs if self.is_btrfs() && !has_nested => {
+                (accepted, base.filter(|base| native::is_base(&self.tree(*base))), None)
+            }
+            Format::Zfs if self.is_zfs() && !is_snapshot => {
+                match base.filter(|base| self.has_zfs_point(*base)) {
+                    Some(at) if zfs::descends(self, &path, at).await? => (accepted, base, None),
+                    _ => (accepted, None, None),
+                }
+            }
+            _ => {
+                let manifest = self.describe(base, point).await?;
+                (Format::Files, base.filter(|_| manifest.is_some()), manifest)
+            }
         };
         Ok(Capture {
             part: Part { point, base, format, number: 0, replaces_base: !is_snapshot },
@@ -119,6 +134,24 @@ impl Store {
             temporary: None,
             state: State::Open,
         })
+    }
+
+    /// Returns the manifest of the base of `point`, if there is one.
+    async fn describe(
+        &self,
+        base: Option<PointId>,
+        point: PointId,
+    ) -> Result<Option<Manifest>, Error> {
+        let Some(base) = base else { return Ok(None) };
+        if self.has_zfs_point(base) {
+            return Box::pin(zfs::manifest(self, base, point)).await.map(Some);
+        }
+        let file = self.manifest(base);
+        blocking(move || Ok(Manifest::load(&file))).await
+    }
+
+    fn has_zfs_point(&self, point: PointId) -> bool {
+        self.is_zfs() && exists(&self.tree(point))
     }
 }
 
@@ -164,7 +197,11 @@ impl Capture {
             return Err(Error::Interrupted);
         };
         self.state = match self.part.format {
-            Format::Native => State::Snapshot(self.take_snapshot().await?),
+            Format::Btrfs => State::Snapshot(self.take_snapshot().await?),
+            Format::Zfs => {
+                zfs::capture(&self.store, &self.path, self.part.point).await?;
+                State::Captured
+            }
             Format::Files if self.is_live() => State::Spooled(self.spool().await?),
             Format::Files if self.store.is_dir() => State::Still(self.open()?),
             Format::Files => {
@@ -195,6 +232,7 @@ impl Capture {
                 let base = self.part.base.map(|base| self.store.tree(base));
                 Box::pin(native::send(&snapshot, base.as_deref(), to)).await?;
             }
+            State::Captured => Box::pin(zfs::send(&self.store, self.part, to)).await?,
             State::Spooled(mut file) => {
                 let failed = Error::host("read the changes of", &self.path);
                 bridge::produce(to, move |to| io::copy(&mut file, to).map_err(failed)).await?;
@@ -214,7 +252,7 @@ impl Capture {
         if let Some(temporary) = &self.temporary {
             store.remove(temporary).await?;
         }
-        if self.is_snapshot || part.format == Format::Native {
+        if self.is_snapshot || part.format != Format::Files {
             return Ok(());
         }
         blocking(move || manifest.save(&store.manifest(part.point), &store.temporary(part.point)))

@@ -14,6 +14,7 @@ mod receive;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod zfs;
 
 pub use capture::{Capture, Source};
 
@@ -39,7 +40,9 @@ pub(in crate::storage) const FOLDER: &str = ".replicas";
 #[serde(rename_all = "kebab-case")]
 pub enum Format {
     /// A stream of `btrfs send`.
-    Native,
+    Btrfs,
+    /// A stream of `zfs send`.
+    Zfs,
     /// Changed files and blocks, for all pools.
     Files,
 }
@@ -63,7 +66,7 @@ pub struct Part {
 ///
 /// | Name | Contents |
 /// | --- | --- |
-/// | `POINT` | The received files, or the sender's btrfs snapshot. Both are volumes of the pool's driver. |
+/// | `POINT` | The received files, or the sender's snapshot in btrfs or ZFS. Both are volumes of the pool's driver. |
 /// | `POINT.manifest` | The sender's description of the files that the receiver has. |
 /// | `POINT.journal` | Received changes that are not yet applied to their base. |
 /// | `POINT.UUID` | Temporary data. |
@@ -133,6 +136,10 @@ impl Store {
 
     fn is_btrfs(&self) -> bool {
         self.pool.capabilities().has_subvolumes
+    }
+
+    fn is_zfs(&self) -> bool {
+        self.pool.driver == "zfs"
     }
 
     fn create_folder(&self) -> Result<(), Error> {

@@ -6,6 +6,7 @@
 use std::io;
 use std::path::Path;
 
+use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Part, Store, point_of};
@@ -45,11 +46,20 @@ pub(super) async fn send(
     base: Option<&Path>,
     to: impl AsyncWrite + Unpin,
 ) -> Result<(), Error> {
-    let mut frames = Writer::new(to);
-    frames.send_value(snapshot.file_name().unwrap_or_default().to_string_lossy()).await?;
     let send = Program::worker("btrfs").args(["send", "--quiet"]);
     let send = base.into_iter().fold(send, |send, base| send.arg("-p").arg(base)).arg(snapshot);
-    match send.drain(|output| transfer::send_data(output, &mut frames)).await {
+    send_output(snapshot.file_name().unwrap_or_default().to_string_lossy(), send, to).await
+}
+
+/// Sends a frame with `header`, and then the output of a program.
+pub(super) async fn send_output(
+    header: impl Serialize,
+    program: Program,
+    to: impl AsyncWrite + Unpin,
+) -> Result<(), Error> {
+    let mut frames = Writer::new(to);
+    frames.send_value(header).await?;
+    match program.drain(|output| transfer::send_data(output, &mut frames)).await {
         Err(Failed { status: Status::Io(_), .. }) => return Err(Error::Interrupted),
         sent => sent?,
     }

@@ -4,16 +4,20 @@ use base::id::{PointId, TemporaryId};
 use tokio::io::AsyncRead;
 
 use super::tree::Tree;
-use super::{Format, Part, Store, apply, bridge, exists, journal, native};
+use super::{Format, Part, Store, apply, bridge, exists, journal, native, zfs};
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::{Claim, create, flush_directory, rename, rename_once};
 use crate::storage::{Error, blocking, btrfs, dir};
 
 impl Store {
-    /// Returns whether the store can receive [`Format::Native`].
-    pub fn accepts_native(&self) -> bool {
+    /// Returns the best format that the store can receive. It also accepts [`Format::Files`].
+    pub fn best_format(&self) -> Format {
+        if self.is_zfs() {
+            return Format::Zfs;
+        }
         // The tools only find the base in a whole file system.
-        self.is_btrfs() && btrfs::is_file_system(&self.pool)
+        let has_streams = self.is_btrfs() && btrfs::is_file_system(&self.pool);
+        if has_streams { Format::Btrfs } else { Format::Files }
     }
 
     /// Receives a section of a point. The first one replaces earlier data of the point, and an error deletes all of it.
@@ -114,8 +118,10 @@ impl Store {
         if part.base.is_some_and(|base| !exists(&self.tree(base))) {
             return Err(Error::NoBase);
         }
-        if part.format == Format::Native {
-            return native::receive(self, part, from).await;
+        match part.format {
+            Format::Btrfs => return native::receive(self, part, from).await,
+            Format::Zfs => return zfs::receive(self, part, from).await,
+            Format::Files => {}
         }
         if let Some(base) = part.base.filter(|_| part.replaces_base && self.is_dir()) {
             let (path, tree) = (self.journal(part.point), Tree::open(&self.tree(base), false)?);

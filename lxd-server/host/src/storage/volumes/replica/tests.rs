@@ -61,7 +61,7 @@ impl Pair {
 
     async fn begin(&self, number: i64, base: Option<i64>) -> Capture {
         let source = Source::Volume(self.volume.clone());
-        self.owner.begin(source, point(number), base.map(point), true).await.unwrap()
+        self.owner.begin(source, point(number), base.map(point), Format::Btrfs).await.unwrap()
     }
 
     async fn deliver(&self, sections: &Sections) -> Result<(), Error> {
@@ -406,7 +406,7 @@ async fn snapshot_that_is_deleted_while_it_is_sent_fails() {
     let snapshot = snapshot_path(&pair.owner.pool, &pair.volume, "s1");
     fs::create_dir_all(snapshot.join("directory")).unwrap();
     let source = Source::Snapshot(pair.volume.clone(), "s1".to_owned());
-    let mut capture = pair.owner.begin(source, point(1), None, false).await.unwrap();
+    let mut capture = pair.owner.begin(source, point(1), None, Format::Files).await.unwrap();
     assert!(!capture.needs_pause() && capture.next_live().is_none());
     capture.fix().await.unwrap();
     fs::remove_dir_all(snapshot).unwrap();
