@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::fs::{self, File};
-use std::io::{Error, ErrorKind, Result, Write};
+use std::io::{Error, ErrorKind, Read, Result, Write, pipe};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
@@ -51,15 +51,7 @@ fn run(guard: &Guard, mut lock: File, socket: UnixDatagram, until: Duration) -> 
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
 
-    let (process, mut own) =
-        (process::open(std::process::id().cast_signed())?, Some((lock, socket)));
-    process::detach(SWEEPER_NAME, || {
-        // The lock and the socket must end with the guard.
-        own = None;
-        sweep(guard, &process)
-    })?;
-    let (_lock, socket) = own.expect("only the sweeper closes the files");
-
+    let (_lock, socket) = start_sweeper(guard, (lock, socket))?;
     let timer = KillTimer::new()?;
     let mut server = Server { guard, timer, until: Duration::ZERO, held: BTreeMap::new() };
     server.extend(until)?;
@@ -73,6 +65,21 @@ fn run(guard: &Guard, mut lock: File, socket: UnixDatagram, until: Duration) -> 
     server.serve(socket)?;
     server.expire();
     Ok(())
+}
+
+/// Starts the sweeper, and waits until it has closed its copies of `files`, which must end with the guard.
+fn start_sweeper<F>(guard: &Guard, files: F) -> Result<F> {
+    let process = process::open(std::process::id().cast_signed())?;
+    let (mut reader, writer) = pipe()?;
+    let mut own = Some((files, writer));
+    process::detach(SWEEPER_NAME, || {
+        own = None;
+        sweep(guard, &process)
+    })?;
+    let (files, writer) = own.expect("only the sweeper closes the files");
+    drop(writer);
+    reader.read_to_end(&mut Vec::new())?;
+    Ok(files)
 }
 
 /// Waits for the end of the guard, and ends the containers that have outlived their monitors.

@@ -142,6 +142,8 @@ fn the_kernel_enforces_the_lease_of_a_stopped_guard() {
         let pid = lease(&sandbox, SHORT);
         // The namespace of this test has only one sweeper.
         on_host(&format!("kill -STOP {pid} $(pgrep -x lxd-sweeper)"));
+        // With a copy of the lock, the sweeper would prevent the next guard.
+        on_host("! ls -l /proc/$(pgrep -x lxd-sweeper)/fd | grep guard.pid");
         guard.extend(now() + LONG).unwrap_err();
         wait_for_end(&running);
         assert_eq!(container.ended(), None);
