@@ -1,0 +1,235 @@
+# encryption.sh: tests encrypted tunnels. Three members share the kernel, and each has its own network namespace. Part of
+# networks.sh.
+. /srv/checks.sh
+export LXD_DIR=/var/lib/two
+declare -A numbers=([one]=1 [two]=2 [three]=3) addresses
+
+at() { ip netns exec "$@"; }
+# Starts the daemon of a member. Further arguments are passed to systemd-run.
+start() {
+    systemd-run --quiet --collect --unit "$1" --setenv "LXD_DIR=/var/lib/$1" --property KillMode=process \
+        --property "NetworkNamespacePath=/run/netns/$1" --property SyslogIdentifier=lxd "${@:2}" lxd
+}
+is_ready() { LXD_DIR=/var/lib/$1 lxd waitready --timeout 5; }
+join() {
+    LXD_DIR=/var/lib/$1 lxd init --preseed <<<"cluster: {enabled: true, server_address: '10.0.0.${numbers[$1]}:8443',
+        cluster_token: '$(lxc cluster add "$1" --quiet)'}"
+}
+
+# learn MEMBER NETWORK: records the address of a member in a network.
+learn() { addresses[$1,$2]=$(at "$1" ip -4 -brief address show "$2" | grep -o '[0-9.]*/' | head -n 1 | tr -d /); }
+# reaches MEMBER MEMBER NETWORK [OPTION…]: sends one ping, which contains the text "SECRET" unless an option replaces it.
+reaches() {
+    learn "$2" "$3"
+    at "$1" ip neighbour flush dev "$3"
+    at "$1" ping -c 1 -W 3 -p 534543524554 "${@:4}" "${addresses[$2,$3]}"
+}
+# has_mtu NETWORK MTU: succeeds if a network has an MTU, and carries packets of that size.
+has_mtu() { shows "mtu $2 " at one ip link show "$1" && reaches one two "$1" -M do -s $(($2 - 28)); }
+all_connected() { reaches one two blue && reaches two three blue && reaches three one blue; }
+
+# Starts to capture the link between the members in a file.
+capture() {
+    tcpdump -Z root --immediate-mode -U -ni switch -w "$1" not tcp 2>"$1.log" &
+    capturing=$!
+    await grep listening "$1.log"
+}
+end_capture() { kill $capturing && wait $capturing; }
+# captured FILE FILTER: succeeds if a capture has a packet that matches.
+captured() { tcpdump -Z root -nr "$1" -c 3 "$2" | grep .; }
+
+# inject ADDRESS/PORT BYTE: sends a frame in cleartext from "two" to the segment 7. Its source is 02:00:00:00:00:BYTE.
+inject() {
+    local frame="\x08\0\0\0\0\0\x07\0\xff\xff\xff\xff\xff\xff\x02\0\0\0\0\x$2\x88\xb5cleartext"
+    at two bash -c 'printf "$1" >"/dev/udp/$2"' - "$frame" "$1"
+}
+has_arrived() { shows "^02:00:00:00:00:$1" at one bridge fdb show br blue; }
+drops_cleartext() {
+    inject 10.0.0.1/4789 "$1" && inject fd00::1/4789 "$1" && inject 10.0.0.1/4790 "$1" && reaches two one blue &&
+        fails has_arrived "$1"
+}
+
+# Prints the WireGuard interface that the network "blue" has on a member.
+carrier() { at "$1" wg show all listen-port | awk '$2 == 4790 { print $1 }'; }
+used_key() { at "$1" wg show "$(carrier "$1")" public-key; }
+peers() { at "$1" wg show "$(carrier "$1")" peers; }
+# Succeeds if these members only have each other as peers, with the keys in the database.
+agree() {
+    local name all
+    all=$(for name; do lxc network get blue volatile.tunnel.public_keys --target "$name"; done | sort)
+    for name; do [ "$({ used_key "$name"; peers "$name"; } | sort)" = "$all" ] || return; done
+}
+# replaced MEMBER KEY: succeeds if a member no longer uses a key, and the others no longer accept it.
+replaced() { agree one two three && [ "$(used_key "$1")" != "$2" ]; }
+keeps_secret() {
+    local file=/var/lib/one/networks/blue/wireguard.key
+    [ "$(stat --format %a $file)" = 600 ] && [ "$(wg pubkey <$file)" = "$(used_key one)" ] &&
+        fails grep -rFf $file /var/lib/*/database && journalctl --identifier lxd | fails grep -Ff $file
+}
+is_clean() {
+    at "$1" ip link | fails grep 'lxdwg\|lxdvx' && at "$1" nft list tables | fails grep lxd &&
+        find "/var/lib/$1/networks" -mindepth 1 | fails grep .
+}
+
+form_cluster() {
+    local name
+    ip link add switch up type bridge
+    for name in one two three; do
+        ip netns add $name
+        ip link add $name up master switch type veth peer name wire netns $name
+        at $name ip -batch - <<LINKS
+address add 10.0.0.${numbers[$name]}/24 dev wire
+address add fd00::${numbers[$name]}/64 dev wire nodad
+link set wire up
+link set lo up
+LINKS
+        start $name
+    done
+    for name in one two three; do await is_ready $name; done
+    lxc config set core.https_address 10.0.0.2:8443
+    lxc storage create default dir
+    lxc cluster enable two
+    join one
+    lxc --quiet image import /srv/busybox.{tar.xz,squashfs} --alias busybox
+}
+
+# The checks for cleartext succeed here, so they mean something when they fail later.
+without_encryption() {
+    lxc network create blue ipv4.address=10.5.0.1/24 ipv6.address=none tunnel.cluster.id=7
+    lxc --quiet launch busybox guest --network blue --storage default --target two
+    capture /run/clear
+    check "cleartext has the MTU 1450" await has_mtu blue 1450
+    check "a capture shows cleartext" await grep SECRET /run/clear
+    end_capture
+    check "the filter finds the segment" captured /run/clear "$segment"
+    inject 10.0.0.1/4789 01
+    check "a frame in cleartext arrives" await has_arrived 01
+    learn one blue
+    check "the instance sends large packets" await lxc exec guest -- ping -c 1 -s 1422 "${addresses[one,blue]}"
+}
+
+switch_on() {
+    # These pings continue through all later steps.
+    ip netns exec two ping -q -i 0.5 -p 534543524554 "${addresses[one,blue]}" >/dev/null 2>&1 &
+    background=$!
+    at one nft 'table inet closed { chain in { type filter hook input priority 0; udp dport { 4789, 4790 } drop; }; }'
+    lxc network set blue tunnel.cluster.encryption=true
+    capture /run/encrypted
+    check "doctor names the port" await shows 'udp dport 4790 accept' lxc cluster doctor
+    check "doctor names the interface" await shows 'iifname .*lxdwg' lxc cluster doctor
+    at one nft delete table inet closed
+    check "packets have the MTU 1370" await has_mtu blue 1370
+    check "a running instance learns the MTU" await lxc exec guest -- ping -c 1 -s 1422 "${addresses[one,blue]}"
+    lxc restart --force guest
+    check "a restarted instance has the MTU" shows 'mtu 1370' lxc exec guest ip link show eth0
+    lxc delete --force guest
+    check "cleartext is dropped" drops_cleartext 02
+    check "the private key stays in its file" keeps_secret
+    join three
+    check "a new member is connected" await all_connected
+}
+
+several_networks() {
+    local name options=(ipv6.address=none tunnel.cluster.encryption=true)
+    check "a port is not shared" shows 'already uses port 4790' lxc network create red "${options[@]}"
+    check "a bound port is reported" shows 'Port 67/udp is already in use' \
+        lxc network create red "${options[@]}" tunnel.cluster.port=67
+    for name in one two three; do lxc network create red tunnel.cluster.local=fd00::${numbers[$name]} --target $name; done
+    lxc network create red ipv4.address=10.6.0.1/24 "${options[@]}" tunnel.cluster.port=4791
+    lxc network create fan bridge.mode=fan fan.underlay_subnet=10.0.0.0/24 "${options[1]}" tunnel.cluster.port=4792
+    lxc network create grey ipv4.address=10.7.0.1/24 ipv6.address=none
+    check "IPv6 between the members has the MTU 1350" await has_mtu red 1350
+    check "a Fan is encrypted" await has_mtu fan 1370
+    check "a network in cleartext works beside them" await reaches one two grey -p 00
+    lxc network set red tunnel.cluster.port=4793 tunnel.cluster.id=9
+    check "the port and the ID can change" await has_mtu red 1350
+    for name in fan grey; do lxc network delete $name; done
+}
+
+rotate() {
+    local name pinging
+    local -A former
+    for name in one two three; do former[$name]=$(used_key $name); done
+    ip netns exec three ping -q -i 0.05 -p 534543524554 "${addresses[one,blue]}" >/run/pings &
+    pinging=$!
+    # An emulated host can exceed the time for which the command waits.
+    lxc cluster rotate-keys || :
+    for name in one two three; do check "$name has replaced its key" await replaced $name "${former[$name]}"; done
+    kill -INT $pinging
+    wait $pinging
+    grep transmitted /run/pings
+    check "the new keys connect the members" all_connected
+}
+
+crash() {
+    local former name
+    former=$(used_key one)
+    systemctl stop one
+    check "the tunnel outlives the daemon" all_connected
+    start one --setenv 'LXD_FAIL_AT=keys: tunnel switched'
+    await is_ready one
+    await sh -c 'lxc cluster list --format csv | grep "^one,.*ONLINE"'
+    lxc network set blue volatile.tunnel.key_expiry=2020-01-01T00:00:00Z --target one || :
+    check "an expired key is replaced, which kills the daemon" await fails systemctl is-active one
+    check "the others accept both keys" shows "$former" peers two
+    check "the tunnel survives the crash" all_connected
+    at one nft flush ruleset
+    check "cleartext is dropped without firewall rules" drops_cleartext 03
+    systemctl stop two three
+    at three ip link delete "$(carrier three)"
+    check "a member without WireGuard's interface is disconnected" fails reaches three one blue
+    start three
+    check "a daemon without a quorum restores the interface" await all_connected
+    for name in one two; do start $name; done
+    for name in one two; do await is_ready $name; done
+    check "the rotation is completed after the crash" await replaced one "$former"
+    check "the members are connected after their restart" await all_connected
+}
+
+remove() {
+    systemctl stop three
+    check "the host of a stopped member is connected" reaches three one blue
+    lxc cluster remove --force --yes three
+    check "the others forget the key of a removed member" await agree one two
+    check "a removed member is locked out" fails reaches three one blue
+    check "the others stay connected" reaches one two blue
+}
+
+inspect_capture() {
+    kill $background
+    end_capture
+    check "the capture has no payload" fails grep SECRET /run/encrypted
+    # The injected frames have the type 0x88b5.
+    check "the capture has no packet of the segment" fails captured /run/encrypted "$segment and udp[28:2] != 0x88b5"
+    check "the capture has full packets over IPv4" captured /run/encrypted 'ip and udp port 4790 and len == 1514'
+    check "the capture has full packets over IPv6" captured /run/encrypted 'ip6 and udp port 4791 and len == 1514'
+    check "the capture has no fragments" fails captured /run/encrypted 'ip[6:2] & 0x3fff != 0 or ip6[6] == 44'
+}
+
+switch_off() {
+    local name
+    lxc network unset blue tunnel.cluster.encryption
+    check "cleartext returns" await has_mtu blue 1450
+    check "the keys are withdrawn" fails shows volatile.tunnel lxc network show blue --target one
+    check "the private key is deleted" fails ls /var/lib/one/networks/blue/wireguard.key
+    for name in blue red; do lxc network delete $name; done
+    for name in one two; do check "the deletion leaves nothing on $name" is_clean $name; done
+}
+
+segment='ip and udp port 4789 and udp[12:4] == 0x700'
+form_cluster
+without_encryption
+# A command that fails counts like a check.
+set +e
+trap 'echo "FAILED $SECONDS: $BASH_COMMAND"; failures=$((failures + 1))' ERR
+switch_on
+several_networks
+rotate
+crash
+remove
+inspect_capture
+switch_off
+trap - ERR
+[ $failures = 0 ] || journalctl --no-pager --identifier lxd --output cat --grep 'WARN|ERROR' --lines 60
+systemctl stop one two
+ip link delete switch
