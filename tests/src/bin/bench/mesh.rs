@@ -16,6 +16,8 @@ const PORT: u16 = 5001;
 /// Megabytes to send.
 const SIZE: u32 = 2000;
 const PINGS: u32 = 500;
+/// Number of transfers over the Fan, and over the bridge beside it.
+const PAIRS: usize = 5;
 
 /// A place from which programs of the host reach others: the host itself, or the network of an instance on it.
 struct Place<'a> {
@@ -48,9 +50,14 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     report.add(Flavour::Ours, Row::MeshLatency, 100.0 * delay / host_delay);
     let fan = ["network", "create", FAN, "bridge.mode=fan", "fan.underlay_subnet=10.0.0.0/24"];
     rack.hosts[0].lxc(&fan)?;
-    let (fan_speed, _) = measure(&on(FAN)?)?;
-    report.add(Flavour::Ours, Row::FanTransfer, 100.0 * speed / fan_speed);
-    drop((hosts, instances));
+    let on_fan = on(FAN)?;
+    // Each network adds firewall chains that all packets pass, and single transfers vary by more than the target allows.
+    // So both networks exist and take turns, and the report shows the median.
+    for _ in 0..PAIRS {
+        let [(bridge_speed, _), (fan_speed, _)] = [measure(&instances)?, measure(&on_fan)?];
+        report.add(Flavour::Ours, Row::FanTransfer, 100.0 * bridge_speed / fan_speed);
+    }
+    drop((hosts, instances, on_fan));
     rack.finish()
 }
 
