@@ -75,7 +75,7 @@ impl Link<'_> {
     async fn clear(self) {
         for pool in [self.from, self.to] {
             replica::delete(pool, INSTANCE, &[]).await.unwrap();
-            assert_eq!(replica::instances(pool).unwrap(), []);
+            assert_eq!(replica::instances(pool).await.unwrap(), []);
         }
     }
 }

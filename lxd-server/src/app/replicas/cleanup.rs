@@ -2,7 +2,7 @@
 
 use super::{replica_lock, store_error};
 use crate::app::model::locks::place_lock;
-use crate::app::pools::all_on_host;
+use crate::app::pools::{all_on_host, problem};
 use crate::context::Context;
 use crate::db::tables::replicas::{self, Replica, Replicated};
 use crate::db::tables::{failovers, instances};
@@ -44,10 +44,13 @@ impl Task<Context> for StoreCleanup {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         self.is_delayed = false;
-        let (node, pools) = (ctx.node.id(), all_on_host(ctx).await?);
-        // A pool that is not mounted has no stores.
-        let stored = pools.iter().flat_map(|pool| replica::instances(pool).unwrap_or_default());
-        let mut ids = BTreeSet::from_iter(stored);
+        let (node, mut pools, mut ids) = (ctx.node.id(), all_on_host(ctx).await?, BTreeSet::new());
+        // Each access to a remote pool would wait for the end of its outage.
+        pools.retain(|pool| !pool.capabilities().is_remote || problem(ctx, pool).is_none());
+        for pool in &pools {
+            // A pool that is not mounted has no stores.
+            ids.extend(replica::instances(pool).await.unwrap_or_default());
+        }
         let rows = ctx.db.read_local(replicas::list).await?;
         ids.extend(rows.iter().filter(|row| row.node == node).map(|row| row.instance));
         if ids.is_empty() || !ctx.node.is_clustered() {

@@ -29,7 +29,7 @@ use uuid::Uuid;
 use super::Volume;
 use crate::path::Directory;
 use crate::storage::driver::{self, Kind};
-use crate::storage::{Error, Pool, dir};
+use crate::storage::{Error, Pool, blocking, dir};
 
 /// The directory of a pool with the stores of all instances. It is created with the first one, and deleted with the pool, so
 /// its name must not be one that operators use in the pool's source.
@@ -164,14 +164,16 @@ impl Store {
 }
 
 /// Returns the instances that have stores in a pool.
-pub fn instances(pool: &Pool) -> Result<Vec<InstanceId>, Error> {
-    Ok(names(&pool.path().join(FOLDER))?.iter().filter_map(|name| name.parse().ok()).collect())
+pub async fn instances(pool: &Pool) -> Result<Vec<InstanceId>, Error> {
+    let folders = list(pool.path().join(FOLDER)).await?.unwrap_or_default();
+    Ok(folders.iter().filter_map(|name| name.parse().ok()).collect())
 }
 
 /// Deletes the stores of an instance, except for those of the volumes in `keep`.
 pub async fn delete(pool: &Pool, instance: InstanceId, keep: &[Volume]) -> Result<(), Error> {
     let folder = instance_folder(pool, instance);
-    for name in names(&folder)? {
+    let Some(stores) = list(folder.clone()).await? else { return Ok(()) };
+    for name in stores {
         let store = Store { pool: pool.clone(), folder: folder.entry(&name) };
         if keep.iter().any(|volume| Store::new(pool, instance, volume).folder == store.folder) {
             continue;
@@ -184,6 +186,11 @@ pub async fn delete(pool: &Pool, instance: InstanceId, keep: &[Volume]) -> Resul
     // This fails while a store is kept.
     let _ = fs::remove_dir(folder);
     Ok(())
+}
+
+/// Returns the names in a folder, if it exists. The daemon keeps serving while a remote pool does not respond.
+async fn list(folder: PathBuf) -> Result<Option<Vec<String>>, Error> {
+    blocking(move || folder.exists().then(|| names(&folder)).transpose()).await
 }
 
 fn instance_folder(pool: &Pool, instance: InstanceId) -> PathBuf {
