@@ -15,7 +15,7 @@ use crate::process::{self, Signal};
 use crate::records::{self, Ended, Running};
 use crate::spec::{IdKind, Limits, Spec};
 use crate::statistics::Statistics;
-use crate::{helper, nics, proxies, root};
+use crate::{helper, nics, proxies, root, vlans};
 
 /// The signal at which systemd halts. It ignores SIGPWR in containers.
 const HALT_OF_SYSTEMD: i32 = 37;
@@ -101,6 +101,11 @@ impl Container {
             Device::Nic(nic) => nics::reconnect(nic),
             _ => Ok(()),
         })
+    }
+
+    /// Deletes the interfaces of VLANs that only this container used, if its monitor was killed.
+    pub fn release_vlans(&self) -> Result<()> {
+        vlans::release_orphans(&self.directory)
     }
 
     /// Returns the arguments of the helper that replaces the devices of the running container. It reads the new ones as

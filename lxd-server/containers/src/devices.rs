@@ -1,6 +1,6 @@
 //! The devices of containers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
@@ -36,13 +36,34 @@ pub struct Nic {
     /// Subnets that the host routes to the container, each with its prefix length.
     #[serde(default)]
     pub routes: Vec<(IpAddr, u8)>,
+    /// The VLAN of the link's parent to use instead of the parent itself.
+    #[serde(default)]
+    pub vlan: Option<Vlan>,
+}
+
+/// A VLAN on an interface of the host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Vlan {
+    pub id: u16,
+    /// Whether to register it with GVRP, if its interface has to be created.
+    pub gvrp: bool,
 }
 
 /// The connection of a network interface.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Link {
     /// A port of this bridge. Isolated ports cannot reach each other.
-    Bridge { name: String, isolated: bool },
+    Bridge {
+        name: String,
+        isolated: bool,
+        #[serde(default)]
+        vlans: Option<PortVlans>,
+    },
+    /// A pair of interfaces, of which the caller connects the host's end to a logical port in Open vSwitch. The pair is
+    /// replaced if the port or its fixed addresses change, so that the container asks for addresses again.
+    Logical { port: String, addresses: Vec<IpAddr> },
+    /// Further IP addresses on an interface of the host.
+    Ipvlan(Ipvlan),
     /// A pair of interfaces, of which the host's end is connected to nothing.
     PointToPoint,
     /// A second MAC address on an interface of the host.
@@ -65,6 +86,53 @@ pub struct Routes {
     pub host: IpAddr,
     /// Whether the host is the container's default gateway.
     pub is_gateway: bool,
+    /// A routing table of the host that also gets the routes.
+    #[serde(default)]
+    pub table: Option<u32>,
+}
+
+/// The VLANs of a port of a bridge.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortVlans {
+    pub untagged: Untagged,
+    pub tagged: BTreeSet<u16>,
+}
+
+/// The VLAN of packets without a tag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Untagged {
+    /// The VLAN that the bridge gives to new ports.
+    Default,
+    /// Such packets are dropped.
+    None,
+    Id(u16),
+}
+
+/// An interface of type `ipvlan`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ipvlan {
+    pub parent: String,
+    /// Whether the host routes the packets (mode `l3s`), instead of passing them to the parent (mode `l2`).
+    pub is_routed: bool,
+    pub families: Vec<IpvlanFamily>,
+}
+
+/// The settings of an interface of type `ipvlan` for one version of IP.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IpvlanFamily {
+    /// Addresses with the lengths of their prefixes.
+    pub addresses: Vec<(IpAddr, u8)>,
+    pub gateway: Option<Gateway>,
+    /// A routing table of the host that also gets the routes.
+    pub table: Option<u32>,
+}
+
+/// The target of a container's default route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Gateway {
+    /// The interface itself.
+    Link,
+    Address(IpAddr),
 }
 
 /// A file, directory or block device of the host to mount.
@@ -164,6 +232,29 @@ impl Device {
             Self::Nic(nic) => (0, Path::new(&nic.name)),
             Self::Disk(Disk { path, .. }) | Self::Node(Node { path, .. }) => (1, path),
             Self::Proxy(_) | Self::Hotplug { .. } => (2, Path::new("")),
+        }
+    }
+}
+
+impl Link {
+    /// Returns the interface of the host that the link uses, other than a bridge.
+    pub(crate) fn parent(&self) -> Option<&str> {
+        match self {
+            Self::Macvlan { parent }
+            | Self::Physical { parent }
+            | Self::Ipvlan(Ipvlan { parent, .. }) => Some(parent),
+            Self::Routed { parent, .. } => parent.as_deref(),
+            Self::Bridge { .. } | Self::Logical { .. } | Self::PointToPoint => None,
+        }
+    }
+
+    pub(crate) fn set_parent(&mut self, name: String) {
+        match self {
+            Self::Macvlan { parent }
+            | Self::Physical { parent }
+            | Self::Ipvlan(Ipvlan { parent, .. }) => *parent = name,
+            Self::Routed { parent, .. } => *parent = Some(name),
+            Self::Bridge { .. } | Self::Logical { .. } | Self::PointToPoint => {}
         }
     }
 }

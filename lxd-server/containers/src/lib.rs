@@ -10,6 +10,7 @@
 //! All `unsafe` code for instances is in this crate.
 
 mod apparmor;
+mod bridge_vlans;
 mod cgroup;
 mod config;
 mod console;
@@ -25,6 +26,7 @@ mod guard;
 pub mod helper;
 mod intercept;
 mod interfaces;
+mod ipvlan;
 mod isolation;
 mod library;
 mod lxc;
@@ -32,6 +34,7 @@ mod mount_options;
 mod mounts;
 mod netlink;
 mod nics;
+mod offload;
 mod peer;
 mod physical;
 mod plug;
@@ -51,14 +54,17 @@ mod statistics;
 mod terminal;
 mod trial;
 mod usb_events;
+mod vlans;
 mod watch;
 
 pub use apparmor::no_apparmor;
+pub use bridge_vlans::carry_vlans;
 pub use cgroup::{Usage, priority};
 pub use console::Console;
 pub use container::Container;
 pub use devices::{
-    Address, Device, Devices, Disk, Link, Nic, Node, Propagation, Proxy, Routes, Side,
+    Address, Device, Devices, Disk, Gateway, Ipvlan, IpvlanFamily, Link, Nic, Node, PortVlans,
+    Propagation, Proxy, Routes, Side, Untagged, Vlan,
 };
 pub use exec::{Exec, signal_program};
 pub use files::{
@@ -70,7 +76,8 @@ pub use interfaces::{Counters, Interface};
 pub use isolation::{Access, Isolation};
 pub use library::LibraryInfo;
 pub use mounts::{Program, supports_idmap};
-pub use nics::{has_interface, wait_for_removal};
+pub use nics::{has_interface, interface_index, wait_for_removal};
+pub use offload::disable_checksum_offload;
 pub use peer::container_of_peer;
 pub use quota::ProjectQuota;
 pub use records::{Ended, Running, Target};

@@ -8,7 +8,9 @@ use netlink_packet_core::{
     NetlinkMessage, NetlinkPayload,
 };
 use netlink_packet_route::RouteNetlinkMessage;
+use netlink_packet_route::link::{LinkAttribute, LinkInfo, LinkMessage};
 use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_ROUTE};
+use rustix::io::Errno;
 
 /// An open socket.
 pub(crate) struct Netlink(Socket);
@@ -30,6 +32,18 @@ impl Netlink {
         self.request(request, NLM_F_DUMP, each)
     }
 
+    /// Returns all interfaces.
+    pub(crate) fn links(&self) -> Result<Vec<LinkMessage>> {
+        self.links_like(LinkMessage::default(), NLM_F_DUMP)
+    }
+
+    /// Returns an interface by its number.
+    pub(crate) fn link(&self, index: u32) -> Result<LinkMessage> {
+        let mut link = LinkMessage::default();
+        link.header.index = index;
+        Ok(self.links_like(link, NLM_F_ACK)?.pop().ok_or(ErrorKind::NotFound)?)
+    }
+
     /// Creates an object that must not exist.
     pub(crate) fn create(&self, request: RouteNetlinkMessage) -> Result<()> {
         self.request(request, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL, drop)
@@ -43,6 +57,16 @@ impl Netlink {
     /// Changes or deletes an object.
     pub(crate) fn change(&self, request: RouteNetlinkMessage) -> Result<()> {
         self.request(request, NLM_F_ACK, drop)
+    }
+
+    fn links_like(&self, link: LinkMessage, flags: u16) -> Result<Vec<LinkMessage>> {
+        let mut found = Vec::new();
+        self.request(RouteNetlinkMessage::GetLink(link), flags, |message| {
+            if let RouteNetlinkMessage::NewLink(link) = message {
+                found.push(link);
+            }
+        })?;
+        Ok(found)
     }
 
     fn request(
@@ -83,5 +107,33 @@ impl Netlink {
 impl AsFd for Netlink {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
+    }
+}
+
+/// Returns the name of an interface.
+pub(crate) fn name_of(link: &LinkMessage) -> &str {
+    let name = link.attributes.iter().find_map(|attribute| match attribute {
+        LinkAttribute::IfName(name) => Some(name.as_str()),
+        _ => None,
+    });
+    name.unwrap_or_default()
+}
+
+/// Returns the kind of an interface, and the settings that depend on it.
+pub(crate) fn info(link: &LinkMessage) -> &[LinkInfo] {
+    let info = link.attributes.iter().find_map(|attribute| match attribute {
+        LinkAttribute::LinkInfo(info) => Some(info.as_slice()),
+        _ => None,
+    });
+    info.unwrap_or_default()
+}
+
+/// Names the feature of the kernel that a request needs, if the error says that it is missing.
+pub(crate) fn unsupported(feature: &'static str) -> impl FnOnce(Error) -> Error {
+    move |error| match Errno::from_io_error(&error) {
+        Some(Errno::OPNOTSUPP) => {
+            Error::new(ErrorKind::Unsupported, format!("The kernel does not support {feature}"))
+        }
+        _ => error,
     }
 }

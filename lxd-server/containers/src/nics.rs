@@ -15,12 +15,11 @@ use rustix::net::netdevice::name_to_index;
 use rustix::thread::ThreadNameSpaceType as Namespaces;
 
 use crate::devices::{Link, Nic};
-use crate::netlink::Netlink;
-use crate::physical;
+use crate::netlink::{Netlink, unsupported};
 use crate::plug::inside;
 use crate::process::wait_until;
 use crate::records::Running;
-use crate::routes;
+use crate::{bridge_vlans, ipvlan, offload, physical, routes, vlans};
 
 /// The first byte of MAC addresses on the host. Bridges without a fixed address use the lowest one of their ports, which
 /// must not be that of a container.
@@ -31,16 +30,22 @@ const DEFAULT_MTU: u32 = 1500;
 impl Nic {
     /// Returns the name of the host's end, or `None` if the link has no such end.
     pub fn host_end(&self) -> Option<&str> {
-        let is_pair = !matches!(self.link, Link::Macvlan { .. } | Link::Physical { .. });
+        let is_pair =
+            !matches!(self.link, Link::Ipvlan(_) | Link::Macvlan { .. } | Link::Physical { .. });
         is_pair.then_some(self.host_name.as_str())
     }
 }
 
 /// Returns whether an interface of the host has this name or alternative name.
 pub fn has_interface(name: &str) -> Result<bool> {
+    Ok(interface_index(name)?.is_some())
+}
+
+/// Returns the number of an interface of the host, which differs from that of an earlier one with the same name.
+pub fn interface_index(name: &str) -> Result<Option<u32>> {
     match name_to_index(&Netlink::open()?, name) {
-        Err(Errno::NODEV) => Ok(false),
-        index => Ok(index.map(|_| true)?),
+        Err(Errno::NODEV) => Ok(None),
+        index => Ok(Some(index?)),
     }
 }
 
@@ -51,6 +56,15 @@ pub fn wait_for_removal(names: &[String]) {
 
 /// Creates an interface in a container.
 pub(crate) fn add(directory: &Path, running: &Running, nic: &Nic) -> Result<()> {
+    let added = vlans::acquire(directory, running, nic)
+        .and_then(|()| create(directory, running, &vlans::resolve(directory, nic)));
+    if added.is_err() {
+        vlans::release(directory, nic)?;
+    }
+    added
+}
+
+fn create(directory: &Path, running: &Running, nic: &Nic) -> Result<()> {
     if let Link::Physical { parent } = &nic.link {
         return physical::add(directory, running, nic, parent);
     }
@@ -61,12 +75,16 @@ pub(crate) fn add(directory: &Path, running: &Running, nic: &Nic) -> Result<()> 
     inner.attributes.extend([LinkAttribute::IfName(nic.name.clone()), target]);
     let hwaddr = nic.hwaddr.as_deref().map(parse_hwaddr).transpose()?;
     inner.attributes.extend(hwaddr.clone().map(LinkAttribute::Address));
-    inner.attributes.extend(nic.mtu.or_else(|| bridge_mtu(nic)).map(LinkAttribute::Mtu));
+    inner.attributes.extend(inner_mtu(&netlink, nic)?.map(LinkAttribute::Mtu));
     let (kind, data, mut link) = match &nic.link {
         Link::Macvlan { parent } => {
             inner.attributes.push(LinkAttribute::Link(index(&netlink, parent)?));
             let data = InfoData::MacVlan(vec![InfoMacVlan::Mode(MacVlanMode::Bridge)]);
             (InfoKind::MacVlan, data, inner)
+        }
+        Link::Ipvlan(link) => {
+            inner.attributes.push(LinkAttribute::Link(index(&netlink, &link.parent)?));
+            (InfoKind::IpVlan, ipvlan::settings(link), inner)
         }
         _ => (InfoKind::Veth, InfoData::Veth(InfoVeth::Peer(inner)), host_end(nic, hwaddr)),
     };
@@ -81,18 +99,19 @@ pub(crate) fn add(directory: &Path, running: &Running, nic: &Nic) -> Result<()> 
             let text = format!("An interface \"{name}\" or \"{host_name}\" already exists");
             Error::new(ErrorKind::AlreadyExists, text)
         }
+        _ if matches!(nic.link, Link::Ipvlan(_)) => unsupported("IPVLAN (module ipvlan)")(error),
         _ => error,
     })?;
     let configured = configure(running, nic, &netlink);
     if configured.is_err() {
-        remove(directory, running, nic)?;
+        detach(directory, running, nic)?;
     }
     configured
 }
 
 /// Adds an interface to its bridge again if it has none, because the bridge was deleted and created again.
 pub(crate) fn reconnect(nic: &Nic) -> Result<()> {
-    let Link::Bridge { name, isolated, .. } = &nic.link else { return Ok(()) };
+    let Link::Bridge { name, isolated, vlans } = &nic.link else { return Ok(()) };
     if Path::new("/sys/class/net").join(&nic.host_name).join("master").exists() {
         return Ok(());
     }
@@ -102,8 +121,16 @@ pub(crate) fn reconnect(nic: &Nic) -> Result<()> {
     };
     let mut link = LinkMessage::default();
     link.header.index = port;
+    if vlans.is_some() {
+        // A new port is in the default VLAN, so it stays down until it has its own.
+        link.header.change_mask = LinkFlags::Up;
+    }
     link.attributes.push(LinkAttribute::Controller(bridge));
     netlink.change(RouteNetlinkMessage::SetLink(link))?;
+    if let Some(vlans) = vlans {
+        bridge_vlans::set(&netlink, name, &nic.host_name, vlans)?;
+        set_up(&netlink, &nic.host_name)?;
+    }
     set_options(&netlink, &nic.host_name, *isolated)?;
     routes::add_subnets(nic)
 }
@@ -116,16 +143,33 @@ fn bridge_mtu(nic: &Nic) -> Option<u32> {
     mtu.trim().parse().ok()
 }
 
+/// Returns the MTU of the interface in the container, unless the kernel chooses it.
+fn inner_mtu(netlink: &Netlink, nic: &Nic) -> Result<Option<u32>> {
+    match (nic.mtu, bridge_mtu(nic), &nic.link) {
+        (None, Some(mtu), Link::Bridge { name, vlans: Some(_), .. }) => {
+            bridge_vlans::tagged_mtu(netlink, name, mtu).map(Some)
+        }
+        (own, of_bridge, _) => Ok(own.or(of_bridge)),
+    }
+}
+
 fn configure(running: &Running, nic: &Nic, netlink: &Netlink) -> Result<()> {
+    if let Link::Bridge { name, vlans: Some(vlans), .. } = &nic.link {
+        bridge_vlans::set(netlink, name, &nic.host_name, vlans)?;
+        set_up(netlink, &nic.host_name)?;
+    }
+    let needs_checksums = matches!(nic.link, Link::Logical { .. }) && offload::is_broken()?;
     // One end of a pair cannot be brought up before the other exists.
     inside(running, Namespaces::NETWORK, || {
         let netlink = Netlink::open()?;
-        let mut link = up();
-        link.header.index = index(&netlink, &nic.name)?;
-        netlink.change(RouteNetlinkMessage::SetLink(link))
+        if needs_checksums {
+            offload::disable(&netlink, &nic.name)?;
+        }
+        set_up(&netlink, &nic.name)
     })?;
     match &nic.link {
         Link::Bridge { isolated, .. } => set_options(netlink, &nic.host_name, *isolated)?,
+        Link::Ipvlan(link) => ipvlan::add(running, nic, link)?,
         Link::Routed { parent, families } => {
             routes::add(running, nic, parent.as_deref(), families)?;
         }
@@ -158,8 +202,17 @@ fn set_options(netlink: &Netlink, port: &str, isolated: bool) -> Result<()> {
 
 /// Deletes an interface of a running container.
 pub(crate) fn remove(directory: &Path, running: &Running, nic: &Nic) -> Result<()> {
+    let nic = &vlans::resolve(directory, nic);
+    if let Link::Ipvlan(link) = &nic.link {
+        ipvlan::remove(link)?;
+    }
+    detach(directory, running, nic)?;
+    vlans::release(directory, nic)
+}
+
+fn detach(directory: &Path, running: &Running, nic: &Nic) -> Result<()> {
     match &nic.link {
-        Link::Macvlan { .. } => {}
+        Link::Ipvlan(_) | Link::Macvlan { .. } => {}
         Link::Physical { parent } => {
             let container = File::open(format!("/proc/{}/ns/net", running.init))?;
             return physical::remove(directory, &container, parent);
@@ -175,12 +228,19 @@ pub(crate) fn remove(directory: &Path, running: &Running, nic: &Nic) -> Result<(
 
 /// Releases an interface of a container that has ended.
 pub(crate) fn release(directory: &Path, nic: &Nic) -> Result<()> {
-    match &nic.link {
+    let nic = &vlans::resolve(directory, nic);
+    let released = match &nic.link {
+        Link::Ipvlan(link) => {
+            ipvlan::remove(link)?;
+            // The next start needs the addresses before the kernel has removed the namespace.
+            physical::within(&physical::ended_namespace()?, || delete(&nic.name).map(drop))
+        }
         Link::Physical { parent } => {
             physical::remove(directory, &physical::ended_namespace()?, parent)
         }
         _ => delete_host_end(nic),
-    }
+    };
+    released.and(vlans::release(directory, nic))
 }
 
 /// Deletes the host's end of a pair, and thereby both, if it exists.
@@ -195,7 +255,7 @@ fn delete_host_end(nic: &Nic) -> Result<()> {
 }
 
 /// Deletes an interface of this network namespace. Returns `None` if it does not exist.
-fn delete(name: &str) -> Result<Option<()>> {
+pub(crate) fn delete(name: &str) -> Result<Option<()>> {
     let netlink = Netlink::open()?;
     let mut link = LinkMessage::default();
     link.header.index = match name_to_index(&netlink, name) {
@@ -206,10 +266,17 @@ fn delete(name: &str) -> Result<Option<()>> {
 }
 
 fn host_end(nic: &Nic, hwaddr: Option<Vec<u8>>) -> LinkMessage {
-    let mut link = up();
+    let is_larger = |mtu: &u32| *mtu > DEFAULT_MTU;
+    let (mut link, mtu) = match &nic.link {
+        // A new port is in the default VLAN, so it stays down until it has its own.
+        Link::Bridge { vlans: Some(_), .. } => (LinkMessage::default(), nic.mtu),
+        // The container can learn of a larger MTU by DHCP.
+        Link::Logical { .. } => (up(), nic.mtu.filter(is_larger)),
+        _ => (up(), nic.mtu),
+    };
     link.attributes.push(LinkAttribute::IfName(nic.host_name.clone()));
-    let larger = || bridge_mtu(nic).filter(|mtu| *mtu > DEFAULT_MTU);
-    link.attributes.extend(nic.mtu.or_else(larger).map(LinkAttribute::Mtu));
+    let mtu = mtu.or_else(|| bridge_mtu(nic).filter(is_larger));
+    link.attributes.extend(mtu.map(LinkAttribute::Mtu));
     let hwaddr = hwaddr.map(|mut bytes| {
         bytes[0] = HOST_PREFIX;
         LinkAttribute::Address(bytes)
@@ -224,6 +291,13 @@ fn up() -> LinkMessage {
     link.header.flags = LinkFlags::Up;
     link.header.change_mask = LinkFlags::Up;
     link
+}
+
+/// Brings an interface up.
+pub(crate) fn set_up(netlink: &Netlink, name: &str) -> Result<()> {
+    let mut link = up();
+    link.header.index = index(netlink, name)?;
+    netlink.change(RouteNetlinkMessage::SetLink(link))
 }
 
 pub(crate) fn index(netlink: &Netlink, name: &str) -> Result<u32> {

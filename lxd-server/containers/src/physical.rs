@@ -125,7 +125,7 @@ fn change(netlink: &Netlink, index: u32, up: bool, attributes: Vec<LinkAttribute
 }
 
 /// Runs `work` in another network namespace, and returns to this one.
-fn within<T>(namespace: &File, work: impl FnOnce() -> Result<T>) -> Result<T> {
+pub(crate) fn within<T>(namespace: &File, work: impl FnOnce() -> Result<T>) -> Result<T> {
     let own = File::open(OWN)?;
     move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
     let done = work();

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{Error, ErrorKind, Result};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use netlink_packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
 use netlink_packet_route::neighbour::{
@@ -20,6 +20,7 @@ use crate::netlink::Netlink;
 use crate::nics::index;
 use crate::plug::inside;
 use crate::records::Running;
+use crate::vlans;
 
 /// Adds the routes of the host to the subnets of an interface. Fails if the host has other routes to them.
 pub(crate) fn add_subnets(nic: &Nic) -> Result<()> {
@@ -42,7 +43,11 @@ pub(crate) fn remove_subnets(nic: &Nic) -> Result<()> {
 }
 
 fn remove_subnet(netlink: &Netlink, link: u32, subnet: (IpAddr, u8)) -> Result<()> {
-    match route(link, Some(subnet), None) {
+    remove_route(netlink, route(link, Some(subnet), None))
+}
+
+fn remove_route(netlink: &Netlink, route: RouteNetlinkMessage) -> Result<()> {
+    match route {
         RouteNetlinkMessage::NewRoute(route) => {
             ignore_missing(netlink.change(RouteNetlinkMessage::DelRoute(route)))
         }
@@ -79,30 +84,22 @@ pub(crate) fn add(
 ) -> Result<()> {
     let netlink = Netlink::open()?;
     let link = index(&netlink, &nic.host_name)?;
-    for Routes { addresses, host, .. } in families {
-        let family = if host.is_ipv4() { "ipv4" } else { "ipv6" };
-        set(family, &nic.host_name, "forwarding")?;
-        netlink.create(address(link, *host))?;
+    for Routes { addresses, host, table, .. } in families {
+        set(family_name(*host), &nic.host_name, "forwarding", "1")?;
+        netlink.create(address(link, alone(*host)))?;
         for address in addresses {
-            netlink.create(route(link, Some((*address, bits(address))), None))?;
-        }
-        if let Some(parent) = parent {
-            check_forwarding(family, parent)?;
-            if host.is_ipv6() {
-                set(family, parent, "proxy_ndp")?;
-            }
-            let parent = index(&netlink, parent)?;
-            for address in addresses {
-                netlink.replace(RouteNetlinkMessage::NewNeighbour(proxied(parent, *address)))?;
+            add_host_routes(&netlink, link, *address, *table)?;
+            if let Some(parent) = parent {
+                answer(&netlink, parent, *address, "Routed mode")?;
             }
         }
     }
     inside(running, Namespaces::NETWORK, || {
         let netlink = Netlink::open()?;
         let link = index(&netlink, &nic.name)?;
-        for Routes { addresses, host, is_gateway } in families {
+        for Routes { addresses, host, is_gateway, .. } in families {
             for own in addresses {
-                netlink.create(address(link, *own))?;
+                netlink.create(address(link, alone(*own)))?;
             }
             if *is_gateway {
                 netlink.replace(route(link, None, Some(*host)))?;
@@ -115,18 +112,76 @@ pub(crate) fn add(
 /// Stops answering for addresses at the parent interface. Everything else disappears with the pair of interfaces.
 pub(crate) fn remove(parent: &str, families: &[Routes]) -> Result<()> {
     let netlink = Netlink::open()?;
-    let Ok(parent) = index(&netlink, parent) else { return Ok(()) };
-    for address in families.iter().flat_map(|family| &family.addresses) {
-        let proxied = proxied(parent, *address);
-        ignore_missing(netlink.change(RouteNetlinkMessage::DelNeighbour(proxied)))?;
-    }
-    Ok(())
+    let mut addresses = families.iter().flat_map(|family| &family.addresses);
+    addresses.try_for_each(|address| stop_answering(&netlink, parent, *address))
 }
 
-fn address(link: u32, address: IpAddr) -> RouteNetlinkMessage {
+/// Routes an address to an interface of the host, in the main table and in `table`.
+pub(crate) fn add_host_routes(
+    netlink: &Netlink,
+    link: u32,
+    address: IpAddr,
+    table: Option<u32>,
+) -> Result<()> {
+    host_routes(link, address, table).try_for_each(|route| netlink.create(route))
+}
+
+pub(crate) fn remove_host_routes(
+    netlink: &Netlink,
+    link: u32,
+    address: IpAddr,
+    table: Option<u32>,
+) -> Result<()> {
+    host_routes(link, address, table).try_for_each(|route| remove_route(netlink, route))
+}
+
+/// Makes the host answer for an address at an interface. `mode` is the subject of the error if it does not forward.
+pub(crate) fn answer(netlink: &Netlink, parent: &str, address: IpAddr, mode: &str) -> Result<()> {
+    let (link, family) = (index(netlink, parent)?, family_name(address));
+    if vlans::is_own(parent) {
+        set(family, parent, "forwarding", "1")?;
+        if address.is_ipv6() {
+            set(family, parent, "accept_ra", "0")?;
+            set(family, parent, "disable_ipv6", "0")?;
+        }
+    }
+    if fs::read_to_string(setting(family, parent, "forwarding"))?.trim() != "1" {
+        let text = format!("{mode} requires sysctl net.{family}.conf.{parent}.forwarding=1");
+        return Err(Error::new(ErrorKind::Unsupported, text));
+    }
+    if address.is_ipv6() {
+        set(family, parent, "proxy_ndp", "1")?;
+    }
+    netlink.replace(RouteNetlinkMessage::NewNeighbour(proxied(link, address)))
+}
+
+pub(crate) fn stop_answering(netlink: &Netlink, parent: &str, address: IpAddr) -> Result<()> {
+    let Ok(parent) = index(netlink, parent) else { return Ok(()) };
+    ignore_missing(netlink.change(RouteNetlinkMessage::DelNeighbour(proxied(parent, address))))
+}
+
+fn host_routes(
+    link: u32,
+    address: IpAddr,
+    table: Option<u32>,
+) -> impl Iterator<Item = RouteNetlinkMessage> {
+    let main = u32::from(RouteHeader::RT_TABLE_MAIN);
+    // The kernel takes table 0 for the main one.
+    let other = table.filter(|table| ![0, main].contains(table));
+    [main].into_iter().chain(other).map(move |table| {
+        let mut route = route(link, Some(alone(address)), None);
+        if let RouteNetlinkMessage::NewRoute(route) = &mut route {
+            route.attributes.push(RouteAttribute::Table(table));
+        }
+        route
+    })
+}
+
+/// Returns a request for an address with the length of its prefix.
+pub(crate) fn address(link: u32, (address, length): (IpAddr, u8)) -> RouteNetlinkMessage {
     let mut message = AddressMessage::default();
     message.header.family = family(&address);
-    message.header.prefix_len = bits(&address);
+    message.header.prefix_len = length;
     message.header.index = link;
     // The address is fixed, so it is usable at once.
     message.header.flags = AddressHeaderFlags::Nodad;
@@ -136,7 +191,11 @@ fn address(link: u32, address: IpAddr) -> RouteNetlinkMessage {
 }
 
 /// Returns a route to a subnet, or the default route.
-fn route(link: u32, to: Option<(IpAddr, u8)>, gateway: Option<IpAddr>) -> RouteNetlinkMessage {
+pub(crate) fn route(
+    link: u32,
+    to: Option<(IpAddr, u8)>,
+    gateway: Option<IpAddr>,
+) -> RouteNetlinkMessage {
     let mut message = RouteMessage::default();
     let header = &mut message.header;
     header.table = RouteHeader::RT_TABLE_MAIN;
@@ -175,19 +234,28 @@ fn family(address: &IpAddr) -> AddressFamily {
     if address.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 }
 }
 
-fn bits(address: &IpAddr) -> u8 {
-    if address.is_ipv4() { 32 } else { 128 }
+fn family_name(address: IpAddr) -> &'static str {
+    if address.is_ipv4() { "ipv4" } else { "ipv6" }
 }
 
-fn check_forwarding(family: &str, parent: &str) -> Result<()> {
-    let value = fs::read_to_string(format!("/proc/sys/net/{family}/conf/{parent}/forwarding"))?;
-    if value.trim() == "1" {
-        return Ok(());
+/// Returns the subnet that only contains an address.
+fn alone(address: IpAddr) -> (IpAddr, u8) {
+    (address, if address.is_ipv4() { 32 } else { 128 })
+}
+
+/// Returns the subnet that contains all addresses with the same version of IP.
+pub(crate) fn everything(address: IpAddr) -> (IpAddr, u8) {
+    match address {
+        IpAddr::V4(_) => (Ipv4Addr::UNSPECIFIED.into(), 0),
+        IpAddr::V6(_) => (Ipv6Addr::UNSPECIFIED.into(), 0),
     }
-    let text = format!("Routed mode requires sysctl net.{family}.conf.{parent}.forwarding=1");
-    Err(Error::new(ErrorKind::Unsupported, text))
 }
 
-fn set(family: &str, interface: &str, name: &str) -> Result<()> {
-    fs::write(format!("/proc/sys/net/{family}/conf/{interface}/{name}"), "1")
+/// Changes a kernel parameter of an interface.
+pub(crate) fn set(family: &str, interface: &str, name: &str, value: &str) -> Result<()> {
+    fs::write(setting(family, interface, name), value)
+}
+
+fn setting(family: &str, interface: &str, name: &str) -> String {
+    format!("/proc/sys/net/{family}/conf/{interface}/{name}")
 }

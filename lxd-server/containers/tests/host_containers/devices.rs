@@ -13,11 +13,11 @@ use crate::sandbox::{HELPER, MAPPED, inside, on_host, sh, start, text, wait_unti
 
 fn nic(host: &str, name: &str, link: Link) -> Nic {
     let (host_name, name) = (host.to_owned(), name.to_owned());
-    Nic { host_name, name, hwaddr: None, mtu: None, link, routes: Vec::new() }
+    Nic { host_name, name, hwaddr: None, mtu: None, link, routes: Vec::new(), vlan: None }
 }
 
 fn bridge(name: &str) -> Link {
-    Link::Bridge { name: name.to_owned(), isolated: false }
+    Link::Bridge { name: name.to_owned(), isolated: false, vlans: None }
 }
 
 fn disk(source: PathBuf, path: &str) -> Disk {
@@ -133,6 +133,7 @@ fn routed_interfaces_and_proxies_carry_traffic() {
             addresses: vec![address.parse().unwrap()],
             host: host.parse().unwrap(),
             is_gateway: true,
+            table: Some(77),
         };
         let families = vec![routes("192.0.2.5", "169.254.0.1"), routes("2001:db8::5", "fe80::1")];
         let routed = nic("veth1", "eth0", Link::Routed { parent: None, families });
@@ -147,6 +148,7 @@ fn routed_interfaces_and_proxies_carry_traffic() {
         spec.devices = named([("a", Device::Nic(routed)), ("b", Device::Proxy(proxy.clone()))]);
         let running = start(&container, &spec);
         sh(&running, "echo text >/tmp/file; httpd -p 80 -h /tmp; ping -c 1 169.254.0.1");
+        assert!(on_host("ip route show table 77").contains("192.0.2.5 dev veth1"));
         on_host("ip addr add 2001:db8::1/128 dev lo; busybox ping -c 1 2001:db8::5");
         let download = "busybox wget -q -O - http://127.0.0.1:8080/file";
         assert_eq!(on_host(download), "text");

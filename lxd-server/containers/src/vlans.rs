@@ -1,0 +1,164 @@
+//! The interfaces of VLANs that containers use as parents.
+//!
+//! An existing interface is used and left alone. A missing one is created, and deleted after its last container. The
+//! containers of a host have their directories in one folder, where the record `vlans` of each says which ones it uses.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{Error, ErrorKind, Result};
+use std::path::Path;
+
+use netlink_packet_route::RouteNetlinkMessage;
+use netlink_packet_route::link::{
+    InfoData, InfoKind, InfoVlan, LinkAttribute, LinkInfo, LinkMessage, VlanFlags, VlanProtocol,
+};
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+
+use crate::devices::{Link, Nic, Vlan};
+use crate::netlink::{Netlink, info, name_of, unsupported};
+use crate::nics::{delete, index, set_up};
+use crate::records::{self, Running};
+use crate::routes;
+
+/// The first letters of the names of created interfaces.
+const PREFIX: &str = "lxdvn";
+const RECORD: &str = "vlans";
+/// The file beside the directories of containers that is locked while interfaces or records change.
+const LOCK: &str = "vlans.lock";
+
+/// The interfaces that a container uses. The record only counts while its monitor exists.
+#[derive(Serialize, Deserialize)]
+struct Used {
+    running: Running,
+    /// The interface of the VLAN for each interface in the container.
+    parents: BTreeMap<String, String>,
+}
+
+/// Returns whether an interface was created for containers, so that they may change its settings.
+pub(crate) fn is_own(name: &str) -> bool {
+    name.starts_with(PREFIX)
+}
+
+/// Provides the interface of the VLAN, if `nic` has one. The caller [releases](release) it, also after an error.
+pub(crate) fn acquire(directory: &Path, running: &Running, nic: &Nic) -> Result<()> {
+    let (Some(vlan), Some(parent)) = (nic.vlan, nic.link.parent()) else { return Ok(()) };
+    let _locked = lock(directory)?;
+    let netlink = Netlink::open()?;
+    let lower = index(&netlink, parent)?;
+    let is_taken = || {
+        let text = format!("VLAN {} of \"{parent}\" is in use by another device", vlan.id);
+        Error::new(ErrorKind::AddrInUse, text)
+    };
+    let name = match netlink.links()?.iter().find(|link| is_vlan(link, lower, vlan.id)) {
+        Some(link) => name_of(link).to_owned(),
+        None => create(&netlink, lower, vlan).map_err(|error| match error.kind() {
+            // The interface is in a container.
+            ErrorKind::AlreadyExists => is_taken(),
+            _ => error,
+        })?,
+    };
+    if matches!(nic.link, Link::Physical { .. }) && all_used(directory)?.contains(&name) {
+        return Err(is_taken());
+    }
+    let mut parents = parents(directory);
+    parents.insert(nic.name.clone(), name.clone());
+    records::write(directory, RECORD, &Used { running: running.clone(), parents })?;
+    set_up(&netlink, parent)?;
+    set_up(&netlink, &name)
+}
+
+/// Returns `nic` with the interface of its VLAN as the parent.
+pub(crate) fn resolve(directory: &Path, nic: &Nic) -> Nic {
+    let mut nic = nic.clone();
+    if nic.vlan.is_some()
+        && let Some(name) = parents(directory).remove(&nic.name)
+    {
+        nic.link.set_parent(name);
+    }
+    nic
+}
+
+/// Records that `nic` no longer uses the interface of its VLAN, and deletes that after its last user.
+pub(crate) fn release(directory: &Path, nic: &Nic) -> Result<()> {
+    if nic.vlan.is_none() {
+        return Ok(());
+    }
+    let _locked = lock(directory)?;
+    if let Some(mut used) = records::read::<Used>(directory, RECORD) {
+        used.parents.remove(&nic.name);
+        records::write(directory, RECORD, &used)?;
+    }
+    delete_unused(directory)
+}
+
+/// Releases the interfaces of a container whose monitor has ended without doing so.
+pub(crate) fn release_orphans(directory: &Path) -> Result<()> {
+    if records::read::<Used>(directory, RECORD).is_none_or(|used| used.running.is_alive()) {
+        return Ok(());
+    }
+    let _locked = lock(directory)?;
+    delete_unused(directory)?;
+    fs::remove_file(directory.join(RECORD))
+}
+
+fn create(netlink: &Netlink, parent: u32, vlan: Vlan) -> Result<String> {
+    let name = format!("{PREFIX}{:04}{parent:x}", vlan.id);
+    let flags = if vlan.gvrp { VlanFlags::Gvrp } else { VlanFlags::empty() };
+    let data =
+        InfoData::Vlan(vec![InfoVlan::Id(vlan.id), InfoVlan::Flags((flags, VlanFlags::Gvrp))]);
+    let mut link = LinkMessage::default();
+    link.attributes = vec![
+        LinkAttribute::IfName(name.clone()),
+        LinkAttribute::Link(parent),
+        LinkAttribute::LinkInfo(vec![LinkInfo::Kind(InfoKind::Vlan), LinkInfo::Data(data)]),
+    ];
+    let created = netlink.create(RouteNetlinkMessage::NewLink(link));
+    created.map_err(unsupported("VLANs (module 8021q)"))?;
+    // The host must not become reachable in the VLAN.
+    match routes::set("ipv6", &name, "disable_ipv6", "1") {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => Ok(name),
+    }
+}
+
+/// Returns whether an interface is that of a VLAN on a parent in this network namespace.
+fn is_vlan(link: &LinkMessage, parent: u32, id: u16) -> bool {
+    let wanted = [InfoVlan::Id(id), InfoVlan::Protocol(VlanProtocol::Ieee8021Q)];
+    let has_id = |info: &LinkInfo| match info {
+        LinkInfo::Data(InfoData::Vlan(data)) => wanted.iter().all(|one| data.contains(one)),
+        _ => false,
+    };
+    link.attributes.contains(&LinkAttribute::Link(parent))
+        && !link.attributes.iter().any(|one| matches!(one, LinkAttribute::LinkNetNsId(_)))
+        && info(link).iter().any(has_id)
+}
+
+fn delete_unused(directory: &Path) -> Result<()> {
+    let used = all_used(directory)?;
+    for link in Netlink::open()?.links()? {
+        let name = name_of(&link);
+        let is_vlan = info(&link).contains(&LinkInfo::Kind(InfoKind::Vlan));
+        if is_vlan && is_own(name) && !used.iter().any(|used| used == name) {
+            delete(name)?;
+        }
+    }
+    Ok(())
+}
+
+fn parents(directory: &Path) -> BTreeMap<String, String> {
+    let used = records::read::<Used>(directory, RECORD).filter(|used| used.running.is_alive());
+    used.map(|used| used.parents).unwrap_or_default()
+}
+
+/// Returns the interfaces that the containers of this host use.
+fn all_used(directory: &Path) -> Result<Vec<String>> {
+    let containers = fs::read_dir(directory.parent().ok_or(ErrorKind::NotFound)?)?.flatten();
+    Ok(containers.flat_map(|container| parents(&container.path()).into_values()).collect())
+}
+
+fn lock(directory: &Path) -> Result<File> {
+    let file = File::create(directory.with_file_name(LOCK))?;
+    flock(&file, FlockOperation::LockExclusive)?;
+    Ok(file)
+}
