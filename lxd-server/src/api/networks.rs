@@ -3,16 +3,18 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use serde_json::Map;
+use shared_api::config;
+use shared_api::name::NetworkName;
 use shared_api::networks::{
     Network, NetworkAllocation, NetworkLease, NetworkPost, NetworkPut, NetworkState, NetworksPost,
 };
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
+use super::network_changes::Changer;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::everywhere::{self, Patch, Update};
 use crate::app::model::policy::Policy;
-use crate::app::model::projects;
-use crate::app::networks::{Networks, allocations, rename, state};
+use crate::app::networks::{Networks, allocations, leases, rename, scoped, state};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::authorization::users_seen_by;
@@ -28,7 +30,7 @@ pub(super) fn routes() -> Router {
     let one = Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK, get(show).needs(Action::View))
-        .route(paths::NETWORK, change.needs(Action::Administer))
+        .route(paths::NETWORK, change.needs(Action::Change))
         .route(paths::NETWORK_LEASES, get(leases).needs(Action::View))
         .route(paths::NETWORK_STATE, get(state).needs(Action::View).at(Owner::Target));
     let internal = Router::new(Scope::Server).route(
@@ -40,39 +42,41 @@ pub(super) fn routes() -> Router {
         .route(paths::NETWORK_ALLOCATIONS, allocations)
         .hosted()
         .route(paths::NETWORKS, get(list).needs(Action::Inspect).shared())
-        .route(paths::NETWORKS, post(create).needs(Action::Administer))
+        .route(paths::NETWORKS, post(create).needs(Action::Change))
         .merge(one)
         .merge(internal)
 }
 
 async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
-    projects::check(&ctx.db, query.project()).await?;
+    let scope = scoped::scope(&ctx, query.project()).await?;
     let policy = Policy::for_networks(&ctx.db, &caller, query.project()).await?;
-    let mut networks = everywhere::list::<Networks>(&ctx).await?;
+    let mut networks = everywhere::list_in::<Networks>(&ctx, &scope).await?;
     networks.retain(|network| policy.shows_network(&network.name));
     if query.recursive() {
         let networks: Vec<Network> =
             networks.into_iter().map(|one| seen_by(&caller, one)).collect();
         return Ok(Sync(networks).into_response());
     }
-    let urls = networks.iter().map(|network| paths::network(&network.name));
+    let urls = networks.iter().map(|network| scoped::url(&scope.key(&network.name)));
     Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
 async fn create(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     query: Query,
-    Body(request): Body<NetworksPost>,
+    Body(mut request): Body<NetworksPost>,
 ) -> Result<Created> {
-    projects::check(&ctx.db, query.project()).await?;
-    require_allowed(&ctx, &caller, &query, &request.name).await?;
-    let location = paths::network(&request.name);
+    require_allowed(&ctx, changer.caller(), &query, &request.name).await?;
+    let name: NetworkName = request.name.parse().map_err(Error::invalid)?;
+    check_keys(changer.caller(), &query, &config::Map::new(), &request.config)?;
+    request.name = changer.key(name.as_str());
+    let location = scoped::url(&request.name);
     match query.target() {
-        Some(target) => everywhere::define::<Networks>(&ctx, target, request).await?,
+        Some(target) => scoped::define(&ctx, target, request).await?,
         None => {
             everywhere::create::<Networks>(&ctx, request).await?;
-            ctx.events.lifecycle("network-created", &location, &caller, None);
+            changer.publish(&ctx, "network-created", paths::network(name), None);
         }
     }
     Ok(Created { location })
@@ -84,14 +88,14 @@ async fn show(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Tagged<Network>> {
-    projects::check(&ctx.db, query.project()).await?;
-    let network = everywhere::get::<Networks>(&ctx, &name, query.target()).await?;
+    let key = scoped::key(&ctx, query.project(), &name).await?;
+    let network = everywhere::get::<Networks>(&ctx, &key, query.target()).await?;
     let tag = tag(&network);
     Ok(Tagged(seen_by(&caller, network), tag))
 }
 
 async fn replace(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
@@ -99,56 +103,61 @@ async fn replace(
     Body(request): Body<NetworkPut>,
 ) -> Result<Empty> {
     let update = Update::Replace(request.config, request.description);
-    change(&ctx, &caller, &name, &query, &condition, update).await
+    change(&ctx, &changer, &name, &query, &condition, update).await
 }
 
 async fn patch(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
     Body(request): Body<Patch>,
 ) -> Result<Empty> {
-    change(&ctx, &caller, &name, &query, &condition, Update::Patch(request)).await
+    change(&ctx, &changer, &name, &query, &condition, Update::Patch(request)).await
 }
 
 async fn change(
     ctx: &Context,
-    caller: &Caller,
+    changer: &Changer,
     name: &str,
     query: &Query,
     condition: &IfMatch,
     update: Update,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    let unchanged = |network: &Network| condition.check(&tag(network));
-    everywhere::update::<Networks>(ctx, name, query.target(), unchanged, update).await?;
-    ctx.events.lifecycle("network-updated", paths::network(name), caller, None);
+    let (Update::Replace(requested, _) | Update::Patch(Patch { config: requested, .. })) =
+        update.clone();
+    let unchanged = |network: &Network| {
+        condition.check(&tag(network))?;
+        check_keys(changer.caller(), query, &network.config, &requested)
+    };
+    everywhere::update::<Networks>(ctx, &changer.key(name), query.target(), unchanged, update)
+        .await?;
+    changer.publish(ctx, "network-updated", paths::network(name), None);
     Ok(Empty)
 }
 
 async fn rename(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     Body(request): Body<NetworkPost>,
 ) -> Result<Created> {
-    require_allowed(&ctx, &caller, &query, &request.name).await?;
-    rename::rename_network(&ctx, &name, &request.name).await?;
-    let location = paths::network(&request.name);
+    require_allowed(&ctx, changer.caller(), &query, &request.name).await?;
+    rename::rename_network(&ctx, &changer.key(&name), &request.name).await?;
     let context = Map::from_iter([("old_name".to_owned(), name.into())]);
-    ctx.events.lifecycle("network-renamed", &location, &caller, Some(context));
-    Ok(Created { location })
+    let path = paths::network(&request.name);
+    Ok(Created { location: changer.publish(&ctx, "network-renamed", path, Some(context)) })
 }
 
 async fn leases(
+    caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Sync<Vec<NetworkLease>>> {
-    state::leases(&ctx, query.project(), &name).await.map(Sync)
+    leases::list(&ctx, &caller, query.project(), &name).await.map(Sync)
 }
 
 async fn list_allocations(
@@ -168,14 +177,12 @@ async fn state(
 }
 
 async fn delete(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
-    query: Query,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    everywhere::delete::<Networks>(&ctx, &name).await?;
-    ctx.events.lifecycle("network-deleted", paths::network(&name), &caller, None);
+    everywhere::delete::<Networks>(&ctx, &changer.key(&name)).await?;
+    changer.publish(&ctx, "network-deleted", paths::network(&name), None);
     Ok(Empty)
 }
 
@@ -198,6 +205,27 @@ async fn require_allowed(ctx: &Context, who: &Caller, query: &Query, name: &str)
     match Policy::for_networks(&ctx.db, who, query.project()).await?.shows_network(name) {
         true => Ok(()),
         false => Err(Error::forbidden("Network not allowed in project")),
+    }
+}
+
+/// Rejects member-specific and `volatile.*` keys of a restricted client, who could take an address of the uplink with them.
+fn check_keys(
+    who: &Caller,
+    query: &Query,
+    present: &config::Map,
+    requested: &config::Map,
+) -> Result<()> {
+    if query.target().is_some() {
+        authorize(who, Action::Administer, Entity::Server)?;
+    }
+    let is_set = |(key, value): &(&String, &String)| {
+        key.starts_with("volatile.") && !value.is_empty() && present.get(*key) != Some(*value)
+    };
+    match requested.iter().find(is_set).filter(|_| !who.is_admin()) {
+        Some((key, _)) => {
+            Err(Error::forbidden(format_args!("Only administrators may set \"{key}\"")))
+        }
+        None => Ok(()),
     }
 }
 

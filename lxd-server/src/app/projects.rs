@@ -1,15 +1,17 @@
-//! Projects. Each has its own profiles or uses those of `default`.
+//! Projects. Each has its own profiles and networks, or uses those of `default`.
 
 use crate::app::everywhere::Patch;
 use crate::app::model::projects::{find, id, url};
-use crate::app::model::{names, policy, project_limits, protect};
+use crate::app::model::{names, policy, project_limits, protect, schema};
+use crate::app::networks::scoped;
 use crate::context::Context;
-use crate::db::tables::{images, instances, network_acls, objects, profiles, projects, volumes};
+use crate::db::tables::scope::{Scope, name_of};
+use crate::db::tables::{images, instances, network_acls, profiles, projects, volumes};
 use crate::db::{Database, Tx, new_id};
 use crate::error::{Error, Result};
 use crate::operations::NewOperation;
 use base::id::ProjectId;
-use shared_api::config::project::{FEATURES, INITIAL, PROFILES, has, validate};
+use shared_api::config::project::{FEATURES, INITIAL, NETWORKS, PROFILES, has, validate};
 use shared_api::config::{Map, usable};
 use shared_api::name::ProjectName;
 use shared_api::operations::Operation;
@@ -48,10 +50,7 @@ pub async fn state(db: &Database, name: &str) -> Result<ProjectState> {
     let read = db.read(|tx| {
         let project = find(tx, name);
         let project = project.map_err(|error| error.prefix("Fetch project database object"))?;
-        let networks = match project.id {
-            projects::DEFAULT => objects::NETWORKS.list(tx)?.len() as u64,
-            _ => 0,
-        };
+        let networks = scoped::in_scope(tx, &Scope::named(name))?.len() as u64;
         let mut resources = project_limits::resources(tx, &project)?;
         let limit = project.config.get("limits.networks").and_then(|limit| limit.parse().ok());
         resources.insert("networks", (limit, networks));
@@ -70,12 +69,14 @@ pub async fn create(db: &Database, request: ProjectsPost) -> Result<()> {
     let request = checked(request)?;
     let ProjectsPost { config, description, name } = request;
     let new = &projects::Project { id: ProjectId::random(), name, description, config };
+    require_upgraded(db, new)?;
     let profile = new_id();
     db.write("create", |tx| {
         protect::check_names(tx, &new.config)?;
         projects::insert(tx, new).map_err(|error| {
             error.prefix(format_args!("Failed creating project \"{}\"", new.name))
         })?;
+        scoped::check_project(tx, &Map::new(), new)?;
         if has(&new.config, PROFILES) { create_default_profile(tx, new, profile) } else { Ok(()) }
     })
     .await
@@ -142,7 +143,7 @@ pub async fn rename(ctx: &Context, old: &str, new: &str) -> Result<Operation> {
             return Err(Error::conflict(text));
         }
         let id = id(tx, old)?;
-        if projects::has_data(tx, id)? {
+        if has_data(tx, id, old)? {
             return Err(Error::invalid("Only empty projects can be renamed"));
         }
         projects::rename(tx, id, name)
@@ -163,7 +164,7 @@ pub async fn delete(db: &Database, name: &str) -> Result<()> {
         let project = find(tx, name);
         let project =
             project.map_err(|error| error.prefix(format_args!("Fetch project \"{name}\"")))?;
-        if !is_empty(tx, project.id)? {
+        if !is_empty(tx, &project)? {
             return Err(Error::invalid("Only empty projects can be removed"));
         }
         projects::delete(tx, project.id)
@@ -188,12 +189,22 @@ async fn change(
         check_change(&name, &old.config, &config)?;
         protect::check_names(tx, &usable::changed(&old.config, &config))?;
         let new = projects::Project { id, name, description, config };
+        require_upgraded(db, &new)?;
         switch_features(tx, &old.config, &new, profile)?;
         policy::check_contents(tx, &present, &new)?;
         project_limits::check_change(tx, &old.config, &new)?;
-        projects::update(tx, &new)
+        projects::update(tx, &new)?;
+        scoped::check_project(tx, &old.config, &new)
     })
     .await
+}
+
+/// Rejects a project with its own networks while members of earlier releases would resolve its names in `default`.
+fn require_upgraded(db: &Database, project: &projects::Project) -> Result<()> {
+    match project.id != projects::DEFAULT && has(&project.config, NETWORKS) {
+        true => schema::require_step(db, schema::AFTER_SECOND_RELEASE),
+        false => Ok(()),
+    }
 }
 
 /// Creates and deletes the profile `default` when `features.profiles` changes. Returns an error if
@@ -206,10 +217,10 @@ fn switch_features(
 ) -> Result<()> {
     for feature in FEATURES {
         let (had, has) = (has(old, feature), has(&new.config, feature));
-        if had && !has && !is_empty(tx, new.id)? {
+        if had && !has && !is_empty(tx, new)? {
             return Err(cannot_disable(feature));
         }
-        if had != has && projects::has_data(tx, new.id)? {
+        if had != has && has_data(tx, new.id, &new.name)? {
             let text =
                 format_args!("Project feature \"{feature}\" can only be changed on empty projects");
             return Err(Error::invalid(text));
@@ -245,9 +256,24 @@ fn create_default_profile(tx: &mut Tx<'_>, project: &projects::Project, id: i64)
     profiles::insert(tx, project.id, id, &profile)
 }
 
-fn is_empty(tx: &mut Tx<'_>, project: ProjectId) -> Result<bool> {
-    let names = profiles::names(tx, project)?;
-    Ok(names.iter().all(|name| name == DEFAULT) && !projects::has_data(tx, project)?)
+fn is_empty(tx: &mut Tx<'_>, project: &projects::Project) -> Result<bool> {
+    let names = profiles::names(tx, project.id)?;
+    Ok(names.iter().all(|name| name == DEFAULT) && !has_data(tx, project.id, &project.name)?)
+}
+
+/// Returns whether a project has instances, images, custom volumes, networks or ACLs.
+fn has_data(tx: &mut Tx<'_>, id: ProjectId, name: &str) -> Result<bool> {
+    Ok(projects::has_data(tx, id)? || !network_urls(tx, name)?.is_empty())
+}
+
+/// Returns the URLs of the networks and ACLs of a project.
+fn network_urls(tx: &mut Tx<'_>, project: &str) -> Result<Vec<String>> {
+    let scope = Scope::named(project);
+    let networks = scoped::in_scope(tx, &scope)?.into_iter().map(|one| scoped::url(&one.name));
+    let acls = network_acls::list(tx)?.into_iter().filter(|acl| scope.contains(&acl.name));
+    Ok(networks
+        .chain(acls.map(|acl| url(paths::network_acl(name_of(&acl.name)), project)))
+        .collect())
 }
 
 fn show(tx: &mut Tx<'_>, project: projects::Project) -> Result<Project> {
@@ -262,11 +288,7 @@ fn show(tx: &mut Tx<'_>, project: projects::Project) -> Result<Project> {
         let path = paths::storage_volume(&volume.pool, CUSTOM, &volume.name);
         used_by.push(names::located(path, &project.name, &volume.member));
     }
-    if project.id == projects::DEFAULT {
-        let networks = objects::NETWORKS.list(tx)?;
-        used_by.extend(networks.iter().map(|network| paths::network(&network.name)));
-        used_by.extend(network_acls::list(tx)?.iter().map(|acl| paths::network_acl(&acl.name)));
-    }
+    used_by.extend(network_urls(tx, &project.name)?);
     Ok(Project {
         config: project.config,
         description: project.description,

@@ -92,16 +92,15 @@ fn stored_values_block_neither_other_changes_nor_their_repair() -> Outcome {
 #[test]
 fn keys_without_effect_cause_warnings() -> Outcome {
     let [one] = cluster()?;
-    let [uplinks, zones] = restrictions::WITHOUT_OBJECT;
+    let machines = "limits.virtual-machines";
     one.patch("/1.0", config("core.shutdown_timeout", "9"))?;
-    one.patch("/1.0/projects/default", json!({"config": {uplinks: "a", zones: "a"}}))?;
+    one.patch("/1.0/projects/default", config(machines, "1"))?;
     one.post(LOCAL, json!({"name": "v", "config": {"security.shifted": "true"}}))?;
     let named = || {
         let listed = one.get("/1.0/warnings?recursion=1").unwrap().to_string();
-        ["core.shutdown_timeout", "security.shifted", uplinks, zones]
-            .map(|key| listed.contains(key))
+        ["core.shutdown_timeout", "security.shifted", machines].map(|key| listed.contains(key))
     };
-    wait_until_eq(named, [true; 4]);
+    wait_until_eq(named, [true; 3]);
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 use super::check::{any, uint32};
 use super::keys::{Key, Problem, Type, key, unsupported, validate as check_keys};
+use super::project_networks::LIMIT;
 use super::server::architecture;
 use super::{Effective, Invalid, Map, protect, restrictions};
 use crate::projects::DEFAULT;
@@ -12,7 +13,8 @@ pub const PROFILES: &str = "features.profiles";
 pub const IMAGES: &str = "features.images";
 /// Whether a project has its own custom volumes.
 pub const VOLUMES: &str = "features.storage.volumes";
-const NETWORKS: &str = "features.networks";
+/// Whether a project has its own networks and network ACLs.
+pub const NETWORKS: &str = "features.networks";
 /// The kinds of objects that a project can have separately from `default`.
 pub const FEATURES: [&str; 4] = [IMAGES, NETWORKS, PROFILES, VOLUMES];
 /// The features that are on in a new project unless the request says otherwise.
@@ -32,7 +34,7 @@ pub const KEYS: &[Key] = &[
     key("limits.disk", Type::Size, "", "Maximum sum of the sizes of root disks and volumes"),
     key("limits.instances", Type::Text(uint32), "", "Maximum number of instances"),
     key("limits.memory", Type::Size, "", "Maximum sum of the instances' limits.memory"),
-    key("limits.networks", Type::Text(uint32), "", "Maximum number of networks").ignored(),
+    key(LIMIT, Type::Text(uint32), "", "Maximum number of its own networks"),
     key(
         "limits.processes",
         Type::Text(uint32),
@@ -63,8 +65,7 @@ pub fn is_restricted(config: &Map) -> bool {
     has(config, restrictions::RESTRICTED)
 }
 
-/// Checks the configuration of a project. Only `default` may have networks, because the server only
-/// supports bridges, and LXD does not allow them in other projects either.
+/// Checks the configuration of a project.
 pub fn validate(project: &str, config: &Map) -> Result<(), Invalid> {
     let checked = check_keys(&[KEYS, restrictions::KEYS, UNSUPPORTED], config);
     checked.map_err(|problem| match problem {
@@ -73,12 +74,9 @@ pub fn validate(project: &str, config: &Map) -> Result<(), Invalid> {
         }
         Problem::Invalid(key, reason) => invalid(key, &reason),
     })?;
-    if project != DEFAULT && has(config, NETWORKS) {
-        return Err(invalid(NETWORKS, "Not supported by this server"));
-    }
-    // Other projects have no networks.
-    if project == DEFAULT && config.contains_key("limits.networks") {
-        return Err(invalid("limits.networks", "Not supported by this server"));
+    // LXD ignores the limit there.
+    if project == DEFAULT && config.contains_key(LIMIT) {
+        return Err(invalid(LIMIT, "Not supported by this server"));
     }
     if is_restricted(config) && !has(config, PROFILES) {
         return Err(Invalid::new("Projects without their own profiles cannot be restricted"));
@@ -108,13 +106,13 @@ mod tests {
             );
             assert_eq!(check("p", feature, "x"), Err(text));
         }
-        for feature in INITIAL {
+        for feature in FEATURES {
             assert_eq!(check("p", feature, "true"), Ok(()));
         }
         assert_eq!(check("p", "user.x", "1"), Ok(()));
         let unknown = "Invalid project configuration key \"bogus\"";
         assert_eq!(check("p", "bogus", ""), Err(unknown.to_owned()));
-        for key in [NETWORKS, "images.auto_update_cached"] {
+        for key in ["images.auto_update_cached", "images.remote_cache_expiry"] {
             let text = "value: Not supported by this server";
             let text = format!("Invalid project configuration key \"{key}\" {text}");
             assert_eq!(check("p", key, "true"), Err(text));

@@ -8,8 +8,10 @@ use std::fmt;
 use super::check::{Checked, any, ensure, is_true, list, parse_bool};
 use super::device::get;
 use super::keys::Type::{Boolean, OneOf, Text};
-use super::keys::{Key, key, matches, unsupported};
+use super::keys::{Key, key, matches};
+use super::nic::has_vlans;
 use super::project::is_restricted;
+use super::project_networks::{SUBNETS, UPLINKS, ZONES, subnets};
 use super::{Devices, Effective, Map, Schedule, idmap, protect};
 
 /// The key that applies the restrictions to all clients.
@@ -61,21 +63,9 @@ pub const KEYS: &[Key] = &[
     key("restricted.idmap.gid", Text(idmap::check_ranges), "", "Host groups for raw.idmap"),
     key("restricted.idmap.uid", Text(idmap::check_ranges), "", "Host users for raw.idmap"),
     key(NETWORKS, Text(any), "", "Networks that the project sees and uses, instead of all"),
-    unsupported("restricted.networks.subnets"),
-    key(
-        "restricted.networks.uplinks",
-        Text(any),
-        "",
-        "Uplinks for networks of the project, which has none",
-    )
-    .ignored(),
-    key(
-        "restricted.networks.zones",
-        Text(any),
-        "",
-        "Zones for networks of the project, which has none",
-    )
-    .ignored(),
+    key(SUBNETS, Text(subnets), "", "External addresses of its networks, as UPLINK:SUBNET"),
+    key(UPLINKS, Text(any), "", "Uplinks that its networks may use"),
+    key(ZONES, Text(any), "", "DNS zones that its networks may use"),
     key(SNAPSHOTS, BLOCK, "block", "Snapshots of instances and volumes"),
     key(VM_LOW_LEVEL, BLOCK, "block", "Low-level keys of VMs, such as raw.qemu"),
 ];
@@ -162,6 +152,8 @@ pub struct Restrictions<'a> {
     pub project: &'a str,
     /// Configuration of the project. The defaults apply to missing keys.
     pub config: &'a Map,
+    /// The names of the project's OVN networks. The routes of their interfaces are not those of the host.
+    pub logical_networks: &'a [String],
 }
 
 /// The owner of the checked configuration and devices.
@@ -413,7 +405,10 @@ impl Restrictions<'_> {
             "Only managed network devices are allowed",
         )?;
         let has_routes = ["ipv4.routes", "ipv6.routes"].iter().any(|key| get(nic, key).is_some());
+        let is_logical = self.logical_networks.iter().any(|name| Some(name.as_str()) == network);
+        let has_routes = has_routes && !is_logical;
         forbid(rule != "allow" && has_routes, NIC, "Routes of the host are forbidden")?;
+        forbid(rule != "allow" && has_vlans(nic), NIC, "The choice of VLANs is forbidden")?;
         let used = network.or_else(|| get(nic, "parent"));
         forbid(
             used.is_some_and(|name| !self.allows_network(name)),

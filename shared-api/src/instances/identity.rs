@@ -86,8 +86,9 @@ impl fmt::Display for Identity {
     }
 }
 
-/// Returns the identities of an instance on a member, from its expanded configuration and devices.
-pub fn all(config: &Map, devices: &Devices, member: &str) -> Vec<Identity> {
+/// Returns the identities of an instance on a member, from its expanded configuration and devices. `project` owns the
+/// networks that the devices name.
+pub fn all(config: &Map, devices: &Devices, member: &str, project: &str) -> Vec<Identity> {
     let identity =
         |kind, scope: &str, value: &str, device: Option<&String>, key: String| Identity {
             kind,
@@ -99,7 +100,11 @@ pub fn all(config: &Map, devices: &Devices, member: &str) -> Vec<Identity> {
     let uuid = get(config, UUID).map(|uuid| identity(Kind::Uuid, "", uuid, None, UUID.to_owned()));
     let mut all = Vec::from_iter(uuid);
     for (name, nic) in devices.iter().filter(|(_, device)| get(device, "type") == Some("nic")) {
-        let network = get(nic, "network").or(get(nic, "parent"));
+        let network = match get(nic, "network") {
+            Some(name) if project != crate::projects::DEFAULT => Some(format!("{project}/{name}")),
+            name => name.or(get(nic, "parent")).map(str::to_owned),
+        };
+        let network = network.as_deref();
         let keys = [
             (Kind::Mac, "hwaddr", network),
             (Kind::Ip, "ipv4.address", network),

@@ -36,6 +36,12 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         devices.insert("root".to_owned(), json!({"type": "disk", "path": "/", "pool": pool}));
     }
     if let Some(name) = arguments.network {
+        let has_networks = project::has(&config, project::NETWORKS);
+        ensure!(
+            !has_networks,
+            "--network cannot be used with {}: the new project has no networks yet",
+            project::NETWORKS
+        );
         client.get::<Value>(&paths::network(&name)).await?;
         devices.insert("eth0".to_owned(), json!({"type": "nic", "name": "eth0", "network": name}));
     }

@@ -6,21 +6,29 @@ use crate::app::model::problems::unavailable;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::{Object, State};
+use crate::db::tables::scope::Scope;
 use crate::db::tables::warnings;
 use crate::error::{Error, Result};
 use crate::peers::lookup;
 use shared_api::config::Map;
 
-/// Returns all objects sorted by name, followed by the unmanaged objects of this host.
+/// Returns the objects of the default project sorted by name, followed by the unmanaged objects of this host.
 pub async fn list<K: ObjectKind>(ctx: &Context) -> Result<Vec<K::Shown>> {
+    list_in::<K>(ctx, &Scope::default()).await
+}
+
+/// Returns the objects of a scope. Only the default project has the unmanaged objects of this host.
+pub async fn list_in<K: ObjectKind>(ctx: &Context, scope: &Scope) -> Result<Vec<K::Shown>> {
     let view = View::of(ctx);
     let read = ctx.db.read(|tx| {
         let mut objects = K::RULES.tables.list(tx)?;
+        objects.retain(|object| scope.contains(&object.name));
         mark_unavailable(tx, K::RULES, view, &mut objects)?;
         Ok((objects, K::RULES.users(tx)?))
     });
     let (objects, users) = read.await?;
-    let is_unmanaged = |name: &str| objects.iter().all(|object| object.name != name);
+    let is_unmanaged =
+        |name: &str| scope.is_default() && objects.iter().all(|object| object.name != name);
     let unmanaged = K::unmanaged(&users, is_unmanaged).await?;
     let managed = objects.into_iter().map(|object| K::show(object, &users, view));
     Ok(managed.chain(unmanaged).collect())

@@ -3,36 +3,63 @@
 use super::{change, identities};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::networks::addresses::choose;
+use crate::app::networks::dns;
 use crate::app::networks::member_keys::effective;
+use crate::app::networks::scoped::{self, Attached};
 use crate::context::Context;
 use crate::db::tables::addresses::{self, Owner};
 use crate::db::tables::instances::{self, Instance};
-use crate::db::tables::objects::NETWORKS;
+use crate::db::tables::objects::Object;
+use crate::db::tables::scope::Scope;
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use base::id::InstanceId;
-use host::network::address_ranges;
+use host::network::{address_ranges, capabilities};
 use sha2::{Digest, Sha256};
-use shared_api::config::nic::bridge;
+use shared_api::config::nic::{bridge, is_in_default_vlan};
 use shared_api::config::{Devices, Effective, Map, device};
 use shared_api::instances::identity::Kind;
-use std::collections::HashSet;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::net::IpAddr;
 
 /// The families of addresses, as keys and messages name them.
 const FAMILIES: [(&str, &str); 2] = [("ipv4", "IPv4"), ("ipv6", "IPv6")];
 
+/// An instance that receives addresses.
+pub(super) struct Holder {
+    pub id: InstanceId,
+    /// The node id of its member.
+    pub node: u64,
+    pub scope: Scope,
+}
+
+impl Holder {
+    pub(super) fn of(instance: &Expanded) -> Self {
+        Self { id: instance.row.id, node: instance.row.node, scope: instance.scope.clone() }
+    }
+}
+
+/// A network that assigns an address to an interface.
+struct Source {
+    /// The keys that apply on the member of the instance.
+    config: Map,
+    /// The id of a logical network, whose addresses are independent of all others.
+    logical: Option<i64>,
+}
+
 /// Chooses the MAC and IP addresses of network interfaces that have none. They stay the same until the interface is
-/// removed, or is outside the range that its network has on the member `node`.
+/// removed, or is outside the range that its network has on the member of the instance.
 ///
 /// Every configuration passes through this function before it is stored, so it also renews the identities that came
 /// along with another instance.
 pub(super) fn add(
     tx: &mut Tx<'_>,
-    id: InstanceId,
-    node: u64,
+    holder: &Holder,
     config: &mut Map,
     devices: &Devices,
 ) -> Result<()> {
+    let id = holder.id;
     config.retain(|key, _| {
         let key = key.strip_prefix("volatile.").unwrap_or_default();
         let name = [".hwaddr", ".ipv4.address", ".ipv6.address"]
@@ -47,15 +74,15 @@ pub(super) fn add(
             config.insert(key, choose_hwaddr(tx, id, &format!("{id} {name}"))?);
         }
     }
-    FAMILIES.iter().try_for_each(|(family, _)| add_family(tx, id, node, family, config, devices))
+    FAMILIES.iter().try_for_each(|(family, _)| add_family(tx, holder, family, config, devices))
 }
 
 /// Gives an instance that has changed its member the IPv4 addresses that it needs there. Those in its `former`
 /// configuration stay if they are valid on that member.
 pub(in crate::app) fn follow_move(tx: &mut Tx<'_>, id: InstanceId, former: &Map) -> Result<()> {
-    let Expanded { row, devices, .. } = expand::by_id(tx, id)?;
+    let Expanded { row, devices, scope, .. } = expand::by_id(tx, id)?;
     let mut config = former.clone();
-    add_family(tx, id, row.node, "ipv4", &mut config, &devices)?;
+    add_family(tx, &Holder { id, node: row.node, scope }, "ipv4", &mut config, &devices)?;
     for key in nics(&devices).map(|(name, _)| ipv4_key(name)) {
         if config.get(&key) != row.config.get(&key) {
             instances::delete_key(tx, id, &key)?;
@@ -67,11 +94,12 @@ pub(in crate::app) fn follow_move(tx: &mut Tx<'_>, id: InstanceId, former: &Map)
 
 /// Returns an error if an instance has lost an IPv4 address by its move, because the new member has none left.
 pub(super) fn require_after_move(tx: &mut Tx<'_>, former: &Instance) -> Result<()> {
-    let Expanded { row, devices, .. } = expand::by_id(tx, former.id)?;
-    for (name, nic) in nics(&devices) {
+    let found = expand::by_id(tx, former.id)?;
+    let (row, holder) = (&found.row, Holder::of(&found));
+    for (name, nic) in nics(&found.devices) {
         let key = ipv4_key(name);
         let is_lost = former.config.contains_key(&key) && !row.config.contains_key(&key);
-        if is_lost && network(tx, row.node, "ipv4", nic)?.is_some() {
+        if is_lost && source(tx, &holder, "ipv4", nic)?.is_some() {
             return Err(Error::invalid(format_args!(
                 "The network of device \"{name}\" has no free IPv4 address on member \"{}\"",
                 row.member
@@ -81,25 +109,59 @@ pub(super) fn require_after_move(tx: &mut Tx<'_>, former: &Instance) -> Result<(
     Ok(())
 }
 
+/// Returns the reason why an instance would lose an IPv4 address on the member `node`, whose range has none left.
+pub(in crate::app) fn shortage_on(
+    tx: &mut Tx<'_>,
+    found: &Expanded,
+    node: u64,
+) -> Result<Option<String>> {
+    let (here, mut needy) = (Holder::of(found), Vec::new());
+    let there = Holder { node, ..Holder::of(found) };
+    let mut ranges = |holder, nic| -> Result<_> {
+        Ok(source(tx, holder, "ipv4", nic)?.map(|network| address_ranges(&network.config, "ipv4")))
+    };
+    for (name, nic) in nics(&found.devices) {
+        let new = ranges(&there, nic)?;
+        if new.is_some() && new != ranges(&here, nic)? {
+            needy.push(name);
+        }
+    }
+    let mut config = found.row.config.clone();
+    if !needy.is_empty() {
+        add_family(tx, &there, "ipv4", &mut config, &found.devices)?;
+    }
+    let name = needy.into_iter().find(|name| !config.contains_key(&ipv4_key(name)));
+    Ok(name.map(|name| {
+        format!("The network of device \"{name}\" has no free IPv4 address on this member")
+    }))
+}
+
 fn add_family(
     tx: &mut Tx<'_>,
-    id: InstanceId,
-    node: u64,
+    holder: &Holder,
     family: &'static str,
     config: &mut Map,
     devices: &Devices,
 ) -> Result<()> {
-    let mut used: Option<HashSet<_>> = None;
+    let (id, mut by_network) = (holder.id, HashMap::new());
     for (name, nic) in nics(devices) {
         let owner = format!("{id} {name}");
         let key = format!("volatile.{name}.{family}.address");
         let former = config.remove(&key);
-        let Some(network) = network(tx, node, family, nic)? else { continue };
-        let used = match &mut used {
-            Some(used) => used,
-            none => none.insert(addresses::used(tx, family, Owner::Instance(id))?),
+        let Some(network) = source(tx, holder, family, nic)? else { continue };
+        let used = match by_network.entry(network.logical) {
+            Entry::Occupied(used) => used.into_mut(),
+            Entry::Vacant(none) => {
+                let mut used =
+                    addresses::used_on(tx, family, Owner::Instance(id), network.logical)?;
+                let is_beside =
+                    |other: &Map| holder.scope.network_of(other) == holder.scope.network_of(nic);
+                let beside = devices.values().filter(|other| is_beside(other));
+                used.extend(beside.filter_map(|other| fixed(other, family)));
+                none.insert(used)
+            }
         };
-        if let Some(address) = choose(&network, family, used, &owner, former.as_deref()) {
+        if let Some(address) = choose(&network.config, family, used, &owner, former.as_deref()) {
             used.insert(address);
             config.insert(key, address.to_string());
         }
@@ -117,12 +179,18 @@ pub(super) fn are_complete(config: &Map, devices: &Devices) -> bool {
     })
 }
 
-/// Returns an error if a network has no address left for an interface.
-pub(super) fn require(tx: &mut Tx<'_>, node: u64, config: &Map, devices: &Devices) -> Result<()> {
+/// Returns an error if a network has no address left for an interface, or if [`check_fixed`] fails.
+pub(super) fn require(
+    tx: &mut Tx<'_>,
+    holder: &Holder,
+    config: &Map,
+    devices: &Devices,
+) -> Result<()> {
+    check_fixed(tx, holder, devices)?;
     for (name, nic) in nics(devices) {
         for (family, word) in FAMILIES {
             let key = format!("volatile.{name}.{family}.address");
-            if !config.contains_key(&key) && network(tx, node, family, nic)?.is_some() {
+            if !config.contains_key(&key) && source(tx, holder, family, nic)?.is_some() {
                 return Err(Error::invalid(format_args!(
                     "The network of device \"{name}\" has no free {word} address. Enlarge its subnet \
                      ({family}.address) or {family}.dhcp.ranges, or use another member if each has its own range"
@@ -131,6 +199,48 @@ pub(super) fn require(tx: &mut Tx<'_>, node: u64, config: &Map, devices: &Device
         }
     }
     Ok(())
+}
+
+/// Rejects a fixed address that another interface has on the same logical network. The ports of stopped instances exist
+/// there as well, so the check cannot wait for the start.
+pub(super) fn check_fixed(tx: &mut Tx<'_>, holder: &Holder, devices: &Devices) -> Result<()> {
+    let mut own = Vec::new();
+    for (name, nic) in nics(devices) {
+        for address in FAMILIES.iter().filter_map(|(family, _)| fixed(nic, family)) {
+            let network = scoped::network_of(tx, &holder.scope, nic)?;
+            let Some(network) = network.filter(|one| capabilities(&one.kind).is_logical) else {
+                continue;
+            };
+            if own.contains(&(network.id, address)) || is_held(tx, holder.id, &network, address)? {
+                let reason = format!("IP address \"{address}\" already defined on another NIC");
+                return Err(Error::conflict(device::failed(name, &reason)));
+            }
+            own.push((network.id, address));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether another instance than `id` has an address on a logical network.
+fn is_held(tx: &mut Tx<'_>, id: InstanceId, network: &Object, address: IpAddr) -> Result<bool> {
+    let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
+    // This query is cheap, but also finds the addresses in unused devices of profiles.
+    if !addresses::used_on(tx, family, Owner::Instance(id), Some(network.id))?.contains(&address) {
+        return Ok(false);
+    }
+    Ok(scoped::interfaces(tx)?.iter().any(|Attached { instance, device, network: key }| {
+        let held = || {
+            dns::addresses(&network.config, &instance.row.config, device, &instance.devices[device])
+        };
+        instance.row.id != id
+            && *key == network.name
+            && held().iter().any(|one| one.parse() == Ok(address))
+    }))
+}
+
+/// Returns the fixed address of an interface.
+fn fixed(nic: &Map, family: &str) -> Option<IpAddr> {
+    device::get(nic, &format!("{family}.address"))?.parse().ok()
 }
 
 fn nics(devices: &Devices) -> impl Iterator<Item = (&String, &Map)> {
@@ -153,15 +263,16 @@ fn choose_hwaddr(tx: &mut Tx<'_>, id: InstanceId, owner: &str) -> Result<String>
     }
 }
 
-/// Returns the configuration of the network that assigns an address to an interface on a member, if any does.
-fn network(tx: &mut Tx<'_>, node: u64, family: &str, nic: &Map) -> Result<Option<Map>> {
-    let Some(name) =
-        bridge(nic).filter(|_| device::get(nic, &format!("{family}.address")).is_none())
-    else {
+/// Returns the network that assigns an address to an interface, if any does.
+fn source(tx: &mut Tx<'_>, holder: &Holder, family: &str, nic: &Map) -> Result<Option<Source>> {
+    if device::get(nic, &format!("{family}.address")).is_some() || !is_in_default_vlan(nic) {
         return Ok(None);
-    };
-    let found = NETWORKS.by_name(tx, name)?.map(|network| effective(&network, node));
-    Ok(found.filter(|config| {
+    }
+    let found = scoped::network_of(tx, &holder.scope, nic)?.map(|network| Source {
+        config: effective(&network, holder.node),
+        logical: capabilities(&network.kind).is_logical.then_some(network.id),
+    });
+    Ok(found.filter(|Source { config, .. }| {
         Effective::network(config).is_on(&format!("{family}.dhcp"))
             && !address_ranges(config, family).is_empty()
     }))
@@ -177,7 +288,7 @@ pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> 
         .db
         .read_local(|tx| {
             let mut config = found.row.config.clone();
-            add(tx, id, found.row.node, &mut config, &found.devices)?;
+            add(tx, &Holder::of(&found), &mut config, &found.devices)?;
             Ok((config != found.row.config, conflict(tx, &found)?))
         })
         .await?;
@@ -190,7 +301,7 @@ pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> 
     let device = new_id();
     let written = ctx.db.write_idempotent(|tx| {
         let mut now = expand::by_id(tx, id)?;
-        add(tx, id, now.row.node, &mut now.row.config, &now.devices)?;
+        add(tx, &Holder::of(&now), &mut now.row.config, &now.devices)?;
         change::store(tx, device, &now.row)
     });
     if let Err(error) = written.await {
@@ -204,12 +315,16 @@ pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> 
     ctx.db.read_local(|tx| expand::by_id(tx, id)).await
 }
 
-/// Returns an error if another instance has a fixed address of this one.
+/// Returns an error if another instance has a fixed address of this one on a bridge.
 fn conflict(tx: &mut Tx<'_>, found: &Expanded) -> Result<Option<Error>> {
     for (name, nic) in found.devices.iter().filter(|(_, nic)| bridge(nic).is_some()) {
         let Some(address) = device::get(nic, "ipv4.address") else { continue };
+        let managed = scoped::network_of(tx, &found.scope, nic)?;
+        if address == "none" || managed.is_some_and(|one| capabilities(&one.kind).is_logical) {
+            continue;
+        }
         let network = bridge(nic).unwrap_or_default();
-        if address != "none" && addresses::is_used(tx, found.row.id, address, network)? {
+        if addresses::is_used(tx, found.row.id, address, network)? {
             return Ok(Some(Error::invalid(format_args!(
                 "Failed start validation for device \"{name}\": IP address \"{address}\" already \
                  defined on another NIC"

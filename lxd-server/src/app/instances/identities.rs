@@ -167,7 +167,8 @@ fn is_cloud_init(key: &str) -> bool {
 }
 
 fn of(found: &Expanded) -> Vec<Identity> {
-    identity::all(&found.config, &found.devices, &found.row.member)
+    let Expanded { row, config, devices, scope } = found;
+    identity::all(config, devices, &row.member, scope.project())
 }
 
 /// Returns the ids of the other instances that have an identity.

@@ -6,6 +6,7 @@ use crate::app::owned::Needs;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::profiles;
+use crate::db::tables::scope::Scope;
 use crate::db::tables::volumes::{self, Kind};
 use crate::error::Result;
 use shared_api::architecture::Architecture;
@@ -41,7 +42,7 @@ fn read(tx: &mut Tx<'_>, project: &str, request: &InstancesPost) -> Result<Needs
         used.extend(profiles::by_name(tx, home, &name)?);
     }
     let (config, devices) = expand::apply(used.iter(), &instance.config, &instance.devices);
-    let mut needs = Needs::of(&config, &devices);
+    let mut needs = Needs::of(&Scope::of(tx, project)?, &config, &devices);
     let named = instance.architecture.parse().ok().map(Architecture::id);
     let image = image.and_then(|selector| images::find(tx, project, &selector).ok());
     needs.architectures.extend(image.map(|image| image.architecture).or(named));

@@ -4,6 +4,7 @@ use super::projects;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::profiles::{self, Profile};
+use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use base::id::InstanceId;
 use shared_api::config::{Devices, Map, device};
@@ -16,6 +17,8 @@ pub(in crate::app) struct Expanded {
     pub row: Instance,
     pub config: Map,
     pub devices: Devices,
+    /// The project in which its devices name networks and ACLs.
+    pub scope: Scope,
 }
 
 /// Returns a ready instance.
@@ -33,19 +36,20 @@ pub(in crate::app) fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Expanded>
 
 /// Expands instances of any projects.
 pub(in crate::app) fn expand_all(tx: &mut Tx<'_>, rows: Vec<Instance>) -> Result<Vec<Expanded>> {
-    let mut by_project: HashMap<String, Vec<Profile>> = HashMap::new();
+    let mut by_project: HashMap<String, (Vec<Profile>, Scope)> = HashMap::new();
     for row in &rows {
         if !by_project.contains_key(&row.project) {
             let home = projects::home(tx, &row.project)?;
-            by_project.insert(row.project.clone(), profiles::list(tx, home.id)?);
+            let known = (profiles::list(tx, home.id)?, Scope::of(tx, &row.project)?);
+            by_project.insert(row.project.clone(), known);
         }
     }
     let expand = |row: Instance| {
-        let known = &by_project[&row.project];
+        let (known, scope) = &by_project[&row.project];
         let named = |name: &String| known.iter().find(|profile| profile.name == *name);
         let (config, devices) =
             apply(row.profiles.iter().filter_map(named), &row.config, &row.devices);
-        Expanded { row, config, devices }
+        Expanded { row, config, devices, scope: scope.clone() }
     };
     Ok(rows.into_iter().map(expand).collect())
 }

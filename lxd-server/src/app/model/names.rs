@@ -1,7 +1,8 @@
-//! The names of instances and volumes in URLs and in storage pools.
+//! The names of instances, volumes and networks in URLs and in storage pools.
 
 use super::member::STANDALONE;
 use super::projects;
+use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::volumes::{self, Kind};
 use host::storage::volumes::Volume;
 use shared_api::paths;
@@ -9,6 +10,11 @@ use shared_api::paths;
 /// Returns the URL of an instance.
 pub fn instance_url(project: &str, name: &str) -> String {
     projects::url(paths::instance(name), project)
+}
+
+/// Returns the URL of the network with this key.
+pub fn network_url(key: &str) -> String {
+    projects::url(paths::network(name_of(key)), Scope::of_key(key).project())
 }
 
 /// Returns the volume of an instance.

@@ -2,12 +2,16 @@
 
 use super::expand;
 use super::member::STANDALONE;
+use super::names::network_url;
 use crate::access::{Action, Caller, Entity};
 use crate::db::tables::instances::{self as instance_table, State};
+use crate::db::tables::objects::NETWORKS;
 use crate::db::tables::projects::{self, Project};
+use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::{members, profiles, volumes};
 use crate::db::{Database, Tx};
 use crate::error::{Error, Result};
+use host::network::capabilities;
 use shared_api::config::project::is_restricted;
 use shared_api::config::restrictions::{RESTRICTED, Restrictions, Subject, Violation};
 use shared_api::paths;
@@ -15,13 +19,22 @@ use shared_api::paths;
 /// The restrictions of a project for a caller. They apply to everyone if the project has `restricted=true`, and always to
 /// restricted clients, who could otherwise gain root access to the host.
 #[derive(Clone, Debug)]
-pub struct Policy(Option<Project>);
+pub struct Policy(Option<Restricted>);
+
+/// A project whose restrictions apply.
+#[derive(Clone, Debug)]
+struct Restricted {
+    project: Project,
+    /// The names of the logical networks that it can use.
+    logical_networks: Vec<String>,
+}
 
 impl Policy {
     /// Returns the policy of a project. A project that does not exist has no restrictions.
     pub fn of(tx: &mut Tx<'_>, who: &Caller, project: &str) -> Result<Self> {
         let found = projects::by_name(tx, project)?;
-        Ok(Self(found.filter(|found| !who.is_admin() || is_restricted(&found.config))))
+        let found = found.filter(|found| !who.is_admin() || is_restricted(&found.config));
+        found.map(|found| Restricted::read(tx, found)).transpose().map(Self)
     }
 
     /// Returns the policy for a request about networks. Members and joining servers see all networks.
@@ -43,12 +56,12 @@ impl Policy {
         &self,
         check: impl FnOnce(Restrictions<'_>) -> Result<(), Violation>,
     ) -> Result<()> {
-        self.0.as_ref().map(restrictions).map_or(Ok(()), check).map_err(Error::forbidden)
+        self.0.as_ref().map(Restricted::rules).map_or(Ok(()), check).map_err(Error::forbidden)
     }
 
     /// Returns whether there are no restrictions, or they pass a test.
     pub fn allows(&self, test: impl FnOnce(Restrictions<'_>) -> bool) -> bool {
-        self.0.as_ref().map(restrictions).is_none_or(test)
+        self.0.as_ref().map(Restricted::rules).is_none_or(test)
     }
 
     /// Returns whether a network or an interface of the host is visible.
@@ -56,10 +69,16 @@ impl Policy {
         self.allows(|rules| rules.allows_network(name))
     }
 
-    /// Removes the URLs of networks that are not visible.
+    /// Removes the URLs of networks that are not visible, which include those of other projects.
     pub fn hide_networks(&self, urls: &mut Vec<String>) {
+        let Some(Restricted { project, .. }) = &self.0 else { return };
         let prefix = format!("{}/", paths::NETWORKS);
-        urls.retain(|url| url.strip_prefix(&prefix).is_none_or(|name| self.shows_network(name)));
+        let scope = Scope::of_config(&project.name, &project.config);
+        urls.retain(|url| {
+            let Some(rest) = url.strip_prefix(&prefix) else { return true };
+            let name = rest.split('?').next().unwrap_or_default();
+            *url == network_url(&scope.key(name)) && self.shows_network(name)
+        });
     }
 
     /// Checks that a member may receive an instance or a volume of the project.
@@ -97,7 +116,8 @@ pub(in crate::app) fn check_contents(tx: &mut Tx<'_>, old: &Project, new: &Proje
 
 /// Returns everything in a project that its restrictions forbid for everyone.
 fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
-    let (rules, mut all) = (restrictions(project), Vec::new());
+    let restricted = Restricted::read(tx, project.clone())?;
+    let (rules, mut all) = (restricted.rules(), Vec::new());
     if !is_restricted(&project.config) {
         return Ok(all);
     }
@@ -131,6 +151,17 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
     Ok(all)
 }
 
-fn restrictions(project: &Project) -> Restrictions<'_> {
-    Restrictions { project: &project.name, config: &project.config }
+impl Restricted {
+    fn read(tx: &mut Tx<'_>, project: Project) -> Result<Self> {
+        let scope = Scope::of_config(&project.name, &project.config);
+        let mut networks = NETWORKS.list(tx)?;
+        networks.retain(|one| scope.contains(&one.name) && capabilities(&one.kind).is_logical);
+        let logical_networks = networks.iter().map(|one| name_of(&one.name).to_owned()).collect();
+        Ok(Self { project, logical_networks })
+    }
+
+    fn rules(&self) -> Restrictions<'_> {
+        let Self { project, logical_networks } = self;
+        Restrictions { project: &project.name, config: &project.config, logical_networks }
+    }
 }

@@ -59,6 +59,7 @@ pub(in crate::app) fn users_by_value(tx: &mut Tx<'_>, key: &str) -> Result<Users
         let url = match user {
             User::Profile => projects::url(paths::profile(name), &project),
             User::Instance => names::instance_url(&project, &name),
+            User::Network => projects::url(paths::network(name), &project),
             User::Volume(member) => {
                 names::located(paths::storage_volume(&pool, CUSTOM, &name), &project, &member)
             }

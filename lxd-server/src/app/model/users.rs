@@ -1,4 +1,4 @@
-//! The profiles, instances and volumes that use a pool, a network or a profile.
+//! The profiles, instances, volumes and networks that use a pool, a network or a profile.
 
 use super::{names, projects};
 use crate::db::tables::references::{Reference, User};
@@ -20,6 +20,7 @@ pub fn users(references: Vec<Reference>) -> Users {
         let url = match user {
             User::Profile => projects::url(paths::profile(name), &project),
             User::Instance => projects::url(paths::instance(name), &project),
+            User::Network => projects::url(paths::network(name), &project),
             User::Volume(member) => {
                 names::located(paths::storage_volume(&target, CUSTOM, &name), &project, &member)
             }

@@ -1,6 +1,6 @@
 //! The addresses in use on all networks.
 
-use super::leases;
+use super::{leases, scoped};
 use crate::access::Caller;
 use crate::app::model::names::instance_url;
 use crate::app::model::policy::Policy;
@@ -8,11 +8,12 @@ use crate::app::model::{expand, projects};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::{instances, load_balancers, network_forwards};
 use crate::error::Result;
 use ipnet::IpNet;
-use shared_api::config::Effective;
 use shared_api::config::network::subnet;
+use shared_api::config::{Effective, ovn};
 use shared_api::networks::NetworkAllocation;
 use shared_api::paths;
 use std::collections::BTreeSet;
@@ -34,10 +35,13 @@ pub async fn list(
         let (mut seen, mut all) = (BTreeSet::new(), Vec::new());
         for project in &wanted {
             let policy = Policy::of(tx, who, project)?;
-            let rows = instances::list(tx, Some(project))?;
+            let (scope, rows) = (Scope::of(tx, project)?, instances::list(tx, Some(project))?);
             let instances = expand::expand_all(tx, rows)?;
-            for network in networks.iter().filter(|network| policy.shows_network(&network.name)) {
-                if seen.insert(network.id) {
+            for network in
+                networks.iter().filter(|network| policy.shows_network(name_of(&network.name)))
+            {
+                // Instances of every project can be on a bridge of the host.
+                if scope.contains(&network.name) && seen.insert(network.id) {
                     all.extend(of_network(tx, network)?);
                 }
                 all.extend(of_instances(project, &instances, network));
@@ -48,25 +52,31 @@ pub async fn list(
     read.await
 }
 
-/// Returns the subnets of a network, and the addresses of its forwards and load balancers.
+/// Returns the subnets of a network, and the addresses of its router, forwards and load balancers.
 fn of_network(tx: &mut Tx<'_>, network: &Object) -> Result<Vec<NetworkAllocation>> {
-    let name = &network.name;
+    let (name, scope) = (name_of(&network.name), Scope::of_key(&network.name));
     let mut all = Vec::new();
     for family in ["ipv4", "ipv6"] {
         let subnet = subnet(&network.config, family).and_then(|text| text.parse::<IpNet>().ok());
         all.extend(subnet.map(|subnet| NetworkAllocation {
             nat: has_nat(network, subnet),
-            ..allocation(network, subnet.trunc(), paths::network(name), "network")
+            ..allocation(network, subnet.trunc(), scoped::url(&network.name), "network")
         }));
     }
+    all.extend(leases::router_addresses(network).filter_map(single).map(|address| {
+        NetworkAllocation {
+            network: ovn::uplink(&network.config).unwrap_or_default().to_owned(),
+            ..allocation(network, address, scoped::url(&network.name), "uplink")
+        }
+    }));
     for stored in network_forwards::list(tx, network.id)? {
         let address = &stored.forward.listen_address;
-        let url = paths::network_forward(name, address);
+        let url = projects::url(paths::network_forward(name, address), scope.project());
         all.extend(single(address).map(|own| allocation(network, own, url, "network-forward")));
     }
     for stored in load_balancers::list(tx, network.id)? {
         let address = &stored.balancer.listen_address;
-        let url = paths::network_load_balancer(name, address);
+        let url = projects::url(paths::network_load_balancer(name, address), scope.project());
         let kind = "network-load-balancer";
         all.extend(single(address).map(|own| allocation(network, own, url, kind)));
     }
@@ -97,7 +107,7 @@ fn allocation(network: &Object, address: IpNet, used_by: String, kind: &str) -> 
         addresses: address.to_string(),
         used_by,
         kind: kind.to_owned(),
-        network: network.name.clone(),
+        network: name_of(&network.name).to_owned(),
         ..NetworkAllocation::default()
     }
 }

@@ -1,5 +1,6 @@
 //! Names and locations of the instances of all members, which the networks of every member need.
 
+use super::scoped;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::{member, projects};
 use crate::context::Context;
@@ -10,7 +11,6 @@ use crate::error::{ErrorContext, Result};
 use crate::tasks::{LastRun, Task};
 use base::id::InstanceId;
 use host::network::{self, Word, autoconfigured, parse_hwaddr};
-use shared_api::config::nic::bridge;
 use shared_api::config::{Effective, Map, device};
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -56,7 +56,8 @@ async fn publish(ctx: &Context, owners: &mut HashMap<InstanceId, u64>) -> Result
         Ok((expand::expand_all(tx, all)?, NETWORKS.list(tx)?))
     });
     let (instances, networks) = read.await?;
-    for network in &networks {
+    // OVN answers for the names on logical networks.
+    for network in networks.iter().filter(|one| !network::capabilities(&one.kind).is_logical) {
         let name = network.name.parse().context("read the name of a network")?;
         let hosts = names(network, &instances, ctx.node.id());
         network::set_names(&ctx.dir, &name, &network.config, &hosts)
@@ -106,8 +107,7 @@ fn hosts_of<'a>(
             true => name.clone(),
             false => format!("{name}.{project}"),
         };
-        let nics = instance.devices.iter().filter(|(_, nic)| bridge(nic) == Some(&network.name));
-        for (device, nic) in nics {
+        for (device, nic) in scoped::interfaces_on(instance, network) {
             let addresses = addresses(&network.config, &instance.row.config, device, nic);
             hosts.extend(addresses.into_iter().map(|address| (host.clone(), address)));
         }

@@ -1,4 +1,4 @@
-//! Renaming of networks, which is only possible on standalone servers.
+//! Renaming of networks, which in a cluster is only possible for logical ones.
 
 use super::{Networks, separate};
 use crate::app::everywhere::kind::{HostObject, ObjectKind};
@@ -6,19 +6,23 @@ use crate::app::model::errors::host_error;
 use crate::app::model::{member, users};
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::tables::network_peers;
+use crate::db::tables::objects::{NETWORKS, Object, State};
+use crate::db::tables::scope::{Scope, name_of};
 use crate::error::{Error, Result};
 use crate::jobs::Undo;
 use host::network;
 use serde::{Deserialize, Serialize};
 use shared_api::name::NetworkName;
 
-/// Renames an unused network. Its bridge is created again with the new name.
+/// Renames the unused network with this key in its project. A bridge is created again with the new name.
 pub async fn rename_network(ctx: &Context, name: &str, new_name: &str) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
-    if member::is_clustered(ctx) {
+    let found = ctx.db.read(|tx| NETWORKS.by_name(tx, name)).await?;
+    let is_logical = found.is_some_and(|found| network::capabilities(&found.kind).is_logical);
+    if member::is_clustered(ctx) && !is_logical {
         return Err(Error::invalid("Renaming clustered network not supported"));
     }
     ctx.db.read(|tx| Networks::RULES.find(tx, name)).await?;
@@ -26,6 +30,11 @@ pub async fn rename_network(ctx: &Context, name: &str, new_name: &str) -> Result
         return Err(Error::invalid("New network name not provided"));
     }
     let _: NetworkName = new_name.parse().map_err(Error::invalid)?;
+    let new_key = Scope::of_key(name).key(new_name);
+    let new_name = new_key.as_str();
+    if is_logical {
+        return ctx.db.finish_request(Ok(()), |tx| rename_logical(tx, name, new_name)).await;
+    }
     let locks = [name, new_name].map(|name| Networks::RULES.lock(name));
     let renamed = ctx.jobs.run(ctx, "Renaming network", locks, async |job| {
         let network = ctx.db.read(|tx| find_unused(tx, name, new_name)).await?;
@@ -46,11 +55,27 @@ pub async fn rename_network(ctx: &Context, name: &str, new_name: &str) -> Result
     renamed.await
 }
 
+/// Renames a logical network, which hosts and the northbound database only know by its id.
+fn rename_logical(tx: &mut Tx<'_>, name: &str, new_name: &str) -> Result<()> {
+    let network = find_unused(tx, name, new_name)?;
+    if network.state != State::Created {
+        return Err(Error::invalid("Cannot rename network when not in created state"));
+    }
+    // Peers and the selectors of ACLs refer to the name.
+    if network_peers::list(tx)?.iter().any(|peer| peer.network == network.id) {
+        return Err(Error::invalid("Network has peers; delete them first"));
+    }
+    (Networks::RULES.check)(new_name, &network.kind, &network.config).map_err(Error::invalid)?;
+    NETWORKS.rename(tx, network.id, new_name)
+}
+
 fn find_unused(tx: &mut Tx<'_>, name: &str, new_name: &str) -> Result<Object> {
     let network = Networks::RULES.find(tx, name)?;
     users::check_unused("Network", name, &Networks::RULES.users(tx)?)?;
     match NETWORKS.by_name(tx, new_name)? {
-        Some(_) => Err(Error::conflict(format_args!("Network \"{new_name}\" already exists"))),
+        Some(_) => {
+            Err(Error::conflict(format_args!("Network \"{}\" already exists", name_of(new_name))))
+        }
         None => Ok(network),
     }
 }

@@ -1,6 +1,7 @@
 //! The members that accept instances, and the choice among them.
 
 use super::memory;
+use crate::app::model::names::network_url;
 use crate::app::model::policy::Policy;
 use crate::app::model::problems::unavailable;
 use crate::app::model::schema;
@@ -8,12 +9,13 @@ use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::members::{self, Member};
 use crate::db::tables::objects::{NETWORKS, Object, POOLS, State};
+use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::volumes::Volume;
 use crate::db::tables::{instances, warnings};
 use crate::error::{Error, Result};
 use crate::peers::lookup;
 use shared_api::config::limits::Memory;
-use shared_api::config::{Devices, Effective, Map, device, nic};
+use shared_api::config::{Devices, Effective, Map, device};
 use shared_api::size::Size;
 use shared_api::{architecture, paths};
 
@@ -36,6 +38,7 @@ pub struct Needs {
     /// The hard limit in bytes.
     memory: Option<u64>,
     pools: Vec<String>,
+    /// The keys of the networks.
     networks: Vec<String>,
 }
 
@@ -68,7 +71,7 @@ pub struct Candidate {
 
 impl Needs {
     /// Returns the pools, networks and memory for a configuration and devices, which include those of the profiles.
-    pub fn of(config: &Map, devices: &Devices) -> Self {
+    pub fn of(scope: &Scope, config: &Map, devices: &Devices) -> Self {
         let config = Effective::instance(config);
         let is_hard = config.get("limits.memory.enforce") == "hard";
         Self {
@@ -77,7 +80,7 @@ impl Needs {
                 _ => None,
             },
             pools: device::pools(devices).map(|(_, pool)| pool.to_owned()).collect(),
-            networks: devices.values().filter_map(nic::bridge).map(str::to_owned).collect(),
+            networks: devices.values().filter_map(|nic| scope.network_of(nic)).collect(),
             ..Self::default()
         }
     }
@@ -117,7 +120,7 @@ impl Candidate {
         }
         if let Some(name) = needs.networks.iter().find(|name| self.missing_networks.contains(name))
         {
-            return Some(format!("lacks the network \"{name}\""));
+            return Some(format!("lacks the network \"{}\"", name_of(name)));
         }
         let is_elsewhere = |all: &&Vec<Volume>| !all.iter().any(|one| one.is_available_on(self.id));
         if let Some(volume) = needs.volumes.iter().filter(is_elsewhere).find_map(|all| all.first())
@@ -230,7 +233,7 @@ fn missing(tx: &mut Tx<'_>, node: u64, collection: &str, all: &[Object]) -> Resu
     let urls = warnings::unresolved(tx, node, unavailable(collection))?;
     let is_missing = |object: &&Object| {
         let url = match collection {
-            paths::NETWORKS => paths::network(&object.name),
+            paths::NETWORKS => network_url(&object.name),
             _ => paths::storage_pool(&object.name),
         };
         urls.contains(&url) || object.part(node).is_none_or(|part| part.state != State::Created)
@@ -296,7 +299,8 @@ mod tests {
             ("root".to_owned(), map("type=disk path=/ pool=p")),
             ("eth0".to_owned(), map("type=nic network=br")),
         ]);
-        let needs = Needs::of(&map("limits.memory=2GiB"), &devices).with_architecture(1);
+        let needs =
+            Needs::of(&Scope::default(), &map("limits.memory=2GiB"), &devices).with_architecture(1);
         let needs = Needs { starts: true, ..needs };
         type Case = (fn(&mut Candidate), &'static str);
         let cases: [Case; 5] = [
@@ -316,7 +320,10 @@ mod tests {
         }
         for config in ["limits.memory=2GiB limits.memory.enforce=soft", "limits.memory=90%"] {
             let mut small = members(&[(0, Some(GIB))]);
-            assert_eq!(choose(&mut small, &Needs::of(&map(config), &devices)), "n1");
+            assert_eq!(
+                choose(&mut small, &Needs::of(&Scope::default(), &map(config), &devices)),
+                "n1"
+            );
         }
     }
 }

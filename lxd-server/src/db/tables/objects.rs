@@ -3,7 +3,7 @@
 //! Each object has a part on every member. Configuration keys belong to the whole object (node 0) or to one part.
 
 use crate::db::Tx;
-use crate::db::tables::json;
+use crate::db::tables::{json, scope};
 use crate::error::{ErrorContext, Result};
 use replicated_sqlite::SqliteRow;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ impl State {
 pub struct Object {
     /// The id, which other tables refer to.
     pub id: i64,
-    /// The name, unique among pools or among networks.
+    /// The name of a pool, or the key of a network; see [`scope`].
     pub name: String,
     /// Free text.
     pub description: String,
@@ -71,7 +71,7 @@ pub struct Part {
 pub struct New<'a> {
     /// A new id; see [`crate::db::new_id`].
     pub id: i64,
-    /// The name, unique among pools or among networks.
+    /// The name of a pool, or the key of a network.
     pub name: &'a str,
     /// Free text.
     pub description: &'a str,
@@ -87,7 +87,9 @@ pub struct Tables {
     key: &'static str,
     /// The SQL expression for [`Object::kind`].
     pub(in crate::db) kind: &'static str,
-    /// The statement that inserts id, name, description, state and kind.
+    /// Whether the objects belong to projects.
+    has_projects: bool,
+    /// The statement that inserts id, name, description, state and kind, and the name of the project if there is one.
     insert: &'static str,
 }
 
@@ -96,20 +98,29 @@ pub const POOLS: Tables = Tables {
     name: "storage_pools",
     key: "storage_pool_id",
     kind: "driver",
+    has_projects: false,
     insert: "INSERT INTO storage_pools (id, name, description, state, driver)
         VALUES (?, ?, ?, ?, ?)",
 };
 
-/// The tables of networks, which all belong to the default project.
+/// The tables of networks.
 pub const NETWORKS: Tables = Tables {
     name: "networks",
     key: "network_id",
     kind: "CASE type WHEN 0 THEN 'bridge' WHEN 1 THEN 'macvlan' WHEN 2 THEN 'sriov'
         WHEN 3 THEN 'ovn' WHEN 4 THEN 'physical' ELSE '' END",
+    has_projects: true,
     insert: "INSERT INTO networks (id, name, description, state, type, project_id)
         VALUES (?, ?, ?, ?, CASE ? WHEN 'bridge' THEN 0 WHEN 'macvlan' THEN 1 WHEN 'sriov' THEN 2
-            WHEN 'ovn' THEN 3 ELSE 4 END, 1)",
+            WHEN 'ovn' THEN 3 ELSE 4 END, (SELECT id FROM projects WHERE name = ?))",
 };
+
+/// The SQL expression for the key of a row of `networks`.
+pub(super) const NETWORK_KEY: &str = "CASE networks.project_id WHEN 1 THEN networks.name
+    ELSE (SELECT name FROM projects WHERE id = networks.project_id) || '/' || networks.name END";
+
+/// The SQL condition for a row of `networks` that is a logical network.
+pub(super) const IS_LOGICAL: &str = "networks.type = 3";
 
 impl Object {
     /// Returns the part on a member.
@@ -145,7 +156,7 @@ impl Tables {
 
     /// Returns all objects, sorted by name.
     pub fn list(&self, tx: &mut Tx<'_>) -> Result<Vec<Object>> {
-        let query = sqlx::query(AssertSqlSafe(format!("{} ORDER BY name", self.select())));
+        let query = sqlx::query(AssertSqlSafe(format!("{} ORDER BY 2", self.select())));
         tx.fetch_all(query)
             .context(format_args!("read {}", self.name))?
             .iter()
@@ -155,8 +166,8 @@ impl Tables {
 
     /// Returns the object with this name.
     pub fn by_name(&self, tx: &mut Tx<'_>, name: &str) -> Result<Option<Object>> {
-        let query = sqlx::query(AssertSqlSafe(format!("{} WHERE name = ?", self.select())));
-        tx.fetch_optional(query.bind(name))
+        let query = format!("{} WHERE name = ? AND {} = ?", self.select(), self.full_name());
+        tx.fetch_optional(sqlx::query(AssertSqlSafe(query)).bind(scope::name_of(name)).bind(name))
             .context(format_args!("read {}", self.name))?
             .as_ref()
             .map(object)
@@ -165,12 +176,14 @@ impl Tables {
 
     /// Stores a new pending object without parts. Its name must not be in use.
     pub fn insert(&self, tx: &mut Tx<'_>, new: &New<'_>) -> Result<()> {
+        let (project, name) = scope::split(new.name);
         let insert = sqlx::query(self.insert)
             .bind(new.id)
-            .bind(new.name)
+            .bind(name)
             .bind(new.description)
             .bind(State::Pending as i64)
             .bind(new.kind);
+        let insert = if self.has_projects { insert.bind(project) } else { insert };
         tx.execute(insert).context(format_args!("insert into {}", self.name))?;
         Ok(())
     }
@@ -183,10 +196,10 @@ impl Tables {
         Ok(())
     }
 
-    /// Changes the name, which must not be in use.
+    /// Changes the name, which must not be in use. A network stays in its project.
     pub fn rename(&self, tx: &mut Tx<'_>, id: i64, name: &str) -> Result<()> {
         let update = format!("UPDATE {} SET name = ? WHERE id = ?", self.name);
-        let update = sqlx::query(AssertSqlSafe(update)).bind(name).bind(id);
+        let update = sqlx::query(AssertSqlSafe(update)).bind(scope::name_of(name)).bind(id);
         tx.execute(update).context(format_args!("update {}", self.name))?;
         Ok(())
     }
@@ -286,10 +299,15 @@ impl Tables {
         Ok(())
     }
 
+    /// Returns the SQL expression for [`Object::name`].
+    const fn full_name(&self) -> &'static str {
+        if self.has_projects { NETWORK_KEY } else { "name" }
+    }
+
     fn select(&self) -> String {
-        let Self { name, key, kind, .. } = self;
+        let (Self { name, key, kind, .. }, full_name) = (self, self.full_name());
         format!(
-            "SELECT id, name, description, {kind}, state,
+            "SELECT id, {full_name}, description, {kind}, state,
                 (SELECT json_group_array(json_object('node', node_id, 'member', nodes.name,
                     'state', {name}_nodes.state) ORDER BY nodes.name)
                 FROM {name}_nodes JOIN nodes ON nodes.id = node_id WHERE {key} = {name}.id),

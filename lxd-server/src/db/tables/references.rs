@@ -1,23 +1,49 @@
 //! The users of storage pools, networks and profiles.
 
 use crate::db::Tx;
+use crate::db::tables::network_peers::{self, StoredPeer};
+use crate::db::tables::objects::IS_LOGICAL;
+use crate::db::tables::projects;
+use crate::db::tables::scope::Scope;
 use crate::error::{ErrorContext, Result};
 use base::id::ProjectId;
 use sqlx::AssertSqlSafe;
+use std::collections::HashMap;
+
+/// The query for the networks in the devices that instances inherit from the profiles of another project.
+const INHERITED_NETWORKS: &str = "SELECT value, 1, instances.name, projects.name, projects.id, ''
+    FROM profiles_devices_config
+        JOIN profiles_devices ON profiles_devices.id = profile_device_id
+        JOIN profiles ON profiles.id = profiles_devices.profile_id
+        JOIN instances_profiles ON instances_profiles.profile_id = profiles.id
+        JOIN instances ON instances.id = instances_profiles.instance_id
+        JOIN projects ON projects.id = instances.project_id
+    WHERE profiles_devices.type = 1 AND key = 'network' AND profiles.project_id <> projects.id
+        AND profiles_devices.name NOT IN
+            (SELECT name FROM instances_devices WHERE instance_id = instances.id)";
+
+/// The query for the uplinks of networks.
+const UPLINKS: &str = "SELECT value, 3, networks.name, projects.name, projects.id, ''
+    FROM networks_config
+        JOIN networks ON networks.id = network_id
+        JOIN projects ON projects.id = project_id
+    WHERE key = 'network' AND value <> 'none'";
 
 /// The kind of an object that uses another one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum User {
     Profile,
     Instance,
     /// A custom volume, which is on this member.
     Volume(String),
+    /// A network, which uses its uplink and its mutual peers.
+    Network,
 }
 
-/// A reference from a profile, an instance or a volume to another object.
+/// A reference from a profile, an instance, a volume or a network to another object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reference {
-    /// The name of the pool, network or profile.
+    /// The name of the pool or profile, or the key of the network.
     pub target: String,
     pub user: User,
     /// The name of the user.
@@ -45,12 +71,40 @@ pub fn pools(tx: &mut Tx<'_>) -> Result<Vec<Reference>> {
     read(tx, &format!("{profiles} UNION {instances} UNION {volumes}"))
 }
 
-/// Returns the references from network devices to networks, by `network` or `parent`.
+/// Returns the references to networks: from network devices by `network` or `parent`, and from networks to their uplinks and
+/// peers.
 pub fn networks(tx: &mut Tx<'_>) -> Result<Vec<Reference>> {
-    let condition = "type = 1 AND key IN ('network', 'parent')";
-    let profiles = devices("profiles", "profile", condition);
-    let instances = devices("instances", "instance", condition);
-    read(tx, &format!("{profiles} UNION {instances}"))
+    let scope =
+        |one: projects::Project| (one.name.clone(), Scope::of_config(&one.name, &one.config));
+    let scopes: HashMap<_, _> = projects::list(tx)?.into_iter().map(scope).collect();
+    let of_devices = |condition: &str| {
+        let profiles = devices("profiles", "profile", condition);
+        format!("{profiles} UNION {}", devices("instances", "instance", condition))
+    };
+    let mut named = read(tx, &of_devices("type = 1 AND key = 'network'"))?;
+    // A profile of the default project only counts as a user of the networks there.
+    let inherited = read(tx, INHERITED_NETWORKS)?.into_iter();
+    named.extend(inherited.filter(|one| !scopes[&one.project].is_default()));
+    for one in &mut named {
+        one.target = scopes[&one.project].key(&one.target);
+    }
+    let parents = of_devices(&format!(
+        "type = 1 AND key = 'parent' AND instr(value, '/') = 0 AND value NOT IN
+            (SELECT networks.name FROM networks WHERE networks.project_id = 1 AND {IS_LOGICAL})"
+    ));
+    named.extend(read(tx, &format!("{parents} UNION {UPLINKS}"))?);
+    named.extend(peerings(tx)?);
+    let rank = |one: &Reference| {
+        (
+            one.project != shared_api::projects::DEFAULT,
+            one.project.clone(),
+            one.user.clone(),
+            one.name.clone(),
+        )
+    };
+    named.sort_by_cached_key(|one| (rank(one), one.target.clone()));
+    named.dedup();
+    Ok(named)
 }
 
 /// Returns the references to the profiles of a project, also from instances of other projects.
@@ -63,6 +117,18 @@ pub fn profiles(tx: &mut Tx<'_>, project: ProjectId) -> Result<Vec<Reference>> {
             JOIN projects ON projects.id = instances.project_id"
     );
     read(tx, &query)
+}
+
+/// Returns the references from networks to their mutual peers.
+fn peerings(tx: &mut Tx<'_>) -> Result<Vec<Reference>> {
+    let all = network_peers::list(tx)?;
+    let reference = |own: &StoredPeer| Reference {
+        target: own.key.clone(),
+        user: User::Network,
+        name: own.peer.target_network.clone(),
+        project: own.peer.target_project.clone(),
+    };
+    Ok(all.iter().filter(|own| own.other_side(&all).is_some()).map(reference).collect())
 }
 
 /// Returns the query for references from the devices of profiles or instances.
@@ -87,6 +153,7 @@ fn read(tx: &mut Tx<'_>, query: &str) -> Result<Vec<Reference>> {
         let user = match user {
             0 => User::Profile,
             1 => User::Instance,
+            3 => User::Network,
             _ => User::Volume(member),
         };
         Reference { target, user, name, project }

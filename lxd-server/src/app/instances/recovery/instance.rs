@@ -8,6 +8,7 @@ use crate::app::model::{expand, projects};
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance, New, State};
 use crate::db::tables::objects::NETWORKS;
+use crate::db::tables::scope::Scope;
 use crate::db::tables::snapshots::{self, Saved, TakenBy};
 use crate::db::tables::{places, profiles, projects as project_table};
 use crate::error::{Error, Result};
@@ -36,10 +37,11 @@ pub(super) fn missing(
             missing.push(format!("Profile {name:?} in project {:?}", home.name));
         }
     }
-    let devices = [&described.expanded_devices, &described.devices];
+    let (scope, devices) =
+        (Scope::of(tx, &one.project)?, [&described.expanded_devices, &described.devices]);
     for (_, name) in devices.into_iter().flat_map(device::networks) {
-        if NETWORKS.by_name(tx, name)?.is_none() {
-            missing.push(format!("Network {name:?} in project {:?}", projects::DEFAULT));
+        if NETWORKS.by_name(tx, &scope.key(name))?.is_none() {
+            missing.push(format!("Network {name:?} in project {:?}", scope.project()));
         }
     }
     Ok(missing)
@@ -105,7 +107,8 @@ fn insert_instance(
     let (mut config, devices) = settings(one, &used);
     let (_, expanded) = expand::apply(used.iter(), &config, &devices);
     config.entry(identities::UUID.to_owned()).or_insert(identities::derive(&[&id.to_string()]));
-    addresses::add(tx, id, chosen.node, &mut config, &expanded)?;
+    let holder = addresses::Holder { id, node: chosen.node, scope: Scope::of(tx, &one.project)? };
+    addresses::add(tx, &holder, &mut config, &expanded)?;
     let project = project_table::id(tx, &one.project)?;
     let new = New {
         id,

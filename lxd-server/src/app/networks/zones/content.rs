@@ -1,10 +1,11 @@
 //! The content of DNS zones: the addresses of instances and gateways, and custom records.
 
 use super::{FORWARD, REVERSE, is_zone};
-use crate::app::networks::{dns, state};
+use crate::app::networks::{dns, leases};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::tables::scope::Scope;
 use crate::db::tables::zones;
 use crate::error::Result;
 use host::dns::{Entry, Zone, reverse_name};
@@ -49,7 +50,7 @@ fn content(tx: &mut Tx<'_>, zone: NetworkZone) -> Result<Zone> {
     Ok(Zone { name: zone.name, nameservers, entries })
 }
 
-/// Returns the entries for the gateway and the instances of a network.
+/// Returns the entries for the gateways, routers and instances of a network.
 fn network_entries(tx: &mut Tx<'_>, zone: &NetworkZone, network: &Object) -> Result<Vec<Entry>> {
     let is_forward = is_zone(network, FORWARD, &zone.name);
     let is_reverse = REVERSE.map(|key| is_zone(network, key, &zone.name));
@@ -60,9 +61,14 @@ fn network_entries(tx: &mut Tx<'_>, zone: &NetworkZone, network: &Object) -> Res
     let includes_nat = Effective::zone(&zone.config).is_on("network.nat");
     let has_nat =
         ["ipv4.nat", "ipv6.nat"].map(|key| Effective::network(&network.config).is_on(key));
-    let gateways = state::gateways(network).into_iter();
-    let gateways = gateways.map(|gateway| (gateway.hostname, gateway.address));
-    for (host, address) in gateways.chain(dns::hosts(tx, network)?) {
+    let scope = Scope::of_key(&network.name);
+    // Networks of several projects can have the same name and zone.
+    let suffix = if scope.is_default() { String::new() } else { format!(".{}", scope.project()) };
+    let gateways =
+        leases::gateways(network).into_iter().map(|one| (one.hostname + &suffix, one.address));
+    let routers = leases::routers(&NETWORKS.list(tx)?, network).into_iter();
+    let routers = routers.map(|one| (one.hostname, one.address));
+    for (host, address) in gateways.chain(routers).chain(dns::hosts(tx, network)?) {
         let Ok(ip) = address.parse::<IpAddr>() else { continue };
         let family = usize::from(ip.is_ipv6());
         if has_nat[family] && !includes_nat {

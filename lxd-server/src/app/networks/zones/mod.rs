@@ -5,15 +5,16 @@ pub mod records;
 
 pub use content::readable_by;
 
+use crate::app::model::names::network_url;
 use crate::context::Context;
 use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::tables::scope::name_of;
 use crate::db::tables::zones;
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use serde::Deserialize;
 use shared_api::config::zone::{validate, validate_name};
 use shared_api::config::{self, Map, device};
-use shared_api::paths;
 use shared_api::zones::{NetworkZone, NetworkZonePut, NetworkZonesPost};
 
 /// The keys in which networks name their zones.
@@ -108,13 +109,18 @@ pub fn check_names(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     for key in [FORWARD].iter().chain(&REVERSE) {
         let Some(zone) = device::get(&network.config, key) else { continue };
         if zones::by_name(tx, zone)?.is_none() {
-            let place = format!("network \"{}\" option \"{key}\"", network.name);
+            let place = format!("network \"{}\" option \"{key}\"", name_of(&network.name));
             return Err(Error::invalid(format_args!(
                 "Invalid value for {place}: Network zone \"{zone}\" doesn't exist"
             )));
         }
     }
     Ok(())
+}
+
+/// Returns the zones that a network uses.
+pub(in crate::app) fn named_by(network: &Object) -> impl Iterator<Item = &str> {
+    [FORWARD].into_iter().chain(REVERSE).filter_map(|key| device::get(&network.config, key))
 }
 
 async fn change(
@@ -138,11 +144,8 @@ fn find(tx: &mut Tx<'_>, name: &str) -> Result<NetworkZone> {
 
 /// Returns the URLs of the networks that use a zone.
 fn users(networks: &[Object], zone: &str) -> Vec<String> {
-    let uses = |network: &&Object| {
-        let mut names = [FORWARD].into_iter().chain(REVERSE);
-        names.any(|key| is_zone(network, key, zone))
-    };
-    networks.iter().filter(uses).map(|network| paths::network(&network.name)).collect()
+    let uses = |network: &&Object| named_by(network).any(|name| name.eq_ignore_ascii_case(zone));
+    networks.iter().filter(uses).map(|network| network_url(&network.name)).collect()
 }
 
 /// Returns whether a key of a network names this zone.

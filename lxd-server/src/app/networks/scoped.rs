@@ -1,0 +1,226 @@
+//! The networks of projects: their keys, their interfaces, and the restrictions of their projects.
+
+use super::ovn::uplinks::Uplink;
+use super::{Networks, ovn, zones};
+use crate::access::{Action, Caller, Entity, authorize};
+use crate::app::everywhere::{self, ObjectKind};
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::projects;
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::instances::{self, State};
+use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::tables::projects::Project;
+use crate::db::tables::scope::{Scope, name_of};
+use crate::error::{Error, Kind, Result};
+use host::network::capabilities;
+use ipnet::IpNet;
+use shared_api::config::project_networks::{LIMIT, NetworkRules, SUBNETS, UPLINKS, ZONES};
+use shared_api::config::restrictions::RESTRICTED;
+use shared_api::config::{Map, device, ovn as keys};
+use shared_api::networks::NetworksPost;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+pub use crate::app::model::names::network_url as url;
+
+/// An interface of an instance on a managed network.
+#[derive(Clone, Debug)]
+pub(in crate::app) struct Attached {
+    pub instance: Arc<Expanded>,
+    /// The name of the device.
+    pub device: String,
+    /// The key of the network.
+    pub network: String,
+}
+
+/// Returns the scope of a request's project. That of the default project needs no quorum.
+///
+/// # Errors
+/// The project does not exist.
+pub async fn scope(ctx: &Context, project: &str) -> Result<Scope> {
+    match project {
+        projects::DEFAULT => Ok(Scope::default()),
+        _ => ctx.db.read(|tx| Scope::of(tx, project)).await,
+    }
+}
+
+/// Returns the key of the network or ACL that a request names.
+pub async fn key(ctx: &Context, project: &str, name: &str) -> Result<String> {
+    Ok(scope(ctx, project).await?.key(name))
+}
+
+/// Like [`scope`], for a request that changes a network or ACL. Its route needs [`Action::Change`].
+///
+/// # Errors
+/// Forbidden: only administrators may change the objects of the default project.
+pub async fn scope_to_change(ctx: &Context, who: &Caller, project: &str) -> Result<Scope> {
+    let scope = scope(ctx, project).await?;
+    if scope.is_default() {
+        authorize(who, Action::Administer, Entity::Server)?;
+    }
+    Ok(scope)
+}
+
+/// Defines a network for one member. A pending logical network would escape the limits of its project.
+pub async fn define(ctx: &Context, target: &str, request: NetworksPost) -> Result<()> {
+    let kind = Networks::validate(request.clone())?.kind;
+    if capabilities(&kind).is_logical {
+        return Err(Error::invalid(format_args!(
+            "Network type \"{kind}\" does not support member specific config"
+        )));
+    }
+    everywhere::define::<Networks>(ctx, target, request).await
+}
+
+/// Returns the interfaces on managed networks, of all instances that are not being deleted.
+pub(in crate::app) fn interfaces(tx: &mut Tx<'_>) -> Result<Vec<Attached>> {
+    let networks = NETWORKS.list(tx)?;
+    let networks: HashMap<_, _> = networks.iter().map(|one| (&one.name, one)).collect();
+    let mut rows = Vec::new();
+    for project in crate::db::tables::projects::list(tx)? {
+        rows.extend(instances::in_project(tx, &project.name)?);
+    }
+    rows.retain(|row| row.state != State::Deleting);
+    let mut all = Vec::new();
+    for instance in expand::expand_all(tx, rows)?.into_iter().map(Arc::new) {
+        for (device, nic) in &instance.devices {
+            let Some(network) = instance.scope.network_of(nic) else { continue };
+            if networks.get(&network).is_some_and(|found| can_attach(nic, found)) {
+                all.push(Attached { instance: instance.clone(), device: device.clone(), network });
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Returns the names and keys of the interfaces that an instance has on a network.
+pub(in crate::app) fn interfaces_on<'a>(
+    instance: &'a Expanded,
+    network: &'a Object,
+) -> impl Iterator<Item = (&'a String, &'a Map)> {
+    instance.devices.iter().filter(|(_, nic)| {
+        instance.scope.network_of(nic).as_ref() == Some(&network.name) && can_attach(nic, network)
+    })
+}
+
+/// Returns the managed network that a device is on.
+pub(in crate::app) fn network_of(
+    tx: &mut Tx<'_>,
+    scope: &Scope,
+    nic: &Map,
+) -> Result<Option<Object>> {
+    let Some(key) = scope.network_of(nic) else { return Ok(None) };
+    Ok(NETWORKS.by_name(tx, &key)?.filter(|network| can_attach(nic, network)))
+}
+
+/// Returns the uplinks that the networks of a scope may use, or `None` for all.
+pub fn allowed_uplinks(tx: &mut Tx<'_>, scope: &Scope) -> Result<Option<Vec<String>>> {
+    Ok(rules(&projects::find(tx, scope.project())?).uplinks())
+}
+
+/// Returns the subnets of an uplink from which a scope may take external addresses, or `None` for all.
+pub fn allowed_subnets(tx: &mut Tx<'_>, scope: &Scope, uplink: &str) -> Result<Option<Vec<IpNet>>> {
+    let project = projects::find(tx, scope.project())?;
+    let subnets = rules(&project).subnets(uplink);
+    Ok(subnets.map(|all| all.iter().filter_map(|subnet| subnet.parse().ok()).collect()))
+}
+
+/// Checks a stored network against `limits.networks` and `restricted.networks.zones` of its project.
+pub fn check_limits(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
+    let scope = Scope::of_key(&network.name);
+    if Scope::of(tx, scope.project())? != scope {
+        return Err(Error::conflict("The project no longer has its own networks"));
+    }
+    let project = projects::find(tx, scope.project())?;
+    let count = in_scope(tx, &scope)?.len() as u64;
+    if rules(&project).limit().is_some_and(|limit| count > limit) {
+        return Err(Error::invalid("Networks limit has been reached for project"));
+    }
+    match zones::named_by(network).find(|zone| !rules(&project).allows_zone(zone)) {
+        Some(zone) => Err(Error::forbidden(format_args!(
+            "Project isn't allowed to use the DNS zone \"{zone}\""
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Checks the changed limits and restrictions of a stored project against the uplinks and against its networks.
+pub fn check_project(tx: &mut Tx<'_>, former: &Map, project: &Project) -> Result<()> {
+    let is_changed = |key: &&str| former.get(*key) != project.config.get(*key);
+    if is_changed(&SUBNETS) {
+        rules(project)
+            .listed_subnets()
+            .try_for_each(|(uplink, subnet)| check_subnet(tx, uplink, subnet))?;
+    }
+    let changed =
+        Vec::from_iter([RESTRICTED, LIMIT, SUBNETS, UPLINKS, ZONES].into_iter().filter(is_changed));
+    if changed.is_empty() || project.name == projects::DEFAULT {
+        return Ok(());
+    }
+    for network in in_scope(tx, &Scope::named(&project.name))? {
+        let checked = check_limits(tx, &network)
+            .and_then(|()| check_uplink(project, &network))
+            .and_then(|()| ovn::external::check_network(tx, &network));
+        checked.map_err(|error| match error.kind {
+            Kind::Invalid | Kind::Forbidden => Error::invalid(format_args!(
+                "Conflict detected when changing \"{}\" in project \"{}\": Network \"{}\": {}",
+                changed.join("\", \""),
+                project.name,
+                name_of(&network.name),
+                error.message
+            )),
+            _ => error,
+        })?;
+    }
+    Ok(())
+}
+
+/// Returns the networks of a scope.
+pub fn in_scope(tx: &mut Tx<'_>, scope: &Scope) -> Result<Vec<Object>> {
+    let mut all = NETWORKS.list(tx)?;
+    all.retain(|network| scope.contains(&network.name));
+    Ok(all)
+}
+
+/// Checks that an entry of `restricted.networks.subnets` is in the routes of its uplink.
+fn check_subnet(tx: &mut Tx<'_>, uplink: &str, subnet: &str) -> Result<()> {
+    let invalid = |reason: String| {
+        Error::invalid(format_args!(
+            "Invalid project configuration key \"{SUBNETS}\" value: {reason}"
+        ))
+    };
+    let found = NETWORKS.by_name(tx, &Scope::default().key(uplink))?;
+    let found = found.and_then(Uplink::new).map(|uplink| uplink.network);
+    let found = found.ok_or_else(|| invalid(format!("Invalid uplink network \"{uplink}\"")))?;
+    let routes =
+        keys::FAMILIES.map(|family| keys::subnets(&found.config, &format!("{family}.routes")));
+    let is_inside = |own: IpNet| routes.iter().flatten().any(|route| route.contains(&own));
+    match subnet.parse().is_ok_and(is_inside) {
+        true => Ok(()),
+        false => Err(invalid(format!(
+            "Uplink network \"{uplink}\" doesn't contain \"{subnet}\" in its routes"
+        ))),
+    }
+}
+
+fn check_uplink(project: &Project, network: &Object) -> Result<()> {
+    let allowed = rules(project).uplinks();
+    let is_forbidden =
+        |name: &&str| allowed.as_ref().is_some_and(|all| !all.iter().any(|one| one == name));
+    match keys::uplink(&network.config).filter(is_forbidden) {
+        Some(name) => Err(Error::forbidden(format_args!(
+            "Project isn't allowed to use the uplink \"{name}\""
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns whether a device that names a network is on it. A logical network is not the bridge that a parent names.
+fn can_attach(nic: &Map, network: &Object) -> bool {
+    device::get(nic, "network").is_some() || !capabilities(&network.kind).is_logical
+}
+
+fn rules(project: &Project) -> NetworkRules<'_> {
+    NetworkRules::of(&project.name, &project.config)
+}
