@@ -1,6 +1,9 @@
 //! Reads the objects of the daemon, and creates and changes them through the API, for imports and restores.
 
-pub(super) use crate::app::model::objects::{fix_addresses, is_volatile, members, settings, urls};
+pub(super) use crate::app::model::objects::{
+    fix_addresses, is_logical, is_placeholder, is_portable, is_volatile, members, network_id,
+    scoped_id, selected_acls, settings, urls,
+};
 pub(super) use crate::db::inventory::{Objects, by_id};
 
 use super::{Client, Request, sql};
@@ -25,7 +28,7 @@ pub(super) async fn last_known(client: &Client) -> Result<Objects> {
 }
 
 /// Returns the requests that create an object, or give these settings to the present one.
-pub(super) fn requests(object: &Object, present: &Objects) -> Result<Vec<Request>> {
+pub(super) fn requests(object: &Object, present: &mut Objects) -> Result<Vec<Request>> {
     let convert = |PlannedRequest { method, url, body }| {
         Ok(Request::new(method.parse::<Method>().context("parse a method")?, url, body))
     };

@@ -261,7 +261,7 @@ pub(crate) fn script(host: &Host, lines: &str) -> Result<String> {
 }
 
 /// Stops LXD, moves its data to the folder `old`, and installs this daemon.
-fn replace(host: &mut Host, mut lxd: Daemon) -> Result<()> {
+pub(crate) fn replace(host: &mut Host, mut lxd: Daemon) -> Result<()> {
     host.lxd(&["shutdown"], "")?;
     lxd.wait_end()?;
     host.flavour = Flavour::Ours;

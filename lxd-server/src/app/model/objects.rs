@@ -4,11 +4,17 @@ use crate::db::inventory::{Kind, Object, Objects, State};
 use crate::error::{Error, Result};
 use serde_json::{Value, json};
 use shared_api::cluster::WITNESS;
+use shared_api::config::acl::Selector;
+use shared_api::config::ovn;
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
 use shared_api::config::{Map, fan, project};
 use shared_api::offsite::PlannedRequest;
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
+use std::collections::btree_map::Entry;
+
+/// The description of an ACL whose rules follow later.
+const PLACEHOLDER: &str = "Created without rules, because another ACL names it";
 
 /// Returns the names of the members, except for witnesses. A standalone server is called `none`.
 pub fn members(objects: &Objects) -> Vec<&str> {
@@ -30,30 +36,71 @@ pub fn is_volatile(key: &str) -> bool {
     key.starts_with("volatile.")
 }
 
-/// Returns the requests that create an object, or give these settings to the present one.
+/// Returns whether a key of an exported object still applies. A router keeps its address on the uplink.
+pub fn is_portable(object: &Object, key: &str) -> bool {
+    !is_volatile(key)
+        || is_logical(object) && ovn::FAMILIES.iter().any(|family| key == ovn::router_key(family))
+}
+
+/// Returns whether an object is a logical network.
+pub fn is_logical(object: &Object) -> bool {
+    object.kind == Kind::Network && host::network::capabilities(object.text("type")).is_logical
+}
+
+/// Returns the id of the network or ACL that a name means in a project.
+pub fn scoped_id(kind: Kind, project: &str, name: &str, all: &Objects) -> String {
+    Object::named(kind, if has_networks(project, all) { project } else { "" }, name).id()
+}
+
+/// Returns the id of the network that contains a forward, a load balancer or a peer.
+pub fn network_id(object: &Object) -> String {
+    Object::named(Kind::Network, &object.project, &object.parent).id()
+}
+
+/// Returns whether an object is an ACL that [`requests`] has created for the selectors of another one.
+pub fn is_placeholder(object: &Object) -> bool {
+    object.kind == Kind::Acl && settings(object) == json!({"description": PLACEHOLDER})
+}
+
+/// Returns the requests that create an object, or give these settings to the present one, and stores it in `present`.
+///
+/// ACLs can name each other, so missing ones are first created without rules. `present` records them as pending.
 ///
 /// # Errors
 /// The API cannot do that.
-pub fn requests(object: &Object, present: &Objects) -> Result<Vec<PlannedRequest>> {
-    let current = present.get(&object.id());
-    let is_pending = current.is_none_or(|current| current.state == State::Pending);
-    match (object.kind, current) {
-        (Kind::Unknown, _) => Err(Error::invalid("Only a later release can restore it")),
-        (Kind::Member | Kind::Image, _) => {
-            Err(Error::invalid("Members and images are only restored with the whole cluster"))
-        }
-        (Kind::Instance | Kind::Volume, None) => {
-            Err(Error::invalid("It no longer exists, and the backup does not contain its files"))
-        }
-        (Kind::Pool | Kind::Network, _) if is_pending => {
-            Ok(create_everywhere(object, current, &members(present)))
-        }
-        (Kind::Config | Kind::Pool | Kind::Network, Some(current)) => patch(object, current),
-        (_, Some(current)) => Ok(vec![replace(object, &current.config)]),
-        // This profile is created with its project.
-        (Kind::Profile, None) if object.name == DEFAULT => Ok(vec![replace(object, &Map::new())]),
-        (_, None) => Ok(vec![create(object.clone())]),
+pub fn requests(object: &Object, present: &mut Objects) -> Result<Vec<PlannedRequest>> {
+    let is_scoped = object.kind < Kind::Project && !object.project.is_empty();
+    // The requests would reach the objects of the default project.
+    if is_scoped && !has_networks(&object.project, present) {
+        let text =
+            format!("Project \"{}\" is missing, or does not have its own networks", object.project);
+        return Err(Error::invalid(text));
     }
+    let mut all = Vec::new();
+    for acl in selected_acls(object) {
+        if let Entry::Vacant(entry) = present.entry(acl.id()) {
+            let fields = json!({"description": PLACEHOLDER});
+            all.push(create(entry.insert(Object { state: State::Pending, fields, ..acl }).clone()));
+        }
+    }
+    all.extend(own_requests(object, present)?);
+    present.insert(object.id(), object.clone());
+    Ok(all)
+}
+
+/// Returns the other ACLs that the selectors of an ACL name, without settings.
+pub fn selected_acls(acl: &Object) -> Vec<Object> {
+    let rules = ["ingress", "egress"].map(|direction| acl.fields[direction].as_array());
+    let rules = rules.into_iter().flatten().flatten();
+    let lists = rules.flat_map(|rule| ["source", "destination"].map(|field| rule[field].as_str()));
+    let names = lists.flatten().flat_map(|list| list.split(','));
+    let other = |item| match Selector::parse(item)? {
+        Selector::Acl(name) if name != acl.name => {
+            Some(Object::named(Kind::Acl, &acl.project, name))
+        }
+        _ => None,
+    };
+    names.filter_map(other).collect()
 }
 
 /// Returns the URL of the collection to which an object belongs, and that of the object.
@@ -74,6 +121,7 @@ pub fn urls(object: &Object) -> [String; 2] {
         Kind::LoadBalancer => {
             [paths::network_load_balancers(parent), paths::network_load_balancer(parent, name)]
         }
+        Kind::Peer => [paths::network_peers(parent), paths::network_peer(parent, name)],
         Kind::Policy => [paths::PROTECTION_POLICIES.into(), paths::protection_policy(name)],
         Kind::Project => [paths::PROJECTS.into(), paths::project(name)],
         Kind::Certificate => [paths::CERTIFICATES.into(), paths::certificate(name)],
@@ -111,6 +159,37 @@ pub fn request(method: &str, url: String, body: Value) -> PlannedRequest {
     PlannedRequest { method: method.to_owned(), url, body }
 }
 
+/// Returns whether a project other than `default` has its own networks.
+fn has_networks(name: &str, all: &Objects) -> bool {
+    let found = all.get(&Kind::Project.id(name)).filter(|_| name != DEFAULT);
+    found.is_some_and(|found| project::has(&found.config, project::NETWORKS))
+}
+
+fn own_requests(object: &Object, present: &Objects) -> Result<Vec<PlannedRequest>> {
+    let current = present.get(&object.id());
+    let is_pending = current.is_none_or(|current| current.state == State::Pending);
+    match (object.kind, current) {
+        (Kind::Unknown, _) => Err(Error::invalid("Only a later release can restore it")),
+        (Kind::Member | Kind::Image, _) => {
+            Err(Error::invalid("Members and images are only restored with the whole cluster"))
+        }
+        (Kind::Instance | Kind::Volume, None) => {
+            Err(Error::invalid("It no longer exists, and the backup does not contain its files"))
+        }
+        (Kind::Network, _) if is_pending && is_logical(object) => {
+            Ok(vec![create_logical(object, present)])
+        }
+        (Kind::Pool | Kind::Network, _) if is_pending => {
+            Ok(create_everywhere(object, current, &members(present)))
+        }
+        (Kind::Config | Kind::Pool | Kind::Network, Some(current)) => patch(object, current),
+        (_, Some(current)) => Ok(vec![replace(object, &current.config)]),
+        // This profile is created with its project.
+        (Kind::Profile, None) if object.name == DEFAULT => Ok(vec![replace(object, &Map::new())]),
+        (_, None) => Ok(vec![create(object.clone())]),
+    }
+}
+
 fn create(mut object: Object) -> PlannedRequest {
     if object.kind == Kind::Project {
         // Omitted features would be enabled.
@@ -130,6 +209,29 @@ fn create(mut object: Object) -> PlannedRequest {
     }
     let [collection, _] = urls(&object);
     request("POST", collection, body)
+}
+
+/// Creates a logical network. Its router keeps the addresses that are free on the present uplink.
+fn create_logical(object: &Object, present: &Objects) -> PlannedRequest {
+    let mut network = object.clone();
+    fix_addresses(&mut network);
+    let name = ovn::uplink(&object.config).unwrap_or_default();
+    let uplink = present.get(&Kind::Network.id(name)).map(|found| found.config.clone());
+    for family in ovn::FAMILIES {
+        let key = ovn::router_key(family);
+        let Some(address) = ovn::addresses(&object.config, &key).pop() else { continue };
+        let ranges =
+            ovn::ranges(uplink.as_ref().unwrap_or(&Map::new()), &format!("{family}.ovn.ranges"));
+        let is_inside = ranges.iter().any(|(from, to)| (from..=to).contains(&&address));
+        let has_it = |other: &Object| {
+            ovn::uplink(&other.config) == Some(name)
+                && ovn::addresses(&other.config, &key) == [address]
+        };
+        if !is_inside || present.values().any(has_it) {
+            network.config.remove(&key);
+        }
+    }
+    create(network)
 }
 
 /// Creates a storage pool or network, or continues its creation if it is `pending`.

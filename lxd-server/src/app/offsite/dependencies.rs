@@ -1,12 +1,14 @@
 //! The objects that a backup contains beside its data, so that it can be restored into an empty cluster.
 
 use crate::app::model::expand::Expanded;
+use crate::app::model::objects::{scoped_id, selected_acls};
 use crate::app::networks::acls;
 use crate::db::Tx;
 use crate::db::inventory::{self, Kind, Object, Objects, Schema};
 use crate::db::tables::volumes::Volume;
 use crate::error::Result;
 use serde_json::json;
+use shared_api::config::ovn;
 use shared_api::config::project::{self, PROFILES, VOLUMES};
 use shared_api::config::{device, nic, protect};
 use shared_api::projects::DEFAULT;
@@ -83,9 +85,13 @@ fn references(object: &Object, all: &Objects) -> Vec<String> {
     let mut ids = vec![Kind::Project.id(project)];
     ids.extend(device::get(config, protect::POLICY).map(|name| Kind::Policy.id(name)));
     ids.extend(device::pools(devices).map(|(_, name)| Kind::Pool.id(name)));
-    ids.extend(devices.values().filter_map(nic::bridge).map(|name| Kind::Network.id(name)));
+    for device in devices.values() {
+        // A parent is a bridge of the host.
+        let owner = if device::get(device, "network").is_some() { project } else { DEFAULT };
+        ids.extend(nic::bridge(device).map(|name| scoped_id(Kind::Network, owner, name, all)));
+    }
     for keys in devices.values().chain([config]) {
-        ids.extend(acls::names(keys).map(|name| Kind::Acl.id(name)));
+        ids.extend(acls::names(keys).map(|name| scoped_id(Kind::Acl, project, name, all)));
     }
     match kind {
         Kind::Instance | Kind::Volume => {
@@ -95,7 +101,9 @@ fn references(object: &Object, all: &Objects) -> Vec<String> {
         Kind::Network => {
             let zones = config.iter().filter(|(key, _)| key.starts_with("dns.zone."));
             ids.extend(zones.map(|(_, name)| Kind::Zone.id(name)));
+            ids.extend(ovn::uplink(config).map(|name| Kind::Network.id(name)));
         }
+        Kind::Acl => ids.extend(selected_acls(object).iter().map(Object::id)),
         Kind::Project => {
             let [profiles, volumes] = [PROFILES, VOLUMES].map(|feature| home(name, feature, all));
             ids.push(Object::named(Kind::Profile, profiles, DEFAULT).id());

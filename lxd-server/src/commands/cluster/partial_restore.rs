@@ -9,6 +9,8 @@ use crate::db::backup::Backup;
 use crate::db::inventory::{self, Kind, Object, Schema};
 use crate::error::{self, Error, Result};
 use serde_json::json;
+use sha2::{Digest, Sha256};
+use shared_api::config::ovn::CLIENT_KEY;
 use shared_api::yaml;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -36,12 +38,15 @@ pub(super) async fn run(mut backup: Backup, arguments: &Restore) -> Result<ExitC
 }
 
 async fn restore(client: &Client, saved: &[Object]) -> Result<()> {
-    let present = objects::present(client).await?;
+    let mut present = objects::present(client).await?;
     let failed = |id: &str, error: Error| error.prefix(format_args!("Failed to restore {id}"));
     let mut plan = Vec::new();
     for object in saved {
         let id = object.id();
-        plan.push((objects::requests(object, &present).map_err(|error| failed(&id, error))?, id));
+        plan.push((
+            objects::requests(object, &mut present).map_err(|error| failed(&id, error))?,
+            id,
+        ));
     }
     for (requests, id) in plan {
         for request in requests {
@@ -83,6 +88,12 @@ fn show(object: &Object) -> String {
         for (key, value) in keys.iter().filter(|(key, _)| !objects::is_volatile(key)) {
             shown["member_config"][member][key] = json!(value);
         }
+    }
+    if let Some(key) = object.config.get(CLIENT_KEY).filter(|_| object.kind == Kind::Config) {
+        // The beginning of a hash shows whether the private key differs.
+        let hash = Sha256::digest(key);
+        let start = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]);
+        shown["config"][CLIENT_KEY] = json!(format!("(hidden, {start:08x})"));
     }
     if object.kind == Kind::Instance {
         shown["location"] = json!(object.member);

@@ -2,14 +2,16 @@
 
 use super::files::{Files, ORIGIN};
 use super::{Problems, has_files, select};
+use crate::app::networks::acls;
 use crate::commands::Client;
 use crate::commands::objects::{self, Objects};
 use crate::db::inventory::{Kind, Object, State};
 use crate::error::{Error, Result};
 use serde_json::Value;
 use shared_api::config::{acl, device, effect, instance, network, pool};
-use shared_api::config::{project, server, volume, zone};
+use shared_api::config::{ovn, peer, project, server, volume, zone};
 use shared_api::instances::identity;
+use shared_api::networks::NetworkPeer;
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
 
@@ -74,7 +76,7 @@ fn check_type(object: &Object) -> Result<()> {
         Kind::Instance if object.text("type") != "container" => {
             "Virtual machines are not supported"
         }
-        Kind::Network | Kind::Acl | Kind::Zone if !object.project.is_empty() => {
+        Kind::Zone if !object.project.is_empty() => {
             "It is only supported in the project \"default\""
         }
         Kind::Pool if has_source || !pool::capabilities(object.text("driver")).is_importable => {
@@ -98,7 +100,9 @@ fn check_conflict(object: &Object, current: &Object, problems: &mut Problems) ->
         && current.config.keys().all(|key| project::FEATURES.contains(&key.as_str()));
     Err(Error::conflict(match current.state {
         State::Unfinished => "Its creation or deletion on this server is not complete",
-        State::Ready if !is_initial => "This server has a different object with this name",
+        State::Ready if !is_initial && !objects::is_placeholder(current) => {
+            "This server has a different object with this name"
+        }
         State::Ready | State::Pending => return Ok(()),
     }))
 }
@@ -119,20 +123,26 @@ async fn check_interface(client: &Client, object: &Object) -> Result<()> {
 /// Rejects an object that needs a skipped one.
 fn check_references(object: &Object, future: &Objects) -> Result<()> {
     let Object { kind, project, parent, devices, .. } = object;
-    let parent_kind = match kind {
-        Kind::Record => Kind::Zone,
-        Kind::Forward => Kind::Network,
-        _ => Kind::Pool,
-    };
-    let mut needed = vec![(Kind::Project, project.as_str()), (parent_kind, parent.as_str())];
+    let mut needed = vec![(Kind::Project, project.as_str())];
     needed.extend(object.names("projects").map(|name| (Kind::Project, name)));
-    needed.extend(device::networks(devices).map(|(_, name)| (Kind::Network, name)));
     needed.extend(device::pools(devices).map(|(_, name)| (Kind::Pool, name)));
-    let acls = device::get(&object.config, "security.acls").unwrap_or_default();
-    needed.extend(acls.split(',').map(|name| (Kind::Acl, name.trim())));
+    let mut ids = Vec::from_iter(objects::selected_acls(object).iter().map(Object::id));
+    match kind {
+        Kind::Record => needed.push((Kind::Zone, parent)),
+        Kind::Forward | Kind::Peer => ids.push(objects::network_id(object)),
+        Kind::Network => {
+            needed.extend(ovn::uplink(&object.config).map(|name| (Kind::Network, name)));
+        }
+        _ => needed.push((Kind::Pool, parent)),
+    }
     needed.retain(|(_, name)| !name.is_empty());
-    let ids = needed.iter().map(|(kind, name)| format!("{}/{name}", kind.name()));
-    let mut ids = Vec::from_iter(ids.chain(profiles(object, future)));
+    ids.splice(..0, needed.iter().map(|(kind, name)| kind.id(name)));
+    let scoped = |kind, name| objects::scoped_id(kind, project, name, future);
+    ids.extend(device::networks(devices).map(|(_, name)| scoped(Kind::Network, name)));
+    for keys in devices.values().chain([&object.config]) {
+        ids.extend(acls::names(keys).map(|name| scoped(Kind::Acl, name)));
+    }
+    ids.extend(profiles(object, future));
     let home = home(object, project::VOLUMES, future);
     for (_, pool, name) in device::volumes(devices).filter(|_| *kind == Kind::Instance) {
         ids.push(format!("{}/{}/{home}/{pool}/{name}", Kind::Volume.name(), object.member));
@@ -155,11 +165,11 @@ fn check_settings(object: &Object, future: &Objects, problems: &mut Problems) {
     expanded.config.extend(object.parts.clone().into_values().flatten());
     expanded.config.retain(|key, _| !objects::is_volatile(key));
     // Validation ends at the first error, so its cause is removed to find the next one.
-    while let Some(error) = first_error(&expanded) {
+    while let Some(error) = first_error(&expanded, future) {
         let is_cause = |name: &&String| {
             let mut without = expanded.clone();
             select::remove(&mut without, name);
-            first_error(&without).as_ref() != Some(&error)
+            first_error(&without, future).as_ref() != Some(&error)
         };
         let names = expanded.config.keys().chain(expanded.devices.keys());
         let Some(cause) = names.filter(|name| error.contains(*name)).find(is_cause).cloned() else {
@@ -175,7 +185,7 @@ fn check_settings(object: &Object, future: &Objects, problems: &mut Problems) {
 }
 
 /// Validates an object as the daemon does.
-fn first_error(object: &Object) -> Option<String> {
+fn first_error(object: &Object, future: &Objects) -> Option<String> {
     let Object { name, config, devices, .. } = object;
     let checked = match object.kind {
         Kind::Config => {
@@ -186,7 +196,11 @@ fn first_error(object: &Object) -> Option<String> {
         }
         Kind::Pool => pool::validate(object.text("driver"), config),
         Kind::Acl => match serde_json::from_value(object.body()) {
-            Ok(mut rules) => acl::validate(&mut rules),
+            Ok(mut rules) => acl::validate(&mut rules, &|_| true),
+            Err(error) => return Some(error.to_string()),
+        },
+        Kind::Peer => match serde_json::from_value(object.body()) {
+            Ok(fields) => peer::validate(&NetworkPeer { name: name.clone(), ..fields }),
             Err(error) => return Some(error.to_string()),
         },
         Kind::Zone => zone::validate_name(name).and_then(|()| zone::validate(config)),
@@ -198,7 +212,14 @@ fn first_error(object: &Object) -> Option<String> {
             .and_then(|()| effect::check_syscalls(config)),
         Kind::Instance => instance::validate(config)
             .and_then(|()| device::validate(devices))
-            .and_then(|()| effect::check(config, devices)),
+            .and_then(|()| effect::check(config, devices))
+            .and_then(|()| {
+                device::networks(devices).try_for_each(|(nic, network)| {
+                    let id = objects::scoped_id(Kind::Network, &object.project, network, future);
+                    let Some(found) = future.get(&id) else { return Ok(()) };
+                    effect::check_on_network(nic, &devices[nic], found.text("type"))
+                })
+            }),
         _ => Ok(()),
     };
     checked.err().map(|error| error.to_string())

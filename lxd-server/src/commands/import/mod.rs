@@ -5,6 +5,7 @@
 
 mod check;
 mod files;
+mod ovn;
 mod select;
 
 use super::objects::{self, Objects};
@@ -26,7 +27,7 @@ type Problems = BTreeMap<String, String>;
 pub fn import_lxd(arguments: &ImportLxd) -> Result<()> {
     let (found, directory) = read(arguments)?;
     super::run(async |client| {
-        let present = objects::present(&client).await?;
+        let mut present = objects::present(&client).await?;
         let Cluster { enabled, server_name, .. } = client.get(paths::CLUSTER).await?;
         let own = if enabled { &server_name } else { "none" };
         let mut wanted = select::of_member(found, arguments.member.as_deref(), own)?;
@@ -45,7 +46,10 @@ pub fn import_lxd(arguments: &ImportLxd) -> Result<()> {
                 files.add_keys(object);
             }
         }
-        let missing = check::plan(&client, wanted, &present, files.as_ref()).await?;
+        let missing = check::plan(&client, wanted.clone(), &present, files.as_ref()).await?;
+        if let Some(notice) = ovn::leftovers(&missing, &wanted) {
+            print_notice(&notice);
+        }
         for object in &missing {
             let id = object.id();
             if arguments.dry_run {
@@ -53,7 +57,7 @@ pub fn import_lxd(arguments: &ImportLxd) -> Result<()> {
                 continue;
             }
             print(&format!("Importing {id}\n"))?;
-            let imported = import(&client, object, &present, files.as_ref()).await;
+            let imported = import(&client, object, &mut present, files.as_ref()).await;
             imported.map_err(|error| error.prefix(format_args!("Failed to import {id}")))?;
         }
         if missing.is_empty() {
@@ -97,7 +101,7 @@ fn read(arguments: &ImportLxd) -> Result<(Vec<Object>, Option<LxdDirectory>)> {
 async fn import(
     client: &Client,
     object: &Object,
-    present: &Objects,
+    present: &mut Objects,
     files: Option<&Files>,
 ) -> Result<()> {
     if let Some(files) = files.filter(|_| has_files(object)) {

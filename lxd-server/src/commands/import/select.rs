@@ -69,7 +69,8 @@ pub(super) fn remove(object: &mut Object, name: &str) -> bool {
 pub(super) fn adapt(object: &mut Object, present: &Objects, own: &str) {
     objects::fix_addresses(object);
     if !super::has_files(object) {
-        object.config.retain(|key, _| !objects::is_volatile(key));
+        let former = object.clone();
+        object.config.retain(|key, _| objects::is_portable(&former, key));
     }
     if object.kind == Kind::Config {
         for (key, value) in &mut object.config {

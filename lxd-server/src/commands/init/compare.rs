@@ -2,6 +2,7 @@
 
 use super::plan::{self, Plan, Step};
 use crate::commands::{Client, Versioned};
+use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -9,11 +10,12 @@ use serde_json::json;
 use shared_api::cluster::{Cluster, MemberConfigKey};
 use shared_api::config::Map;
 use shared_api::config::pool::INITIAL_SOURCE;
+use shared_api::config::project::{NETWORKS, has};
 use shared_api::config::server::TRUST_PASSWORD;
-use shared_api::init::Preseed;
+use shared_api::init::{self, Preseed};
 use shared_api::networks::Network;
 use shared_api::paths;
-use shared_api::projects::Project;
+use shared_api::projects::{DEFAULT, Project};
 use shared_api::server::Server;
 use shared_api::storage::Pool;
 use std::collections::BTreeSet;
@@ -40,20 +42,19 @@ pub(super) async fn plan(client: &Client, preseed: &Preseed) -> Result<Plan> {
         let own = own_keys(client, &cluster, &url, config, |pool: Pool| pool.config).await?;
         steps.extend(plan::pool(pool, current.as_ref(), &own)?);
     }
-    for network in &preseed.networks {
-        let url = paths::network(&network.name);
-        let current: Option<Versioned<Network>> = client.find(&url).await?;
-        let managed = current.as_ref().filter(|network| network.metadata.managed);
-        let config = managed.map(|network| &network.metadata.config);
-        let own =
-            own_keys(client, &cluster, &url, config, |network: Network| network.config).await?;
-        steps.extend(plan::network(network, current.as_ref(), &own)?);
-    }
+    steps.extend(networks(client, &cluster, preseed, DEFAULT, true).await?);
+    let mut names: BTreeSet<_> = preseed.networks.iter().map(plan::project_of).collect();
     for project in &preseed.projects {
         let url = paths::project(&project.name);
         let current: Option<Versioned<Project>> = client.find(&url).await?;
         steps.extend(plan::project(project, current.as_ref())?);
+        if names.remove(project.name.as_str()) {
+            steps.extend(own_networks(client, &cluster, preseed, &project.name).await?);
+        }
         steps.extend(plan::project_devices(project).filter(|_| current.is_none()));
+    }
+    for name in names {
+        steps.extend(own_networks(client, &cluster, preseed, name).await?);
     }
     for volume in &preseed.storage_volumes {
         let current = client.find(&plan::volume_url(volume, &cluster.server_name)).await?;
@@ -70,6 +71,57 @@ pub(super) async fn plan(client: &Client, preseed: &Preseed) -> Result<Plan> {
         return Err(would_change_cluster(&steps));
     }
     Ok(Plan { steps, cluster: cluster_step })
+}
+
+/// Plans the networks of a project other than `default`.
+async fn own_networks(
+    client: &Client,
+    cluster: &Cluster,
+    preseed: &Preseed,
+    project: &str,
+) -> Result<Vec<Step>> {
+    if project == DEFAULT {
+        return Ok(Vec::new());
+    }
+    let current: Option<Versioned<Project>> = client.find(&paths::project(project)).await?;
+    let had_own = current.is_some_and(|current| has(&current.metadata.config, NETWORKS));
+    let requested = preseed
+        .projects
+        .iter()
+        .find(|one| one.name == project && one.config.contains_key(NETWORKS));
+    if !requested.map_or(had_own, |requested| has(&requested.config, NETWORKS)) {
+        return Err(Error::invalid(format_args!(
+            "The preseed has networks in project \"{project}\", which needs {NETWORKS}=true for them"
+        )));
+    }
+    networks(client, cluster, preseed, project, had_own).await
+}
+
+/// Plans the networks of a project, uplinks first. `may_exist` is false if the project has yet to get its own networks.
+async fn networks(
+    client: &Client,
+    cluster: &Cluster,
+    preseed: &Preseed,
+    project: &str,
+    may_exist: bool,
+) -> Result<Vec<Step>> {
+    let mut all =
+        Vec::from_iter(preseed.networks.iter().filter(|one| plan::project_of(one) == project));
+    all.sort_by_key(|network| host::network::capabilities(&network.kind).is_logical);
+    let mut steps = Vec::new();
+    for network in all {
+        let url = plan::network_url(network);
+        let current: Option<Versioned<Network>> =
+            if may_exist { client.find(&url).await? } else { None };
+        // Only the networks of the default project have member-specific keys.
+        let managed =
+            current.as_ref().filter(|network| network.metadata.managed && project == DEFAULT);
+        let config = managed.map(|network| &network.metadata.config);
+        let own =
+            own_keys(client, cluster, &url, config, |network: Network| network.config).await?;
+        steps.extend(plan::network(network, current.as_ref(), &own)?);
+    }
+    Ok(steps)
 }
 
 /// Returns the error for a join preseed with objects that would now be created or changed in the cluster. They were
@@ -147,7 +199,8 @@ fn reject_duplicates(preseed: &Preseed) -> Result<()> {
         Ok(())
     }
     check("storage pool", preseed.storage_pools.iter().map(|pool| &pool.name))?;
-    check("network", preseed.networks.iter().map(|network| &network.name))?;
+    let key = |network: &init::Network| Scope::named(plan::project_of(network)).key(&network.name);
+    check("network", Vec::from_iter(preseed.networks.iter().map(key)).iter())?;
     check("project", preseed.projects.iter().map(|project| &project.name))?;
     check("profile", preseed.profiles.iter().map(|profile| &profile.name))
 }

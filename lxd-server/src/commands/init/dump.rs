@@ -6,6 +6,7 @@ use serde::Serialize;
 use shared_api::config::Values;
 use shared_api::config::fan::UNDERLAY_ADDRESS;
 use shared_api::config::pool::{MEMBER_ID, WIPE};
+use shared_api::config::project::{NETWORKS, has};
 use shared_api::server::Server;
 use shared_api::{init, networks, paths, profiles, projects, storage, yaml};
 
@@ -23,14 +24,22 @@ struct Dump {
 pub(super) async fn dump(client: &Client) -> Result<String> {
     let server: Server = client.get(paths::API).await?;
     let recursive = |path| paths::with_query(path, &[("recursion", "1")]);
-    let networks: Vec<networks::Network> = client.get(&recursive(paths::NETWORKS)).await?;
     let pools: Vec<storage::Pool> = client.get(&recursive(paths::STORAGE_POOLS)).await?;
     let profiles: Vec<profiles::Profile> = client.get(&recursive(paths::PROFILES)).await?;
     let projects: Vec<projects::Project> = client.get(&recursive(paths::PROJECTS)).await?;
-    let managed = networks.into_iter().filter(|network| network.managed);
+    let mut owners = Vec::from_iter(projects.iter().filter(|one| has(&one.config, NETWORKS)));
+    owners.sort_by_key(|owner| owner.name != projects::DEFAULT);
+    let mut networks = Vec::new();
+    for owner in owners {
+        let url =
+            paths::with_query(paths::NETWORKS, &[("project", &owner.name), ("recursion", "1")]);
+        let all: Vec<networks::Network> = client.get(&url).await?;
+        networks
+            .extend(all.into_iter().filter(|one| one.managed).map(|one| network(one, &owner.name)));
+    }
     let dump = Dump {
         config: server.config.unwrap_or_default(),
-        networks: managed.map(network).collect(),
+        networks,
         storage_pools: pools.into_iter().map(pool).collect(),
         profiles: profiles.into_iter().map(profile).collect(),
         projects: projects.into_iter().map(project).collect(),
@@ -38,11 +47,11 @@ pub(super) async fn dump(client: &Client) -> Result<String> {
     Ok(format!("{}\n", yaml::to_string(&dump)))
 }
 
-fn network(network: networks::Network) -> init::Network {
+fn network(network: networks::Network, project: &str) -> init::Network {
     let networks::Network { mut config, description, name, kind, .. } = network;
     // Each server finds its own.
     config.remove(UNDERLAY_ADDRESS);
-    let project = "default".to_owned();
+    let project = project.to_owned();
     init::Network { config, description, name, kind, project, ..init::Network::default() }
 }
 

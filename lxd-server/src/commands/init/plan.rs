@@ -9,7 +9,9 @@ mod server;
 mod volumes;
 
 pub(super) use cluster::{ClusterStep, cluster};
-pub(super) use objects::{network, pool, profile, project, project_devices};
+pub(super) use objects::{
+    network, network_url, pool, profile, project, project_devices, project_of,
+};
 pub(super) use server::server;
 pub(super) use volumes::{daemon_storage, volume, volume_url};
 

@@ -11,6 +11,7 @@ use crate::error::{Error, ErrorContext, Result};
 use replicated_sqlite::{Connection, OpenOptions};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use shared_api::config::ovn::UPLINK;
 use shared_api::config::{Devices, Map};
 use sqlx::AssertSqlSafe;
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ pub enum Schema {
     Lxd,
 }
 
-/// The kind of an object. Objects only depend on those of earlier kinds.
+/// The kind of an object. [`Object::stage`] refines their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
@@ -41,6 +42,7 @@ pub enum Kind {
     Network,
     Forward,
     LoadBalancer,
+    Peer,
     Policy,
     Project,
     Certificate,
@@ -70,9 +72,10 @@ pub enum State {
 #[serde(default)]
 pub struct Object {
     pub kind: Kind,
-    /// The id of an instance or volume, which a rename keeps. Those of LXD are not read.
+    /// The id of an instance or volume, which a rename keeps. In LXD, only the ids of networks are read.
     pub row: i64,
     pub name: String,
+    /// Empty for the networks and ACLs of the default project, and for their contents.
     pub project: String,
     /// The storage pool, network or zone that contains it.
     pub parent: String,
@@ -106,6 +109,15 @@ impl Object {
             _ => &[kind.name(), member, project, parent, name],
         };
         Vec::from_iter(parts.iter().copied().filter(|part| !part.is_empty())).join("/")
+    }
+
+    /// Returns the place in the order of creation. Objects only depend on those of earlier stages, except that ACLs can
+    /// name each other.
+    pub fn stage(&self) -> impl Ord + use<> {
+        // The networks and ACLs of a project follow it, and networks follow their uplinks.
+        let group = if self.project.is_empty() { self.kind } else { self.kind.max(Kind::Project) };
+        let is_logical = self.kind == Kind::Network && self.config.contains_key(UPLINK);
+        (group, self.kind != group, self.kind, is_logical)
     }
 
     /// Returns a field that is a string.
@@ -146,6 +158,7 @@ impl Kind {
             Self::Network => "networks",
             Self::Forward => "network_forwards",
             Self::LoadBalancer => "network_load_balancers",
+            Self::Peer => "network_peers",
             Self::Policy => "protection_policies",
             Self::Project => "projects",
             Self::Certificate => "certificates",
@@ -223,7 +236,7 @@ fn run(tx: &mut Tx<'_>, queries: Vec<queries::Query>) -> Result<Vec<Object>> {
             objects.push(Object { kind: query.kind, ..object });
         }
     }
-    objects.sort_by_cached_key(|object| (object.kind, object.id()));
+    objects.sort_by_cached_key(|object| (object.stage(), object.id()));
     Ok(objects)
 }
 
@@ -256,6 +269,29 @@ mod tests {
         let stored = serde_json::to_string(&objects).unwrap();
         assert_eq!(serde_json::from_str::<Vec<Object>>(&stored).unwrap(), objects);
         assert_eq!(by_id(objects)["protection_policies/daily"].config["backups.keep"], "last=3");
+    }
+
+    #[test]
+    fn peers_of_lxd_name_their_targets() {
+        let rows = "CREATE TABLE projects (id, name); CREATE TABLE networks (id, project_id, name);
+            CREATE TABLE networks_peers_config (network_peer_id, key, value);
+            CREATE TABLE networks_peers
+                (id, network_id, name, description, target_network_project, target_network_name, target_network_id);
+            INSERT INTO projects VALUES (1, 'default'), (2, 'p');
+            INSERT INTO networks VALUES (1, 1, 'blue'), (2, 2, 'lan');
+            INSERT INTO networks_peers VALUES (1, 1, 'mutual', '', NULL, NULL, 2), (2, 2, 'pending', '', 'q', 'lan', NULL);";
+        let mut queries = queries::all(Schema::Lxd);
+        queries.retain(|query| query.kind == Kind::Peer);
+        let mut connection = Connection::open(&OpenOptions::new(":memory:")).unwrap();
+        let peers = connection.transaction(|tx| {
+            tx.execute_all(rows).context("insert")?;
+            run(tx, queries)
+        });
+        let show = |peer: &Object| {
+            format!("{} {}/{}", peer.id(), peer.text("target_project"), peer.text("target_network"))
+        };
+        let expected = ["network_peers/blue/mutual p/lan", "network_peers/p/lan/pending q/lan"];
+        assert_eq!(Vec::from_iter(peers.unwrap().iter().map(show)), expected);
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub(super) fn all(schema: Schema) -> Vec<Query> {
     let mut all = vec![instances(schema), volumes(schema)];
     all.extend(cluster());
     all.extend(networks(schema));
+    all.extend(network_contents(schema));
     all
 }
 
@@ -72,39 +73,108 @@ fn cluster() -> [Query; 9] {
     ]
 }
 
-fn networks(schema: Schema) -> [Query; 6] {
-    let query = |kind, table, column, pairs: &[&str]| {
-        let config = match schema {
-            Schema::Own => "'config', json(config)".to_owned(),
-            Schema::Lxd => config(table, column),
-        };
-        Query::new(kind, table, &[&config, &pairs.join(", ")])
-    };
-    // Only LXD has these objects in other projects than the default one.
-    let project = match schema {
-        Schema::Own => "'project', ''",
-        Schema::Lxd => {
-            "'project', (SELECT iif(name = 'default', '', name) FROM projects WHERE id = o.project_id)"
-        }
-    };
+fn networks(schema: Schema) -> [Query; 4] {
     let zone = if schema == Schema::Own { "zone_id" } else { "network_zone_id" };
     let zone = format!("'parent', (SELECT name FROM networks_zones WHERE id = o.{zone})");
-    let listener =
-        "'name', listen_address, 'parent', (SELECT name FROM networks WHERE id = o.network_id)";
-    let [ingress, egress, entries, ports, backends] =
-        ["ingress", "egress", "entries", "ports", "backends"]
-            .map(|list| format!("'{list}', json(nullif(CAST({list} AS TEXT), ''))"));
-    let (network, record) = (named(&["'type'", NETWORKS.kind]), named(&[&entries]));
-    let (forward, balancer) = (fields(&[&ports]), fields(&[&ports, &backends]));
-    let keys = everywhere("networks", "network");
+    let project = owner("o.project_id");
+    let rules = fields(&[&list("ingress"), &list("egress")]);
+    let (network, acl, zone_project) = match schema {
+        // The name of an ACL begins with that of its project.
+        Schema::Own => (
+            project,
+            "'name', substr(name, instr(name, '/') + 1), 'project', substr(name, 0, instr(name, '/'))".to_owned(),
+            "'project', ''".to_owned(),
+        ),
+        Schema::Lxd => (format!("{project}, 'row', o.id"), format!("'name', name, {project}"), project),
+    };
+    let (kind, record) = (named(&["'type'", NETWORKS.kind]), named(&[&list("entries")]));
     [
-        Query::new(Kind::Network, "networks", &[&network, project, &keys]),
-        query(Kind::Acl, "networks_acls", "network_acl", &[&named(&[&ingress, &egress]), project]),
-        query(Kind::Zone, "networks_zones", "network_zone", &[&named(&[]), project]),
-        query(Kind::Record, "networks_zones_records", "network_zone_record", &[&record, &zone]),
-        query(Kind::Forward, "networks_forwards", "network_forward", &[listener, MEMBER, &forward]),
-        query(Kind::LoadBalancer, "networks_load_balancers", "", &[listener, &balancer]),
+        Query::new(
+            Kind::Network,
+            "networks",
+            &[&kind, &network, &everywhere("networks", "network")],
+        ),
+        with_keys(schema, Kind::Acl, "network_acl", "networks_acls", &[&acl, &rules]),
+        with_keys(
+            schema,
+            Kind::Zone,
+            "network_zone",
+            "networks_zones",
+            &[&named(&[]), &zone_project],
+        ),
+        with_keys(
+            schema,
+            Kind::Record,
+            "network_zone_record",
+            "networks_zones_records",
+            &[&record, &zone],
+        ),
     ]
+}
+
+/// Returns the queries for the objects inside of networks.
+fn network_contents(schema: Schema) -> [Query; 4] {
+    let parent = format!(
+        "'parent', (SELECT name FROM networks WHERE id = o.network_id), {}",
+        owner("(SELECT project_id FROM networks WHERE id = o.network_id)")
+    );
+    let listener = format!("'name', listen_address, {parent}");
+    let (forward, balancer) =
+        (fields(&[&list("ports")]), fields(&[&list("ports"), &list("backends")]));
+    let target = match schema {
+        Schema::Own => "'target_project', target_project, 'target_network', target_network",
+        // LXD replaces the names by an id when the peering becomes mutual.
+        Schema::Lxd => {
+            "'target_project', coalesce((SELECT p.name FROM networks n JOIN projects p ON p.id = n.project_id
+                WHERE n.id = o.target_network_id), target_network_project, ''),
+            'target_network', coalesce((SELECT name FROM networks WHERE id = o.target_network_id),
+                target_network_name, '')"
+        }
+    };
+    [
+        with_keys(
+            schema,
+            Kind::Forward,
+            "network_forward",
+            "networks_forwards",
+            &[&listener, MEMBER, &forward],
+        ),
+        with_keys(schema, Kind::Forward, "", "networks_logical_forwards", &[&listener, &forward]),
+        with_keys(
+            schema,
+            Kind::LoadBalancer,
+            "",
+            "networks_load_balancers",
+            &[&listener, &balancer],
+        ),
+        with_keys(
+            schema,
+            Kind::Peer,
+            "network_peer",
+            "networks_peers",
+            &[&named(&[target]), &parent],
+        ),
+    ]
+}
+
+/// Returns the query for objects whose keys are JSON here, and in LXD rows that refer to them by `column`.
+fn with_keys(
+    schema: Schema,
+    kind: Kind,
+    column: &str,
+    table: &'static str,
+    pairs: &[&str],
+) -> Query {
+    let config = match schema {
+        Schema::Own => "'config', json(config)".to_owned(),
+        Schema::Lxd => config(table, column),
+    };
+    Query::new(kind, table, &[&config, &pairs.join(", ")])
+}
+
+/// Selects the project of a network, ACL or zone by its id.
+fn owner(id: &str) -> String {
+    format!("'project', (SELECT iif(name = 'default', '', name) FROM projects WHERE id = {id})")
 }
 
 fn instances(schema: Schema) -> Query {
@@ -166,6 +236,11 @@ fn date(field: &str, column: &str) -> String {
         "'{field}', iif(unixepoch({column}, 'auto') > 0,
             strftime('%Y-%m-%dT%H:%M:%fZ', {column}, 'auto'), '{NEVER}')"
     )
+}
+
+/// Selects a column with a JSON array.
+fn list(column: &str) -> String {
+    format!("'{column}', json(nullif(CAST({column} AS TEXT), ''))")
 }
 
 /// Selects the name, the description and further fields.

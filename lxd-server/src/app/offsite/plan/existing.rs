@@ -1,6 +1,7 @@
 //! Objects that exist here and in the backups. Only unused or pristine ones receive the settings that they lack.
 
 use super::planner::{Planner, Site, label};
+use crate::app::model::objects;
 use crate::app::offsite::dependencies;
 use crate::db::inventory::{Kind, Object};
 use shared_api::config::{Devices, device};
@@ -10,6 +11,9 @@ const FEATURES: &str = "features.";
 
 /// Returns the present object with the saved settings that it may receive.
 pub(super) fn merge(planner: &Planner<'_>, present: &Object, saved: &Object) -> Object {
+    if objects::is_placeholder(present) {
+        return saved.clone();
+    }
     let mut merged = present.clone();
     let is_free = match present.kind {
         Kind::Config => true,
@@ -21,7 +25,7 @@ pub(super) fn merge(planner: &Planner<'_>, present: &Object, saved: &Object) -> 
         for (key, value) in saved.config.iter().filter(|(key, _)| !key.starts_with(FEATURES)) {
             merged.config.entry(key.clone()).or_insert_with(|| value.clone());
         }
-        merge_devices(planner, &mut merged.devices, &saved.devices);
+        merge_devices(planner, &mut merged.devices, saved);
     }
     merged
 }
@@ -64,15 +68,16 @@ fn is_pristine(object: &Object) -> bool {
 }
 
 /// Adds missing devices. The saved root disk and NICs replace those that `lxd init` has chosen, if they work here.
-fn merge_devices(planner: &Planner<'_>, present: &mut Devices, saved: &Devices) {
+fn merge_devices(planner: &Planner<'_>, present: &mut Devices, owner: &Object) {
+    let saved = &owner.devices;
     if let (Ok((old, _)), Ok(_)) = (device::root(present), device::root(saved)) {
         let old = old.to_owned();
         present.remove(&old);
     }
     for (name, keys) in saved {
         let alone = Devices::from([(name.clone(), keys.clone())]);
-        let has_network =
-            device::networks(&alone).next().is_some() && planner.obstacle(&alone).is_none();
+        let has_network = device::networks(&alone).next().is_some()
+            && planner.obstacle(&owner.project, &alone).is_none();
         if has_network || !present.contains_key(name) {
             present.extend(alone);
         }

@@ -56,11 +56,8 @@ impl<'a> Planner<'a> {
 
     /// Adds the step that creates an object or changes the present one. Its description begins with `verb`.
     pub(super) fn store(&mut self, verb: &str, object: Object) {
-        match objects::requests(&object, &self.future) {
-            Ok(requests) => {
-                self.step(format!("{verb} {}", label(&object)), requests);
-                self.future.insert(object.id(), object);
-            }
+        match objects::requests(&object, &mut self.future) {
+            Ok(requests) => self.step(format!("{verb} {}", label(&object)), requests),
             Err(error) => self.leave_out(&object, &error.message),
         }
     }
@@ -78,10 +75,11 @@ impl<'a> Planner<'a> {
         self.note(format!("Left out {}: {reason}", label(object)));
     }
 
-    /// Returns the reason why the networks of this site would reject some devices.
-    pub(super) fn obstacle(&self, devices: &Devices) -> Option<String> {
+    /// Returns the reason why the networks of this site would reject some devices in a project.
+    pub(super) fn obstacle(&self, project: &str, devices: &Devices) -> Option<String> {
         device::networks(devices).find_map(|(name, network)| {
-            let found = self.future.get(&Kind::Network.id(network));
+            let found =
+                self.future.get(&objects::scoped_id(Kind::Network, project, network, &self.future));
             let Some(found) = found.filter(|found| found.state == State::Ready) else {
                 return Some(format!(
                     "Network \"{network}\" is missing. Create it and repeat the restore"
@@ -112,6 +110,7 @@ pub(super) fn label(object: &Object) -> String {
         Kind::Network => "network",
         Kind::Forward => "network forward",
         Kind::LoadBalancer => "load balancer",
+        Kind::Peer => "network peer",
         Kind::Policy => "protection policy",
         Kind::Project => "project",
         Kind::Certificate => {

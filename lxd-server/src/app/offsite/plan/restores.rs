@@ -98,7 +98,9 @@ impl Restores<'_, '_> {
         let planner = &mut *self.planner;
         let lacking = needed.iter().find(|id| planner.left_out.contains(*id));
         let lacking = lacking.map(|id| format!("It needs {id}, which is left out"));
-        let obstacle = || planner.obstacle(&expand(planner, &instance.object).devices);
+        let obstacle = || {
+            planner.obstacle(&instance.object.project, &expand(planner, &instance.object).devices)
+        };
         if let Some(reason) = lacking.or_else(obstacle) {
             return planner.leave_out(&instance.object, &reason);
         }

@@ -5,16 +5,18 @@ use super::{existing, projects};
 use crate::app::model::member::STANDALONE;
 use crate::app::model::objects;
 use crate::app::offsite::dependencies;
+use crate::app::offsite::targets::retarget;
 use crate::db::inventory::{Kind, Object, State};
+use shared_api::config::ovn;
 use shared_api::config::project::PROFILES;
-use shared_api::config::{Scope, protect, server};
+use shared_api::config::{Scope, server};
 
 /// The beginning of the server's keys that name the proxies of the former site.
 const PROXIES: &str = "core.proxy_";
 
 pub(super) fn restore(planner: &mut Planner<'_>, mut saved: Vec<&Object>) {
     // Members keep their forwards before they receive those of missing members.
-    saved.sort_by_key(|object| (object.kind, !planner.site.members.contains(&object.member)));
+    saved.sort_by_key(|object| (object.stage(), !planner.site.members.contains(&object.member)));
     for object in saved.iter().filter(|object| object.state == State::Ready) {
         let mut wanted = (*object).clone();
         let planned = adapt(planner, &mut wanted, &saved).and_then(|is_wanted| match is_wanted {
@@ -28,19 +30,21 @@ pub(super) fn restore(planner: &mut Planner<'_>, mut saved: Vec<&Object>) {
 }
 
 /// Creates an object, or completes the present one. The error is the reason why that is impossible.
-fn store(planner: &mut Planner<'_>, wanted: Object) -> Result<(), String> {
+fn store(planner: &mut Planner<'_>, mut wanted: Object) -> Result<(), String> {
     let present = planner.future.get(&wanted.id()).filter(|found| found.state != State::Pending);
     let Some(present) = present.cloned() else {
         check_parents(planner, &wanted)?;
-        planner.obstacle(&wanted.devices).map_or(Ok(()), Err)?;
+        check_uplink(planner, &wanted)?;
+        planner.obstacle(&wanted.project, &wanted.devices).map_or(Ok(()), Err)?;
         planner.store("Create", wanted);
         return Ok(());
     };
     let merged = existing::merge(planner, &present, &wanted);
     if merged != present {
-        planner.obstacle(&merged.devices).map_or(Ok(()), Err)?;
+        planner.obstacle(&merged.project, &merged.devices).map_or(Ok(()), Err)?;
         planner.store("Complete", merged.clone());
     }
+    wanted.config.retain(|key, _| !objects::is_volatile(key));
     existing::note_differences(planner, &merged, &wanted);
     Ok(())
 }
@@ -51,8 +55,10 @@ fn adapt(
     object: &mut Object,
     saved: &[&Object],
 ) -> Result<bool, String> {
-    object.config.retain(|key, _| !objects::is_volatile(key));
-    retarget(planner, object);
+    let former = object.clone();
+    object.config.retain(|key, _| objects::is_portable(&former, key));
+    let (site, name) = (planner.site, label(object));
+    planner.plan.notes.extend(retarget((&mut object.config, &name), &site.targets, &site.target));
     match object.kind {
         Kind::Member | Kind::Pool | Kind::Image | Kind::Volume | Kind::Instance => {
             return Ok(false);
@@ -72,23 +78,14 @@ fn adapt(
                 .values_mut()
                 .for_each(|keys| keys.retain(|key, _| !objects::is_volatile(key)));
         }
-        Kind::Forward | Kind::LoadBalancer => return adapt_listener(planner, object, saved),
+        Kind::Forward | Kind::LoadBalancer | Kind::Peer => {
+            return adapt_listener(planner, object, saved);
+        }
         Kind::Project => object.config.retain(|key, _| !projects::is_confining(key)),
         Kind::Profile => adapt_profile(planner, object)?,
         _ => {}
     }
     Ok(true)
-}
-
-/// Replaces the name of a missing backup target, because the repository may have been added under another name.
-fn retarget(planner: &mut Planner<'_>, object: &mut Object) {
-    let (site, name) = (planner.site, label(object));
-    let named = object.config.get_mut(protect::TARGET);
-    if let Some(old) = named.filter(|old| !site.targets.contains(old)) {
-        let new = &site.target;
-        planner.note(format!("Backup target \"{new}\" replaces the missing \"{old}\" in {name}"));
-        old.clone_from(new);
-    }
 }
 
 fn adapt_server(planner: &mut Planner<'_>, object: &mut Object) {
@@ -114,13 +111,13 @@ fn adapt_profile(planner: &Planner<'_>, profile: &mut Object) -> Result<(), Stri
     Ok(())
 }
 
-/// Adapts a forward or a load balancer, and returns whether it is restored here.
+/// Adapts a forward, a load balancer or a peer, and returns whether it is restored here.
 fn adapt_listener(
     planner: &mut Planner<'_>,
     listener: &mut Object,
     saved: &[&Object],
 ) -> Result<bool, String> {
-    let (id, members) = (Kind::Network.id(&listener.parent), &planner.site.members);
+    let (id, members) = (objects::network_id(listener), &planner.site.members);
     let Some(network) = planner.future.get(&id).filter(|found| found.state == State::Ready) else {
         return Err("Its network is missing".to_owned());
     };
@@ -146,6 +143,19 @@ fn adapt_listener(
         if listener.member == STANDALONE { "this server" } else { &listener.member }
     ));
     Ok(true)
+}
+
+/// Checks that the uplink of a new network exists.
+fn check_uplink(planner: &Planner<'_>, object: &Object) -> Result<(), String> {
+    let is_missing = |name: &&str| {
+        planner.future.get(&Kind::Network.id(name)).is_none_or(|found| found.state != State::Ready)
+    };
+    match ovn::uplink(&object.config).filter(|_| objects::is_logical(object)).filter(is_missing) {
+        Some(name) => {
+            Err(format!("Its uplink \"{name}\" is missing. Create it and repeat the restore"))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Checks that the parent of a new network is known for each member, if its type needs one.

@@ -7,11 +7,13 @@ use crate::app::networks::Networks;
 use crate::app::pools::Pools;
 use crate::commands::init::automatic;
 use crate::commands::{Request, Versioned};
-use crate::error::{Error, Kind, Result};
+use crate::db::tables::scope::Scope;
+use crate::error::{Error, Result};
 use reqwest::Method;
 use shared_api::config::project::PROFILES;
 use shared_api::config::{Devices, Map, is_true, network, pool};
 use shared_api::init;
+use shared_api::name::NetworkName;
 use shared_api::{networks, paths, profiles, projects, storage};
 
 /// Returns the step that creates or changes a storage pool. `own` are its keys on this member.
@@ -76,17 +78,19 @@ pub(in crate::commands::init) fn network(
 ) -> Result<Option<Step>> {
     let (name, project) = (&network.name, project_of(network));
     let label = format!("local member network \"{name}\" in project \"{project}\"");
-    let object = format!("networks/{name}");
+    let key = Scope::named(project).key(name);
+    let (object, url) = (format!("networks/{key}"), network_url(network));
+    let check = |body: networks::NetworksPost| {
+        name.parse::<NetworkName>().map_err(Error::invalid)?;
+        everywhere::check::<Networks>(networks::NetworksPost { name: key.clone(), ..body })
+    };
     let failed = |verb, error: Error| error.prefix(format_args!("Failed to {verb} {label}"));
-    if project != "default" {
-        return Err(failed("create", unsupported_project()));
-    }
     // An unmanaged interface counts as missing. The server then reports that the name is in use.
     let Some(current) = current.filter(|current| current.metadata.managed) else {
         let body = networks::NetworksPost::from(network.clone());
-        everywhere::check::<Networks>(body.clone()).map_err(|error| failed("create", error))?;
-        let url = paths::network(name);
-        let (action, collection) = (format!("create {label}"), paths::NETWORKS);
+        check(body.clone()).map_err(|error| failed("create", error))?;
+        let collection = &app::model::projects::url(paths::NETWORKS.to_owned(), project);
+        let action = format!("create {label}");
         let new = NewObject { action, object, collection, url };
         return Ok(Some(create(new, &body)));
     };
@@ -98,7 +102,8 @@ pub(in crate::commands::init) fn network(
         )));
     }
     let subject = format!("Network \"{name}\"");
-    let mut shared = shared_keys(&subject, &network.config, own, network::is_member_key)?;
+    let mut shared =
+        shared_keys(&subject, &network.config, own, |key| network::is_member_key_of(kind, key))?;
     // `auto` keeps the address that was chosen when the network was created.
     shared.retain(|key, value| {
         let has_address = config.get(key).is_some_and(|value| value.contains('/'));
@@ -112,9 +117,9 @@ pub(in crate::commands::init) fn network(
     if new == old {
         return Ok(None);
     }
-    let body = networks::NetworksPost { config: new.config.clone(), ..network.clone().into() };
-    everywhere::check::<Networks>(body.clone()).map_err(|error| failed("update", error))?;
-    let url = paths::network(name);
+    let (config, kind) = (new.config.clone(), kind.clone());
+    let body = networks::NetworksPost { config, kind, ..network.clone().into() };
+    check(body).map_err(|error| failed("update", error))?;
     let existing = ExistingObject { action: format!("update {label}"), object, url, current };
     Ok(Some(update(existing, &old, &new)))
 }
@@ -217,13 +222,14 @@ pub(in crate::commands::init) fn profile(
     Ok(Some(update(existing, &old, &new)))
 }
 
-fn project_of(network: &init::Network) -> &str {
-    if network.project.is_empty() { "default" } else { &network.project }
+/// Returns the URL of a network in its project.
+pub(in crate::commands::init) fn network_url(network: &init::Network) -> String {
+    app::model::projects::url(paths::network(&network.name), project_of(network))
 }
 
-fn unsupported_project() -> Error {
-    let text = "Networks are only supported in the project \"default\"";
-    Error::new(Kind::NotImplemented, text)
+/// Returns the name of the project of a network.
+pub(in crate::commands::init) fn project_of(network: &init::Network) -> &str {
+    if network.project.is_empty() { "default" } else { &network.project }
 }
 
 /// Returns the requested keys that are shared by all members.
@@ -234,7 +240,7 @@ fn shared_keys(
     subject: &str,
     requested: &Map,
     own: &Map,
-    is_member_key: fn(&str) -> bool,
+    is_member_key: impl Fn(&str) -> bool,
 ) -> Result<Map> {
     let (member_specific, shared): (Map, Map) =
         requested.clone().into_iter().partition(|(key, _)| is_member_key(key));

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::commands::init::preseed;
-use crate::error::Kind;
 use serde_json::{from_value, json};
 use shared_api::cluster::Cluster;
 use shared_api::config::server::{CLUSTER_ADDRESS, HTTPS_ADDRESS, TRUST_PASSWORD};
@@ -150,7 +149,7 @@ fn invalid_configuration_is_rejected_before_any_change() {
     assert_eq!(error, format!("Failed to update local member project \"default\": {text}"));
     let other_project = init::Network { project: "p".into(), ..preseed.networks[0].clone() };
     let error = network(&other_project, None, &Map::new()).unwrap_err();
-    assert_eq!(error.kind, Kind::NotImplemented);
+    assert!(error.message.ends_with("does not support non-default projects"), "{error}");
 }
 
 #[test]

@@ -203,3 +203,60 @@ fn newer_manifests_override_the_database_and_older_ones_only_fill_gaps() {
         json!([["changed", "3"], ["deleted", "1"], ["kept", "2"]])
     );
 }
+
+/// Returns an uplink, and the project `red` with an OVN network on it and two ACLs that name each other.
+fn tenant() -> Vec<Object> {
+    let mut uplink = bridge("up", "192.0.2.1/24");
+    uplink.config.insert("ipv4.ovn.ranges".into(), "192.0.2.10-192.0.2.20".into());
+    let acl = |name, other: &str| {
+        let fields = json!({"ingress": [{"action": "allow", "source": other}]});
+        object(Kind::Acl, name, json!({"project": "red", "fields": fields}))
+    };
+    let config = json!({"network": "up", "security.acls": "web", "volatile.network.ipv4.address": "192.0.2.10"});
+    let network = json!({"project": "red", "fields": {"type": "ovn"}, "config": config});
+    vec![
+        uplink,
+        project("red", json!({"features.networks": "true"})),
+        acl("db", "web"),
+        acl("web", "db"),
+        object(Kind::Network, "lxdbr0", network),
+        profile("red", "default", json!({"devices": {"eth0": nic("lxdbr0")}})),
+    ]
+}
+
+#[test]
+fn the_networks_of_a_project_follow_it_and_keep_their_routers() {
+    let plan = plan(tenant(), &site(&["a", "b"], []));
+    let requests = plan.steps.iter().flat_map(|step| &step.requests);
+    let own = Vec::from_iter(requests.filter(|request| request.url.ends_with("project=red")));
+    let lines = Vec::from_iter(own.iter().map(|one| format!("{} {}", one.method, &one.url[5..])));
+    let expected = [
+        "POST network-acls",
+        "POST network-acls",
+        "PUT network-acls/web",
+        "POST networks",
+        "PUT profiles/default",
+    ];
+    assert_eq!(lines, expected.map(|line| format!("{line}?project=red")), "{:?}", notes(&plan));
+    assert_eq!(own[3].body["config"]["volatile.network.ipv4.address"], "192.0.2.10");
+}
+
+#[test]
+fn the_networks_of_a_project_never_replace_those_of_default() {
+    let plan = plan(tenant(), &site(&["a"], [project("red", json!({}))]));
+    let reason = "Left out network lxdbr0 in project red: Project red is missing, or does not have its own networks";
+    assert!(notes(&plan).iter().any(|note| note == reason), "{:?}", notes(&plan));
+    let mut requests = plan.steps.iter().flat_map(|step| &step.requests);
+    assert!(!requests.any(|one| one.url.contains("network") && one.url.contains("red")));
+}
+
+#[test]
+fn an_instance_needs_the_network_of_its_project_with_the_uplink() {
+    let web = Object { project: "red".to_owned(), ..instance(1, "web", "a") };
+    let needed = dependencies::needed([&web], &by_id(Repository::new(tenant()).objects));
+    let ids = Vec::from_iter(needed.keys().filter(|id| id.starts_with("network")));
+    assert_eq!(
+        ids,
+        ["network_acls/red/db", "network_acls/red/web", "networks/red/lxdbr0", "networks/up"]
+    );
+}
