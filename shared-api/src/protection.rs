@@ -140,6 +140,9 @@ pub struct Failover {
     pub snapshot: String,
     /// Whether the former member has yet to deliver its newer data.
     pub pending: bool,
+    /// The reason why the instance has arrived without an address, or empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub problem: String,
 }
 
 /// A request to fail over one instance, or all instances of a member. Exactly one name is set.

@@ -109,12 +109,16 @@ fn protection(text: &mut String, protection: &Protection) -> std::fmt::Result {
     for problem in protect::problems(protection) {
         writeln!(text, "  Problem: {problem}")?;
     }
-    let Some(Failover { date, from, to, loss, snapshot, pending }) = &protection.last_failover
+    let Some(Failover { date, from, to, loss, snapshot, pending, problem }) =
+        &protection.last_failover
     else {
         return Ok(());
     };
     writeln!(text, "  Last failover: {}, from {from} to {to}", minute(*date))?;
     writeln!(text, "  Data lost: {}", protect::loss(*loss))?;
+    if !problem.is_empty() {
+        writeln!(text, "  Problem after the failover: {problem}")?;
+    }
     match (snapshot.as_str(), pending) {
         ("", false) => Ok(()),
         ("", true) => writeln!(text, "  Newer data: becomes a snapshot when {from} returns"),

@@ -1,6 +1,7 @@
 //! The members to which the instances of a lost member fail over, and their order.
 
 use super::remote;
+use crate::app::instances;
 use crate::app::owned;
 use crate::app::replicas::scope::Scope;
 use crate::context::Context;
@@ -37,6 +38,8 @@ pub(super) struct Target {
     /// The time of its replica.
     pub taken: Timestamp,
     pub is_evacuated: bool,
+    /// Whether its range in a network has no address left for the instance.
+    pub is_full: bool,
 }
 
 /// The treatment of instances that cannot start on another member.
@@ -86,9 +89,15 @@ pub(super) async fn plan(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) -> 
     steps.extend(local.into_iter().map(|scope| step(scope, &members, if_tied)));
     steps.sort_by_key(|step| Reverse(step.priority()));
     for step in &mut steps {
+        for target in &mut step.targets {
+            let (instance, node) = (&step.scope.instance, target.node);
+            target.is_full =
+                ctx.db.read_local(|tx| instances::shortage_on(tx, instance, node)).await?.is_some();
+        }
         rank(&mut step.targets, &free);
         if let Some(target) = step.targets.first().filter(|_| step.starts()) {
-            let needs = owned::Needs::of(&step.scope.instance.config, &step.scope.instance.devices);
+            let instance = &step.scope.instance;
+            let needs = owned::Needs::of(&instance.scope, &instance.config, &instance.devices);
             *free.entry(target.node).or_default() -=
                 i128::from(needs.memory().unwrap_or(MEMORY_DEFAULT));
         }
@@ -107,7 +116,13 @@ fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
     let targets = usable.iter().filter_map(|replica| {
         let Member { id, name, state, .. } = members.iter().find(|one| one.id == replica.node)?;
         let is_evacuated = *state == State::Evacuated;
-        Some(Target { node: *id, name: name.clone(), taken: replica.taken?, is_evacuated })
+        Some(Target {
+            node: *id,
+            name: name.clone(),
+            taken: replica.taken?,
+            is_evacuated,
+            is_full: false,
+        })
     });
     let mut targets = Vec::from_iter(targets);
     let reason = match scope.obstacle.as_deref().filter(|_| if_tied == IfTied::Stay) {
@@ -122,12 +137,18 @@ fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
     Step { scope, targets, reason }
 }
 
-/// Sorts the freshest replicas first, and among these the members with the most free memory.
+/// Sorts the freshest replicas first, and among these the members with free addresses and the most free memory.
 fn rank(targets: &mut [Target], free: &HashMap<u64, i128>) {
     let Some(latest) = targets.iter().map(|target| target.taken).max() else { return };
     targets.sort_by_key(|target| {
         let lag = latest.duration_since(target.taken).max(SAME_PERIOD);
-        (lag, target.is_evacuated, Reverse(free.get(&target.node).copied()), target.node)
+        (
+            lag,
+            target.is_full,
+            target.is_evacuated,
+            Reverse(free.get(&target.node).copied()),
+            target.node,
+        )
     });
 }
 
@@ -139,7 +160,7 @@ mod tests {
     fn memory_only_decides_between_equally_fresh_replicas() {
         let target = |(node, second)| {
             let taken = Timestamp::from_second(second).unwrap();
-            Target { node, name: String::new(), taken, is_evacuated: false }
+            Target { node, name: String::new(), taken, is_evacuated: false, is_full: false }
         };
         let mut targets = [(1, 90), (2, 100), (3, 99), (4, 80)].map(target);
         rank(&mut targets, &HashMap::from([(1, 50), (2, 10), (3, 20), (4, 99)]));

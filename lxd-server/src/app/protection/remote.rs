@@ -91,6 +91,7 @@ pub(super) async fn steps(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) ->
             name: one.name.clone(),
             taken,
             is_evacuated: false,
+            is_full: false,
         };
         let mut targets = Vec::from_iter(candidates.able(&needs).filter(suits).map(target));
         let reason = match scope.obstacle.as_deref().filter(|_| if_tied == IfTied::Stay) {
@@ -106,7 +107,8 @@ pub(super) async fn steps(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) ->
 
 /// Returns the requirements for a target. A service on a member with little memory is better than none.
 fn needs(scope: &Scope) -> Needs {
-    let needs = Needs::of(&scope.instance.config, &scope.instance.devices).without_memory();
+    let needs = Needs::of(&scope.instance.scope, &scope.instance.config, &scope.instance.devices)
+        .without_memory();
     needs.with_architecture(scope.instance.row.architecture)
 }
 

@@ -118,9 +118,14 @@ async fn of_replicas(ctx: &Context) -> Result<Vec<Condition>> {
         let is_recent = |one: &protection::Failover| {
             one.pending || seconds_since(one.date, view.now) < FAILOVER_WARNING.as_secs()
         };
-        if let Some(protection::Failover { from, loss, .. }) = last_failover.filter(is_recent) {
-            let message =
+        if let Some(protection::Failover { from, loss, problem, .. }) =
+            last_failover.filter(is_recent)
+        {
+            let mut message =
                 format!("Taken over from \"{from}\"; at most {loss} seconds of data were lost");
+            if !problem.is_empty() {
+                message = format!("{message}. {problem}");
+            }
             add(health::FAILED_OVER, Severity::Moderate, message);
         }
     }

@@ -149,9 +149,12 @@ pub(super) async fn prepare_start(ctx: &Context, scope: &Scope) -> Result<()> {
 
 /// Reports a completed takeover, and starts the instance if it ran.
 pub(super) async fn announce(ctx: &Context, scope: &Scope, failover: Failover) -> Result<()> {
-    let (row, protection::Failover { from, to, loss, .. }) =
+    let (row, protection::Failover { from, to, loss, problem, .. }) =
         (&scope.instance.row, failover.summary);
     tracing::warn!(instance = row.name, from, loss, "An instance has failed over");
+    if !problem.is_empty() {
+        tracing::warn!(instance = row.name, "{problem}");
+    }
     let context = json!({"from": from, "to": to, "loss": loss}).as_object().cloned();
     let source = instance_url(&row.project, &row.name);
     ctx.events.lifecycle_in(&row.project, "instance-failed-over", source, &Caller::Daemon, context);
@@ -199,6 +202,9 @@ impl New {
                 .map_or(0, |taken| seconds_since(taken, self.date)),
             snapshot: String::new(),
             pending: true,
+            // Its data is worth more than its address, and a later move gives it one.
+            problem: app_instances::shortage_on(tx, &scope.instance, self.node)?
+                .unwrap_or_default(),
         };
         let failover = Failover { id: self.id, instance: row.id, node: row.node, summary, remains };
         failovers::take_over(tx, &failover, self.node)?;
