@@ -7,7 +7,7 @@
 /// creating, restoring and deleting a snapshot,
 /// changing a network forward, creating, changing, renaming, restoring, moving and deleting a custom volume, and
 /// rounds and failovers.
-pub const NAMES: [&str; 75] = [
+pub const NAMES: [&str; 76] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -35,6 +35,7 @@ pub const NAMES: [&str; 75] = [
     "keys: signed",
     "keys: presented",
     "keys: finished",
+    "keys: tunnel switched",
     "address: verified",
     "leave: pools deleted",
     "leave: replica replaced",

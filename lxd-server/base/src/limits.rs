@@ -76,6 +76,8 @@ pub const JOIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for which a request waits for the end of a key rotation.
 pub const KEY_ROTATION_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time after which a member replaces its key for an encrypted network.
+pub const TUNNEL_KEY_LIFETIME: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Timeout of a read or write of the cluster database.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that a joiner waits for further data of the cluster database before it gives up.
@@ -196,3 +198,11 @@ pub const FAILOVER_WARNING: Duration = Duration::from_secs(24 * 3600);
 pub const BACKUP_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Time for which work waits for a foreign lock of a repository. restic considers a lock stale after 30 minutes.
 pub const REPOSITORY_LOCK_WAIT: Duration = Duration::from_secs(35 * 60);
+/// Number of the latest entries that the log of a network ACL returns.
+pub const ACL_LOG_ENTRIES_MAX: usize = 10_000;
+/// Size of the end of `ovn-controller.log` that is searched for these entries.
+pub const ACL_LOG_BYTES_MAX: u64 = 128 << 20;
+/// Number of pairs of a listen port and a target that one forward or load balancer of an OVN network can have.
+pub const OVN_TARGETS_MAX: usize = 10_000;
+/// Number of backends of one port in an OVN network. They must fit into one message of OpenFlow.
+pub const OVN_BACKENDS_MAX: usize = 500;

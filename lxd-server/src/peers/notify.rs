@@ -14,6 +14,8 @@ use futures::future::join_all;
 pub enum Notice {
     /// Create or update it to match the database.
     Apply,
+    /// Like [`Self::Apply`], but [`each`] also fails for a member that it cannot reach.
+    Confirm,
     /// Remove it from the host.
     Remove,
     /// Check that it can be removed from the host, and change nothing.
@@ -73,7 +75,7 @@ async fn notify_member(
 ) -> Result<()> {
     let OtherMember { id, remote, .. } = member;
     let method = match notice {
-        Notice::Apply => Method::PUT,
+        Notice::Apply | Notice::Confirm => Method::PUT,
         Notice::Remove => Method::DELETE,
         Notice::Check => Method::GET,
     };

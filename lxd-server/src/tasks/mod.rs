@@ -20,6 +20,8 @@ pub const LISTEN: &str = "listen";
 pub const NEW_ADDRESS: &str = "new-address";
 /// The task that applies changed networks to running instances.
 pub const NETWORK_USERS: &str = "network-users";
+/// The task that follows and replaces the keys of encrypted networks.
+pub const TUNNEL_KEYS: &str = "tunnel-keys";
 /// The task that guards protected instances, and reports whether they run.
 pub const GUARDING: &str = "guarding";
 /// The task that starts protected instances that should run.

@@ -12,7 +12,7 @@ use super::{Error, Network};
 /// The port of dnsmasq's DNS server.
 pub(super) const DNS_PORT: u16 = 53;
 
-/// Checks that the network's interface name and DNS port are free.
+/// Checks that the network's interface name and ports are free, and that the host has what its tunnel needs.
 ///
 /// An interface of an earlier attempt to create this network does not count as a conflict.
 pub async fn check(network: &Network) -> Result<(), Error> {
@@ -24,6 +24,7 @@ pub async fn check(network: &Network) -> Result<(), Error> {
     if plan.has_service() && !plan.raw_dnsmasq.contains("port=") && is_bound_everywhere(DNS_PORT) {
         return Err(Error::DnsPortInUse);
     }
+    super::wireguard::check(&plan.name, &network.config).await?;
     super::tunnel::check_address(&network.config).await
 }
 

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::{IpNet, Ipv4Net};
 use shared_api::config::fan::{self, Fan, UNDERLAY, UNDERLAY_ADDRESS};
-use shared_api::config::{Map, device};
+use shared_api::config::{Map, device, encryption};
 
 use super::netlink::{AddressEntry, Netlink};
 use super::{Error, Tunnel};
@@ -55,7 +55,9 @@ pub(super) async fn locate(mut config: Map) -> Result<Map, Error> {
 pub(super) fn as_bridge(mut config: Map) -> Map {
     let Ok(fan) = Fan::of(&config) else { return config };
     set_default(&mut config, "tunnel.cluster.id", &fan.id().to_string());
-    set_default(&mut config, "tunnel.cluster.port", &PORT.to_string());
+    if !encryption::is_enabled(&config) {
+        set_default(&mut config, "tunnel.cluster.port", &PORT.to_string());
+    }
     let Some(host) = recorded(&config) else { return config };
     let Some(gateway) = fan.gateway(host) else { return config };
     let [a, b, c, _] = gateway.addr().octets();

@@ -7,7 +7,7 @@ use rtnetlink::packet_route::link::{BridgeId, BridgeStpState, InfoBridge, InfoKi
 
 use super::Error;
 use super::netlink::{AddressEntry, Link, Netlink};
-use super::tunnel;
+use super::{tunnel, wireguard};
 
 /// An interface of the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,7 +83,8 @@ pub struct Bridge {
 /// Returns all interfaces of the host in the kernel's order, except the ends of tunnels, which belong to networks.
 pub async fn interfaces() -> Result<Vec<Interface>, Error> {
     let links = Netlink::open()?.links().await?;
-    let others = links.into_iter().filter(|link| !tunnel::is_port(link));
+    let others =
+        links.into_iter().filter(|link| !tunnel::is_port(link) && !wireguard::is_interface(link));
     Ok(others.map(|link| Interface { kind: kind(&link), name: link.name }).collect())
 }
 

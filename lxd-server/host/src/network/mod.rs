@@ -10,6 +10,7 @@ mod conflicts;
 mod dnsmasq;
 mod dnsmasq_syntax;
 mod drivers;
+mod error;
 mod external_tunnels;
 mod fan;
 mod firewall;
@@ -19,11 +20,13 @@ mod instance_rules;
 mod interfaces;
 mod leases;
 mod load_balancers;
+mod local_gateway;
 mod names;
 mod netlink;
 mod nft;
 mod obstacles;
 mod orphan;
+pub mod ovn;
 mod plan;
 mod release;
 mod supervisor;
@@ -32,11 +35,13 @@ mod together;
 mod traffic;
 mod tunnel;
 mod vlan;
+mod wireguard;
 
 pub use address::{autoconfigured, choose, fill};
 pub use conflicts::check;
 pub use dnsmasq_syntax::Word;
-pub use drivers::{Capabilities, DRIVERS, NetworkDriver, capabilities, driver};
+pub use drivers::{Capabilities, DRIVERS, NetworkDriver, capabilities, default_type, driver};
+pub use error::Error;
 pub use forwards::all_targets;
 pub use instance_rules::{Filter, Forward, InstanceRules, set_rules};
 pub use interfaces::{Address, Bridge, Counters, Interface, State, addresses, interfaces, state};
@@ -48,18 +53,16 @@ pub use plan::{address_ranges, has_dynamic_names, parse_hwaddr};
 pub use supervisor::Networks;
 pub use traffic::Traffic;
 pub use tunnel::{Segment, Tunnel, forget_location};
-pub use vlan::Vlan;
+pub use vlan::{Vlan, carry_vlans};
+pub use wireguard::{Encryption, KeyFiles, PublicKey};
 
 use std::io;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use ipnet::{IpNet, Ipv4Net};
-use shared_api::config::{Invalid, Map};
+use shared_api::config::Map;
 use shared_api::name::NetworkName;
 
-use crate::programs;
 use health::{Check, Health};
 use netlink::Netlink;
 use plan::Plan;
@@ -122,115 +125,6 @@ impl Running {
     }
 }
 
-/// An error while checking, creating, changing, removing or inspecting a network.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// An interface with this name exists that does not belong to the network.
-    #[error("Network interface {0:?} already exists")]
-    Exists(String),
-    /// Another interface has an address in the network's subnet.
-    #[error("Subnet {subnet} contains address {address} of interface {interface:?}")]
-    SubnetInUse {
-        /// The address of the other interface.
-        address: IpAddr,
-        /// The name of the other interface.
-        interface: String,
-        /// The subnet of the network.
-        subnet: IpNet,
-    },
-    /// Another program uses the DNS port on all addresses.
-    #[error("Port {} is already bound on all addresses of this host", conflicts::DNS_PORT)]
-    DnsPortInUse,
-    /// The interface does not exist.
-    #[error("Network interface {0:?} not found")]
-    NotFound(String),
-    /// The parent of a network does not exist.
-    #[error("Parent interface {0:?} not found")]
-    NoParent(String),
-    /// The network with this name needs a parent, but has none.
-    #[error("Invalid value for network \"{0}\" option \"parent\": Required value")]
-    ParentUnset(NetworkName),
-    /// The address in `tunnel.cluster.local` belongs to another host.
-    #[error("No interface of this host has the address {0}")]
-    NoAddress(IpAddr),
-    /// The parent already has an interface for this VLAN.
-    #[error("VLAN {0} of {1:?} already has an interface; use that as the parent, without \"vlan\"")]
-    VlanInUse(u16, String),
-    /// An external interface has addresses or belongs to another bridge.
-    #[error("Only unconfigured network interfaces can be bridged")]
-    PortInUse(String),
-    /// A value is invalid, although the API validates keys.
-    #[error("Invalid value {value:?} for {key:?}")]
-    Value {
-        /// The key.
-        key: &'static str,
-        /// The value.
-        value: String,
-    },
-    /// No unused subnet was found.
-    #[error("Failed to find a free subnet for {0:?}")]
-    NoSubnet(&'static str),
-    /// The subnets of a Fan are invalid.
-    #[error(transparent)]
-    Fan(#[from] Invalid),
-    /// The underlay of a Fan cannot be chosen automatically.
-    #[error("No default gateway for IPv4; set \"fan.underlay_subnet\" to the subnet of the hosts")]
-    NoGateway,
-    /// The host has no address in the underlay of a Fan.
-    #[error("No address found in subnet {underlay}, the underlay of the Fan{}", advice(*.wider))]
-    OutsideUnderlay {
-        /// The underlay.
-        underlay: Ipv4Net,
-        /// A larger underlay that contains an address of the host.
-        wider: Option<Ipv4Net>,
-    },
-    /// dnsmasq exited right after its start.
-    #[error(
-        "The DNS and DHCP service exited prematurely: Process exited with non-zero value {status} ({message:?})"
-    )]
-    Service {
-        /// The exit status, or −1 after a signal.
-        status: i32,
-        /// The last line of its log.
-        message: String,
-    },
-    /// A program failed.
-    #[error(transparent)]
-    Run(#[from] programs::Failed),
-    /// The kernel rejected a request for interfaces, addresses or routes.
-    #[error("Failed to {action}")]
-    Netlink {
-        /// The action that failed.
-        action: String,
-        /// The kernel's error.
-        #[source]
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
-    /// An operation on a file, a kernel setting or a process failed.
-    #[error("Failed to {action} {path:?}")]
-    Host {
-        /// The action that failed, such as "write".
-        action: &'static str,
-        /// The path of the file, setting or process.
-        path: PathBuf,
-        /// The system's error.
-        #[source]
-        source: io::Error,
-    },
-}
-
-impl Error {
-    fn host(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
-        let path = path.to_owned();
-        move |source| Self::Host { action, path, source }
-    }
-}
-
-fn advice(underlay: Option<Ipv4Net>) -> String {
-    let advice = |underlay| format!("; set fan.underlay_subnet={underlay} to include this host");
-    underlay.map(advice).unwrap_or_default()
-}
-
 /// Creates a network. If that fails, it is removed again.
 ///
 /// Fails if an interface with its name exists, unless it was created by an earlier attempt to create this network.
@@ -278,10 +172,11 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
             repair(&netlink, &plan).await?;
             running.checked = Instant::now();
         }
-        return tunnel::apply(&netlink, &plan).await.map(|()| false);
+        tunnel::apply(&netlink, &plan).await?;
+        return vlan::apply(&plan).await.map(|()| false);
     }
-    let old = running.plan.clone();
-    let affects_instances = !plan.differs_only_in_traffic(&old);
+    let affects_instances = !plan.differs_only_in_traffic(&running.plan);
+    let old = plan.fallback(&running.plan);
     let removed = old.ports.iter().filter(|port| !plan.ports.contains(port));
     let changed = match bridge::release(&netlink, removed).await {
         Ok(()) => replace_plan(running, &netlink, plan).await,
@@ -364,11 +259,16 @@ async fn bring_up(plan: Plan) -> Result<Running, Error> {
 
 /// Applies the plan to the interfaces and the firewall rules.
 async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+    if plan.encryption().is_some() {
+        // A tunnel in cleartext must also end if a later step fails.
+        tunnel::remove_former(netlink, plan).await?;
+    }
     bridge::apply(netlink, plan).await?;
     // The rules exist before the first packet.
     apply_rules(plan).await?;
     external_tunnels::apply(netlink, plan).await?;
-    tunnel::apply(netlink, plan).await
+    tunnel::apply(netlink, plan).await?;
+    vlan::apply(plan).await
 }
 
 /// Restores the settings and the firewall rules that other programs have removed.

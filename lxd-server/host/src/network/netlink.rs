@@ -1,30 +1,26 @@
 //! Netlink requests for interfaces, addresses and routes.
 
-use std::collections::BTreeSet;
+mod vxlan;
+
+pub(super) use vxlan::Entry;
+
 use std::fmt;
 use std::net::IpAddr;
 use std::pin::pin;
 
 use futures::{StreamExt, TryStream, TryStreamExt};
 use ipnet::IpNet;
-use rtnetlink::packet_core::{
-    NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
-};
+use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage, AddressScope, CacheInfo};
 use rtnetlink::packet_route::link::{
-    InfoBridge, InfoData, InfoKind, LinkAttribute, LinkFlags, LinkInfo, LinkMessage, Stats64,
-};
-use rtnetlink::packet_route::neighbour::{
-    NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState,
+    InfoBridge, InfoData, InfoKind, InfoVxlan, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
+    Stats64,
 };
 use rtnetlink::packet_route::route::{
     RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope,
 };
-use rtnetlink::packet_route::{AddressFamily, RouteNetlinkMessage};
 use rtnetlink::sys::AsyncSocket;
-use rtnetlink::{
-    Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, LinkVxlan, RouteMessageBuilder,
-};
+use rtnetlink::{Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, RouteMessageBuilder};
 use rustix::io::Errno;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -32,6 +28,8 @@ use super::Error;
 
 /// The kernel's error code for an unknown interface name.
 const NO_DEVICE: i32 = -Errno::NODEV.raw_os_error();
+/// The kernel's error code for an unknown kind of interface.
+const NO_SUPPORT: i32 = -Errno::OPNOTSUPP.raw_os_error();
 
 /// An open netlink socket.
 pub(super) struct Netlink {
@@ -56,6 +54,8 @@ pub(super) struct Link {
     pub(super) stats: Stats64,
     /// Properties that only bridges have.
     pub(super) bridge: Vec<InfoBridge>,
+    /// Properties that only VXLAN interfaces have.
+    vxlan: Vec<InfoVxlan>,
 }
 
 /// An IP address of an interface.
@@ -201,20 +201,13 @@ impl Netlink {
         request.execute().await.map_err(failed(format_args!("create bridge {name:?}")))
     }
 
-    pub(super) async fn add_vxlan(
-        &self,
-        name: &str,
-        id: u32,
-        local: IpAddr,
-        port: u16,
-    ) -> Result<(), Error> {
-        let link = LinkVxlan::new(name, id).port(port).learning(true);
-        let link = match local {
-            IpAddr::V4(address) => link.local(address),
-            IpAddr::V6(address) => link.local6(address),
-        };
-        let request = self.handle.link().add(link.build());
-        request.execute().await.map_err(failed(format_args!("create tunnel {name:?}")))
+    /// Returns whether the kernel can create interfaces of a kind, and loads its module. Creates nothing.
+    pub(super) async fn supports(&self, kind: InfoKind) -> bool {
+        // The kernel looks up the kind before it rejects the number of queues.
+        let invalid = LinkMessageBuilder::<LinkUnspec>::new_with_info_kind(kind)
+            .append_extra_attribute(LinkAttribute::NumTxQueues(0));
+        let reply = self.handle.link().add(invalid.build()).execute().await;
+        !matches!(reply, Err(rtnetlink::Error::NetlinkError(error)) if error.raw_code() == NO_SUPPORT)
     }
 
     /// Creates an interface.
@@ -253,45 +246,6 @@ impl Netlink {
                 _ => None,
             })
         }))
-    }
-
-    /// Returns the addresses to which a VXLAN interface sends packets for unknown and for all destinations.
-    pub(super) async fn flood_entries(&self, link: &Link) -> Result<BTreeSet<IpAddr>, Error> {
-        let mut request = self.handle.neighbours().get().set_address_family(AddressFamily::Bridge);
-        request.message_mut().header.ifindex = link.index;
-        let entries = all(request.execute(), "list forwarding entries").await?;
-        Ok(entries.iter().filter_map(flood_address).collect())
-    }
-
-    pub(super) async fn add_flood_entry(&self, link: &Link, to: IpAddr) -> Result<(), Error> {
-        let message = RouteNetlinkMessage::NewNeighbour(flood_entry(link, to));
-        let mut request = NetlinkMessage::from(message);
-        request.header.flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_APPEND;
-        let action = format!("add {to} to {:?}", link.name);
-        let mut response = self.handle.clone().request(request).map_err(failed(&action))?;
-        while let Some(message) = response.next().await {
-            if let NetlinkPayload::Error(error) = message.payload
-                && error.code.is_some()
-            {
-                return Err(failed(&action)(error.to_io()));
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) async fn remove_flood_entry(&self, link: &Link, to: IpAddr) -> Result<(), Error> {
-        let request = self.handle.neighbours().del(flood_entry(link, to));
-        request.execute().await.map_err(failed(format_args!("remove {to} from {:?}", link.name)))
-    }
-
-    /// Deletes the host that a tunnel has learned for a hardware address. Fails if it is missing.
-    pub(super) async fn remove_learned_entry(
-        &self,
-        link: &Link,
-        hwaddr: [u8; 6],
-    ) -> Result<(), Error> {
-        let request = self.handle.neighbours().del(forwarding_entry(link, hwaddr));
-        request.execute().await.map_err(failed(format_args!("update {:?}", link.name)))
     }
 
     /// Brings an interface up.
@@ -352,35 +306,6 @@ impl Netlink {
     }
 }
 
-/// Returns a forwarding entry for the MAC address that stands for all others.
-fn flood_entry(link: &Link, to: IpAddr) -> NeighbourMessage {
-    let mut entry = forwarding_entry(link, [0; 6]);
-    entry.attributes.push(NeighbourAttribute::Destination(to.into()));
-    entry
-}
-
-fn forwarding_entry(link: &Link, hwaddr: [u8; 6]) -> NeighbourMessage {
-    let mut entry = NeighbourMessage::default();
-    entry.header.family = AddressFamily::Bridge;
-    entry.header.ifindex = link.index;
-    entry.header.state = NeighbourState::Permanent;
-    entry.header.flags = NeighbourFlags::Own;
-    entry.attributes = vec![NeighbourAttribute::LinkLayerAddress(hwaddr.to_vec())];
-    entry
-}
-
-fn flood_address(entry: &NeighbourMessage) -> Option<IpAddr> {
-    let is_for_all = |attribute: &NeighbourAttribute| matches!(attribute, NeighbourAttribute::LinkLayerAddress(hwaddr) if *hwaddr == [0; 6]);
-    entry.attributes.iter().find(|attribute| is_for_all(attribute))?;
-    entry.attributes.iter().find_map(|attribute| match attribute {
-        NeighbourAttribute::Destination(NeighbourAddress::Other(bytes)) => {
-            let v4 = <[u8; 4]>::try_from(&bytes[..]).map(IpAddr::from);
-            v4.or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from)).ok()
-        }
-        _ => None,
-    })
-}
-
 async fn all<T, S>(stream: S, action: &str) -> Result<Vec<T>, Error>
 where
     S: TryStream<Ok = T, Error = rtnetlink::Error>,
@@ -407,6 +332,7 @@ impl From<LinkMessage> for Link {
             alias: None,
             stats: Stats64::default(),
             bridge: Vec::new(),
+            vxlan: Vec::new(),
         };
         for attribute in message.attributes {
             match attribute {
@@ -419,6 +345,7 @@ impl From<LinkMessage> for Link {
                 LinkAttribute::LinkInfo(infos) => infos.into_iter().for_each(|info| match info {
                     LinkInfo::Kind(kind) => link.kind = Some(kind),
                     LinkInfo::Data(InfoData::Bridge(bridge)) => link.bridge = bridge,
+                    LinkInfo::Data(InfoData::Vxlan(vxlan)) => link.vxlan = vxlan,
                     _ => {}
                 }),
                 _ => {}

@@ -13,7 +13,7 @@ use super::acls::Access;
 use super::address::autoconfigured;
 use super::external_tunnels::{self, ExternalTunnel};
 use super::load_balancers::CheckedPort;
-use super::{Error, Network, Traffic, Tunnel, Word};
+use super::{Encryption, Error, Network, Traffic, Tunnel, Word};
 
 /// dnsmasq's configuration file in the directory of the network.
 pub(super) const CONF_FILE: &str = "dnsmasq.raw";
@@ -34,6 +34,8 @@ pub(super) struct Plan {
     pub(super) ipv6: Option<V6>,
     /// External interfaces that become ports of the bridge.
     pub(super) ports: Vec<String>,
+    /// The port through which OVN networks use the bridge as their uplink.
+    pub(super) ovn_port: Option<String>,
     pub(super) dns: Dns,
     pub(super) tunnel: Option<Tunnel>,
     pub(super) external_tunnels: Vec<ExternalTunnel>,
@@ -142,6 +144,7 @@ impl Plan {
             ipv4,
             ipv6,
             ports: config.list("bridge.external_interfaces").map(str::to_owned).collect(),
+            ovn_port: super::local_gateway::port(network),
             dns: Dns {
                 names: Effective::network(config.0).get("dns.mode") != "none",
                 is_dynamic: has_dynamic_names(&network.config),
@@ -169,6 +172,7 @@ impl Plan {
             ipv4: None,
             ipv6: None,
             ports: Vec::new(),
+            ovn_port: None,
             dns: Dns {
                 names: false,
                 is_dynamic: false,
@@ -211,6 +215,23 @@ impl Plan {
     /// Returns the address of this host that the tunnel uses.
     pub(super) fn tunnel_address(&self) -> Option<IpAddr> {
         self.tunnel.as_ref().map(|tunnel| tunnel.local)
+    }
+
+    /// Returns the settings of WireGuard, if the tunnel is encrypted.
+    pub(super) fn encryption(&self) -> Option<&Encryption> {
+        self.tunnel.as_ref()?.encryption.as_ref()
+    }
+
+    /// Returns the plan to restore if this one cannot replace `former`. A network that should be encrypted stays
+    /// disconnected instead of returning to cleartext.
+    pub(super) fn fallback(&self, former: &Self) -> Self {
+        let mut fallback = former.clone();
+        let is_switched_on = self.encryption().is_some() && former.encryption().is_none();
+        if let Some(tunnel) = fallback.tunnel.as_mut().filter(|_| is_switched_on) {
+            tunnel.peers.clear();
+            fallback.external_tunnels.clear();
+        }
+        fallback
     }
 
     /// Returns whether the network needs dnsmasq.

@@ -49,6 +49,11 @@ pub(super) fn enable_ipv6(interface: &str) -> Result<(), Error> {
     set(&conf.join("accept_dad"), "0")
 }
 
+/// Limits the size of IPv6 packets on an interface. A change of the interface's MTU resets the limit.
+pub(super) fn set_ipv6_mtu(interface: &str, mtu: u32) -> Result<(), Error> {
+    set(&path("ipv6/conf").join(interface).join("mtu"), &mtu.to_string())
+}
+
 fn path(name: &str) -> PathBuf {
     Path::new(ROOT).join(name)
 }

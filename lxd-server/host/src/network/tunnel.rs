@@ -8,17 +8,17 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use rtnetlink::packet_route::link::InfoKind;
 use sha2::{Digest, Sha256};
-use shared_api::config::{Effective, Map, device};
+use shared_api::config::{Effective, Map, device, encryption};
 
-use super::Error;
-use super::netlink::{Link, Netlink};
+use super::netlink::{Entry, Link, Netlink};
 use super::nft::{Script, bits, delete_table, has_table, nft};
 use super::plan::{Dhcp6, MTU, Plan};
+use super::{Encryption, Error, PublicKey, wireguard};
 
 /// The first letters of the names of all ports.
 const PREFIX: &str = "lxdvx";
 /// Bytes that VXLAN adds to each packet, by the version of IP between the members.
-const OVERHEAD: (u32, u32) = (50, 70);
+pub(super) const OVERHEAD: (u32, u32) = (50, 70);
 /// The smallest MTU with which an interface supports IPv6.
 const MTU_MIN: u32 = 1280;
 
@@ -32,6 +32,8 @@ pub struct Tunnel {
     pub peers: BTreeSet<IpAddr>,
     /// The address that this member has in the network, in addition to that of the gateway.
     pub address: Option<Ipv4Addr>,
+    /// The settings of WireGuard, if it carries the packets.
+    pub encryption: Option<Encryption>,
 }
 
 /// The numbers that distinguish the packets of a network from those of other networks.
@@ -39,7 +41,7 @@ pub struct Tunnel {
 pub struct Segment {
     /// The VXLAN ID.
     pub id: u32,
-    /// The UDP port.
+    /// The UDP port, which is inside WireGuard if the network is encrypted.
     pub port: u16,
 }
 
@@ -47,7 +49,10 @@ impl Segment {
     /// Returns the numbers of the network with this name and configuration.
     pub fn of(name: &str, config: &Map) -> Self {
         let chosen = device::get(config, "tunnel.cluster.id").and_then(|id| id.parse().ok());
-        let port = Effective::network(config).parsed("tunnel.cluster.port");
+        let port = match encryption::is_enabled(config) {
+            true => encryption::INNER_PORT,
+            false => Effective::network(config).parsed("tunnel.cluster.port"),
+        };
         Self { id: chosen.unwrap_or_else(|| id(name)), port }
     }
 }
@@ -60,8 +65,27 @@ impl Tunnel {
 
     /// Returns the default MTU of the network. Jumbo frames are not used, because other members may not support them.
     pub(super) fn mtu(&self, link_mtu: Option<u32>) -> u32 {
-        let overhead = if self.local.is_ipv4() { OVERHEAD.0 } else { OVERHEAD.1 };
+        let outer = |(v4, v6): (u32, u32)| if self.local.is_ipv4() { v4 } else { v6 };
+        let overhead = match self.encryption {
+            None => outer(OVERHEAD),
+            Some(_) => outer(wireguard::OVERHEAD) + OVERHEAD.1,
+        };
         link_mtu.unwrap_or(MTU).clamp(MTU_MIN + overhead, MTU) - overhead
+    }
+
+    /// Returns the address from which VXLAN sends.
+    pub(super) fn source(&self) -> IpAddr {
+        self.encryption.as_ref().map_or(self.local, |encryption| encryption.key.address().into())
+    }
+
+    /// Returns the addresses to which VXLAN sends.
+    fn destinations(&self) -> BTreeSet<IpAddr> {
+        match &self.encryption {
+            None => self.peers.clone(),
+            Some(Encryption { peers, .. }) => {
+                peers.keys().map(|key| key.address().into()).collect()
+            }
+        }
     }
 }
 
@@ -84,52 +108,102 @@ pub(super) async fn check_address(config: &Map) -> Result<(), Error> {
 
 /// Creates or changes the tunnel of a bridge, or removes it. Corrects missing and outdated entries.
 pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
-    let Some(bridge) = netlink.link(&plan.name).await? else {
-        return remove_orphans(netlink, plan).await;
+    let Some(bridge) = remove_former(netlink, plan).await? else {
+        remove_orphans(netlink, plan).await?;
+        return wireguard::remove(netlink, &plan.name).await;
     };
-    let name = plan.tunnel.as_ref().map(|tunnel| interface(&plan.name, tunnel));
-    for port in netlink.ports(&bridge).await?.iter().filter(|link| is_port(link)) {
-        if Some(&port.name) != name.as_ref() {
-            netlink.delete(port).await?;
-        }
-    }
-    let (Some(tunnel), Some(name)) = (&plan.tunnel, name) else { return Ok(()) };
+    let carrier = wireguard::apply(netlink, plan).await?;
+    let Some(tunnel) = &plan.tunnel else { return Ok(()) };
+    let name = interface(&plan.name, tunnel);
     if netlink.link(&name).await?.is_none() {
         remove_orphans(netlink, plan).await?;
-        netlink.add_vxlan(&name, tunnel.segment.id, tunnel.local, tunnel.segment.port).await?;
+        netlink.add_vxlan(&name, tunnel.segment, tunnel.source(), carrier.as_ref()).await?;
     }
     let port = netlink.link(&name).await?.ok_or(Error::NotFound(name))?;
-    // With at least the default, the kernel reports packets that are too large instead of dropping them.
-    if port.mtu != plan.mtu.max(MTU) {
-        netlink.configure(&port, plan.mtu.max(MTU), &port.hwaddr).await?;
+    if let Some((carrier, encryption)) = carrier.as_ref().zip(plan.encryption()) {
+        follow_key(netlink, &port, carrier, encryption.key).await?;
     }
-    let present = netlink.flood_entries(&port).await?;
-    for peer in present.difference(&tunnel.peers) {
-        netlink.remove_flood_entry(&port, *peer).await?;
+    if port.mtu != port_mtu(plan) {
+        netlink.configure(&port, port_mtu(plan), &port.hwaddr).await?;
     }
-    for peer in tunnel.peers.difference(&present) {
-        netlink.add_flood_entry(&port, *peer).await?;
-    }
+    set_destinations(netlink, &port, &tunnel.destinations(), carrier.as_ref()).await?;
     if port.controller != Some(bridge.index) || !port.is_up() {
         netlink.set_controller(&port, bridge.index).await?;
     }
     Ok(())
 }
 
-/// Creates the interface of a tunnel if `links` has no earlier one, which saves [`apply`] the search for it.
+/// Deletes the ports of a bridge that have other settings than the plan. Returns the bridge, if it exists.
+pub(super) async fn remove_former(netlink: &Netlink, plan: &Plan) -> Result<Option<Link>, Error> {
+    let Some(bridge) = netlink.link(&plan.name).await? else { return Ok(None) };
+    let name = plan.tunnel.as_ref().map(|tunnel| interface(&plan.name, tunnel));
+    for port in netlink.ports(&bridge).await?.iter().filter(|link| is_port(link)) {
+        if Some(&port.name) != name.as_ref() {
+            netlink.delete(port).await?;
+        }
+    }
+    Ok(Some(bridge))
+}
+
+/// Returns the MTU of the port. With at least the default, the kernel reports packets that are too large instead of
+/// dropping them.
+pub(super) fn port_mtu(plan: &Plan) -> u32 {
+    plan.mtu.max(MTU)
+}
+
+/// Creates the interface of a tunnel in cleartext if `links` has no earlier one, which saves [`apply`] the search for it.
 pub(super) async fn create_first(
     netlink: &Netlink,
     plan: &Plan,
     links: &[Link],
 ) -> Result<(), Error> {
     let prefix = prefix(&plan.name);
-    match &plan.tunnel {
+    match plan.tunnel.as_ref().filter(|tunnel| tunnel.encryption.is_none()) {
         Some(tunnel) if links.iter().all(|link| !link.name.starts_with(&prefix)) => {
-            let Segment { id, port } = tunnel.segment;
-            netlink.add_vxlan(&interface(&plan.name, tunnel), id, tunnel.local, port).await
+            let name = interface(&plan.name, tunnel);
+            netlink.add_vxlan(&name, tunnel.segment, tunnel.local, None).await
         }
         _ => Ok(()),
     }
+}
+
+/// Gives an encrypted port the address of a new key as its source.
+async fn follow_key(
+    netlink: &Netlink,
+    port: &Link,
+    carrier: &Link,
+    key: PublicKey,
+) -> Result<(), Error> {
+    let Some(former) = port.vxlan_source().filter(|former| *former != key.address()) else {
+        return Ok(());
+    };
+    // Other members use the former address until they learn the new one.
+    wireguard::remove_addresses(netlink, carrier, &[former.into(), key.address().into()]).await?;
+    // Without entries, the kernel has no cached source address.
+    set_destinations(netlink, port, &BTreeSet::new(), None).await?;
+    netlink.set_vxlan_source(port, key.address()).await
+}
+
+/// Makes a port flood to these hosts, and forget the MAC addresses that it has learned from others.
+async fn set_destinations(
+    netlink: &Netlink,
+    port: &Link,
+    hosts: &BTreeSet<IpAddr>,
+    carrier: Option<&Link>,
+) -> Result<(), Error> {
+    let mut missing = BTreeSet::from_iter(hosts.iter().map(|host| Entry::flood(*host, carrier)));
+    for entry in netlink.entries(port).await? {
+        if !entry.is_learned() && !missing.remove(&entry) {
+            netlink.remove_entry(port, entry).await?;
+        } else if !hosts.contains(&entry.host) {
+            // The entry may have expired in the meantime.
+            let _ = netlink.remove_entry(port, entry).await;
+        }
+    }
+    for entry in missing {
+        netlink.add_entry(port, entry).await?;
+    }
+    Ok(())
 }
 
 /// Deletes the tunnel of a bridge that another program has deleted.
@@ -173,17 +247,13 @@ pub(super) fn script(plan: &Plan) -> Script {
             chain local {{\n{rules}\n}}
             chain in {{ type filter hook prerouting priority -300; iifname {interface} jump local; }}
             chain out {{ type filter hook postrouting priority 0; oifname {interface} jump local; }}
-        }}\n",
+        {routers}}}\n",
         table,
+        routers = super::local_gateway::chain(plan),
         rules = Script::lines(local_traffic(plan)),
         interface = interface(&plan.name, tunnel),
     );
-    // Without this, every host that reaches the port could send packets into the network.
-    let family = if tunnel.local.is_ipv4() { "ip" } else { "ip6" };
     let Segment { id, port } = tunnel.segment;
-    let peers = Script::list(&tunnel.peers);
-    let others =
-        (!tunnel.peers.is_empty()).then(|| nft!("{family} saddr != {{ {peers} }} ", family, peers));
     script += nft!(
         "table inet {table} {{
             chain in {{ type filter hook input priority -10;
@@ -193,14 +263,29 @@ pub(super) fn script(plan: &Plan) -> Script {
         table,
         port,
         id,
-        others,
+        others = strangers(&plan.name, tunnel),
     );
     script
+}
+
+/// Returns the condition for packets that do not come from a member, or `None` if this applies to all. Without it, every host
+/// that reaches the port could send packets into the network.
+fn strangers(network: &str, tunnel: &Tunnel) -> Option<Script> {
+    if tunnel.encryption.is_some() {
+        return Some(nft!("iifname != \"{carrier}\" ", carrier = wireguard::interface(network)));
+    }
+    let family = if tunnel.local.is_ipv4() { "ip" } else { "ip6" };
+    let peers = Script::list(&tunnel.peers);
+    (!tunnel.peers.is_empty()).then(|| nft!("{family} saddr != {{ {peers} }} ", family, peers))
 }
 
 /// Returns rules that drop the packets of services that every member has.
 fn local_traffic(plan: &Plan) -> Vec<Script> {
     let mut rules = vec![nft!("icmpv6 type {{ nd-router-solicit, nd-router-advert }} drop")];
+    if plan.traffic.vlans.is_some() {
+        // These services only exist in VLAN 1. Instances can provide them in the others.
+        rules.insert(0, nft!("vlan id 2-4094 accept"));
+    }
     if plan.ipv4.as_ref().is_some_and(|v4| v4.dhcp.is_some()) {
         rules.push(nft!("udp dport {{ 67, 68 }} drop"));
     }
@@ -235,11 +320,18 @@ pub(super) fn is_port(link: &Link) -> bool {
 /// Returns the name of the interface, which changes with the settings that the kernel cannot change.
 fn interface(network: &str, tunnel: &Tunnel) -> String {
     let Tunnel { segment: Segment { id: number, port }, local, .. } = tunnel;
-    let hash = Sha256::digest(format!("{local} {port} {number}"));
-    format!("{}{:02x}{:02x}", prefix(network), hash[0], hash[1])
+    let (hash, end) = match tunnel.encryption {
+        None => (Sha256::digest(format!("{local} {port} {number}")), 4),
+        // The shorter name is never that of a port in cleartext.
+        Some(_) => (Sha256::digest(number.to_string()), 3),
+    };
+    format!("{}{}", prefix(network), &format!("{hash:x}")[..end])
 }
 
 /// Returns the part of the interface's name that never changes.
 fn prefix(network: &str) -> String {
     format!("{PREFIX}{:06x}", id(network))
 }
+
+#[cfg(test)]
+mod tests;

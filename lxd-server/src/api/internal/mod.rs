@@ -1,6 +1,7 @@
 //! `/internal`: requests from the commands of `lxd` on the unix socket, from joiners, and between members.
 
 mod cluster;
+mod encryption;
 mod events;
 mod init;
 mod memory;
@@ -22,6 +23,7 @@ pub(super) fn routes() -> Router {
     let recovery = get(recover::get).post(recover::post);
     let stream = post(streams::connect).delete(streams::close);
     let routes = Router::new(Scope::Server)
+        .route(paths::INTERNAL_ENCRYPTION, get(encryption::get).needs(Action::Coordinate))
         .route(paths::INTERNAL_EVENTS, get(events::get).needs(Action::Coordinate))
         .route(paths::INTERNAL_INIT_OBSTACLES, post(init::obstacles).needs(Action::Control))
         .route(paths::INTERNAL_INIT_PASSWORD, post(init::is_password).needs(Action::Control))

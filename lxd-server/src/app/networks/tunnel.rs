@@ -1,6 +1,7 @@
 //! The connection of a network to the same network on the other members.
 
 use super::addresses::choose;
+use super::encryption;
 use super::member_keys::effective;
 use crate::app::everywhere::kind::HostObject;
 use crate::app::model::member;
@@ -12,6 +13,7 @@ use crate::db::tables::objects::{NETWORKS, Object};
 use crate::error::{Error, Result};
 use host::network::{Tunnel, driver};
 use shared_api::address::Address;
+use shared_api::config::encryption::port as wireguard_port;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Mutex, PoisonError};
@@ -33,30 +35,42 @@ pub(in crate::app) async fn tunnel(
         members.iter().partition(|member| member.id == ctx.node.id());
     let Some(own) = own.first() else { return Ok(None) };
     let Some(local) = endpoint(chosen, own).await else { return Ok(None) };
-    let chosen_by = |node| Tunnel::chosen_address(&effective(stored.as_ref()?, node));
-    let peers = others.iter().map(|member| endpoint(chosen_by(member.id), member));
-    let peers = futures::future::join_all(peers);
+    let chosen_by = &|node| Tunnel::chosen_address(&effective(stored.as_ref()?, node));
+    let hosts = others.iter().map(|member| async move {
+        Some((member.id, endpoint(chosen_by(member.id), member).await?))
+    });
+    let mut hosts =
+        BTreeMap::from_iter(futures::future::join_all(hosts).await.into_iter().flatten());
     // A tunnel uses one version of IP.
-    let peers = peers.await.into_iter().flatten().filter(|peer| peer.is_ipv4() == local.is_ipv4());
+    hosts.retain(|_, host| host.is_ipv4() == local.is_ipv4());
+    let encryption = encryption::settings(ctx, network, stored.as_ref(), &hosts).await?;
     let address = own_address(ctx, network).await;
-    Ok(Some(Tunnel { segment, local, peers: peers.collect(), address }))
+    Ok(Some(Tunnel { segment, local, peers: hosts.into_values().collect(), address, encryption }))
 }
 
 /// Checks that the packets of a network differ from those of all others.
 pub(in crate::app) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     let segment = |one: &Object| driver(&one.kind)?.segment(&one.name, &one.config);
     let Some(own) = segment(network) else { return Ok(()) };
-    match NETWORKS
-        .list(tx)?
-        .iter()
-        .find(|other| other.id != network.id && segment(other) == Some(own))
-    {
-        Some(Object { name, .. }) => Err(Error::conflict(format_args!(
-            "Network \"{name}\" already uses the VXLAN ID {}; set another \"tunnel.cluster.id\"",
-            own.id
-        ))),
-        None => Ok(()),
+    let own_port = wireguard_port(&network.config);
+    for other in NETWORKS.list(tx)?.iter().filter(|other| other.id != network.id) {
+        let (Some(theirs), name) = (segment(other), &other.name) else { continue };
+        if theirs == own {
+            return Err(Error::conflict(format_args!(
+                "Network \"{name}\" already uses the VXLAN ID {}; set another \"tunnel.cluster.id\"",
+                own.id
+            )));
+        }
+        // VXLAN shares its port, but WireGuard does not.
+        let (port, their_port) = (own_port.unwrap_or(own.port), wireguard_port(&other.config));
+        if own_port.or(their_port).is_some() && port == their_port.unwrap_or(theirs.port) {
+            return Err(Error::conflict(format_args!(
+                "Network \"{name}\" already uses port {port}/udp, and an encrypted network cannot share its port; \
+                 set another \"tunnel.cluster.port\""
+            )));
+        }
     }
+    Ok(())
 }
 
 /// Returns the address at which a member receives the packets of a network.
@@ -120,5 +134,51 @@ fn own_choice(
     match choose(&config, "ipv4", &used, &format!("member {node} {network}"), present) {
         Some(IpAddr::V4(address)) => Ok(Some(address)),
         _ => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::db::tables::objects::New;
+    use crate::db::testing;
+
+    /// Returns the error for the second of two networks with these values of `tunnel.cluster.*`.
+    async fn conflict(networks: [&str; 2]) -> String {
+        let db = testing::database().await;
+        let check = db.write_idempotent(|tx| {
+            for ((id, name), words) in (1..).zip(["blue", "red"]).zip(networks) {
+                NETWORKS.insert(tx, &New { id, name, description: "", kind: "bridge" })?;
+                for (key, value) in words.split(' ').filter_map(|word| word.split_once('=')) {
+                    NETWORKS.set_key(
+                        tx,
+                        id,
+                        0,
+                        &format!("tunnel.cluster.{key}"),
+                        Some(value.into()),
+                    )?;
+                }
+            }
+            let second = NETWORKS.by_name(tx, "red")?.unwrap();
+            check_segment(tx, &second)
+        });
+        check.await.err().map(|error| error.message).unwrap_or_default()
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn encrypted_networks_need_their_own_port_and_id() {
+        for (networks, text) in [
+            (["encryption=true", "encryption=true"], "port 4790/udp"),
+            (["port=4790", "encryption=true"], "port 4790/udp"),
+            (["encryption=true port=5000", "port=5000"], "port 5000/udp"),
+            (["encryption=true id=7", "id=7"], "VXLAN ID 7"),
+        ] {
+            assert!(conflict(networks).await.contains(text), "{networks:?}");
+        }
+        for networks in
+            [["", ""], ["", "encryption=true"], ["encryption=true port=5000", "encryption=true"]]
+        {
+            assert_eq!(conflict(networks).await, "", "{networks:?}");
+        }
     }
 }

@@ -8,6 +8,7 @@ use ipnet::IpNet;
 use super::rules::Packet;
 use crate::network::netlink::Netlink;
 use crate::network::plan::{Dhcp6, Plan};
+use crate::network::{Tunnel, wireguard};
 
 /// Addresses that stand for the internet. Firewalls often drop those that are reserved for documentation.
 const INTERNET_V4: IpAddr = IpAddr::V4(Ipv4Addr::new(1, 2, 3, 4));
@@ -33,6 +34,7 @@ pub(super) enum Purpose {
     Dns,
     Outgoing,
     BetweenInstances,
+    Decrypted,
     Port { number: u16, protocol: &'static str },
 }
 
@@ -60,6 +62,7 @@ impl fmt::Display for Purpose {
             Self::Dns => formatter.write_str("DNS"),
             Self::Outgoing => formatter.write_str("outgoing traffic"),
             Self::BetweenInstances => formatter.write_str("traffic between instances"),
+            Self::Decrypted => formatter.write_str("decrypted traffic from other members"),
             Self::Port { number, protocol } => write!(formatter, "port {number}/{protocol}"),
         }
     }
@@ -85,10 +88,27 @@ pub(super) async fn all(plans: &[Plan], member: Option<SocketAddr>) -> Vec<Need>
     for plan in plans {
         needs.extend(of_network(plan, &v4, &v6));
         let Some(tunnel) = &plan.tunnel else { continue };
-        let own = SocketAddr::new(tunnel.local, tunnel.segment.port);
-        // The first member is checked for members that join later.
-        let peers = tunnel.peers.iter().copied().map(Some).chain([None]);
-        needs.extend(peers.map(|peer| port("udp", peer, own, holder(own.ip()))));
+        needs.extend(of_tunnel(&plan.name, tunnel, holder(tunnel.local).as_ref()));
+    }
+    needs
+}
+
+/// Returns the packets from other members to the tunnel of a network. `input` is the interface with its address.
+pub(super) fn of_tunnel(network: &str, tunnel: &Tunnel, input: Option<&String>) -> Vec<Need> {
+    let outer = tunnel.encryption.as_ref().map_or(tunnel.segment.port, |one| one.port);
+    let own = SocketAddr::new(tunnel.local, outer);
+    // The first member is checked for members that join later.
+    let peers = tunnel.peers.iter().copied().map(Some).chain([None]);
+    let mut needs = Vec::from_iter(peers.map(|peer| port("udp", peer, own, input.cloned())));
+    if tunnel.encryption.is_some() {
+        // The packets pass the firewall again after WireGuard.
+        let own = SocketAddr::new(tunnel.source(), tunnel.segment.port);
+        let inner = port("udp", Some(LINK_LOCAL.into()), own, Some(wireguard::interface(network)));
+        needs.push(Need {
+            network: Some(network.to_owned()),
+            purpose: Purpose::Decrypted,
+            ..inner
+        });
     }
     needs
 }

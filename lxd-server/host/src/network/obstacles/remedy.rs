@@ -19,7 +19,7 @@ pub(super) enum Owner {
 
 /// The traffic that a command allows.
 enum Opening<'a> {
-    /// From a bridge to the host.
+    /// From a bridge, or from the WireGuard interface of a network, to the host.
     Services(&'a str),
     /// From a bridge to other interfaces, and back.
     Routing(&'a str),
@@ -57,7 +57,7 @@ impl Owner {
         let bridge = need.network.as_deref().unwrap_or_default();
         let opening = match (need.purpose, need.packet.hook()) {
             (Purpose::Port { number, protocol }, _) => Opening::Port { number, protocol },
-            (_, Hook::Input) => Opening::Services(bridge),
+            (_, Hook::Input) => Opening::Services(need.packet.input.as_deref().unwrap_or(bridge)),
             (_, Hook::Forward) => Opening::Routing(bridge),
         };
         match (self, &refusal.table.tool) {

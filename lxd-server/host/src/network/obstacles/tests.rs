@@ -6,7 +6,7 @@ use super::needs::{self, Routing};
 use super::rules::Table;
 use super::{blocked, iptables, nftables, quote};
 use crate::network::plan::Plan;
-use crate::network::{Network, Traffic};
+use crate::network::{Encryption, Network, Segment, Traffic, Tunnel, wireguard};
 
 const ALL_FORWARDED: &str = "outgoing traffic and traffic between instances";
 
@@ -110,6 +110,24 @@ fn sets_ranges_and_maps_of_nftables_are_compared() {
     let entries = json!([["br0", {"accept": null}], ["eth0", {"drop": null}]]);
     let map = json!([{"vmap": {"key": input, "data": {"set": entries}}}]);
     assert_eq!(with_nftables(&map), "port 4789/udp");
+}
+
+#[test]
+fn the_advice_for_an_encrypted_network_only_opens_the_port_of_wireguard() {
+    let key = format!("{}=", "A".repeat(43)).parse().unwrap();
+    let encryption = Some(Encryption { port: 4790, key, peers: [].into() });
+    let (segment, local) = (Segment { id: 7, port: 4789 }, [10, 0, 0, 1].into());
+    let tunnel = Tunnel { segment, local, peers: [].into(), address: None, encryption };
+    let listing = json!({"nftables": [
+        {"chain": {"name": "in", "type": "filter", "hook": "input", "policy": "drop"}},
+    ]});
+    let name = nftables::Name { family: "inet".to_owned(), table: "filter".to_owned() };
+    let needs = needs::of_tunnel("br0", &tunnel, Some(&"eth0".to_owned()));
+    let found = blocked(&[nftables::parse(&name, &listing).unwrap()], &needs);
+    let inner = format!("iifname \"{}\"", wireguard::interface("br0"));
+    let command = |rule| format!("nft 'insert rule inet filter in {rule} accept'");
+    let commands = Vec::from_iter(found.into_iter().flat_map(|obstacle| obstacle.commands));
+    assert_eq!(commands, ["udp dport 4790", &inner].map(command));
 }
 
 #[test]

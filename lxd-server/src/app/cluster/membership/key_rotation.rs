@@ -7,6 +7,7 @@ use super::certificate::void_tokens;
 use crate::access::Caller;
 use crate::app::cluster::MEMBERSHIP;
 use crate::app::model::{member, schema};
+use crate::app::networks::encryption;
 use crate::context::Context;
 use crate::db::tables::key_rotation::{self, Rotation};
 use crate::db::tables::members::{self, State};
@@ -25,7 +26,8 @@ use tokio::time::{sleep, timeout};
 /// Time in which changes of the database are collected.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// Replaces the members' authority, and waits until no member trusts the former one. Unused tokens become void.
+/// Replaces the members' authority and the keys of encrypted networks, and waits until no member trusts the former ones.
+/// Unused tokens become void.
 ///
 /// An unfinished rotation is replaced, because a member that was removed in the meantime knows its key.
 ///
@@ -41,17 +43,19 @@ pub async fn rotate_keys(ctx: &Context, caller: &Caller) -> Result<VoidTokens> {
     let begin = ctx.db.write("rotate keys", |tx| {
         require_all_members(tx, &responding)?;
         key_rotation::begin(tx, &new)?;
+        encryption::expire_keys(tx)?;
         void_tokens(tx)
     });
     let void = begin.await?;
     reached("keys: begun");
+    let require_all = |tx: &mut Tx<'_>| require_finished(tx).and(encryption::require_replaced(tx));
     let finished = async {
-        while ctx.db.read(require_finished).await.is_err() {
+        while ctx.db.read(require_all).await.is_err() {
             sleep(INTERVAL).await;
         }
     };
     if timeout(limits::KEY_ROTATION_TIMEOUT, finished).await.is_err() {
-        ctx.db.read(require_finished).await?;
+        ctx.db.read(require_all).await?;
     }
     ctx.events.lifecycle("cluster-keys-rotated", paths::CLUSTER, caller, None);
     Ok(void)

@@ -1,0 +1,212 @@
+//! The keys of this member for an encrypted network. Private keys only exist in the network's directory and in the kernel.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::net::Ipv6Addr;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use aws_lc_rs::agreement::{self, X25519};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use sha2::{Digest, Sha256};
+
+use crate::network::Error;
+use crate::network::bridge::ensure_dir;
+
+/// The file with the key in use.
+const CURRENT: &str = "wireguard.key";
+/// The file with the key that replaces it.
+const NEXT: &str = "wireguard.next";
+
+/// A public key of WireGuard. Its text is Base64.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PublicKey([u8; 32]);
+
+/// The files with the private keys of one network. Callers must not use those of the same network concurrently.
+#[derive(Clone, Debug)]
+pub struct KeyFiles {
+    /// The directory of the network.
+    pub(super) dir: PathBuf,
+}
+
+/// A private key of WireGuard. It implements neither `Debug` nor `Display`, so that it cannot reach a log.
+pub(super) struct PrivateKey([u8; 32]);
+
+impl PublicKey {
+    /// Returns the link-local address that the owner of this key has inside WireGuard.
+    pub(in crate::network) fn address(self) -> Ipv6Addr {
+        let mut octets = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0).octets();
+        octets[8..].copy_from_slice(&Sha256::digest(self.0)[..8]);
+        octets.into()
+    }
+}
+
+impl FromStr for PublicKey {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        decode(text).map(Self).ok_or_else(|| Error::Value { key: "public key", value: text.into() })
+    }
+}
+
+impl fmt::Display for PublicKey {
+    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
+        formatter.write_str(&BASE64_STANDARD.encode(self.0))
+    }
+}
+
+impl KeyFiles {
+    /// Returns the files of a network. `root` is the daemon's directory.
+    pub fn of(root: &Path, network: &str) -> Self {
+        Self { dir: root.join("networks").join(network) }
+    }
+
+    /// Returns whether this member has a key.
+    pub fn exist(&self) -> bool {
+        self.dir.join(CURRENT).exists()
+    }
+
+    /// Returns the key in use. A missing or damaged key is replaced.
+    pub fn current(&self) -> Result<PublicKey, Error> {
+        if let Some(key) = self.read(CURRENT)? {
+            return Ok(key.public());
+        }
+        ensure_dir(self.dir.parent().expect("it is in networks/"), 0o711)?;
+        ensure_dir(&self.dir, 0o711)?;
+        self.create(CURRENT)
+    }
+
+    /// Returns the key in use and its successor, which stays the same until [`Self::switch`].
+    ///
+    /// # Errors
+    /// The network has no key.
+    pub fn prepare(&self) -> Result<[PublicKey; 2], Error> {
+        let current = self.private()?.public();
+        match self.read(NEXT)? {
+            Some(next) => Ok([current, next.public()]),
+            None => Ok([current, self.create(NEXT)?]),
+        }
+    }
+
+    /// Replaces the key in use by its successor. The next start of the network passes it to the kernel.
+    pub fn switch(&self) -> Result<(), Error> {
+        let path = self.dir.join(CURRENT);
+        let renamed = fs::rename(self.dir.join(NEXT), &path);
+        renamed.and_then(|()| self.sync()).map_err(Error::host("replace", &path))
+    }
+
+    /// Deletes the keys, if they exist.
+    pub fn remove(&self) -> Result<(), Error> {
+        for path in [NEXT, CURRENT].map(|name| self.dir.join(name)) {
+            match fs::remove_file(&path) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                removed => removed.map_err(Error::host("remove", &path))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the private key in use.
+    pub(super) fn private(&self) -> Result<PrivateKey, Error> {
+        let missing = || Error::host("read", &self.dir.join(CURRENT))(ErrorKind::NotFound.into());
+        self.read(CURRENT)?.ok_or_else(missing)
+    }
+
+    fn read(&self, name: &str) -> Result<Option<PrivateKey>, Error> {
+        let path = self.dir.join(name);
+        match fs::read(&path) {
+            Ok(text) => Ok(decode(text.trim_ascii()).map(PrivateKey)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(Error::host("read", &path)(error)),
+        }
+    }
+
+    /// Writes a new key, which is durable before other members learn of it.
+    fn create(&self, name: &str) -> Result<PublicKey, Error> {
+        let (key, path) = (PrivateKey::generate(), self.dir.join(name));
+        let write = || {
+            // Temporary files have the mode 0600.
+            let mut file = tempfile::NamedTempFile::new_in(&self.dir)?;
+            writeln!(file, "{}", key.secret())?;
+            file.persist(&path)?.sync_all()?;
+            self.sync()
+        };
+        write().map_err(Error::host("write", &path))?;
+        Ok(key.public())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        File::open(&self.dir)?.sync_all()
+    }
+}
+
+impl PrivateKey {
+    /// Returns the key in Base64.
+    pub(super) fn secret(&self) -> String {
+        BASE64_STANDARD.encode(self.0)
+    }
+
+    fn generate() -> Self {
+        let mut key: [u8; 32] = rand::random();
+        // The kernel stores keys with these bits of RFC 7748, and ends all sessions if it receives a different value.
+        key[0] &= 0b1111_1000;
+        key[31] = key[31] & 0b0111_1111 | 0b0100_0000;
+        Self(key)
+    }
+
+    fn public(&self) -> PublicKey {
+        let key = agreement::PrivateKey::from_private_key(&X25519, &self.0).ok();
+        let public = key.and_then(|key| key.compute_public_key().ok()?.as_ref().try_into().ok());
+        PublicKey(public.expect("all values of 32 bytes are keys of X25519"))
+    }
+}
+
+fn decode(text: impl AsRef<[u8]>) -> Option<[u8; 32]> {
+    BASE64_STANDARD.decode(text).ok()?.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[test]
+    fn public_keys_are_those_of_rfc_7748() {
+        let private = PrivateKey(decode("dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=").unwrap());
+        let public = "hSDwCYkwp1R0i33ctD73Wg2/Og0mOBr066SpjqqbTmo=";
+        assert_eq!(private.public().to_string(), public);
+        assert_eq!(private.public(), public.parse().unwrap());
+        assert!(private.public().address().is_unicast_link_local());
+    }
+
+    #[test]
+    fn a_rotation_can_be_repeated_until_the_switch() {
+        let root = tempfile::tempdir().unwrap();
+        let files = KeyFiles::of(root.path(), "blue");
+        assert!(files.prepare().is_err() && !files.dir.exists());
+        let first = files.current().unwrap();
+        let [current, next] = files.prepare().unwrap();
+        assert_eq!((current, files.current().unwrap()), (first, first));
+        assert_eq!(files.prepare().unwrap(), [first, next]);
+        assert_ne!(first.address(), next.address());
+        for entry in fs::read_dir(&files.dir).unwrap() {
+            assert_eq!(entry.unwrap().metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        }
+        files.switch().unwrap();
+        assert_eq!(files.current().unwrap(), next);
+        assert!(!files.prepare().unwrap().contains(&first));
+        files.remove().unwrap();
+        assert_eq!(fs::read_dir(&files.dir).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_damaged_key_is_replaced() {
+        let root = tempfile::tempdir().unwrap();
+        let files = KeyFiles::of(root.path(), "blue");
+        let first = files.current().unwrap();
+        fs::write(files.dir.join(CURRENT), b"\xff\n[Peer]").unwrap();
+        assert!(files.private().is_err());
+        assert_ne!(files.current().unwrap(), first);
+    }
+}

@@ -1,0 +1,175 @@
+//! The WireGuard interface that carries the VXLAN packets of an encrypted network.
+//!
+//! The ends of VXLAN are link-local addresses on this interface, so the kernel neither sends nor accepts its packets on any
+//! other, whatever the routes and the firewall are. Each public key has its own address. A member can therefore be a peer
+//! with two keys, and switches between them without waiting for the others.
+
+mod keys;
+
+pub use keys::{KeyFiles, PublicKey};
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
+
+use ipnet::Ipv6Net;
+use rtnetlink::LinkWireguard;
+use rtnetlink::packet_route::link::InfoKind;
+use sha2::{Digest, Sha256};
+use shared_api::config::{Map, encryption};
+
+use super::netlink::{Link, Netlink};
+use super::plan::Plan;
+use super::{Error, sysctl, tunnel};
+use crate::programs::Program;
+
+/// Bytes that WireGuard adds to each packet, by the version of IP between the members.
+pub(super) const OVERHEAD: (u32, u32) = (60, 80);
+/// The first letters of the names of all interfaces.
+const PREFIX: &str = "lxdwg";
+/// The port of the service `discard`.
+const DISCARD: u16 = 9;
+
+/// The settings of WireGuard for a network on this member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Encryption {
+    /// The UDP port, which is the same on all members.
+    pub port: u16,
+    /// The key of this member, from [`KeyFiles::current`].
+    pub key: PublicKey,
+    /// The keys of the other members, with the addresses of their hosts.
+    pub peers: BTreeMap<PublicKey, IpAddr>,
+}
+
+impl Encryption {
+    /// Returns an error if this host cannot encrypt tunnels. Changes nothing.
+    pub async fn check_support() -> Result<(), Error> {
+        if !Netlink::open()?.supports(InfoKind::Wireguard).await {
+            return Err(Error::NoEncryption("the kernel of this host has no WireGuard"));
+        }
+        if !sysctl::has_ipv6() {
+            return Err(Error::NoEncryption("the kernel of this host has no IPv6"));
+        }
+        let missing = "this host lacks the program \"wg\"; install the package wireguard-tools";
+        let version = Program::new("wg").arg("--version").run().await;
+        version.map(drop).map_err(|_| Error::NoEncryption(missing))
+    }
+
+    /// Returns the lines for `wg` that follow the private key.
+    fn settings(&self) -> String {
+        let peer = |(key, host): (&PublicKey, &IpAddr)| {
+            let (endpoint, address) = (SocketAddr::new(*host, self.port), key.address());
+            format!("[Peer]\nPublicKey={key}\nEndpoint={endpoint}\nAllowedIPs={address}/128\n")
+        };
+        format!("ListenPort={}\n{}", self.port, String::from_iter(self.peers.iter().map(peer)))
+    }
+
+    /// Sends each peer an empty packet, which starts a handshake. A peer whose own attempt came before this host was ready
+    /// would otherwise wait five seconds for its next one.
+    fn greet(&self, link: &Link) {
+        let Ok(socket) = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)) else { return };
+        for key in self.peers.keys() {
+            // After a failure, the handshake starts with the next packet of the network.
+            let _ = socket.send_to(&[], SocketAddrV6::new(key.address(), DISCARD, 0, link.index));
+        }
+    }
+}
+
+/// Checks that this host can encrypt a new network, if its keys ask for that.
+pub(super) async fn check(network: &str, config: &Map) -> Result<(), Error> {
+    let Some(port) = encryption::port(config) else { return Ok(()) };
+    Encryption::check_support().await?;
+    // An earlier attempt to create the network may have bound the port.
+    let is_new = Netlink::open()?.link(&interface(network)).await?.is_none();
+    if is_new && is_bound(port) { Err(Error::TunnelPortInUse(port)) } else { Ok(()) }
+}
+
+/// Creates or changes the interface of a network and returns it, or removes it if the plan has no encryption.
+pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<Option<Link>, Error> {
+    let Some(encryption) = plan.encryption() else {
+        return remove(netlink, &plan.name).await.map(|()| None);
+    };
+    let name = interface(&plan.name);
+    if netlink.link(&name).await?.is_none() {
+        Encryption::check_support().await?;
+        netlink.add(&name, LinkWireguard::new(&name).build()).await?;
+    }
+    let link = netlink.link(&name).await?.filter(is_interface).ok_or(Error::Exists(name))?;
+    sysctl::enable_ipv6(&link.name)?;
+    // The MTU of the interface limits that of the VXLAN port. The MTU of IPv6 limits the packets.
+    let mtu = tunnel::port_mtu(plan) + tunnel::OVERHEAD.1;
+    if link.mtu != mtu || !link.is_up() {
+        netlink.configure(&link, mtu, &link.hwaddr).await?;
+    }
+    sysctl::set_ipv6_mtu(&link.name, plan.mtu + tunnel::OVERHEAD.1)?;
+    let own = Ipv6Net::new_assert(encryption.key.address(), 64).into();
+    if netlink.addresses_of(&link).await?.iter().all(|entry| entry.net != own) {
+        netlink.add_address(&link, own, true).await?;
+    }
+    // The alias saves a run of `wg` in each reconciliation.
+    let alias = format!("{} {:x}", plan.name, Sha256::digest(format!("{encryption:?}")));
+    if link.alias.as_ref() != Some(&alias) {
+        configure(&link, plan, encryption).await?;
+        netlink.set_alias(&link, alias).await?;
+    }
+    Ok(Some(link))
+}
+
+/// Removes the interface of a network, if it exists. The kernel removes the VXLAN port with it.
+pub(super) async fn remove(netlink: &Netlink, network: &str) -> Result<(), Error> {
+    match netlink.link(&interface(network)).await?.filter(is_interface) {
+        Some(link) => netlink.delete(&link).await,
+        None => Ok(()),
+    }
+}
+
+/// Removes the addresses of earlier keys from an interface, except for `kept`.
+pub(super) async fn remove_addresses(
+    netlink: &Netlink,
+    link: &Link,
+    kept: &[IpAddr],
+) -> Result<(), Error> {
+    let mut addresses = netlink.addresses_of(link).await?;
+    addresses.retain(|entry| !kept.contains(&entry.net.addr()));
+    for address in addresses {
+        netlink.remove_address(address).await?;
+    }
+    Ok(())
+}
+
+/// Returns the name of the interface of a network.
+pub(super) fn interface(network: &str) -> String {
+    format!("{PREFIX}{}", &format!("{:x}", Sha256::digest(network))[..10])
+}
+
+/// Returns whether an interface belongs to an encrypted network.
+pub(super) fn is_interface(link: &Link) -> bool {
+    link.kind == Some(InfoKind::Wireguard) && link.name.starts_with(PREFIX)
+}
+
+/// Passes the key and the peers to the kernel. Sessions with unchanged peers continue.
+async fn configure(link: &Link, plan: &Plan, encryption: &Encryption) -> Result<(), Error> {
+    let key = KeyFiles { dir: plan.dir.clone() }.private()?;
+    let text = format!("[Interface]\nPrivateKey={}\n{}", key.secret(), encryption.settings());
+    let program = Program::new("wg").args(["syncconf", &link.name, "/dev/stdin"]).stdin(text);
+    if let Err(failure) = program.run().await {
+        let port = Program::new("wg").args(["show", &link.name, "listen-port"]).run().await?;
+        let is_taken = port.trim().parse() != Ok(encryption.port) && is_bound(encryption.port);
+        return Err(if is_taken {
+            Error::TunnelPortInUse(encryption.port)
+        } else {
+            failure.into()
+        });
+    }
+    encryption.greet(link);
+    Ok(())
+}
+
+/// Returns whether a UDP port is in use for any version of IP, because WireGuard binds it for both.
+fn is_bound(port: u16) -> bool {
+    let addresses: [IpAddr; 2] = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
+    let is_in_use = |address| {
+        UdpSocket::bind((address, port)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+    };
+    addresses.into_iter().any(is_in_use)
+}
