@@ -21,7 +21,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time;
 
-/// Largest standard output of a program, in bytes. A program that prints more has failed.
+/// Default limit of a program's standard output, in bytes. A program that prints more has failed.
 pub const STDOUT_BYTES_MAX: usize = 8 << 20;
 /// Bytes of standard error that are kept for the error message. The rest is discarded.
 pub const STDERR_BYTES_MAX: usize = 4 << 10;
@@ -47,10 +47,11 @@ pub struct Program {
     /// Variables that are added to the environment. They are not part of errors.
     env: Vec<(&'static str, String)>,
     /// The beginnings of the names of variables that it does not inherit.
-    foreign_variables: &'static [&'static str],
+    foreign: &'static [&'static str],
     isolation: Option<Box<Isolation>>,
     stdin: Vec<u8>,
     limit: Duration,
+    stdout_max: usize,
     is_worker: bool,
     /// Whether it is a command that ends within moments. Only these keep the daemon's priority over containers, because
     /// leaving the daemon's cgroup can take longer than they run.
@@ -91,9 +92,9 @@ impl Program {
     }
 
     fn at(name: OsString) -> Self {
-        let (args, env, foreign_variables, isolation, stdin) = Default::default();
-        let (limit, is_worker, is_brief) = (TIME_MAX, false, false);
-        Self { name, args, env, foreign_variables, isolation, stdin, limit, is_worker, is_brief }
+        let (args, env, foreign, isolation, stdin, is_worker, is_brief) = Default::default();
+        let (limit, stdout_max) = (TIME_MAX, STDOUT_BYTES_MAX);
+        Self { name, args, env, foreign, isolation, stdin, limit, stdout_max, is_worker, is_brief }
     }
 
     /// Adds one argument.
@@ -119,8 +120,8 @@ impl Program {
 
     /// Removes the variables of the daemon whose names have these beginnings.
     #[must_use]
-    pub fn without_variables(self, foreign_variables: &'static [&'static str]) -> Self {
-        Self { foreign_variables, ..self }
+    pub fn without_variables(self, foreign: &'static [&'static str]) -> Self {
+        Self { foreign, ..self }
     }
 
     /// Sets the working directory, the host name and the additional mounts of the program.
@@ -144,12 +145,18 @@ impl Program {
         self
     }
 
+    /// Sets the largest standard output, in bytes.
+    #[must_use]
+    pub fn output_limit(self, stdout_max: usize) -> Self {
+        Self { stdout_max, ..self }
+    }
+
     /// Runs the program to its end and returns its standard output.
     ///
     /// The program is killed when the time limit expires or the future is dropped.
     pub async fn run(self) -> Result<String, Failed> {
         let mut child = self.attach([Stdio::piped(), Stdio::piped(), Stdio::piped()])?;
-        let finished = Box::pin(time::timeout(self.limit, finish(&mut child, &self.stdin)));
+        let finished = Box::pin(time::timeout(self.limit, finish(&mut child, &self)));
         let Some(finished) = self.unless_cancelled(finished).await else {
             return Err(self.cancel(child).await);
         };
@@ -247,7 +254,7 @@ impl Program {
         for name in DISTURBING_VARIABLES {
             command.env_remove(name);
         }
-        for start in self.foreign_variables {
+        for start in self.foreign {
             let names = std::env::vars_os().map(|(name, _)| name);
             for name in names.filter(|name| name.as_encoded_bytes().starts_with(start.as_bytes())) {
                 command.env_remove(name);
@@ -334,7 +341,7 @@ pub enum Status {
     TimedOut(Duration),
     /// It was killed because its work was cancelled.
     Cancelled,
-    /// Its input could not be written, its output could not be read, or it printed more than [`STDOUT_BYTES_MAX`].
+    /// Its input could not be written, its output could not be read, or it printed more than its limit.
     Io(io::Error),
 }
 
@@ -377,7 +384,8 @@ impl fmt::Display for Status {
 }
 
 /// Writes a child's input while reading both of its outputs, and waits for its end.
-async fn finish(child: &mut Child, input: &[u8]) -> io::Result<(ExitStatus, String, String)> {
+async fn finish(child: &mut Child, program: &Program) -> io::Result<(ExitStatus, String, String)> {
+    let Program { stdin: input, stdout_max, .. } = program;
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let stdout = child.stdout.take().expect("stdout is piped");
     let stderr = child.stderr.take().expect("stderr is piped");
@@ -391,13 +399,13 @@ async fn finish(child: &mut Child, input: &[u8]) -> io::Result<(ExitStatus, Stri
     let (status, (), out, err) = tokio::try_join!(
         child.wait(),
         feed,
-        collect(stdout, STDOUT_BYTES_MAX),
+        collect(stdout, *stdout_max),
         collect(stderr, STDERR_BYTES_MAX),
     )?;
-    if out.len() > STDOUT_BYTES_MAX {
+    if out.len() > *stdout_max {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, "too much output"));
     }
-    Ok((status, text(&out, STDOUT_BYTES_MAX), text(&err, STDERR_BYTES_MAX).trim().to_owned()))
+    Ok((status, text(&out, *stdout_max), text(&err, STDERR_BYTES_MAX).trim().to_owned()))
 }
 
 /// Reads to the end and returns at most the first `bytes_max + 1` bytes, so that callers notice a longer output.

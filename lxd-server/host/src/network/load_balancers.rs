@@ -61,7 +61,7 @@ pub fn all_backends(balancer: &NetworkLoadBalancer) -> impl Iterator<Item = IpAd
 }
 
 /// Returns the forwards that the entry of a load balancer consists of, with the names of their backends.
-fn forwards<'a>(
+pub(super) fn forwards<'a>(
     balancer: &'a NetworkLoadBalancer,
     port: &'a NetworkLoadBalancerPort,
 ) -> impl Iterator<Item = (&'a str, NetworkForwardPort)> {

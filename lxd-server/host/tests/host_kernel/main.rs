@@ -10,6 +10,7 @@ mod contents;
 mod images;
 mod lease;
 mod network;
+mod northbound;
 mod refresh;
 mod replicas;
 mod restart;

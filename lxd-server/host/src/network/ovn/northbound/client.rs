@@ -1,0 +1,123 @@
+//! Calls `ovn-nbctl` and `ovn-sbctl`, and recognises databases that do not answer.
+
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use super::Northbound;
+use crate::network::ovn::Error;
+use crate::programs::{Failed, Program, Status};
+
+/// The time after which a running call is suspected of hanging, and the time that the database then has for a trivial
+/// query. Together they limit the wait for an unreachable database, but not the transfer of a large one.
+const PATIENCE: Duration = Duration::from_millis(800);
+const PROBE_TIME: Duration = Duration::from_secs(3);
+
+/// The largest output, enough for about 100,000 ports.
+const OUTPUT_BYTES_MAX: usize = 256 << 20;
+
+/// A database of OVN.
+#[derive(Clone, Copy)]
+pub(super) enum Database {
+    North,
+    South,
+}
+
+impl Database {
+    pub(super) fn program(self) -> &'static str {
+        match self {
+            Self::North => "ovn-nbctl",
+            Self::South => "ovn-sbctl",
+        }
+    }
+
+    /// Returns the table that has exactly one row.
+    fn global_table(self) -> &'static str {
+        match self {
+            Self::North => "NB_Global",
+            Self::South => "SB_Global",
+        }
+    }
+}
+
+/// The means to reach a database.
+pub(super) struct Client<'a> {
+    database: Database,
+    connection: &'a str,
+    program: Program,
+}
+
+impl<'a> Client<'a> {
+    /// Creates a client with the certificates of `settings`.
+    pub(super) fn new(
+        database: Database,
+        connection: &'a str,
+        settings: &Northbound,
+    ) -> Result<Self, Error> {
+        let tls = settings.tls.arguments(&settings.root)?;
+        // The timeout also ends the program if the daemon is killed.
+        let program = Program::new(database.program())
+            .without_variables(&["OVN_NB", "OVN_SB"])
+            .output_limit(OUTPUT_BYTES_MAX)
+            .args(["--timeout=30", "--format=json", "-vsyslog:off", &format!("--db={connection}")])
+            .args(tls.into_iter().filter(|_| connection.contains("ssl:")));
+        Ok(Self { database, connection, program })
+    }
+
+    /// Runs commands that only read, and returns a line of JSON for each.
+    pub(super) async fn query(&self, commands: &[String]) -> Result<String, Error> {
+        self.run(commands).await?.map_err(|failed| self.unreachable(&failed))
+    }
+
+    /// Runs commands as one transaction. The inner error is the failure of the program.
+    pub(super) async fn run(&self, commands: &[String]) -> Result<Result<String, Failed>, Error> {
+        let call = Box::pin(self.program.clone().args(commands).run());
+        tokio::select! {
+            biased;
+            result = call => Ok(result),
+            failed = Box::pin(self.watch()) => Err(self.unreachable(&failed)),
+        }
+    }
+
+    /// Returns when the database does not answer a trivial query.
+    async fn watch(&self) -> Failed {
+        let probe = ["--", "get", self.database.global_table(), ".", "nb_cfg"];
+        loop {
+            tokio::time::sleep(PATIENCE).await;
+            if let Err(failed) = self.program.clone().args(probe).limit(PROBE_TIME).run().await {
+                return failed;
+            }
+        }
+    }
+
+    fn unreachable(&self, failed: &Failed) -> Error {
+        match &failed.status {
+            Status::NotStarted(error) if error.kind() == ErrorKind::NotFound => {
+                Error::NotInstalled { program: self.database.program(), package: "ovn-common" }
+            }
+            _ => Error::Unreachable {
+                connection: self.connection.to_owned(),
+                reason: self.reason(failed),
+            },
+        }
+    }
+
+    /// Returns the messages of a failed call, without its long command line and the prefixes of the log.
+    pub(super) fn reason(&self, failed: &Failed) -> String {
+        let prefixes = [self.database.program(), ": ", self.connection, ": "];
+        let mut messages = Vec::new();
+        for line in failed.stderr.lines() {
+            let line = line.splitn(5, '|').last().unwrap_or(line);
+            let line =
+                prefixes.iter().fold(line, |rest, start| rest.strip_prefix(start).unwrap_or(rest));
+            if !messages.contains(&line) {
+                messages.push(line);
+            }
+        }
+        match &failed.status {
+            Status::TimedOut(_) => "the database does not answer".to_owned(),
+            Status::NotStarted(error) | Status::Io(error) => error.to_string(),
+            status if messages.is_empty() => status.to_string(),
+            _ => messages.join("; "),
+        }
+    }
+}
