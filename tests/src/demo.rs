@@ -21,11 +21,14 @@ use crate::{
     image::Image,
     image_server, keep,
     namespace::{Life, Namespace},
+    ovn::{self, Parent},
     program, rack,
     wait::wait_until,
 };
 
 const MEMBERS: u8 = 3;
+/// The network that [`add_ovn`] creates.
+pub const OVN_NETWORK: &str = "ovn0";
 
 /// The namespaces of a host, identified by their first process. Process ids are reused, so its start time is stored,
 /// too.
@@ -42,6 +45,9 @@ struct Entry {
 struct State {
     flavour: Flavour,
     entries: Vec<Entry>,
+    /// Whether the hosts run OVN.
+    #[serde(default)]
+    has_ovn: bool,
 }
 
 /// Creates the hosts and the cluster, and reports each member to `progress`. If this fails, only the log of the first
@@ -113,6 +119,23 @@ pub fn add_image(folder: &Path, image: &Image) -> Result<()> {
     }
 }
 
+/// Starts OVN on all hosts, and creates an uplink and an OVN network.
+pub fn add_ovn(folder: &Path) -> Result<()> {
+    let mut state = State::running(folder)?;
+    ensure!(!state.has_ovn, "the demo already has OVN");
+    let members = state.entries[1..].iter().map(|entry| host(folder, &entry.name));
+    let members = members.collect::<Result<Vec<_>>>()?;
+    let switch = Namespace::existing(state.entries[0].init);
+    ovn::prepare_switch(&switch, folder)?;
+    state.has_ovn = true;
+    state.save(folder)?;
+    members.iter().try_for_each(|host| ovn::start_host(&switch, host))?;
+    let is_ours = state.flavour == Flavour::Ours;
+    ovn::create_uplink(&members, if is_ours { Parent::Interface } else { Parent::SwitchBridge })?;
+    let uplink = format!("network={}", ovn::UPLINK);
+    members[0].lxc(&["network", "create", OVN_NETWORK, "--type=ovn", &uplink]).map(drop)
+}
+
 /// Returns a running host by name.
 pub fn host(folder: &Path, name: &str) -> Result<Host> {
     let state = State::running(folder)?;
@@ -140,7 +163,7 @@ fn reap_children() {
 /// Creates the hosts and the cluster. Each host is recorded immediately, so that `down` finds it after an interruption.
 fn form(folder: &Path, flavour: Flavour, progress: impl Fn(&str)) -> Result<()> {
     fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
-    let mut state = State { flavour, entries: Vec::new() };
+    let mut state = State { flavour, entries: Vec::new(), has_ovn: false };
     let switch = Namespace::create(Life::Detached, rack::SWITCH, &[rack::SWITCH_ADDRESS])?;
     state.add(folder, "switch", Ipv4Addr::UNSPECIFIED, &switch)?;
     serve_images(folder, &switch)?;
@@ -209,6 +232,9 @@ impl State {
         self.add(folder, &name, address, host.namespace())?;
         rack::plug(switch, number, &host)?;
         image_server::add_remote(&host, &folder.join("images"))?;
+        if self.has_ovn {
+            ovn::start_host(switch, &host)?;
+        }
         Ok(host)
     }
 
@@ -231,6 +257,10 @@ impl State {
             Some(earlier) => *earlier = entry,
             None => self.entries.push(entry),
         }
+        self.save(folder)
+    }
+
+    fn save(&self, folder: &Path) -> Result<()> {
         let path = folder.join("hosts.json");
         fs::write(&path, serde_json::to_vec(&self)?).context("write the list of the demo's hosts")
     }

@@ -17,6 +17,7 @@ pub mod keep;
 pub mod load;
 pub mod namespace;
 pub mod offsite;
+pub mod ovn;
 pub mod program;
 pub mod proxy;
 pub mod rack;

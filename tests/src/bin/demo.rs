@@ -55,6 +55,8 @@ enum Action {
         #[arg(value_enum)]
         name: Extra,
     },
+    /// Start OVN on the hosts, and create an uplink and an OVN network
+    Ovn,
     /// Serve images to the hosts, as a process of their switch
     #[command(hide = true)]
     ServeImages,
@@ -85,6 +87,7 @@ fn main() -> Result<ExitCode> {
             println!("./tests/demo exec node1 lxc launch demo:debian web");
             Ok(ExitCode::SUCCESS)
         }
+        Action::Ovn => add_ovn(&folder).map(|()| ExitCode::SUCCESS),
         Action::ServeImages => {
             let folder = folder.join("images");
             if let Some(debian) = image::existing_debian() {
@@ -112,11 +115,26 @@ fn up(folder: &Path, flavour: Flavour) -> Result<()> {
          ./tests/demo shell node1\n\
          ./tests/demo power-off node1    # power-on boots it again\n\
          ./tests/demo image debian    # adds the image demo:debian\n\
+         ./tests/demo ovn    # adds an OVN network\n\
          ./tests/demo exec node1 lxc backup target add offsite {backups}\n\
          ./tests/demo down\n\n\
          Databases and logs are in {}. All hosts share {backups}, which remains for the next demo.",
         folder.display(),
         backups = demo::backups(folder).display()
+    );
+    Ok(())
+}
+
+fn add_ovn(folder: &Path) -> Result<()> {
+    demo::add_ovn(folder)?;
+    let network = demo::OVN_NETWORK;
+    println!(
+        "The OVN network {network} exists, and node1 has the databases of OVN. Try:\n\n\
+         ./tests/demo exec node1 lxc launch demo:busybox left --network {network} --target node1\n\
+         ./tests/demo exec node1 lxc launch demo:busybox right --network {network} --target node2\n\
+         ./tests/demo exec node1 lxc exec left -- ping -c 3 right.lxd\n\
+         ./tests/demo exec node1 lxc exec left -- wget -q -O - outside.test    # a server beyond the uplink\n\
+         ./tests/demo exec node1 ovn-nbctl show"
     );
     Ok(())
 }

@@ -57,7 +57,7 @@ fn a_failed_start_reports_its_cause() -> Result<()> {
 }
 
 /// The folder of a demo, which is stopped when the test ends.
-struct Demo(PathBuf);
+pub(crate) struct Demo(pub(crate) PathBuf);
 
 impl Drop for Demo {
     fn drop(&mut self) {
@@ -65,7 +65,7 @@ impl Drop for Demo {
     }
 }
 
-fn demo(folder: &Path, arguments: &[&str]) -> Result<String> {
+pub(crate) fn demo(folder: &Path, arguments: &[&str]) -> Result<String> {
     let mut command = program::command(env!("CARGO_BIN_EXE_demo"));
     program::stdout(command.arg("--folder").arg(folder).args(arguments), "")
 }

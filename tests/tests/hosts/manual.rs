@@ -164,7 +164,7 @@ fn run_in_cluster(page: &str, members: u8) -> Result<()> {
 }
 
 /// Creates hosts with an unused interface `eth1`, for which Debian on `images:` is the busybox of the harness.
-fn rack(page: &str, hosts: u8) -> Result<Rack> {
+pub(crate) fn rack(page: &str, hosts: u8) -> Result<Rack> {
     let rack = Rack::new(&format!("manual-{page}"), Flavour::Ours, hosts)?;
     rack.serve_images()?;
     for release in ["12", "12/cloud"] {
@@ -180,7 +180,7 @@ fn rack(page: &str, hosts: u8) -> Result<Rack> {
 }
 
 /// Runs a page in the home directory of the first host.
-fn run(rack: Rack, page: &str) -> Result<()> {
+pub(crate) fn run(rack: Rack, page: &str) -> Result<()> {
     run_on(&rack.hosts[0], page, &read(page)?)?;
     rack.finish()
 }

@@ -84,19 +84,24 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     rack.finish()
 }
 
+/// Waits until a container has an IPv4 address.
+pub(crate) fn wait_address(host: &Host, name: &str) -> Result<()> {
+    let path = format!("/1.0/instances/{name}/state");
+    let address = || {
+        let state = Api::of(host).get(&path).ok()?;
+        let addresses = state["network"]["eth0"]["addresses"].as_array()?.clone();
+        addresses.iter().any(|address| address["family"] == "inet").then_some(())
+    };
+    wait_until_with_interval("the container has an address", LIMIT, PAUSE, address)
+}
+
 /// Measures single commands.
 fn measure_single(host: &Host, report: &mut Report) -> Result<()> {
     for number in 0..TIMES {
         let [launched, created, copied] = ["l", "i", "c"].map(|kind| format!("{kind}{number}"));
         let begin = Instant::now();
         time(host, report, Row::InstanceLaunch, &["launch", "busybox", &launched])?;
-        let path = format!("/1.0/instances/{launched}/state");
-        let address = || {
-            let state = Api::of(host).get(&path).ok()?;
-            let addresses = state["network"]["eth0"]["addresses"].as_array()?.clone();
-            addresses.iter().any(|address| address["family"] == "inet").then_some(())
-        };
-        wait_until_with_interval("the container has an address", LIMIT, PAUSE, address)?;
+        wait_address(host, &launched)?;
         report.add(host.flavour, Row::InstanceAddress, milliseconds(begin));
         time(host, report, Row::InstanceInit, &["init", "busybox", &created])?;
         time(host, report, Row::InstanceCopy, &["copy", &created, &copied])?;

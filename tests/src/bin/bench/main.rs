@@ -10,6 +10,7 @@ mod mesh;
 mod meter;
 mod objects;
 mod offsite;
+mod ovn;
 mod replicas;
 mod replication;
 mod report;
@@ -84,7 +85,8 @@ fn measure(arguments: &Arguments, flavours: &[Flavour], report: &mut Report) -> 
                 round::run(*flavour, report)?;
                 round::by_password(*flavour, report)?;
                 instances::run(*flavour, report)?;
-                objects::run(*flavour, report)
+                objects::run(*flavour, report)?;
+                ovn::run(*flavour, report)
             })?;
         }
         if flavours.contains(&Flavour::Ours) {
