@@ -81,7 +81,10 @@ pub fn validate_on_network(
     let network_name = get(device, "network").unwrap_or_default();
     let checked = match kind {
         "macvlan" | "physical" => check_options(nic::ON_PARENT, device),
-        _ => nic::check_addresses(device, network_name, network),
+        "ovn" => check_options(nic::ON_LOGICAL, device)
+            .and_then(|()| nic::check_logical(device, network_name, network)),
+        _ => check_options(nic::ON_BRIDGE, device)
+            .and_then(|()| nic::check_addresses(device, network_name, network)),
     };
     checked.map_err(|reason| failed(name, &reason))
 }

@@ -124,6 +124,16 @@ type=nic nictype=routed ipv4.neighbor_probe=x => Invalid value for device option
 type=nic nictype=ipvlan parent=eth0 ipv4.address=1.2.3.4,x => Invalid value for device option "ipv4.address": Item "x": Not an IPv4 address "x"
 type=nic nictype=p2p vlan=5 => Invalid device option "vlan"
 type=nic network=br0 vlan.tagged=1,2-5 =>
+type=nic network=br0 vlan=5 vlan.tagged=3-7 security.mac_filtering=true =>
+type=nic network=br0 vlan=5 vlan.tagged=5 => Invalid value for device option "vlan.tagged": Tagged VLAN ID "5" cannot be the same as untagged VLAN ID
+type=nic network=br0 vlan=0 => VLAN ID 0 is not allowed for native Linux bridges
+type=nic network=br0 vlan.tagged=0 => VLAN tagged ID 0 is not allowed for native Linux bridges
+type=nic network=br0 vlan=5 security.ipv4_filtering=true => IP filtering cannot be used with VLAN filtering
+type=nic nictype=ipvlan parent=eth0 ipv4.address=1.2.3.4/24 => Invalid value for device option "ipv4.address": Item "1.2.3.4/24": Not an IPv4 address "1.2.3.4/24"
+type=nic nictype=ipvlan parent=eth0 ipv4.gateway=1.2.3.4 => Invalid value for device option "ipv4.gateway": Invalid gateway: 1.2.3.4
+type=nic nictype=ipvlan parent=eth0 mode=l2 ipv4.address=1.2.3.4/24,1.2.3.5 ipv4.gateway=1.2.3.1 =>
+type=nic nictype=ipvlan parent=eth0 mode=l2 ipv6.address=1.2.3.4 => Invalid value for device option "ipv6.address": invalid CIDR address: 1.2.3.4
+type=nic nictype=ipvlan parent=eth0 mode=l2 ipv4.gateway=auto => Invalid value for device option "ipv4.gateway": Not an IPv4 address "auto"
 type=nic network=br0 security.ipv4_filtering=true =>
 type=nic network=br0 ipv4.routes=10.0.0.1/8 => Invalid value for device option "ipv4.routes": Item "10.0.0.1/8": Not an IPv4 network address "10.0.0.1/8"
 type=nic network=br0 ipv4.routes=fd42::/64 => Invalid value for device option "ipv4.routes": Item "fd42::/64": Not an IPv4 network "fd42::/64"
@@ -300,5 +310,27 @@ fn fixed_addresses_outside_the_subnet_are_rejected() {
             text => format!("Device validation failed for \"d\": {text}"),
         };
         assert_eq!(found.map_or(String::new(), |error| error.to_string()), expected, "{words}");
+    }
+}
+
+#[test]
+fn keys_of_interfaces_depend_on_the_type_of_their_network() {
+    let network = config("ipv4.address=10.1.1.1/24");
+    for (kind, words, text) in [
+        ("ovn", "security.acls=a ipv4.routes.external=192.0.2.0/24 acceleration=none", ""),
+        ("ovn", "acceleration=sriov", "option \"acceleration\": Not supported"),
+        ("ovn", "nested=eth0", "option \"nested\": Not supported"),
+        ("ovn", "vlan=7", "option \"vlan\": Not supported"),
+        ("ovn", "limits.max=1Mbit", "Invalid device option \"limits.max\""),
+        ("ovn", "security.mac_filtering=true", "Invalid device option \"security.mac_filtering\""),
+        ("ovn", "ipv4.address=none", "Not an IPv4 address"),
+        ("ovn", "ipv4.address=10.1.1.1", "is assigned to the router"),
+        ("bridge", "security.acls=a", "Invalid device option \"security.acls\""),
+        ("macvlan", "vlan=7", "Invalid device option \"vlan\""),
+    ] {
+        let device = config(&format!("type=nic network=net {words}"));
+        let found = validate_on_network("d", &device, kind, &network).err();
+        let found = found.map_or(String::new(), |error| error.to_string());
+        assert!(found.contains(text) && found.is_empty() == text.is_empty(), "{words}: {found}");
     }
 }

@@ -74,10 +74,51 @@ const DEVICES: &[(&str, &[&str])] = &[
             "security.ipv6_filtering",
             "security.mac_filtering",
             "security.port_isolation",
+            "vlan",
+            "vlan.tagged",
         ],
     ),
-    ("macvlan", &["hwaddr", "mtu", "name", "nictype", "parent"]),
-    ("physical", &["hwaddr", "mtu", "name", "nictype", "parent"]),
+    (
+        LOGICAL,
+        &[
+            "acceleration",
+            "host_name",
+            "hwaddr",
+            "ipv4.address",
+            "ipv4.routes",
+            "ipv4.routes.external",
+            "ipv6.address",
+            "ipv6.routes",
+            "ipv6.routes.external",
+            "name",
+            "network",
+            "security.acls",
+            "security.acls.default.egress.action",
+            "security.acls.default.egress.logged",
+            "security.acls.default.ingress.action",
+            "security.acls.default.ingress.logged",
+        ],
+    ),
+    ("macvlan", ON_PARENT),
+    (
+        "ipvlan",
+        &[
+            "gvrp",
+            "ipv4.address",
+            "ipv4.gateway",
+            "ipv4.host_table",
+            "ipv6.address",
+            "ipv6.gateway",
+            "ipv6.host_table",
+            "mode",
+            "mtu",
+            "name",
+            "nictype",
+            "parent",
+            "vlan",
+        ],
+    ),
+    ("physical", ON_PARENT),
     (
         "p2p",
         &[
@@ -96,15 +137,18 @@ const DEVICES: &[(&str, &[&str])] = &[
     (
         "routed",
         &[
+            "gvrp",
             "host_name",
             "hwaddr",
             "ipv4.address",
             "ipv4.gateway",
             "ipv4.host_address",
+            "ipv4.host_table",
             "ipv4.routes",
             "ipv6.address",
             "ipv6.gateway",
             "ipv6.host_address",
+            "ipv6.host_table",
             "ipv6.routes",
             "limits.egress",
             "limits.ingress",
@@ -113,9 +157,13 @@ const DEVICES: &[(&str, &[&str])] = &[
             "name",
             "nictype",
             "parent",
+            "vlan",
         ],
     ),
 ];
+/// The type of interfaces on OVN networks, which only the key `network` selects.
+const LOGICAL: &str = "ovn";
+const ON_PARENT: &[&str] = &["gvrp", "hwaddr", "mtu", "name", "nictype", "parent", "vlan"];
 const UNIX: &[&str] = &["gid", "major", "minor", "mode", "path", "required", "source", "uid"];
 
 /// Returns the keys of instances and profiles that have an effect.
@@ -128,7 +176,7 @@ pub fn device_keys() -> impl Iterator<Item = (&'static str, Vec<&'static Key>)> 
     DEVICES.iter().map(|(kind, names)| {
         let nic = Map::from([("nictype".to_owned(), (*kind).to_owned())]);
         let rules = device::find(kind, &nic).or_else(|| nic::find(&nic));
-        let keys = rules.into_iter().flat_map(|(tables, _)| tables.iter().copied().flatten());
+        let keys = rules.map_or(nic::ON_LOGICAL, |(tables, _)| tables).iter().copied().flatten();
         let mut keys: Vec<_> =
             keys.filter(|key| names.contains(&key.name) || key.usage == Usage::Ignored).collect();
         keys.sort_unstable_by_key(|key| key.name);
@@ -175,10 +223,16 @@ pub fn check(config: &Map, devices: &Devices) -> Result<(), Invalid> {
         return Err(Invalid::new(text));
     }
     for (name, device) in devices {
-        check_device(device)
-            .map_err(|reason| Invalid::new(format_args!("Invalid device \"{name}\": {reason}")))?;
+        check_device(device).map_err(|reason| invalid_device(name, &reason))?;
     }
     check_nat(devices)
+}
+
+/// Rejects the keys of an interface that have no effect on a network of this type. [`check`] does not know the type, and
+/// accepts those of any.
+pub fn check_on_network(name: &str, device: &Map, kind: &str) -> Result<(), Invalid> {
+    check_as(if kind == LOGICAL { LOGICAL } else { "bridged" }, device)
+        .map_err(|reason| invalid_device(name, &reason))
 }
 
 /// Rejects the first key for system calls that has no effect. Profiles do not accept these either.
@@ -202,12 +256,22 @@ fn check_key(name: &str, value: &str) -> Result<(), Invalid> {
     )))
 }
 
+fn invalid_device(name: &str, reason: &str) -> Invalid {
+    Invalid::new(format_args!("Invalid device \"{name}\": {reason}"))
+}
+
 fn check_device(device: &Map) -> Result<(), String> {
-    let kind = match get(device, "type").unwrap_or_default() {
-        "nic" if get(device, "network").is_some() => "bridged",
-        "nic" => get(device, "nictype").unwrap_or_default(),
-        kind => kind,
-    };
+    match get(device, "type").unwrap_or_default() {
+        "nic" if get(device, "network").is_some() => {
+            check_as(LOGICAL, device).or_else(|_| check_as("bridged", device))
+        }
+        "nic" => check_as(get(device, "nictype").unwrap_or_default(), device),
+        kind => check_as(kind, device),
+    }
+}
+
+/// Checks a device as one of a kind in [`DEVICES`].
+fn check_as(kind: &str, device: &Map) -> Result<(), String> {
     if kind == "gpu" {
         check_gpu(device)?;
     }
@@ -338,9 +402,12 @@ mod tests {
             "Invalid device \"d\": Devices of type \"tpm\" are not supported by this server yet"
         );
         assert_eq!(
-            problem(&[], &[("type", "nic"), ("network", "br0"), ("vlan", "3")]),
-            "Invalid device \"d\": The option \"vlan\" is not supported by this server yet"
+            problem(&[], &[("type", "nic"), ("nictype", "routed"), ("ipv4.neighbor_probe", "1")]),
+            "Invalid device \"d\": The option \"ipv4.neighbor_probe\" is not supported by this server yet"
         );
+        let external = map(&[nic[0], nic[1], ("ipv4.routes.external", "192.0.2.0/24")]);
+        assert!(check_on_network("d", &external, "ovn").is_ok());
+        assert!(check_on_network("d", &external, "bridge").is_err());
         assert!(
             problem(&[], &[("type", "gpu"), ("gputype", "mdev")]).contains("type \"mdev\" are not")
         );

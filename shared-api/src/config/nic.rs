@@ -1,14 +1,17 @@
 //! Devices of type `nic`: the keys of each `nictype`.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 
+use super::acl::ACTIONS;
 use super::check::{
     Cidr, any, ensure, hwaddr, interface, ipv4, ipv4_network, ipv6, ipv6_network, list, mtu,
-    uint32, vlan,
+    reject, uint32, vlan,
 };
 use super::device::{Rules, Tables, get, independent, present};
-use super::keys::Type::{Boolean, Text};
-use super::keys::{Key, key};
+use super::keys::Type::{Boolean, OneOf, Text};
+use super::keys::{Key, key, unsupported};
 use super::network::subnet;
 use super::{Effective, Map};
 
@@ -19,8 +22,9 @@ pub(super) fn find(config: &Map) -> Option<Rules> {
         return Some((ON_NETWORK, check_on_network));
     }
     Some(match get(config, "nictype")? {
-        "bridged" => (BRIDGED, independent),
-        "ipvlan" => (IPVLAN, independent),
+        "bridged" => (BRIDGED, check_vlans),
+        "ipvlan" if get(config, "mode") == Some("l2") => (IPVLAN_L2, independent),
+        "ipvlan" => (IPVLAN, check_ipvlan),
         "macvlan" => (MACVLAN, independent),
         "p2p" => (P2P, independent),
         "physical" => (PHYSICAL, independent),
@@ -37,6 +41,41 @@ pub fn bridge(device: &Map) -> Option<&str> {
     }
     let parent = || get(device, "parent").filter(|_| get(device, "nictype") == Some("bridged"));
     get(device, "network").or_else(parent)
+}
+
+/// Returns whether an interface on a bridge chooses its VLANs.
+pub fn has_vlans(device: &Map) -> bool {
+    get(device, "vlan").or(get(device, "vlan.tagged")).is_some()
+}
+
+/// Returns the VLANs in which an interface on a bridge sends and receives packets with tags.
+pub fn tagged_vlans(device: &Map) -> BTreeSet<u16> {
+    let items = get(device, "vlan.tagged").into_iter().flat_map(|list| list.split(','));
+    items.filter_map(vlan_range).flatten().collect()
+}
+
+/// Returns the VLANs that an interface on a bridge names, with and without tags.
+pub fn all_vlans(device: &Map) -> BTreeSet<u16> {
+    let untagged = get(device, "vlan").and_then(|id| id.parse().ok());
+    tagged_vlans(device).into_iter().chain(untagged).collect()
+}
+
+/// Returns whether an interface is in the VLAN of the gateway and the DHCP server of a managed bridge.
+pub fn is_in_default_vlan(device: &Map) -> bool {
+    get(device, "vlan").is_none_or(|id| id.parse() == Ok(1_u16))
+}
+
+/// Checks the fixed addresses of an interface on an OVN network.
+pub(super) fn check_logical(device: &Map, name: &str, network: &Map) -> Result<(), String> {
+    check_addresses(device, name, network)?;
+    for family in ["ipv4", "ipv6"] {
+        let Some(address) = get(device, &format!("{family}.address")) else { continue };
+        let router = subnet(network, family).and_then(|text| text.split('/').next());
+        ensure(router.map(str::parse::<IpAddr>) != Some(address.parse()), || {
+            format!("IP address \"{address}\" is assigned to the router of network \"{name}\"")
+        })?;
+    }
+    Ok(())
 }
 
 /// Checks fixed addresses against the configuration of the network that the interface is on.
@@ -106,9 +145,9 @@ const HOST_NAME: &[Key] =
     &[key("host_name", Text(interface), "", "Name of the interface on the host")];
 const ANY_PARENT: &[Key] = &[key("parent", Text(any), "", "Interface on the host")];
 const PARENT: &[Key] = &[key("parent", Text(present), "", "Interface on the host").required()];
-pub(super) const MAC_FILTER: &[Key] =
+const MAC_FILTER: &[Key] =
     &[key("security.mac_filtering", Boolean, "false", "Whether to drop other source MACs")];
-const VLAN: &[Key] = &[key("vlan", Text(vlan), "", "VLAN ID")];
+const VLAN: &[Key] = &[key("vlan", Text(vlan), "", "VLAN on the parent")];
 const GVRP: &[Key] = &[key("gvrp", Boolean, "false", "Whether to register the VLAN with GVRP")];
 
 const MAAS: &[Key] = &[
@@ -128,7 +167,7 @@ const ROUTES: &[Key] = &[
     key("ipv6.routes", Text(ipv6_networks), "", "Subnets that the host routes to the interface"),
 ];
 
-pub(super) const PORT: &[Key] = &[
+const PORT: &[Key] = &[
     key("ipv4.address", Text(ipv4_or_none), "", "Fixed address from DHCP"),
     key("ipv4.routes.external", Text(ipv4_networks), "", "Subnets to announce by BGP"),
     key("ipv6.address", Text(ipv6_or_none), "", "Fixed address from DHCP"),
@@ -141,7 +180,7 @@ pub(super) const PORT: &[Key] = &[
 ];
 
 /// The keys of interfaces whose packets the host routes.
-pub(super) const LAYER3: &[Key] = &[
+const LAYER3: &[Key] = &[
     key("ipv4.address", Text(ipv4_addresses), "", "Addresses, separated by commas"),
     key("ipv4.gateway", Text(gateway), "auto", "Whether to add a default route"),
     key("ipv4.host_table", Text(uint32), "", "Additional routing table on the host"),
@@ -150,21 +189,66 @@ pub(super) const LAYER3: &[Key] = &[
     key("ipv6.host_table", Text(uint32), "", "Additional routing table on the host"),
 ];
 
-pub(super) const ROUTED_ONLY: &[Key] = &[
+const ROUTED_ONLY: &[Key] = &[
     key("ipv4.host_address", Text(ipv4), "169.254.0.1", "Address on the host's end"),
     key("ipv4.neighbor_probe", Boolean, "true", "Whether to check that addresses are free"),
     key("ipv6.host_address", Text(ipv6), "fe80::1", "Address on the host's end"),
     key("ipv6.neighbor_probe", Boolean, "true", "Whether to check that addresses are free"),
 ];
 
-const IPVLAN_ONLY: &[Key] = &[key("mode", Text(ipvlan_mode), "l3s", "Mode of IPVLAN")];
+const IPVLAN_ONLY: &[Key] = &[
+    key("hwaddr", Text(hwaddr), "", "MAC address; always that of the parent").ignored(),
+    key("mode", Text(ipvlan_mode), "l3s", "`l3s`: the host routes the packets; `l2`: it does not"),
+];
 
+/// The keys that replace those of [`LAYER3`] in the mode `l2`.
+const LAYER2: &[Key] = &[
+    key("ipv4.address", Text(ipv4_prefixed), "", "Addresses, by default in subnets of size /24"),
+    key("ipv4.gateway", Text(ipv4), "", "Address of the default gateway"),
+    key("ipv4.host_table", Text(uint32), "", "Additional routing table on the host").ignored(),
+    key("ipv6.address", Text(ipv6_prefixed), "", "Addresses, by default in subnets of size /64"),
+    key("ipv6.gateway", Text(ipv6), "", "Address of the default gateway"),
+    key("ipv6.host_table", Text(uint32), "", "Additional routing table on the host").ignored(),
+];
+
+/// The keys of ports of OVN that have another meaning on bridges.
+const LOGICAL_PORT: &[Key] = &[
+    key("ipv4.address", Text(ipv4), "", "Fixed address from DHCP"),
+    key("ipv4.routes", Text(ipv4_networks), "", "Subnets that the network routes to the interface"),
+    key("ipv4.routes.external", Text(ipv4_networks), "", "Likewise, also from the uplink"),
+    key("ipv6.address", Text(ipv6), "", "Fixed address from stateful DHCP"),
+    key("ipv6.routes", Text(ipv6_networks), "", "Subnets that the network routes to the interface"),
+    key("ipv6.routes.external", Text(ipv6_networks), "", "Likewise, also from the uplink"),
+    unsupported("vlan"),
+];
+
+const LOGICAL_ONLY: &[Key] = &[
+    key("acceleration", Text(no_acceleration), "none", "Hardware offload; only `none`").fixed(),
+    unsupported("acceleration.parent"),
+    unsupported("nested"),
+    key("security.acls", Text(any), "", "ACLs besides those of the network, separated by commas"),
+    key("security.acls.default.egress.action", OneOf(ACTIONS), "reject", "Without a match"),
+    key("security.acls.default.egress.logged", Boolean, "false", "Whether to log it"),
+    key("security.acls.default.ingress.action", OneOf(ACTIONS), "reject", "Without a match"),
+    key("security.acls.default.ingress.logged", Boolean, "false", "Whether to log it"),
+];
+
+/// The tables in which [`Effective`] looks for defaults.
+pub(super) const WITH_DEFAULTS: Tables =
+    &[MAC_FILTER, PORT, LAYER3, ROUTED_ONLY, GVRP, IPVLAN_ONLY, LOGICAL_ONLY];
+/// The keys of interfaces on managed networks of any type.
 const ON_NETWORK: Tables =
+    &[EVERY, BOOT, HOST_NAME, LIMITS, MAAS, MAC_FILTER, ROUTES, PORT, ANY_PARENT, LOGICAL_ONLY];
+/// The keys of interfaces on managed bridges.
+pub(super) const ON_BRIDGE: Tables =
     &[EVERY, BOOT, HOST_NAME, LIMITS, MAAS, MAC_FILTER, ROUTES, PORT, ANY_PARENT];
+/// The keys of interfaces on OVN networks.
+pub(super) const ON_LOGICAL: Tables = &[EVERY, BOOT, HOST_NAME, LOGICAL_PORT, LOGICAL_ONLY];
 /// The keys of interfaces on managed networks without a bridge.
 pub(super) const ON_PARENT: Tables = &[EVERY, BOOT];
 const BRIDGED: Tables = &[EVERY, BOOT, HOST_NAME, LIMITS, MAAS, MAC_FILTER, ROUTES, PORT, PARENT];
-const IPVLAN: Tables = &[EVERY, LAYER3, PARENT, VLAN, GVRP, IPVLAN_ONLY];
+const IPVLAN: Tables = &[IPVLAN_ONLY, EVERY, LAYER3, PARENT, VLAN, GVRP];
+const IPVLAN_L2: Tables = &[IPVLAN_ONLY, EVERY, LAYER2, PARENT, VLAN, GVRP];
 const MACVLAN: Tables = &[EVERY, BOOT, MAAS, PARENT, VLAN, GVRP];
 const P2P: Tables = &[EVERY, BOOT, HOST_NAME, LIMITS, ROUTES];
 const PHYSICAL: Tables = &[EVERY, BOOT, MAAS, PARENT, VLAN, GVRP];
@@ -176,11 +260,42 @@ const SRIOV: Tables = &[EVERY, BOOT, MAAS, MAC_FILTER, PARENT, VLAN];
 fn check_on_network(config: &Map) -> Result<(), String> {
     let determined = ["nictype", "parent", "mtu", "maas.subnet.ipv4", "maas.subnet.ipv6"];
     match determined.iter().find(|key| get(config, key).is_some()) {
-        None => Ok(()),
+        None => check_vlans(config),
         Some(key) => {
             Err(format!("Cannot use \"{key}\" property in conjunction with \"network\" property"))
         }
     }
+}
+
+/// Checks the VLANs of an interface on a bridge.
+fn check_vlans(config: &Map) -> Result<(), String> {
+    let untagged = get(config, "vlan").and_then(|id| id.parse::<u16>().ok());
+    let mut items = get(config, "vlan.tagged").into_iter().flat_map(|list| list.split(','));
+    if let Some(id) = untagged.filter(|id| items.any(|item| item.trim().parse() == Ok(*id))) {
+        return Err(format!(
+            "Invalid value for device option \"vlan.tagged\": Tagged VLAN ID \"{id}\" cannot be the same as untagged VLAN ID"
+        ));
+    }
+    let is_on = |key| Effective::nic(config).is_on(key);
+    if has_vlans(config) && (is_on("security.ipv4_filtering") || is_on("security.ipv6_filtering")) {
+        return reject("IP filtering cannot be used with VLAN filtering");
+    }
+    if untagged == Some(0) {
+        return reject("VLAN ID 0 is not allowed for native Linux bridges");
+    }
+    ensure(!tagged_vlans(config).contains(&0), || {
+        "VLAN tagged ID 0 is not allowed for native Linux bridges".to_owned()
+    })
+}
+
+/// Rejects addresses of gateways, which only the mode `l2` has.
+fn check_ipvlan(config: &Map) -> Result<(), String> {
+    ["ipv4.gateway", "ipv6.gateway"].into_iter().try_for_each(|key| {
+        let value = Effective::nic(config).get(key);
+        ensure(matches!(value, "auto" | "none"), || {
+            format!("Invalid value for device option \"{key}\": Invalid gateway: {value}")
+        })
+    })
 }
 
 fn check_routed(config: &Map) -> Result<(), String> {
@@ -206,6 +321,29 @@ fn ipv6_addresses(value: &str) -> Result<(), String> {
     list(value, ipv6)
 }
 
+fn ipv4_prefixed(value: &str) -> Result<(), String> {
+    prefixed(value, ipv4)
+}
+
+fn ipv6_prefixed(value: &str) -> Result<(), String> {
+    prefixed(value, ipv6)
+}
+
+/// Checks a list of addresses, each of which may have the length of its prefix.
+fn prefixed(value: &str, address: fn(&str) -> Result<(), String>) -> Result<(), String> {
+    value.split(',').map(str::trim).try_for_each(|item| {
+        let is_valid = match item.split_once('/') {
+            Some((start, _)) => address(start).is_ok() && item.parse::<Cidr>().is_ok(),
+            None => address(item).is_ok(),
+        };
+        ensure(is_valid, || format!("invalid CIDR address: {item}"))
+    })
+}
+
+fn no_acceleration(value: &str) -> Result<(), String> {
+    ensure(value == "none", || "Not supported by this server".to_owned())
+}
+
 fn ipv4_networks(value: &str) -> Result<(), String> {
     list(value, ipv4_network)
 }
@@ -229,10 +367,12 @@ fn vlan_or_none(value: &str) -> Result<(), String> {
 
 /// Checks a list of VLAN IDs and ranges such as `1,5-9`.
 fn vlans(value: &str) -> Result<(), String> {
-    let number = |text: &str| text.trim().parse::<u16>().ok().filter(|number| *number <= 4094);
-    let valid = value.split(',').all(|item| match item.split_once('-') {
-        None => number(item).is_some(),
-        Some((from, to)) => number(from).zip(number(to)).is_some_and(|(from, to)| from <= to),
-    });
+    let valid = value.split(',').all(|item| vlan_range(item).is_some());
     ensure(valid, || format!("Invalid VLAN range input: {value}"))
+}
+
+fn vlan_range(item: &str) -> Option<RangeInclusive<u16>> {
+    let number = |text: &str| text.trim().parse::<u16>().ok().filter(|number| *number <= 4094);
+    let (from, to) = item.split_once('-').unwrap_or((item, item));
+    Some(number(from)?..=number(to)?).filter(|range| !range.is_empty())
 }

@@ -155,7 +155,9 @@ fn claims(config: &Map, name: &str, device: &Map) -> Vec<String> {
             let name = format!("the interface name \"{}\"", interface_name(config, name, device));
             let parent =
                 get(device, "parent").filter(|_| get(device, "nictype") == Some("physical"));
-            let on_host = get(device, "host_name").or(parent);
+            let vlan = get(device, "vlan").map_or(String::new(), |id| format!(".{id}"));
+            let parent = parent.map(|parent| format!("{parent}{vlan}"));
+            let on_host = get(device, "host_name").map(str::to_owned).or(parent);
             let on_host = on_host.map(|name| format!("the interface \"{name}\" of the host"));
             on_host.into_iter().chain([name]).collect()
         }
