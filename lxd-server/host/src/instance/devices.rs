@@ -1,20 +1,14 @@
 //! The devices of containers.
 
-use base::id::InstanceId;
-use containers::{Device, Disk, Link, Nic, Node, Propagation, Routes};
-use ipnet::IpNet;
+use containers::{Device, Disk, Node, Propagation};
 use nix::sys::stat::{major, minor};
-use sha2::{Digest, Sha256};
 use shared_api::config::device::get;
 use shared_api::config::{Effective, Map};
 use std::fs;
-use std::net::IpAddr;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 
-use super::{Error, Instance, hardware, proxies};
-use crate::network::{Lease, parse_hwaddr};
-use crate::path::is_entry;
+use super::{Error, Instance, hardware, nics, proxies};
 use crate::programs::Program;
 use crate::storage::is_block;
 
@@ -23,7 +17,7 @@ pub(super) async fn all(instance: &Instance) -> Result<containers::Devices, Erro
     let mut all = containers::Devices::new();
     for (name, device) in &instance.devices {
         let found = match get(device, "type") {
-            Some("nic") => Some(Device::Nic(nic(instance, name, device)?)),
+            Some("nic") => Some(Device::Nic(nics::nic(instance, name, device)?)),
             Some("disk") => disk(name, device).await?.map(Device::Disk),
             Some("unix-char" | "unix-block") => node(name, device)?.map(Device::Node),
             Some("proxy") if !proxies::is_nat(device) => {
@@ -44,106 +38,6 @@ pub(super) fn require_hardware(
     attached: &containers::Devices,
 ) -> Result<(), Error> {
     hardware::require(Path::new("/"), &instance.devices, attached)
-}
-
-/// Returns only the network interfaces.
-pub(super) fn nics(instance: &Instance) -> Result<containers::Devices, Error> {
-    let nics = instance.devices.iter().filter(|(_, device)| get(device, "type") == Some("nic"));
-    nics.map(|(name, device)| Ok((name.clone(), Device::Nic(nic(instance, name, device)?))))
-        .collect()
-}
-
-/// Returns the DHCP leases of network interfaces on bridges.
-pub(super) fn leases(instance: &Instance) -> Result<Vec<Lease>, Error> {
-    let mut leases = Vec::new();
-    for (name, nic) in nics(instance)? {
-        let Device::Nic(Nic {
-            link: Link::Bridge { name: bridge, .. }, hwaddr: Some(hwaddr), ..
-        }) = nic
-        else {
-            continue;
-        };
-        // Bridges with other names are not managed networks.
-        let Ok(network) = bridge.parse() else { continue };
-        let invalid = |value: &str| failed(&name, &format!("Invalid address {value:?}"));
-        let address = |key: &str| {
-            let chosen = get(&instance.config, &format!("volatile.{name}.{key}"));
-            let address = get(&instance.devices[&name], key).or(chosen);
-            let address = address.filter(|address| *address != "none")?;
-            Some(address.parse::<IpAddr>().map_err(|_| invalid(address)))
-        };
-        let addresses = ["ipv4.address", "ipv6.address"].into_iter().filter_map(address);
-        leases.push(Lease {
-            network,
-            instance: instance.id,
-            device: name.clone(),
-            hwaddr: parse_hwaddr(&hwaddr).ok_or_else(|| invalid(&hwaddr))?,
-            name: instance.name.parse().ok(),
-            addresses: addresses.collect::<Result<_, _>>()?,
-        });
-    }
-    Ok(leases)
-}
-
-pub(super) fn nic(instance: &Instance, name: &str, device: &Map) -> Result<Nic, Error> {
-    let volatile = |key: &str| get(&instance.config, &format!("volatile.{name}.{key}"));
-    let value = |key: &str| get(device, key).or(volatile(key)).map(str::to_owned);
-    let parent = get(device, "network").or(get(device, "parent"));
-    // The name becomes part of paths in /proc and /sys.
-    if let Some(parent) = parent.filter(|parent| !is_entry(parent)) {
-        return Err(failed(name, &format!("Invalid parent device {parent:?}")));
-    }
-    let parent =
-        || parent.map(str::to_owned).ok_or_else(|| failed(name, "Parent device is missing"));
-    let link = match get(device, "nictype").filter(|_| get(device, "network").is_none()) {
-        Some("p2p") => Link::PointToPoint,
-        Some("macvlan") => Link::Macvlan { parent: parent()? },
-        Some("physical") => Link::Physical { parent: parent()? },
-        Some("routed") => Link::Routed {
-            parent: get(device, "parent").map(str::to_owned),
-            families: ["ipv4", "ipv6"]
-                .into_iter()
-                .filter_map(|family| routes(device, family))
-                .collect(),
-        },
-        _ => Link::Bridge {
-            name: parent()?,
-            isolated: Effective::nic(device).is_on("security.port_isolation"),
-        },
-    };
-    Ok(Nic {
-        host_name: value("host_name").unwrap_or_else(|| host_name(instance.id, name)),
-        name: value("name").unwrap_or_else(|| name.to_owned()),
-        // An interface of the host keeps its address.
-        hwaddr: match &link {
-            Link::Physical { .. } => get(device, "hwaddr").map(str::to_owned),
-            _ => value("hwaddr"),
-        },
-        mtu: get(device, "mtu").and_then(|mtu| mtu.parse().ok()),
-        link,
-        routes: ["ipv4.routes", "ipv6.routes"]
-            .into_iter()
-            .filter_map(|key| get(device, key))
-            .flat_map(subnets)
-            .collect(),
-    })
-}
-
-/// Parses a list of subnets.
-fn subnets(list: &str) -> impl Iterator<Item = (IpAddr, u8)> {
-    let subnets = list.split(',').filter_map(|subnet| subnet.trim().parse::<IpNet>().ok());
-    subnets.map(|subnet| (subnet.addr(), subnet.prefix_len()))
-}
-
-/// Returns the fixed addresses of a routed interface, if it has any of this family.
-fn routes(device: &Map, family: &str) -> Option<Routes> {
-    let (nic, key) = (Effective::nic(device), |name: &str| format!("{family}.{name}"));
-    let addresses = get(device, &key("address"))?.split(',');
-    Some(Routes {
-        addresses: addresses.filter_map(|address| address.trim().parse().ok()).collect(),
-        host: nic.parsed(&key("host_address")),
-        is_gateway: nic.get(&key("gateway")) != "none",
-    })
 }
 
 /// Returns a disk, unless it is the root disk, or is optional and missing on this host.
@@ -222,12 +116,6 @@ fn node(name: &str, device: &Map) -> Result<Option<Node>, Error> {
         uid: unix.parsed("uid"),
         gid: unix.parsed("gid"),
     }))
-}
-
-/// Returns the name of an interface on the host. It is the same at every start.
-fn host_name(id: InstanceId, device: &str) -> String {
-    let hash = Sha256::digest(format!("{id} {device}"));
-    format!("veth{}", hash[..4].iter().map(|byte| format!("{byte:02x}")).collect::<String>())
 }
 
 pub(super) fn failed(name: &str, reason: &str) -> Error {

@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use base::id::InstanceId;
 use containers::{Container, Device, Devices};
 
-use super::{Error, Instance, devices};
+use super::{Error, Instance, devices, nics};
 
 /// The id of the instance that has each name. A restarted daemon fills it when it resumes its containers.
 #[derive(Default)]
@@ -21,7 +21,7 @@ impl HostNames {
     /// # Errors
     /// A name belongs to another instance or to an interface of the host.
     pub(super) fn reserve(&self, container: &Container, instance: &Instance) -> Result<(), Error> {
-        let (recorded, wanted) = (container.devices(), devices::nics(instance)?);
+        let (recorded, wanted) = (container.devices(), nics::all(instance)?);
         let is_running = container.running().is_some();
         let mut owners = self.owners();
         for (_, name) in names(&recorded).filter(|_| is_running) {

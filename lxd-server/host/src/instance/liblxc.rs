@@ -128,7 +128,11 @@ impl Runtime for Liblxc {
     }
 
     fn release_interfaces(&self, id: InstanceId) {
-        self.host_names.release(&self.container(id), id);
+        let container = self.container(id);
+        self.host_names.release(&container, id);
+        if let Err(error) = container.release_vlans() {
+            tracing::warn!(%id, %error, "Could not delete the unused interfaces of VLANs");
+        }
     }
 
     async fn start(&self, instance: &Instance) -> Result<(), Error> {

@@ -11,6 +11,7 @@ mod ids;
 mod liblxc;
 mod limits;
 pub mod metadata;
+mod nics;
 mod program;
 mod proxies;
 pub mod render;
@@ -28,7 +29,7 @@ pub use console::OpenConsole;
 pub use containers::{
     Counters, DiskStatistics, Exec, FileError, FileInfo, FileKind, FileRequest, FileSystem,
     Interface, LibraryInfo, Mark, Modify, NewFile, Statistics, Target, Usage, UsbEvents,
-    container_of_peer, no_apparmor,
+    container_of_peer, interface_index, no_apparmor,
 };
 pub use files::{Session, Sftp};
 pub(super) use ids::unshift;
@@ -41,9 +42,11 @@ pub use ssh_keys::with_ssh_keys;
 use base::id::InstanceId;
 use containers::Setting;
 use shared_api::config::{Devices, Map};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::network::ovn::chassis::LocalPort;
 use crate::network::{InstanceRules, Lease};
 use crate::programs::Failed;
 
@@ -71,7 +74,12 @@ impl Instance {
 
     /// Returns the names and fixed addresses of its network interfaces on bridges.
     pub fn leases(&self) -> Result<Vec<Lease>, Error> {
-        devices::leases(self)
+        nics::leases(self)
+    }
+
+    /// Returns the ports of its interfaces on logical networks, by the names of their devices.
+    pub fn ports(&self) -> Result<BTreeMap<String, LocalPort>, Error> {
+        nics::ports(self)
     }
 }
 

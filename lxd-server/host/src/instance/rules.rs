@@ -6,7 +6,7 @@ use shared_api::config::nic::parse_rate;
 use shared_api::config::{Effective, Map};
 use std::net::Ipv6Addr;
 
-use super::{Error, Instance, devices, proxies};
+use super::{Error, Instance, devices, nics, proxies};
 use crate::network::{self, Filter, InstanceRules};
 
 /// The subnet of link-local addresses.
@@ -22,7 +22,7 @@ pub(super) fn of(instance: &Instance) -> Result<InstanceRules, Error> {
                 rules.forwards.extend(forwards.map_err(|reason| devices::failed(name, &reason))?);
             }
             Some("nic") => {
-                let filter = filter(device, &devices::nic(instance, name, device)?);
+                let filter = filter(device, &nics::nic(instance, name, device)?);
                 rules.filters.extend(filter);
             }
             _ => {}

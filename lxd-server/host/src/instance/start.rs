@@ -5,7 +5,9 @@ use shared_api::config::Effective;
 use std::os::unix::fs::chown;
 use std::path::PathBuf;
 
-use super::{Error, Instance, devices, ids, limits, reason, requirements, settings, syscalls};
+use super::{
+    Error, Instance, devices, ids, limits, nics, reason, requirements, settings, syscalls,
+};
 use crate::programs::{self, Program};
 use crate::storage::open_to_instance;
 use base::limits::START_TIMEOUT;
@@ -42,8 +44,9 @@ pub(super) async fn change(container: &Container, instance: &Instance) -> Result
     container.set_limits(&limits).map_err(Error::host("change the limits"))?;
     container.reconnect().map_err(Error::host("connect the network interfaces"))?;
     devices::require_hardware(instance, &container.devices())?;
-    let devices = devices::all(instance).await?;
-    if devices == container.devices() {
+    let (mut devices, attached) = (devices::all(instance).await?, container.devices());
+    nics::keep_mtus(&mut devices, &attached);
+    if devices == attached {
         return Ok(());
     }
     let devices = serde_json::to_vec(&devices).expect("plain data is valid JSON");

@@ -179,6 +179,10 @@ impl Filter {
             drop(nft!("ether saddr != {hwaddr}", hwaddr));
             drop(nft!("ether type arp arp saddr ether != {hwaddr}", hwaddr));
         }
+        if self.ipv4.is_some() || self.ipv6.is_some() {
+            // The next rules miss packets with the tag of a VLAN, which a bridge may remove.
+            drop(nft!("ether type {{ 0x8100, 0x88a8 }}"));
+        }
         match self.ipv4 {
             Some(None) => drop(nft!("ether type {{ ip, arp }}")),
             Some(Some(address)) => {

@@ -20,6 +20,8 @@ pub struct Traffic {
     pub remote_targets: BTreeSet<IpAddr>,
     /// The ACLs of the network.
     pub acls: Vec<NetworkAcl>,
+    /// The VLANs of the instances of all members, or `None` if none of them chooses its VLANs.
+    pub vlans: Option<BTreeSet<u16>>,
 }
 
 /// Returns commands that replace the rules of a network, or remove them if the plan has none.

@@ -1,14 +1,18 @@
-//! The VLAN of a network without a bridge. Instances use its interface instead of the parent.
+//! The VLANs of networks. A network without a bridge has one, whose interface instances use instead of the parent. A bridge
+//! carries those that the interfaces of instances choose.
 
-use std::io::ErrorKind;
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
 
 use rtnetlink::LinkVlan;
 use rtnetlink::packet_route::link::VlanFlags;
+use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 use shared_api::config::device::get;
 use shared_api::config::{Effective, Map};
 
 use super::netlink::Netlink;
+use super::plan::Plan;
 use super::{Error, sysctl};
 
 /// A VLAN on an interface of this host.
@@ -43,9 +47,10 @@ impl Vlan {
             let link =
                 LinkVlan::new(&self.name, parent.index, self.id).flags(flags, VlanFlags::Gvrp);
             match netlink.add(&self.name, link.build()).await {
-                Err(error) if is_duplicate(&error) => {
+                Err(error) if code(&error) == Some(Errno::EXIST) => {
                     return Err(Error::VlanInUse(self.id, parent.name));
                 }
+                Err(error) if code(&error) == Some(Errno::OPNOTSUPP) => return Err(Error::NoVlans),
                 added => added?,
             }
         }
@@ -66,8 +71,39 @@ impl Vlan {
     }
 }
 
-fn is_duplicate(error: &Error) -> bool {
-    let Error::Netlink { source, .. } = error else { return false };
-    let Some(rtnetlink::Error::NetlinkError(reply)) = source.downcast_ref() else { return false };
-    reply.to_io().kind() == ErrorKind::AlreadyExists
+/// Makes the bridge of a network separate VLANs, and lets its tunnels and external interfaces carry these ones.
+///
+/// A kernel that cannot do so is no error, because it only prevents the start of instances with VLANs.
+pub async fn carry_vlans(bridge: &str, config: &Map, ids: &BTreeSet<u16>) -> Result<(), Error> {
+    let ports = get(config, "bridge.external_interfaces").into_iter();
+    let ports = ports.flat_map(|list| list.split(',')).map(|name| name.trim().to_owned());
+    carry(bridge, ports.collect(), ids).await
+}
+
+/// Like [`carry_vlans`], if any instance of the cluster has VLANs on the network. Without that, instances of this member
+/// would receive the packets of all VLANs from the others.
+pub(super) async fn apply(plan: &Plan) -> Result<(), Error> {
+    match &plan.traffic.vlans {
+        Some(ids) => carry(&plan.name, plan.ports.clone(), ids).await,
+        None => Ok(()),
+    }
+}
+
+async fn carry(bridge: &str, ports: Vec<String>, ids: &BTreeSet<u16>) -> Result<(), Error> {
+    let (name, ids) = (bridge.to_owned(), ids.clone());
+    let work = tokio::task::spawn_blocking(move || containers::carry_vlans(&name, &ports, &ids));
+    match work.await.map_err(io::Error::other).flatten() {
+        Err(error) if error.kind() != ErrorKind::Unsupported => {
+            let action = format!("set the VLANs of {bridge:?}");
+            Err(Error::Netlink { action, source: Box::new(error) })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the reason why the kernel has rejected a request.
+fn code(error: &Error) -> Option<Errno> {
+    let Error::Netlink { source, .. } = error else { return None };
+    let rtnetlink::Error::NetlinkError(reply) = source.downcast_ref()? else { return None };
+    Errno::from_io_error(&reply.to_io())
 }

@@ -1,7 +1,7 @@
 //! Applies configuration and devices to running containers: when an instance or one of its profiles changes, and when the
 //! daemon starts, because it may have been killed during a change.
 
-use super::{addresses, admission, available_pool, create, on_host, parents};
+use super::{addresses, admission, available_pool, create, on_host, parents, ports};
 use crate::access::Caller;
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded, root_size};
@@ -21,14 +21,23 @@ use crate::tasks::Task;
 use base::id::InstanceId;
 use host::network::{self, InstanceRules};
 use host::storage::volumes;
-use shared_api::config::Devices;
-use shared_api::config::nic::bridge;
 use shared_api::config::usable::{self, Changes};
+use shared_api::config::{Devices, nic};
 use shared_api::paths;
 
 /// Applies the size of the root disk in the database, and the configuration and devices to the container, if it is
 /// running. The caller has locked the instance. `former` is the instance before a change, if that is known.
 pub(super) async fn apply(ctx: &Context, id: InstanceId, former: Option<&Expanded>) -> Result<()> {
+    apply_changed(ctx, id, former, Vec::new()).await
+}
+
+/// Like [`apply`]. `changed` has the names of devices that are known to have changed, apart from `former`.
+async fn apply_changed(
+    ctx: &Context,
+    id: InstanceId,
+    former: Option<&Expanded>,
+    mut changed: Vec<String>,
+) -> Result<()> {
     let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     if found.row.node != ctx.node.id() {
         // The instance has moved to another member, which applies the changes.
@@ -44,39 +53,52 @@ pub(super) async fn apply(ctx: &Context, id: InstanceId, former: Option<&Expande
     if !ctx.runtime.is_running(id) {
         return Ok(());
     }
+    if let Some(former) = former {
+        changed.extend(usable::changed(&former.devices, &found.devices).into_keys());
+    }
     let found = addresses::refresh(ctx, found).await?;
     let found = parents::resolve(ctx, found).await?;
     let (found, _volumes) = attach(ctx, found).await?;
     let on_host = on_host(ctx, &found)?;
     // These are in place before a new interface is used.
-    prepare_networks(ctx, &on_host).await?;
-    ctx.runtime.change(&on_host).await.map_err(|error| host_error(&error))?;
+    prepare_networks(ctx, &on_host, &changed).await?;
+    ports::change_container(ctx, &on_host).await?;
     ctx.runtime.release_interfaces(id);
     Ok(())
 }
 
 /// Reserves the names of the interfaces of an instance, announces its names and fixed addresses in its networks, and
-/// sets its firewall rules.
+/// sets its firewall rules and logical ports. `changed` has the names of the devices that are new or different.
 pub(super) async fn prepare_networks(
     ctx: &Context,
     instance: &host::instance::Instance,
+    changed: &[String],
 ) -> Result<()> {
     ctx.runtime.reserve_interfaces(instance).map_err(|error| host_error(&error))?;
     let mut leases = instance.leases().map_err(|error| host_error(&error))?;
     for lease in &mut leases {
         let found = ctx.db.read_local(|tx| NETWORKS.by_name(tx, lease.network.as_str())).await?;
-        if found.is_some_and(|found| network::has_dynamic_names(&found.config)) {
+        let Some(found) = found else { continue };
+        if network::has_dynamic_names(&found.config) {
             lease.name = None;
+        }
+        let device = &instance.devices[&lease.device];
+        if nic::has_vlans(device) && network::capabilities(&found.kind).has_interface {
+            let (config, ids) = (found.config_on(ctx.node.id()), nic::all_vlans(device));
+            let carried = network::carry_vlans(&found.name, &config, &ids).await;
+            carried.map_err(|error| host_error(&error))?;
         }
     }
     network::set_leases(&ctx.dir, instance.id, &leases).map_err(|error| host_error(&error))?;
     let rules = instance.rules().map_err(|error| host_error(&error))?;
     let set = network::set_rules(&ctx.dir, instance.id, &rules).await;
-    set.map_err(|error| host_error(&error))
+    set.map_err(|error| host_error(&error))?;
+    ports::connect(ctx, instance, changed).await
 }
 
-/// Removes the firewall rules of a stopped instance, and releases the names of its interfaces.
+/// Removes the firewall rules and ports of a stopped instance, and releases the names of its interfaces.
 pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
+    ports::disconnect(ctx, id).await;
     let removed = network::set_rules(&ctx.dir, id, &InstanceRules::default()).await;
     removed.map_err(|error| host_error(&error))?;
     ctx.runtime.release_interfaces(id);
@@ -123,7 +145,9 @@ async fn apply_network(ctx: &Context, name: &str) {
         expand::expand_all(tx, rows.collect())
     });
     let found = used.await.unwrap_or_default();
-    let is_on = |found: &Expanded| found.devices.values().any(|nic| bridge(nic) == Some(name));
+    let is_on = |found: &Expanded| {
+        found.devices.values().any(|nic| found.scope.network_of(nic).as_deref() == Some(name))
+    };
     for Expanded { row, .. } in found.into_iter().filter(is_on) {
         let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
         if let Err(error) = apply(ctx, row.id, None).await {
@@ -152,7 +176,9 @@ async fn apply_here(ctx: &Context, users: &[Instance], changes: &Changes) -> Res
         let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
         let applied = async {
             admission::check_inherited(ctx, row.id, changes).await?;
-            apply(ctx, row.id, None).await
+            let own = |name: &String| row.devices.contains_key(name);
+            let inherited = changes.devices.iter().filter(|name| !own(name)).cloned();
+            apply_changed(ctx, row.id, None, inherited.collect()).await
         };
         applied.await.map_err(|error| {
             error.prefix(format_args!("Failed to update instance \"{}\"", row.name))
@@ -176,12 +202,12 @@ pub fn check_profile(
         check(tx, who, &changed).map_err(|error| failed(error, &changed.row))?;
         let together = usable::check_together(&changed.config, &changed.devices, devices);
         together.map_err(|error| failed(Error::invalid(error), &changed.row))?;
-        let Instance { id, node, config, .. } = &changed.row;
+        let Instance { id, config, .. } = &changed.row;
         if addresses::are_complete(config, &changed.devices) {
             continue;
         }
         let mut new = config.clone();
-        addresses::add(tx, *id, *node, &mut new, &changed.devices)?;
+        addresses::add(tx, &addresses::Holder::of(&changed), &mut new, &changed.devices)?;
         new.retain(|key, _| !config.contains_key(key));
         instances::add_keys(tx, *id, &new)?;
     }

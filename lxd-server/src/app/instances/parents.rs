@@ -3,8 +3,8 @@
 use crate::app::model::expand::Expanded;
 use crate::context::Context;
 use crate::db::tables::objects::NETWORKS;
-use crate::error::Result;
-use host::network::driver;
+use crate::error::{Error, Result};
+use host::network::{driver, ovn};
 use shared_api::config::device::{self, get};
 
 /// Gives interfaces the keys that the drivers of their networks need on this member, such as the parent.
@@ -15,12 +15,24 @@ pub(super) async fn resolve(ctx: &Context, found: Expanded) -> Result<Expanded> 
     let node = ctx.node.id();
     let read = ctx.db.read_local(|tx| {
         let mut found = found.clone();
-        for nic in found.devices.values_mut() {
+        for (device, nic) in &mut found.devices {
             let Some(name) = get(nic, "network") else { continue };
-            if let Some(network) = NETWORKS.by_name(tx, name)?
-                && let Some(driver) = driver(&network.kind)
-            {
+            let Some(network) = NETWORKS.by_name(tx, &found.scope.key(name))? else {
+                if found.scope.is_default() {
+                    continue;
+                }
+                // The interface would be attached to the host's bridge of that name.
+                return Err(Error::invalid(format_args!(
+                    "Failed to load network \"{name}\" for project \"{}\": Network not found",
+                    found.scope.project()
+                )));
+            };
+            if let Some(driver) = driver(&network.kind) {
                 driver.resolve_nic(&network.name, &network.config_on(node), nic);
+                if driver.capabilities().is_logical {
+                    let port = ovn::port_name(network.id, found.row.id, device);
+                    nic.insert("parent".to_owned(), port);
+                }
             }
         }
         Ok(found)

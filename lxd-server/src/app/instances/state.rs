@@ -240,7 +240,7 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     // With this record, the next daemon completes an interrupted start or removes its rules.
     ctx.local.set_running(id, true).await?;
     let started = async {
-        apply::prepare_networks(ctx, &on_host).await?;
+        apply::prepare_networks(ctx, &on_host, &Vec::from_iter(found.devices.into_keys())).await?;
         ctx.runtime.start(&on_host).await.map_err(|error| host_error(&error))
     };
     if let Err(error) = started.await {

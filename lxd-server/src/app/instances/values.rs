@@ -1,10 +1,14 @@
 //! The checks of keys and devices that instances and profiles share.
 
+use crate::app::networks::ovn::external::{self, External};
+use crate::app::networks::{acls, ovn};
 use crate::args;
 use crate::db::Tx;
-use crate::db::tables::objects::{NETWORKS, State};
+use crate::db::tables::objects::{NETWORKS, Object, State};
+use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
-use shared_api::config::{Devices, Map, device, instance, usable};
+use base::id::InstanceId;
+use shared_api::config::{Devices, Map, device, effect, instance, usable};
 
 /// Checks the keys and devices that a request sets in a profile or an instance, but not their relations.
 pub fn check_values(keys: &Map, devices: &Devices) -> Result<()> {
@@ -21,13 +25,21 @@ pub fn check_privileges(keys: &Map) -> Result<()> {
     }
 }
 
-/// Checks that the networks of devices exist, and that fixed addresses belong to them.
-pub fn check_networks(tx: &mut Tx<'_>, devices: &Devices) -> Result<()> {
+/// Checks that the networks of devices exist in a project, and that their keys fit them. Without `instance`, the devices
+/// are those of a profile.
+pub fn check_networks(
+    tx: &mut Tx<'_>,
+    project: &str,
+    instance: Option<InstanceId>,
+    devices: &Devices,
+) -> Result<()> {
+    let scope = Scope::of(tx, project)?;
     let named: Vec<(&str, &str)> = device::networks(devices).collect();
     for (name, network) in named {
-        let Some(found) = NETWORKS.by_name(tx, network)? else {
+        let Some(found) = NETWORKS.by_name(tx, &scope.key(network))? else {
             let reason = format!(
-                "Failed loading device \"{name}\": Failed to load network \"{network}\" for project \"default\": Network not found"
+                "Failed loading device \"{name}\": Failed to load network \"{network}\" for project \"{}\": Network not found",
+                scope.project()
             );
             return Err(Error::invalid(device::failed(name, &reason)));
         };
@@ -35,8 +47,34 @@ pub fn check_networks(tx: &mut Tx<'_>, devices: &Devices) -> Result<()> {
             let reason = "Specified network is not fully created";
             return Err(Error::invalid(device::failed(name, reason)));
         }
-        device::validate_on_network(name, &devices[name], &found.kind, &found.config)
+        let nic = &devices[name];
+        device::validate_on_network(name, nic, &found.kind, &found.config)
             .map_err(Error::invalid)?;
+        if instance.is_some() {
+            effect::check_on_network(name, nic, &found.kind).map_err(Error::invalid)?;
+        }
+        if ovn::is_logical(&found.kind) {
+            let user = External::Interface { instance, device: name.to_owned() };
+            check_logical(tx, &scope, &found, nic, &user).map_err(|error| {
+                error.prefix(format_args!("Device validation failed for \"{name}\""))
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks the ACLs of an interface on a logical network, and the subnets that it uses on the uplink.
+fn check_logical(
+    tx: &mut Tx<'_>,
+    scope: &Scope,
+    network: &Object,
+    nic: &Map,
+    user: &External,
+) -> Result<()> {
+    acls::check_names(tx, scope, nic)?;
+    let lists = ["ipv4.routes.external", "ipv6.routes.external"].map(|key| device::get(nic, key));
+    for subnet in lists.into_iter().flatten().flat_map(|list| list.split(',')) {
+        external::check(tx, network, subnet.trim().parse().map_err(Error::invalid)?, user)?;
     }
     Ok(())
 }
