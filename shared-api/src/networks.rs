@@ -82,8 +82,16 @@ pub struct NetworkState {
     pub bridge: Option<NetworkStateBridge>,
     /// Always `null`: details of VLANs are not reported.
     pub vlan: Option<Value>,
-    /// Always `null`: OVN is not supported.
-    pub ovn: Option<Value>,
+    /// `null` for other types of networks.
+    pub ovn: Option<NetworkStateOvn>,
+}
+
+/// The state of an OVN network.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkStateOvn {
+    /// Name of the host that connects the network to its uplink. Empty if no host does.
+    pub chassis: String,
 }
 
 /// The traffic of a network interface.
@@ -141,7 +149,7 @@ pub struct NetworkAllocation {
     pub network: String,
 }
 
-/// A forward of a network: connections to an address of a member continue to instances.
+/// A forward of a network: connections to an external address continue to instances.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetworkForward {
@@ -151,7 +159,7 @@ pub struct NetworkForward {
     #[serde(deserialize_with = "null::as_default")]
     pub ports: Vec<NetworkForwardPort>,
     pub listen_address: String,
-    /// Name of the member, or `none` on a standalone server.
+    /// Name of the member, or `none` on a standalone server. Empty in OVN networks.
     pub location: String,
 }
 
@@ -211,7 +219,7 @@ pub struct NetworkAcl {
     pub ingress: Vec<NetworkAclRule>,
     #[serde(deserialize_with = "config::lenient")]
     pub config: Map,
-    /// URLs of the networks that use it.
+    /// URLs of the networks, profiles, instances and other ACLs that use it.
     #[serde(deserialize_with = "null::as_default")]
     pub used_by: Vec<String>,
 }
@@ -222,7 +230,7 @@ pub struct NetworkAcl {
 pub struct NetworkAclRule {
     /// `allow`, `drop` or `reject`.
     pub action: String,
-    /// Addresses, ranges and subnets, separated by commas.
+    /// Addresses, ranges, subnets and selectors, separated by commas.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub source: String,
     /// Like `source`.
@@ -286,4 +294,79 @@ impl From<NetworkAcl> for NetworkAclPut {
 #[serde(default)]
 pub struct NetworkAclPost {
     pub name: String,
+}
+
+/// A packet that a rule with `state=logged` has matched in an OVN network.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkAclLogEntry {
+    /// The time in UTC, in the format of RFC 3339 with milliseconds.
+    pub time: String,
+    /// The protocol as OVN names it, such as `tcp`, `udp6` or `icmp`.
+    pub proto: String,
+    pub src: String,
+    pub dst: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub src_port: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub dst_port: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub icmp_type: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub icmp_code: String,
+    /// `allow`, `drop` or `reject`.
+    pub action: String,
+}
+
+/// One side of a peering, which routes traffic directly between two OVN networks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkPeer {
+    pub description: String,
+    #[serde(deserialize_with = "config::lenient")]
+    pub config: Map,
+    pub name: String,
+    pub target_project: String,
+    pub target_network: String,
+    /// [`Self::PENDING`] or [`Self::CREATED`].
+    pub status: String,
+    /// URLs of the ACLs that name it in a selector.
+    #[serde(deserialize_with = "null::as_default")]
+    pub used_by: Vec<String>,
+}
+
+impl NetworkPeer {
+    /// The status while the target network has no peer for this network.
+    pub const PENDING: &str = "Pending";
+    /// The status of a mutual peering.
+    pub const CREATED: &str = "Created";
+}
+
+/// A request to create a peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkPeersPost {
+    pub description: String,
+    #[serde(deserialize_with = "config::lenient")]
+    pub config: Map,
+    pub name: String,
+    /// Empty means the project of the network.
+    pub target_project: String,
+    pub target_network: String,
+}
+
+/// The writable part of a [`NetworkPeer`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkPeerPut {
+    pub description: String,
+    #[serde(deserialize_with = "config::lenient")]
+    pub config: Map,
+}
+
+impl From<NetworkPeer> for NetworkPeerPut {
+    fn from(peer: NetworkPeer) -> Self {
+        let NetworkPeer { description, config, .. } = peer;
+        Self { description, config }
+    }
 }

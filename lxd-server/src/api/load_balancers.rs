@@ -7,9 +7,11 @@ use shared_api::load_balancers::{
 };
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
+use super::network_changes::Changer;
+use crate::access::Action;
 use crate::app::model::projects;
 use crate::app::networks::load_balancers::{self, Patch};
+use crate::app::networks::scoped;
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
@@ -24,9 +26,9 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK_LOAD_BALANCERS, get(list).needs(Action::View))
-        .route(paths::NETWORK_LOAD_BALANCERS, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_LOAD_BALANCERS, post(create).needs(Action::Change))
         .route(paths::NETWORK_LOAD_BALANCER, get(show).needs(Action::View))
-        .route(paths::NETWORK_LOAD_BALANCER, change.needs(Action::Administer))
+        .route(paths::NETWORK_LOAD_BALANCER, change.needs(Action::Change))
         .route(paths::NETWORK_LOAD_BALANCER_STATE, get(state).needs(Action::View).at(Owner::Target))
 }
 
@@ -35,29 +37,26 @@ async fn list(
     Path(network): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    projects::check(&ctx.db, query.project()).await?;
-    let balancers = load_balancers::list(&ctx, &network).await?;
+    let scope = scoped::scope(&ctx, query.project()).await?;
+    let balancers = load_balancers::list(&ctx, &scope.key(&network)).await?;
     if query.recursive() {
         return Ok(Sync(balancers).into_response());
     }
-    let url = |balancer: &NetworkLoadBalancer| {
-        paths::network_load_balancer(&network, &balancer.listen_address)
-    };
-    Ok(Sync(balancers.iter().map(url).collect::<Vec<_>>()).into_response())
+    let path = |address| paths::network_load_balancer(&network, address);
+    let urls =
+        balancers.iter().map(|one| projects::url(path(&one.listen_address), scope.project()));
+    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
 async fn create(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(network): Path<String>,
-    query: Query,
     Body(request): Body<NetworkLoadBalancersPost>,
 ) -> Result<Created> {
-    projects::check(&ctx.db, query.project()).await?;
-    let location = paths::network_load_balancer(&network, &request.listen_address);
-    load_balancers::create(&ctx, &network, request).await?;
-    ctx.events.lifecycle("network-load-balancer-created", &location, &caller, None);
-    Ok(Created { location })
+    let address = load_balancers::create(&ctx, &changer.key(&network), request).await?;
+    let path = paths::network_load_balancer(&network, address);
+    Ok(Created { location: changer.publish(&ctx, "network-load-balancer-created", path, None) })
 }
 
 async fn show(
@@ -65,7 +64,7 @@ async fn show(
     Path((network, address)): Path<(String, String)>,
     query: Query,
 ) -> Result<Tagged<NetworkLoadBalancer>> {
-    projects::check(&ctx.db, query.project()).await?;
+    let network = scoped::key(&ctx, query.project(), &network).await?;
     let balancer = load_balancers::get(&ctx, &network, &address).await?;
     let tag = tag(&balancer);
     Ok(Tagged(balancer, tag))
@@ -76,52 +75,46 @@ async fn state(
     Path((network, address)): Path<(String, String)>,
     query: Query,
 ) -> Result<Sync<NetworkLoadBalancerState>> {
-    projects::check(&ctx.db, query.project()).await?;
+    let network = scoped::key(&ctx, query.project(), &network).await?;
     load_balancers::state(&ctx, &network, &address).await.map(Sync)
 }
 
 async fn replace(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
-    query: Query,
     condition: IfMatch,
     Body(request): Body<NetworkLoadBalancerPut>,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
+    let (key, path) = (changer.key(&network), paths::network_load_balancer(&network, &address));
     let unchanged = |balancer: &NetworkLoadBalancer| condition.check(&tag(balancer));
-    load_balancers::replace(&ctx, (&network, &address), unchanged, request).await?;
-    let url = paths::network_load_balancer(&network, &address);
-    ctx.events.lifecycle("network-load-balancer-updated", url, &caller, None);
+    load_balancers::replace(&ctx, (&key, &address), unchanged, request).await?;
+    changer.publish(&ctx, "network-load-balancer-updated", path, None);
     Ok(Empty)
 }
 
 async fn patch(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
-    query: Query,
     condition: IfMatch,
     Body(request): Body<Patch>,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
+    let (key, path) = (changer.key(&network), paths::network_load_balancer(&network, &address));
     let unchanged = |balancer: &NetworkLoadBalancer| condition.check(&tag(balancer));
-    load_balancers::patch(&ctx, (&network, &address), unchanged, request).await?;
-    let url = paths::network_load_balancer(&network, &address);
-    ctx.events.lifecycle("network-load-balancer-updated", url, &caller, None);
+    load_balancers::patch(&ctx, (&key, &address), unchanged, request).await?;
+    changer.publish(&ctx, "network-load-balancer-updated", path, None);
     Ok(Empty)
 }
 
 async fn delete(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
-    query: Query,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    load_balancers::delete(&ctx, &network, &address).await?;
-    let url = paths::network_load_balancer(&network, &address);
-    ctx.events.lifecycle("network-load-balancer-deleted", url, &caller, None);
+    let (key, path) = (changer.key(&network), paths::network_load_balancer(&network, &address));
+    load_balancers::delete(&ctx, &key, &address).await?;
+    changer.publish(&ctx, "network-load-balancer-deleted", path, None);
     Ok(Empty)
 }
 

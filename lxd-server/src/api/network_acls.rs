@@ -1,56 +1,60 @@
 //! `/1.0/network-acls`.
 
 use axum::extract::State;
+use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use serde_json::Map;
-use shared_api::networks::{NetworkAcl, NetworkAclPost, NetworkAclPut, NetworkAclsPost};
+use shared_api::networks::{
+    NetworkAcl, NetworkAclLogEntry, NetworkAclPost, NetworkAclPut, NetworkAclsPost,
+};
 use shared_api::paths;
 
+use super::network_changes::Changer;
 use crate::access::{Action, Caller};
-use crate::app::model::policy::Policy;
-use crate::app::model::projects;
+use crate::app::model::projects::Place;
 use crate::app::networks::acls::{self, Patch};
+use crate::app::networks::{acl_log, scoped};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
+use crate::http::json;
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
     let change = put(replace).patch(patch).post(rename).delete(delete);
+    let internal = Router::new(Scope::Server)
+        .route(paths::INTERNAL_NETWORK_ACL_LOG, get(own_log).needs(Action::Coordinate));
     Router::new(Scope::Project)
         .hosted()
         .route(paths::NETWORK_ACLS, get(list).needs(Action::View))
-        .route(paths::NETWORK_ACLS, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_ACLS, post(create).needs(Action::Change))
         .route(paths::NETWORK_ACL, get(show).needs(Action::View))
-        .route(paths::NETWORK_ACL, change.needs(Action::Administer))
+        .route(paths::NETWORK_ACL, change.needs(Action::Change))
+        .route(paths::NETWORK_ACL_LOG, get(log).needs(Action::Change))
+        .merge(internal)
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
-    projects::check(&ctx.db, query.project()).await?;
-    let policy = Policy::for_networks(&ctx.db, &who, query.project()).await?;
-    let mut acls = acls::list(&ctx).await?;
-    acls.iter_mut().for_each(|acl| policy.hide_networks(&mut acl.used_by));
+    let acls = acls::list(&ctx, Place { project: query.project(), who: &who }).await?;
     if query.recursive() {
         return Ok(Sync(acls).into_response());
     }
-    let urls = acls.iter().map(|acl| paths::network_acl(&acl.name));
+    let scope = scoped::scope(&ctx, query.project()).await?;
+    let urls = acls.iter().map(|acl| acls::url(&scope.key(&acl.name)));
     Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
 async fn create(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
-    query: Query,
     Body(request): Body<NetworkAclsPost>,
 ) -> Result<Created> {
-    projects::check(&ctx.db, query.project()).await?;
-    let location = paths::network_acl(&request.name);
-    acls::create(&ctx, request).await?;
-    ctx.events.lifecycle("network-acl-created", &location, &caller, None);
-    Ok(Created { location })
+    let path = paths::network_acl(&request.name);
+    acls::create(&ctx, &changer.key(&request.name), request).await?;
+    Ok(Created { location: changer.publish(&ctx, "network-acl-created", path, None) })
 }
 
 async fn show(
@@ -59,69 +63,71 @@ async fn show(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Tagged<NetworkAcl>> {
-    projects::check(&ctx.db, query.project()).await?;
-    let policy = Policy::for_networks(&ctx.db, &who, query.project()).await?;
-    let mut acl = acls::get(&ctx, &name).await?;
-    policy.hide_networks(&mut acl.used_by);
+    let acl = acls::get(&ctx, Place { project: query.project(), who: &who }, &name).await?;
     let tag = tag(&acl);
     Ok(Tagged(acl, tag))
 }
 
 async fn replace(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
-    query: Query,
     condition: IfMatch,
     Body(request): Body<NetworkAclPut>,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    let unchanged = |acl: &NetworkAcl| condition.check(&tag(acl));
-    acls::replace(&ctx, &name, unchanged, request).await?;
-    ctx.events.lifecycle("network-acl-updated", paths::network_acl(&name), &caller, None);
+    acls::replace(&ctx, &changer.key(&name), |acl| condition.check(&tag(acl)), request).await?;
+    changer.publish(&ctx, "network-acl-updated", paths::network_acl(&name), None);
     Ok(Empty)
 }
 
 async fn patch(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
-    query: Query,
     condition: IfMatch,
     Body(request): Body<Patch>,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    let unchanged = |acl: &NetworkAcl| condition.check(&tag(acl));
-    acls::patch(&ctx, &name, unchanged, request).await?;
-    ctx.events.lifecycle("network-acl-updated", paths::network_acl(&name), &caller, None);
+    acls::patch(&ctx, &changer.key(&name), |acl| condition.check(&tag(acl)), request).await?;
+    changer.publish(&ctx, "network-acl-updated", paths::network_acl(&name), None);
     Ok(Empty)
 }
 
 async fn rename(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
-    query: Query,
     Body(request): Body<NetworkAclPost>,
 ) -> Result<Created> {
-    projects::check(&ctx.db, query.project()).await?;
-    acls::rename(&ctx, &name, &request.name).await?;
-    let location = paths::network_acl(&request.name);
+    acls::rename(&ctx, &changer.key(&name), &request.name).await?;
+    let path = paths::network_acl(&request.name);
     let context = Map::from_iter([("old_name".to_owned(), name.into())]);
-    ctx.events.lifecycle("network-acl-renamed", &location, &caller, Some(context));
-    Ok(Created { location })
+    Ok(Created { location: changer.publish(&ctx, "network-acl-renamed", path, Some(context)) })
 }
 
 async fn delete(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
-    query: Query,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    acls::delete(&ctx, &name).await?;
-    ctx.events.lifecycle("network-acl-deleted", paths::network_acl(&name), &caller, None);
+    acls::delete(&ctx, &changer.key(&name)).await?;
+    changer.publish(&ctx, "network-acl-deleted", paths::network_acl(&name), None);
     Ok(Empty)
+}
+
+/// Returns one line of JSON for each packet. The ACLs of the default project log the traffic of many projects, so the log
+/// needs the right to change them.
+async fn log(
+    changer: Changer,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+) -> Result<Response> {
+    let entries = acl_log::of_cluster(&ctx, &changer.key(&name)).await?;
+    let lines = Vec::from_iter(entries.iter().flat_map(json::line));
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], lines).into_response())
+}
+
+async fn own_log(Path(id): Path<i64>) -> Result<Sync<Vec<NetworkAclLogEntry>>> {
+    acl_log::own(id).await.map(Sync)
 }
 
 fn tag(acl: &NetworkAcl) -> ETag {

@@ -5,9 +5,11 @@ use axum::response::{IntoResponse, Response};
 use shared_api::networks::{NetworkForward, NetworkForwardPut, NetworkForwardsPost};
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
+use super::network_changes::Changer;
+use crate::access::Action;
 use crate::app::model::projects;
 use crate::app::networks::forwards::{self, Patch, Place};
+use crate::app::networks::scoped;
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
@@ -21,9 +23,9 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK_FORWARDS, get(list).needs(Action::View))
-        .route(paths::NETWORK_FORWARDS, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_FORWARDS, post(create).needs(Action::Change))
         .route(paths::NETWORK_FORWARD, get(show).needs(Action::View))
-        .route(paths::NETWORK_FORWARD, change.needs(Action::Administer))
+        .route(paths::NETWORK_FORWARD, change.needs(Action::Change))
 }
 
 async fn list(
@@ -31,88 +33,83 @@ async fn list(
     Path(network): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    projects::check(&ctx.db, query.project()).await?;
-    let forwards = forwards::list(&ctx, &network).await?;
+    let scope = scoped::scope(&ctx, query.project()).await?;
+    let forwards = forwards::list(&ctx, &scope.key(&network)).await?;
     if query.recursive() {
         return Ok(Sync(forwards).into_response());
     }
-    let url = |forward: &NetworkForward| paths::network_forward(&network, &forward.listen_address);
-    Ok(Sync(forwards.iter().map(url).collect::<Vec<_>>()).into_response())
+    let path = |address| paths::network_forward(&network, address);
+    let urls = forwards.iter().map(|one| projects::url(path(&one.listen_address), scope.project()));
+    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
 async fn create(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
     Path(network): Path<String>,
     query: Query,
     Body(request): Body<NetworkForwardsPost>,
 ) -> Result<Created> {
-    projects::check(&ctx.db, query.project()).await?;
-    let location = paths::network_forward(&network, &request.listen_address);
-    forwards::create(&ctx, &network, query.target(), request).await?;
-    ctx.events.lifecycle("network-forward-created", &location, &caller, None);
-    Ok(Created { location })
+    let address = forwards::create(&ctx, &changer.key(&network), query.target(), request).await?;
+    let path = paths::network_forward(&network, address);
+    Ok(Created { location: changer.publish(&ctx, "network-forward-created", path, None) })
 }
 
 async fn show(
     State(ctx): State<Context>,
-    Path(path): Path<(String, String)>,
+    Path((network, address)): Path<(String, String)>,
     query: Query,
 ) -> Result<Tagged<NetworkForward>> {
-    projects::check(&ctx.db, query.project()).await?;
-    let forward = forwards::get(&ctx, place(&path, &query)).await?;
+    let network = scoped::key(&ctx, query.project(), &network).await?;
+    let forward = forwards::get(&ctx, place(&network, &address, &query)).await?;
     let tag = tag(&forward);
     Ok(Tagged(forward, tag))
 }
 
 async fn replace(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
-    Path(path): Path<(String, String)>,
+    Path((network, address)): Path<(String, String)>,
     query: Query,
     condition: IfMatch,
     Body(request): Body<NetworkForwardPut>,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
+    let (key, path) = (changer.key(&network), paths::network_forward(&network, &address));
     let unchanged = |forward: &NetworkForward| condition.check(&tag(forward));
-    forwards::replace(&ctx, place(&path, &query), unchanged, request).await?;
-    ctx.events.lifecycle("network-forward-updated", url(&path), &caller, None);
+    forwards::replace(&ctx, place(&key, &address, &query), unchanged, request).await?;
+    changer.publish(&ctx, "network-forward-updated", path, None);
     Ok(Empty)
 }
 
 async fn patch(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
-    Path(path): Path<(String, String)>,
+    Path((network, address)): Path<(String, String)>,
     query: Query,
     condition: IfMatch,
     Body(request): Body<Patch>,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
+    let (key, path) = (changer.key(&network), paths::network_forward(&network, &address));
     let unchanged = |forward: &NetworkForward| condition.check(&tag(forward));
-    forwards::patch(&ctx, place(&path, &query), unchanged, request).await?;
-    ctx.events.lifecycle("network-forward-updated", url(&path), &caller, None);
+    forwards::patch(&ctx, place(&key, &address, &query), unchanged, request).await?;
+    changer.publish(&ctx, "network-forward-updated", path, None);
     Ok(Empty)
 }
 
 async fn delete(
-    caller: Caller,
+    changer: Changer,
     State(ctx): State<Context>,
-    Path(path): Path<(String, String)>,
+    Path((network, address)): Path<(String, String)>,
     query: Query,
 ) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    forwards::delete(&ctx, place(&path, &query)).await?;
-    ctx.events.lifecycle("network-forward-deleted", url(&path), &caller, None);
+    let (key, path) = (changer.key(&network), paths::network_forward(&network, &address));
+    forwards::delete(&ctx, place(&key, &address, &query)).await?;
+    changer.publish(&ctx, "network-forward-deleted", path, None);
     Ok(Empty)
 }
 
-fn place<'a>((network, address): &'a (String, String), query: &'a Query) -> Place<'a> {
+fn place<'a>(network: &'a str, address: &'a str, query: &'a Query) -> Place<'a> {
     Place { network, address, target: query.target() }
-}
-
-fn url((network, address): &(String, String)) -> String {
-    paths::network_forward(network, address)
 }
 
 fn tag(forward: &NetworkForward) -> ETag {

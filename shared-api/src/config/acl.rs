@@ -1,11 +1,13 @@
 //! The rules and keys of network ACLs.
 
+use std::fmt;
 use std::net::IpAddr;
 
 use super::check::{self, Checked, Cidr, any, ensure};
 use super::keys::Type::Text;
 use super::keys::{Key, Problem, key, validate as check_keys};
 use super::{Invalid, Map};
+use crate::name::{AclName, NetworkName};
 use crate::networks::{NetworkAclPut, NetworkAclRule};
 
 /// The keys of network ACLs.
@@ -16,14 +18,62 @@ pub const ACTIONS: &[&str] = &["allow", "drop", "reject"];
 const STATES: [&str; 3] = ["enabled", "disabled", "logged"];
 const PROTOCOLS: [&str; 4] = ["icmp4", "icmp6", "tcp", "udp"];
 
-/// Checks an ACL, and removes spaces from the lists in its rules.
-pub fn validate(acl: &mut NetworkAclPut) -> Result<(), Invalid> {
+/// A source or destination that is a group of instances instead of addresses. Only OVN networks know such groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selector<'a> {
+    /// The interfaces that use the ACL with this name.
+    Acl(&'a str),
+    /// The interfaces of the same network.
+    Internal,
+    /// Everything outside of the network.
+    External,
+    /// The target network of a peer.
+    Peer { network: &'a str, peer: &'a str },
+}
+
+impl<'a> Selector<'a> {
+    /// Parses an item of a source or destination. Returns `None` for addresses and invalid items.
+    pub fn parse(item: &'a str) -> Option<Self> {
+        match item {
+            // LXD still accepts its former spelling.
+            "@internal" | "#internal" => Some(Self::Internal),
+            "@external" | "#external" => Some(Self::External),
+            _ if item.parse::<AclName>().is_ok() => Some(Self::Acl(item)),
+            _ => {
+                let (network, peer) = item.strip_prefix('@')?.split_once('/')?;
+                let is_valid =
+                    network.parse::<NetworkName>().is_ok() && peer.parse::<AclName>().is_ok();
+                is_valid.then_some(Self::Peer { network, peer })
+            }
+        }
+    }
+
+    /// Returns the selectors in a rule.
+    pub fn in_rule(rule: &'a NetworkAclRule) -> impl Iterator<Item = Self> {
+        let items = rule.source.split(',').chain(rule.destination.split(','));
+        items.map(str::trim).filter_map(Self::parse)
+    }
+}
+
+impl fmt::Display for Selector<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Acl(name) => f.write_str(name),
+            Self::Internal => f.write_str("@internal"),
+            Self::External => f.write_str("@external"),
+            Self::Peer { network, peer } => write!(f, "@{network}/{peer}"),
+        }
+    }
+}
+
+/// Checks an ACL, and removes spaces from the lists in its rules. `is_acl` returns whether selectors may have a name.
+pub fn validate(acl: &mut NetworkAclPut, is_acl: &dyn Fn(&str) -> bool) -> Result<(), Invalid> {
     check_options(KEYS, &acl.config)?;
     for (direction, rules) in [("ingress", &mut acl.ingress), ("egress", &mut acl.egress)] {
         for number in 0..rules.len() {
             normalize(&mut rules[number]);
             let (earlier, rule) = (&rules[..number], &rules[number]);
-            check_rule(rule).map_err(|reason| {
+            check_rule(rule, direction, is_acl).map_err(|reason| {
                 Invalid::new(format_args!("Invalid {direction} rule {number}: {reason}"))
             })?;
             if let Some(same) = earlier.iter().position(|other| other == rule) {
@@ -58,16 +108,25 @@ fn normalize(rule: &mut NetworkAclRule) {
     }
 }
 
-fn check_rule(rule: &NetworkAclRule) -> Checked {
+fn check_rule(rule: &NetworkAclRule, direction: &str, is_acl: &dyn Fn(&str) -> bool) -> Checked {
     let one_of = |name: &str, value: &str, words: &[&str]| {
         let valid = words.contains(&value);
         ensure(valid, || format!("{name} must be one of: {}", words.join(", ")))
     };
     one_of("Action", &rule.action, ACTIONS)?;
     one_of("State", &rule.state, &STATES)?;
-    let source = families(&rule.source).map_err(|reason| format!("Invalid Source: {reason}"))?;
-    let destination =
-        families(&rule.destination).map_err(|reason| format!("Invalid Destination: {reason}"))?;
+    // Selectors describe the other end of a connection, because the ACL's own instance is the first.
+    let subjects = |field: &str, list: &str, with_selectors: &str| {
+        let found = families(list, is_acl).and_then(|found| {
+            ensure(!found.has_selector || direction == with_selectors, || {
+                format!("Named subjects not allowed in \"{field}\" for \"{direction}\" rules")
+            })?;
+            Ok(found)
+        });
+        found.map_err(|reason| format!("Invalid {field}: {reason}"))
+    };
+    let source = subjects("Source", &rule.source, "ingress")?;
+    let destination = subjects("Destination", &rule.destination, "egress")?;
     ensure(source.share_one(destination), || {
         "Conflicting IP family types used for Source and Destination".to_owned()
     })?;
@@ -134,23 +193,22 @@ fn check_icmp(rule: &NetworkAclRule, family: &str, subjects: [(&str, Families); 
 struct Families {
     v4: bool,
     v6: bool,
+    has_selector: bool,
 }
 
 impl Families {
     fn share_one(self, other: Self) -> bool {
-        let is_empty = |families: Self| !families.v4 && !families.v6;
-        is_empty(self) || is_empty(other) || (self.v4 && other.v4) || (self.v6 && other.v6)
+        let is_any = |families: Self| families.has_selector || !families.v4 && !families.v6;
+        is_any(self) || is_any(other) || (self.v4 && other.v4) || (self.v6 && other.v6)
     }
 }
 
-/// Checks a list of addresses, ranges and subnets.
-fn families(list: &str) -> Result<Families, String> {
+/// Checks a list of addresses, ranges, subnets and selectors.
+fn families(list: &str, is_acl: &dyn Fn(&str) -> bool) -> Result<Families, String> {
     let mut families = Families::default();
     for item in list.split(',').filter(|_| !list.is_empty()) {
-        // Only OVN networks know the instances to which names such as @internal refer.
-        ensure(!item.starts_with(['@', '#']), || {
-            format!("Unsupported nftables subject \"{item}\"")
-        })?;
+        let is_known =
+            |found: &Selector<'_>| !matches!(found, Selector::Acl(name) if !is_acl(name));
         let range = || {
             let (from, to) = item.split_once('-')?;
             let (from, to): (IpAddr, IpAddr) = (from.parse().ok()?, to.parse().ok()?);
@@ -161,6 +219,9 @@ fn families(list: &str) -> Result<Families, String> {
         match single.or_else(subnet).or_else(range) {
             Some(true) => families.v4 = true,
             Some(false) => families.v6 = true,
+            None if Selector::parse(item).as_ref().is_some_and(is_known) => {
+                families.has_selector = true;
+            }
             None => return Err(format!("Invalid subject \"{item}\"")),
         }
     }
@@ -174,7 +235,8 @@ mod tests {
     fn problem(rule: &str) -> String {
         let rule: NetworkAclRule = serde_yaml::from_str(&format!("{{{rule}}}")).unwrap();
         let mut acl = NetworkAclPut { ingress: vec![rule], ..NetworkAclPut::default() };
-        let text = validate(&mut acl).err().map_or(String::new(), |error| error.to_string());
+        let checked = validate(&mut acl, &|name| name == "web");
+        let text = checked.err().map_or(String::new(), |error| error.to_string());
         text.trim_start_matches("Invalid ingress rule 0: ").to_owned()
     }
 
@@ -191,7 +253,6 @@ mod tests {
                 "source: '10.0.0.9-10.0.0.5'",
                 "Invalid Source: Invalid subject \"10.0.0.9-10.0.0.5\"",
             ),
-            ("source: '@internal'", "Invalid Source: Unsupported nftables subject \"@internal\""),
             (
                 "source: 10.0.0.1, destination: 'fd42::1'",
                 "Conflicting IP family types used for Source and Destination",
@@ -225,6 +286,22 @@ mod tests {
     }
 
     #[test]
+    fn selectors_only_describe_the_other_end() {
+        let rule = |fields: &str| problem(&format!("action: allow, state: enabled, {fields}"));
+        assert_eq!(rule("source: 'web, @internal, #external, @blue/to-green, 10.0.0.1'"), "");
+        assert_eq!(rule("source: 'web, 10.0.0.1', destination: 'fd42::1'"), "");
+        assert_eq!(rule("source: web, protocol: icmp6"), "");
+        for item in ["db", "@other", "@blue/", "@/peer", "@blue/a/b", "@blue/a || 1", "#blue/a"] {
+            let text = format!("Invalid Source: Invalid subject \"{item}\"");
+            assert_eq!(rule(&format!("source: '{item}'")), text);
+        }
+        assert_eq!(
+            rule("destination: web"),
+            "Invalid Destination: Named subjects not allowed in \"Destination\" for \"ingress\" rules"
+        );
+    }
+
+    #[test]
     fn lists_are_normalized_and_duplicates_rejected() {
         let rule = |source: &str| NetworkAclRule {
             action: "allow".to_owned(),
@@ -234,7 +311,8 @@ mod tests {
         };
         let rules = vec![rule("10.0.0.1, 10.0.0.2"), rule("10.0.0.1,10.0.0.2")];
         let mut acl = NetworkAclPut { egress: rules, ..NetworkAclPut::default() };
-        assert_eq!(validate(&mut acl).unwrap_err().to_string(), "Duplicate of egress rule 0");
+        let error = validate(&mut acl, &|_| false).unwrap_err();
+        assert_eq!(error.to_string(), "Duplicate of egress rule 0");
         assert_eq!(acl.egress[0].source, "10.0.0.1,10.0.0.2");
     }
 }

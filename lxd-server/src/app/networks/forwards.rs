@@ -1,19 +1,16 @@
-//! Network forwards. Each belongs to one member, which sends connections to an address on to instances.
+//! Network forwards, which send connections to an address on to instances. Those of a bridge belong to one member.
 
-use super::Networks;
-use crate::app::everywhere::{ObjectKind, apply_everywhere};
+use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
+use super::ovn::is_logical;
 use crate::context::Context;
-use crate::db::tables::load_balancers;
-use crate::db::tables::members::{self, Member};
 use crate::db::tables::network_forwards::{self as forwards, StoredForward};
 use crate::db::tables::objects::Object;
+use crate::db::tables::{load_balancers, members};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::peers::lookup;
-use base::failpoint::reached;
 use serde::Deserialize;
-use shared_api::address::Address;
-use shared_api::config::forward::{ports as expand, validate};
+use shared_api::config::forward::validate;
 use shared_api::config::{self, Map, device};
 use shared_api::networks::{
     NetworkForward, NetworkForwardPort, NetworkForwardPut, NetworkForwardsPost,
@@ -23,6 +20,7 @@ use std::net::IpAddr;
 /// The forward that a request names.
 #[derive(Clone, Copy, Debug)]
 pub struct Place<'a> {
+    /// The key of the network.
     pub network: &'a str,
     pub address: &'a str,
     /// The name of the member. Only needed if several have a forward for this address.
@@ -41,11 +39,12 @@ pub struct Patch {
 
 /// Returns the forwards of a network on all members.
 pub async fn list(ctx: &Context, network: &str) -> Result<Vec<NetworkForward>> {
-    let read = ctx.db.read(|tx| {
-        let network = find_network(tx, network, "forwards")?;
-        forwards::list(tx, network.id)
-    });
-    Ok(read.await?.into_iter().map(|stored| stored.forward).collect())
+    Ok(stored(ctx, network).await?.into_iter().map(|stored| stored.forward).collect())
+}
+
+/// Returns the forwards of the OVN network with this id.
+pub fn of_logical(tx: &mut Tx<'_>, network: i64) -> Result<Vec<NetworkForward>> {
+    Ok(forwards::list(tx, network)?.into_iter().map(|stored| stored.forward).collect())
 }
 
 /// Returns a forward.
@@ -57,13 +56,14 @@ pub async fn get(ctx: &Context, place: Place<'_>) -> Result<NetworkForward> {
     Ok(read.await?.forward)
 }
 
-/// Creates a forward on a member, by default the one that received the request.
+/// Creates a forward, and returns its address. That of a bridge belongs to a member, by default the one that received the
+/// request.
 pub async fn create(
     ctx: &Context,
     network: &str,
     target: Option<&str>,
     request: NetworkForwardsPost,
-) -> Result<()> {
+) -> Result<String> {
     let failed = |error: Error| error.prefix("Failed creating forward");
     let NetworkForwardsPost { description, config, ports, listen_address } = request;
     let (id, here) = (new_id(), here(ctx));
@@ -74,11 +74,18 @@ pub async fn create(
             Some(target) => lookup::target(tx, target)?.id,
             None => here,
         };
+        let node = (!is_logical(&found.kind)).then_some(node);
         let stored = check_new(tx, &found, node, &listen_address, new).map_err(failed)?;
         forwards::save(tx, &StoredForward { id, ..stored })?;
         Ok(id)
     });
-    apply(ctx, network, created.await?, None).await.map_err(failed)
+    let id = created.await?;
+    apply(ctx, network, id, None).await.map_err(failed)?;
+    if !parse(&listen_address)?.is_unspecified() {
+        return Ok(listen_address);
+    }
+    let own = stored(ctx, network).await?.into_iter().find(|stored| stored.id == id);
+    own.map(|stored| stored.forward.listen_address).ok_or_else(not_found)
 }
 
 /// Replaces the writable part of a forward. `unchanged` fails if the client has seen another version.
@@ -137,6 +144,14 @@ pub fn check_all(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     Ok(())
 }
 
+async fn stored(ctx: &Context, network: &str) -> Result<Vec<StoredForward>> {
+    let read = ctx.db.read(|tx| {
+        let network = find_network(tx, network, "forwards")?;
+        forwards::list(tx, network.id)
+    });
+    read.await
+}
+
 async fn change(
     ctx: &Context,
     place: Place<'_>,
@@ -170,34 +185,19 @@ async fn apply(ctx: &Context, network: &str, id: i64, former: Option<StoredForwa
     apply_or_restore(ctx, network, restore).await
 }
 
-/// Applies changed forwards and load balancers of a network to the hosts. If that fails, `restore` undoes the change of
-/// the database.
-pub(in crate::app) async fn apply_or_restore(
-    ctx: &Context,
-    network: &str,
-    restore: impl Fn(&mut Tx<'_>) -> Result<()> + Send + Sync,
-) -> Result<()> {
-    if let Some(ended) = ctx.db.finished_result() {
-        return ended;
-    }
-    reached("forward: stored");
-    let Err(error) = apply_everywhere::<Networks>(ctx, network).await else { return Ok(()) };
-    let restored = ctx.db.finish_request(Err(error), restore).await;
-    apply_everywhere::<Networks>(ctx, network).await?;
-    restored
-}
-
 /// Returns a checked new forward, still without an id.
 fn check_new(
     tx: &mut Tx<'_>,
     network: &Object,
-    node: u64,
+    node: Option<u64>,
     listen: &str,
     new: &NetworkForwardPut,
 ) -> Result<StoredForward> {
-    let address = parse(listen)?;
+    let address = listeners::choose(tx, network, parse(listen)?)?;
     let listen_address = address.to_string();
-    if let Some(other) = forwards::on_member(tx, node, &listen_address)? {
+    let competes =
+        |other: &StoredForward| node.zip(other.node).is_none_or(|(own, other)| own == other);
+    if let Some(other) = forwards::by_address(tx, &listen_address)?.into_iter().find(competes) {
         if other.network == network.id {
             return Err(Error::conflict("A forward for that listen address already exists"));
         }
@@ -213,47 +213,21 @@ fn check_new(
     Ok(StoredForward { id: 0, network: network.id, node, forward })
 }
 
-/// Returns the error for an address that a forward or load balancer already uses.
-pub(in crate::app) fn overlap(noun: &str, address: IpAddr) -> Error {
-    let length = if address.is_ipv4() { 32 } else { 128 };
-    Error::invalid(format_args!(
-        "{noun} listen address \"{address}/{length}\" overlaps with another network or NIC"
-    ))
-}
-
 /// Checks a new or changed forward. The member must stay reachable for the others.
 fn check(
     tx: &mut Tx<'_>,
     network: &Object,
-    node: u64,
+    node: Option<u64>,
     listen: IpAddr,
     forward: &NetworkForwardPut,
 ) -> Result<()> {
     validate(listen, forward, &network.config).map_err(Error::invalid)?;
+    listeners::check_size(network, forward.ports.iter().map(|port| (&port.listen_port[..], 1)))?;
+    let Some(node) = node else { return Ok(()) };
     let Some(member) = members::get(tx, node)? else { return Ok(()) };
     let ports = forward.ports.iter().map(|port| (&port.protocol[..], &port.listen_port[..]));
     let all = device::get(&forward.config, "target_address").map(|_| ("tcp", "1-65535"));
     check_reachable(&member, listen, ports.chain(all))
-}
-
-/// Returns an error if the other members could no longer reach this one, because these ports at the address `listen` are
-/// redirected. Each item is a protocol with a list of ports.
-pub(in crate::app) fn check_reachable<'a>(
-    member: &Member,
-    listen: IpAddr,
-    mut ports: impl Iterator<Item = (&'a str, &'a str)>,
-) -> Result<()> {
-    let Ok(Address { host, port }) = member.address.parse() else { return Ok(()) };
-    let is_taken = |(protocol, list): (&str, &str)| {
-        protocol == "tcp" && expand(list).is_ok_and(|all| all.contains(&port))
-    };
-    if host.parse() == Ok(listen) && ports.any(is_taken) {
-        let text = "Forward only ports other than";
-        return Err(Error::invalid(format_args!(
-            "The cluster uses {listen} to reach this member. {text} {port}"
-        )));
-    }
-    Ok(())
 }
 
 /// Returns the forward that a request names. If several members have one and the request names no member, it is that of
@@ -270,26 +244,18 @@ fn find(
     found.retain(|stored| stored.forward.listen_address == address);
     let node = match place.target {
         Some(target) => Some(lookup::target(tx, target)?.id),
-        None => here.filter(|here| found.len() > 1 && found.iter().any(|one| one.node == *here)),
+        None => {
+            here.filter(|here| found.len() > 1 && found.iter().any(|one| one.node == Some(*here)))
+        }
     };
-    found.retain(|stored| node.is_none_or(|node| stored.node == node));
+    found.retain(|stored| node.zip(stored.node).is_none_or(|(named, own)| named == own));
     match found.len() {
-        0 => Err(Error::not_found("Network forward not found")),
+        0 => Err(not_found()),
         1 => Ok(found.remove(0)),
         _ => Err(Error::conflict(
             "Network forward found on more than one cluster member. Please target a specific member",
         )),
     }
-}
-
-/// Returns a network that can have `feature`, which is named in the error.
-pub(in crate::app) fn find_network(tx: &mut Tx<'_>, name: &str, feature: &str) -> Result<Object> {
-    let network = Networks::RULES.find(tx, name)?;
-    if host::network::capabilities(&network.kind).has_forwards {
-        return Ok(network);
-    }
-    let text = format!("Network driver \"{}\" does not support {feature}", network.kind);
-    Err(Error::invalid(text))
 }
 
 /// Returns the member that first received the request.
@@ -298,17 +264,11 @@ fn here(ctx: &Context) -> u64 {
 }
 
 fn parse(listen: &str) -> Result<IpAddr> {
-    parse_listen("address forward", listen)
+    listeners::parse_listen("address forward", listen)
 }
 
-/// Parses the address of a forward or load balancer. `noun` names it in the error.
-pub(in crate::app) fn parse_listen(noun: &str, listen: &str) -> Result<IpAddr> {
-    listen.parse().map_err(|_| {
-        let length = if listen.contains(':') { 128 } else { 32 };
-        Error::invalid(format_args!(
-            "Failed parsing {noun} listen address \"{listen}\": invalid CIDR address: {listen}/{length}"
-        ))
-    })
+fn not_found() -> Error {
+    Error::not_found("Network forward not found")
 }
 
 /// Removes keys with empty values, which are unset.

@@ -1,6 +1,8 @@
-//! Load balancers of networks. Every member distributes connections to an address over instances, and checks them.
+//! Load balancers, which distribute connections to an address over instances. In a bridge, every member does that and
+//! checks the instances.
 
-use super::forwards::{apply_or_restore, check_reachable, find_network, overlap, parse_listen};
+use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
+use super::ovn::is_logical;
 use crate::context::Context;
 use crate::db::tables::load_balancers::{self as balancers, StoredBalancer};
 use crate::db::tables::objects::Object;
@@ -45,11 +47,7 @@ pub struct Patch {
 
 /// Returns the load balancers of a network.
 pub async fn list(ctx: &Context, network: &str) -> Result<Vec<NetworkLoadBalancer>> {
-    let read = ctx.db.read(|tx| {
-        let network = find(tx, network)?;
-        balancers::list(tx, network.id)
-    });
-    Ok(read.await?.into_iter().map(|stored| stored.balancer).collect())
+    Ok(stored(ctx, network).await?.into_iter().map(|stored| stored.balancer).collect())
 }
 
 /// Returns the load balancer of a network for an address.
@@ -85,8 +83,12 @@ pub async fn state(
     Ok(state)
 }
 
-/// Creates a load balancer on all members.
-pub async fn create(ctx: &Context, network: &str, request: NetworkLoadBalancersPost) -> Result<()> {
+/// Creates a load balancer, and returns its address.
+pub async fn create(
+    ctx: &Context,
+    network: &str,
+    request: NetworkLoadBalancersPost,
+) -> Result<String> {
     let failed = |error: Error| error.prefix("Failed creating load balancer");
     let NetworkLoadBalancersPost { description, config, backends, ports, listen_address } = request;
     let id = new_id();
@@ -98,7 +100,12 @@ pub async fn create(ctx: &Context, network: &str, request: NetworkLoadBalancersP
         Ok(id)
     });
     let id = created.await?;
-    apply_or_restore(ctx, network, |tx| balancers::delete(tx, id)).await.map_err(failed)
+    apply_or_restore(ctx, network, |tx| balancers::delete(tx, id)).await.map_err(failed)?;
+    if !parse(&listen_address)?.is_unspecified() {
+        return Ok(listen_address);
+    }
+    let own = stored(ctx, network).await?.into_iter().find(|stored| stored.id == id);
+    own.map(|stored| stored.balancer.listen_address).ok_or_else(not_found)
 }
 
 /// Replaces the writable part of a load balancer. `unchanged` fails if the client has seen another version.
@@ -157,6 +164,14 @@ pub fn check_all(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     Ok(())
 }
 
+async fn stored(ctx: &Context, network: &str) -> Result<Vec<StoredBalancer>> {
+    let read = ctx.db.read(|tx| {
+        let network = find(tx, network)?;
+        balancers::list(tx, network.id)
+    });
+    read.await
+}
+
 async fn change(
     ctx: &Context,
     (network, address): (&str, &str),
@@ -169,7 +184,8 @@ async fn change(
         let former = find_balancer(tx, &found, address).map_err(failed)?;
         unchanged(&former.balancer)?;
         let new = change(former.balancer.clone().into());
-        let balancer = check(tx, &found, &former.balancer.listen_address, &new).map_err(failed)?;
+        let listen = parse(&former.balancer.listen_address)?;
+        let balancer = check(tx, &found, listen, &new).map_err(failed)?;
         balancers::save(tx, &StoredBalancer { balancer, ..former.clone() })?;
         Ok(former)
     });
@@ -184,18 +200,15 @@ fn check_new(
     listen: &str,
     new: &NetworkLoadBalancerPut,
 ) -> Result<StoredBalancer> {
+    let listen = listeners::choose(tx, network, parse(listen)?)?;
     let balancer = check(tx, network, listen, new)?;
     let address = &balancer.listen_address;
     let other = balancers::by_address(tx, address)?;
     if other.as_ref().is_some_and(|other| other.network == network.id) {
         return Err(Error::conflict("A load balancer for that listen address already exists"));
     }
-    let mut is_used = other.is_some();
-    for member in members::list(tx)? {
-        is_used |= forwards::on_member(tx, member.id, address)?.is_some();
-    }
-    if is_used {
-        return Err(overlap("Load balancer", parse(address)?));
+    if other.is_some() || !forwards::by_address(tx, address)?.is_empty() {
+        return Err(overlap("Load balancer", listen));
     }
     Ok(StoredBalancer { id: 0, network: network.id, balancer })
 }
@@ -205,17 +218,23 @@ fn check_new(
 fn check(
     tx: &mut Tx<'_>,
     network: &Object,
-    listen: &str,
+    listen: IpAddr,
     new: &NetworkLoadBalancerPut,
 ) -> Result<NetworkLoadBalancer> {
-    let listen = parse(listen)?;
     validate(listen, new, &network.config).map_err(Error::invalid)?;
+    let sizes = new.ports.iter().map(|port| (&port.listen_port[..], port.target_backend.len()));
+    listeners::check_size(network, sizes)?;
     for member in members::list(tx)? {
         let ports = new.ports.iter().map(|port| (&port.protocol[..], &port.listen_port[..]));
         check_reachable(&member, listen, ports)?;
     }
     let NetworkLoadBalancerPut { description, mut config, backends, ports } = new.clone();
     config.retain(|_, value| !value.is_empty());
+    let checks = config.keys().find(|key| key.starts_with("healthcheck"));
+    if let Some(key) = checks.filter(|_| is_logical(&network.kind)) {
+        let text = format_args!("Option \"{key}\" is not supported in OVN networks");
+        return Err(Error::invalid(text));
+    }
     let (listen_address, location) = (listen.to_string(), String::new());
     Ok(NetworkLoadBalancer { description, config, backends, ports, listen_address, location })
 }
@@ -228,9 +247,13 @@ fn find_balancer(tx: &mut Tx<'_>, network: &Object, address: &str) -> Result<Sto
     let address = address.parse().map_or(address.to_owned(), |ip: IpAddr| ip.to_string());
     let found = balancers::by_address(tx, &address)?;
     let found = found.filter(|stored| stored.network == network.id);
-    found.ok_or_else(|| Error::not_found("Network load balancer not found"))
+    found.ok_or_else(not_found)
+}
+
+fn not_found() -> Error {
+    Error::not_found("Network load balancer not found")
 }
 
 fn parse(listen: &str) -> Result<IpAddr> {
-    parse_listen("load balancer", listen)
+    listeners::parse_listen("load balancer", listen)
 }

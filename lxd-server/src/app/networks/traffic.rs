@@ -1,13 +1,16 @@
 //! The forwards, load balancers and ACLs of a network, as they apply on this host.
 
 use super::acls;
-use super::leases;
+use super::{leases, scoped};
 use crate::app::everywhere::kind::HostObject;
 use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::addresses;
 use crate::db::tables::objects::NETWORKS;
 use crate::db::tables::{load_balancers as balancers, network_acls, network_forwards as forwards};
 use crate::error::Result;
 use host::network::{Traffic, Tunnel, all_backends, all_targets};
+use shared_api::config::nic;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -23,7 +26,7 @@ pub(in crate::app) async fn traffic(
             // A server that joins a cluster does not have its database yet.
             return Ok(Traffic::default());
         };
-        let own = forwards::list(tx, object.id)?.into_iter().filter(|one| one.node == node);
+        let own = forwards::list(tx, object.id)?.into_iter().filter(|one| one.node == Some(node));
         let forwards: Vec<_> = own.map(|one| one.forward).collect();
         let stored = balancers::list(tx, object.id)?.into_iter();
         let load_balancers: Vec<_> = stored.map(|one| one.balancer).collect();
@@ -39,7 +42,21 @@ pub(in crate::app) async fn traffic(
         for name in acls::names(&network.config) {
             acls.extend(network_acls::by_name(tx, name)?);
         }
-        Ok(Traffic { forwards, load_balancers, remote_targets, acls })
+        let vlans = vlans(tx, &object.name)?;
+        Ok(Traffic { forwards, load_balancers, remote_targets, acls, vlans })
     });
     read.await
+}
+
+/// Returns the VLANs of the instances on a bridge, or `None` if none of them chooses its VLANs.
+fn vlans(tx: &mut Tx<'_>, network: &str) -> Result<Option<BTreeSet<u16>>> {
+    // Expanding all instances costs much more.
+    if !addresses::has_vlans(tx, network)? {
+        return Ok(None);
+    }
+    let all = scoped::interfaces(tx)?;
+    let on_network = all.iter().filter(|one| one.network == network);
+    let nics = on_network.map(|one| &one.instance.devices[&one.device]);
+    let each = nics.filter(|nic| nic::has_vlans(nic)).map(nic::all_vlans);
+    Ok(each.reduce(|all, more| &all | &more))
 }

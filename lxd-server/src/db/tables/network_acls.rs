@@ -1,4 +1,4 @@
-//! Access control lists of networks (`networks_acls`).
+//! Access control lists of networks (`networks_acls`). The name of a stored ACL is its [key](super::scope).
 
 use crate::db::Tx;
 use crate::db::tables::json;
@@ -7,13 +7,24 @@ use replicated_sqlite::SqliteRow;
 use shared_api::networks::NetworkAcl;
 use sqlx::{AssertSqlSafe, Row};
 
-const SELECT: &str = "SELECT name, description, config, ingress, egress FROM networks_acls";
+const SELECT: &str = "SELECT name, description, config, ingress, egress, id FROM networks_acls";
 
 /// Returns all ACLs, sorted by name, without their users.
 pub fn list(tx: &mut Tx<'_>) -> Result<Vec<NetworkAcl>> {
+    Ok(with_ids(tx)?.into_iter().map(|(_, acl)| acl).collect())
+}
+
+/// Like [`list`], with the id of each ACL.
+pub fn with_ids(tx: &mut Tx<'_>) -> Result<Vec<(i64, NetworkAcl)>> {
     let query = format!("{SELECT} ORDER BY name");
-    let rows = tx.fetch_all(sqlx::query(AssertSqlSafe(query)));
-    rows.context("read the network ACLs")?.iter().map(read).collect()
+    let rows = tx.fetch_all(sqlx::query(AssertSqlSafe(query))).context("read the network ACLs")?;
+    rows.iter().map(|row| Ok((row.get(5), read(row)?))).collect()
+}
+
+/// Returns the id of the ACL with this name.
+pub fn id(tx: &mut Tx<'_>, name: &str) -> Result<Option<i64>> {
+    let query = sqlx::query_scalar("SELECT id FROM networks_acls WHERE name = ?").bind(name);
+    tx.fetch_optional(query).context("find a network ACL")
 }
 
 /// Returns the ACL with this name, without its users.

@@ -1,4 +1,5 @@
-//! Network forwards (`networks_forwards`). Each belongs to one member.
+//! Network forwards. Those of bridges belong to one member (`networks_forwards`), and those of OVN networks to none
+//! (`networks_logical_forwards`).
 
 use crate::db::Tx;
 use crate::db::tables::json;
@@ -14,53 +15,68 @@ pub struct StoredForward {
     pub id: i64,
     /// The id of the network.
     pub network: i64,
-    /// The node id of the member.
-    pub node: u64,
+    /// The node id of the member, or `None` in an OVN network.
+    pub node: Option<u64>,
     pub forward: NetworkForward,
 }
 
-const SELECT: &str = "SELECT networks_forwards.id, network_id, node_id, listen_address,
-        networks_forwards.description, config, ports, nodes.name
-    FROM networks_forwards JOIN nodes ON nodes.id = node_id";
+const SELECT: &str = "SELECT * FROM (
+    SELECT networks_forwards.id, network_id, node_id, listen_address,
+        networks_forwards.description, config, ports, nodes.name AS member
+    FROM networks_forwards JOIN nodes ON nodes.id = node_id
+    UNION ALL
+    SELECT id, network_id, NULL, listen_address, description, config, ports, ''
+    FROM networks_logical_forwards)";
 
 /// Returns the forwards of a network, sorted by address and member.
 pub fn list(tx: &mut Tx<'_>, network: i64) -> Result<Vec<StoredForward>> {
-    let query = format!("{SELECT} WHERE network_id = ? ORDER BY listen_address, nodes.name");
+    let query = format!("{SELECT} WHERE network_id = ? ORDER BY listen_address, member");
     let rows = tx.fetch_all(sqlx::query(AssertSqlSafe(query)).bind(network));
     rows.context("read the network forwards")?.iter().map(read).collect()
 }
 
-/// Returns the forward of an address on a member, which may belong to any network.
-pub fn on_member(tx: &mut Tx<'_>, node: u64, address: &str) -> Result<Option<StoredForward>> {
-    let query = format!("{SELECT} WHERE node_id = ? AND listen_address = ?");
-    let query = sqlx::query(AssertSqlSafe(query)).bind(node.cast_signed()).bind(address);
-    tx.fetch_optional(query).context("read a network forward")?.as_ref().map(read).transpose()
+/// Returns the forwards of an address in all networks and on all members.
+pub fn by_address(tx: &mut Tx<'_>, address: &str) -> Result<Vec<StoredForward>> {
+    let query = format!("{SELECT} WHERE listen_address = ? ORDER BY member");
+    let rows = tx.fetch_all(sqlx::query(AssertSqlSafe(query)).bind(address));
+    rows.context("read the network forwards")?.iter().map(read).collect()
 }
 
 /// Inserts a forward, or replaces the one with the same id.
 pub fn save(tx: &mut Tx<'_>, stored: &StoredForward) -> Result<()> {
     let StoredForward { id, network, node, forward } = stored;
-    let insert = "INSERT INTO networks_forwards
-            (id, network_id, node_id, listen_address, description, config, ports)
-        VALUES (?, ?, ?, ?, ?, ?, ?)
+    let (table, column, value) = match node {
+        Some(_) => ("networks_forwards", ", node_id", ", ?"),
+        None => ("networks_logical_forwards", "", ""),
+    };
+    let insert = format!(
+        "INSERT INTO {table} (id, network_id, listen_address, description, config, ports{column})
+        VALUES (?, ?, ?, ?, ?, ?{value})
         ON CONFLICT (id) DO UPDATE SET
-            description = excluded.description, config = excluded.config, ports = excluded.ports";
-    let insert = sqlx::query(insert)
+            description = excluded.description, config = excluded.config, ports = excluded.ports"
+    );
+    let mut insert = sqlx::query(AssertSqlSafe(insert))
         .bind(id)
         .bind(network)
-        .bind(node.cast_signed())
         .bind(&forward.listen_address)
         .bind(&forward.description)
         .bind(serde_json::to_string(&forward.config).context("encode the configuration")?)
         .bind(serde_json::to_string(&forward.ports).context("encode the ports")?);
+    if let Some(node) = node {
+        insert = insert.bind(node.cast_signed());
+    }
     tx.execute(insert).context("save a network forward")?;
     Ok(())
 }
 
 /// Deletes a forward.
 pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
-    let delete = sqlx::query("DELETE FROM networks_forwards WHERE id = ?").bind(id);
-    tx.execute(delete).context("delete a network forward")?;
+    for delete in [
+        "DELETE FROM networks_forwards WHERE id = ?",
+        "DELETE FROM networks_logical_forwards WHERE id = ?",
+    ] {
+        tx.execute(sqlx::query(delete).bind(id)).context("delete a network forward")?;
+    }
     Ok(())
 }
 
@@ -68,7 +84,7 @@ fn read(row: &SqliteRow) -> Result<StoredForward> {
     Ok(StoredForward {
         id: row.get(0),
         network: row.get(1),
-        node: row.get::<i64, _>(2).cast_unsigned(),
+        node: row.get::<Option<i64>, _>(2).map(i64::cast_unsigned),
         forward: NetworkForward {
             listen_address: row.get(3),
             description: row.get(4),

@@ -1,0 +1,54 @@
+//! The sender of a request that changes a network, an ACL, a forward, a load balancer or a peer.
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use serde_json::{Map, Value};
+
+use crate::access::Caller;
+use crate::app::model::projects;
+use crate::app::networks::scoped;
+use crate::context::Context;
+use crate::db::tables::scope::Scope;
+use crate::error::{Error, Result};
+use crate::http::extract::Query;
+
+/// A caller who may change the networks that the project of the request uses. Others are rejected before the body is read.
+pub(super) struct Changer {
+    caller: Caller,
+    scope: Scope,
+}
+
+impl FromRequestParts<Context> for Changer {
+    type Rejection = Error;
+
+    async fn from_request_parts(parts: &mut Parts, ctx: &Context) -> Result<Self> {
+        let caller = Caller::from_request_parts(parts, ctx).await?;
+        let scope = scoped::scope_to_change(ctx, &caller, Query::of(&parts.uri).project()).await?;
+        Ok(Self { caller, scope })
+    }
+}
+
+impl Changer {
+    /// Returns the caller.
+    pub(super) const fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// Returns the key of the network or ACL with this name.
+    pub(super) fn key(&self, name: &str) -> String {
+        self.scope.key(name)
+    }
+
+    /// Publishes a lifecycle event for the object at `path`, and returns its URL.
+    pub(super) fn publish(
+        &self,
+        ctx: &Context,
+        action: &str,
+        path: String,
+        context: Option<Map<String, Value>>,
+    ) -> String {
+        let url = projects::url(path, self.scope.project());
+        ctx.events.lifecycle_in(self.scope.project(), action, &url, &self.caller, context);
+        url
+    }
+}
