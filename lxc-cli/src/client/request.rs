@@ -97,6 +97,11 @@ impl Raw {
         Ok(Self { status, headers, body: response.text().await?, url })
     }
 
+    /// Returns the URL of the object that a request has created.
+    pub(crate) fn location(&self) -> Option<&str> {
+        self.headers.get(reqwest::header::LOCATION)?.to_str().ok()
+    }
+
     /// Returns the metadata of a success, or the failure that the server reports.
     pub(crate) fn metadata<T: DeserializeOwned>(&self) -> anyhow::Result<Option<T>> {
         Ok(self.envelope()?.into_result()?)

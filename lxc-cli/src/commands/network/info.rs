@@ -29,6 +29,9 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     if let Some(state) = &state.bridge {
         bridge(&mut text, state)?;
     }
+    if let Some(ovn) = &state.ovn {
+        writeln!(text, "\nOVN:\n  Chassis: {}", ovn.chassis)?;
+    }
     Ok(ctx.ui.text(text)?)
 }
 

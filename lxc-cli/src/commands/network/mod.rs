@@ -10,7 +10,9 @@ mod info;
 mod list;
 mod list_allocations;
 mod list_leases;
+mod listen;
 mod load_balancer;
+mod peer;
 mod remove_port;
 mod rename;
 mod zone;
@@ -57,6 +59,7 @@ enum Verb {
     ListAllocations(list_allocations::Arguments),
     ListLeases(list_leases::Arguments),
     LoadBalancer(load_balancer::Group),
+    Peer(peer::Group),
     Rename(rename::Arguments),
     Show(configured::show::Arguments<Network>),
     Zone(zone::Group),
@@ -79,6 +82,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::ListAllocations(arguments) => list_allocations::run(ctx, arguments).await,
         Verb::ListLeases(arguments) => list_leases::run(ctx, arguments).await,
         Verb::LoadBalancer(group) => load_balancer::run(ctx, group).await,
+        Verb::Peer(group) => peer::run(ctx, group).await,
         Verb::Rename(arguments) => rename::run(ctx, arguments).await,
         Verb::Show(arguments) => configured::show::run(ctx, arguments).await,
         Verb::Zone(group) => zone::run(ctx, group).await,

@@ -5,6 +5,7 @@ mod delete;
 mod list;
 mod rename;
 mod rule;
+mod show_log;
 
 use clap::{Args, Subcommand};
 use shared_api::config::Map;
@@ -17,8 +18,8 @@ use crate::table::ListArguments;
 
 /// Manage network ACLs
 ///
-/// An access control list (ACL) contains rules for the traffic of networks. Networks use the ACLs in their key
-/// `security.acls`.
+/// An access control list (ACL) contains rules for the traffic of networks. Networks and the interfaces of OVN
+/// networks use the ACLs in their key `security.acls`.
 #[derive(Args)]
 pub(crate) struct Group {
     #[command(subcommand)]
@@ -37,6 +38,7 @@ enum Verb {
     Rename(rename::Arguments),
     Rule(rule::Group),
     Show(configured::show::Arguments<NetworkAcl>),
+    ShowLog(show_log::Arguments),
 }
 
 pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
@@ -48,6 +50,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Rename(arguments) => rename::run(ctx, arguments).await,
         Verb::Rule(group) => rule::run(ctx, group).await,
         Verb::Show(arguments) => configured::show::run(ctx, arguments).await,
+        Verb::ShowLog(arguments) => show_log::run(ctx, arguments).await,
     }
 }
 

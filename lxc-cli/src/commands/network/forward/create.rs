@@ -1,11 +1,11 @@
 //! `lxc network forward create`
 
-use anyhow::ensure;
 use shared_api::networks::{NetworkForwardPut, NetworkForwardsPost};
 use shared_api::paths;
 
+use crate::commands::network::listen::{self, Listen};
 use crate::context::{self, Context};
-use crate::{editor, pairs};
+use crate::editor;
 
 /// Create new network forwards
 ///
@@ -15,27 +15,21 @@ pub(crate) struct Arguments {
     /// Name of the network
     #[arg(value_name = "[remote:]network")]
     network: String,
-    /// Address to which clients connect
-    #[arg(value_name = "listen-address")]
-    address: String,
-    /// Configuration, such as `target_address=10.0.0.5`
-    #[arg(value_name = "key=value")]
-    config: Vec<String>,
-    /// Cluster member that receives the connections, instead of the one that serves the request
+    #[command(flatten)]
+    listen: Listen,
+    /// Cluster member that receives the connections of a bridge, instead of the one that serves the request
     #[arg(long, value_name = "member")]
     target: Option<String>,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let (client, network) = ctx.object(&arguments.network, "network")?;
-    ensure!(!arguments.address.is_empty(), "Missing listen address");
-    let pairs = pairs::parse(&arguments.config, |pair| format!("Bad key/value pair: {pair}"))?;
+    let (listen_address, pairs) = arguments.listen.parse()?;
     let NetworkForwardPut { description, mut config, ports } = editor::read_new(ctx).await?;
     config.extend(pairs);
-    let listen_address = arguments.address.clone();
     let request = NetworkForwardsPost { description, config, ports, listen_address };
     let target = context::target(arguments.target.as_deref());
     let path = client.in_project(&paths::network_forwards(network), &target);
-    client.create(&path, &request).await?;
-    Ok(ctx.ui.note(format_args!("Network forward {} created", arguments.address))?)
+    let address = listen::create(&client, &path, &request).await?.unwrap_or(request.listen_address);
+    Ok(ctx.ui.note(format_args!("Network forward {address} created"))?)
 }

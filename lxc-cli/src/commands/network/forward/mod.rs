@@ -16,8 +16,8 @@ use crate::context::Context;
 
 /// Manage network forwards
 ///
-/// A forward sends connections to an address of a cluster member on to instances. The address must belong to the
-/// member or be routed to it.
+/// A forward sends connections to an address on to instances. In a bridge, the address must belong to a cluster member or
+/// be routed to it. In an OVN network, it comes from the uplink.
 #[derive(Args)]
 pub(crate) struct Group {
     #[command(subcommand)]
