@@ -174,6 +174,9 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Mounted, "volume-descriptions", instances::Descriptions::new);
     all.add(ctx, Ready, "storage-pools", |_| everywhere::Reconciliation::<Pools>::default());
     all.add(ctx, Ready, "networks", |_| everywhere::Reconciliation::<Networks>::default());
+    all.add(ctx, Ready, "ovn", networks::ovn::Follower::new);
+    all.add(ctx, Ready, "ovn-repair", |_| networks::ovn::Repair);
+    all.add(ctx, Mounted, tasks::TUNNEL_KEYS, networks::encryption::TunnelKeys::new);
     all.add(ctx, Ready, "load-balancers", |_| networks::load_balancers::HealthChecks);
     all.add(ctx, Ready, "dns-names", networks::dns::Names::new);
     all.add(ctx, Serving, "free-memory", |_| owned::MemorySurvey);

@@ -34,7 +34,7 @@ impl ObjectKind for Pools {
         references: references::pools,
         url: paths::STORAGE_POOLS,
         internal_url: |name| paths::internal_storage_pool(name),
-        is_member_specific: pool::is_member_key,
+        is_member_specific: |_, key| pool::is_member_key(key),
         needs_definition: |_| true,
         check: |_, driver, config| {
             pool::validate(driver, config).map_err(|error| error.to_string())
@@ -190,7 +190,7 @@ impl ObjectKind for Pools {
                 )));
             }
         }
-        Ok(Self::RULES.split(config).0)
+        Ok(Self::RULES.split(kind, config).0)
     }
 }
 
@@ -235,10 +235,15 @@ pub async fn mount(ctx: &Context, pool: &storage::Pool) -> Result<()> {
     storage::start(pool).await.map_err(|error| host_error(&error))
 }
 
+/// Returns the reason why a pool could not be started on this member.
+pub(in crate::app) fn problem(ctx: &Context, pool: &storage::Pool) -> Option<String> {
+    problems::of(ctx).of_object(&Pools::RULES.url_of(pool.name.as_str()))
+}
+
 /// Returns an error if a remote pool could not be started. Only the reconciliation tries again, because each attempt can
 /// take a minute.
 fn require_reachable(ctx: &Context, pool: &storage::Pool) -> Result<()> {
-    match problems::of(ctx).of_object(&Pools::RULES.url_of(pool.name.as_str())) {
+    match problem(ctx, pool) {
         Some(reason) if pool.capabilities().is_remote => Err(Error::invalid(format_args!(
             "Storage pool \"{}\" unavailable on this server: {reason}",
             pool.name

@@ -156,6 +156,12 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
         message: reason.to_owned(),
         ..Condition::default()
     }));
+    all.extend(super::networks::ovn::problem(ctx).map(|message| Condition {
+        kind: "OVN database unavailable",
+        severity: Severity::High,
+        message,
+        ..Condition::default()
+    }));
     all.extend(full_disk(ctx));
     all.extend(full_pools(ctx).await);
     all.extend(sizes::conditions(ctx).await);

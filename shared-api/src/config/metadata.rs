@@ -71,7 +71,7 @@ fn place(table: &str) -> Option<(String, Option<&'static str>)> {
         ("pool" | "volume", "") => return None,
         ("pool", driver) => (format!("storage-{driver}"), "pool-conf"),
         ("network", kind) => (format!("network-{kind}"), "network-conf"),
-        ("device", "bridged" | "macvlan" | "p2p" | "physical" | "routed") => {
+        ("device", "bridged" | "ipvlan" | "macvlan" | "ovn" | "p2p" | "physical" | "routed") => {
             (table.replace(' ', "-nic-"), "device-conf")
         }
         ("device", "gpu") => ("device-gpu-physical".to_owned(), "device-conf"),
@@ -149,7 +149,8 @@ mod tests {
         for kind in network::TYPES {
             for key in kind.keys.iter().filter(|key| key.usage != Usage::Unsupported) {
                 let found = find(&format!("network-{}", kind.name), "network-conf", key.name);
-                assert_eq!(found.scope == "local", network::is_member_key(key.name), "{key:?}");
+                let is_local = network::is_member_key_of(kind.name, key.name);
+                assert_eq!(found.scope == "local", is_local, "{key:?}");
             }
         }
     }

@@ -6,6 +6,7 @@ mod check;
 pub mod device;
 pub mod effect;
 mod effective;
+pub mod encryption;
 pub mod fan;
 pub mod forward;
 pub mod idmap;
@@ -18,8 +19,11 @@ pub mod member;
 pub mod metadata;
 pub mod network;
 pub mod nic;
+pub mod ovn;
+pub mod peer;
 pub mod pool;
 pub mod project;
+pub mod project_networks;
 pub mod protect;
 pub mod proxy;
 pub mod replicas;
@@ -180,6 +184,7 @@ mod tests {
             instance::KEYS,
             load_balancer::KEYS,
             member::KEYS,
+            peer::KEYS,
             project::KEYS,
             restrictions::KEYS,
             server::KEYS,

@@ -4,9 +4,10 @@ use super::acl::ACTIONS;
 use super::check::{
     self, Cidr, any, ensure, hwaddr, interface, ip, ipv4, ipv6, list, mtu, one_of, reject, vlan,
 };
+use super::encryption::{self, ENCRYPTION, KEY_EXPIRY, PUBLIC_KEYS};
 use super::keys::Type::{Boolean, OneOf, Text};
 use super::keys::{Key, Problem, Scope, key, unsupported, validate as check_keys};
-use super::{Effective, Invalid, Map, device, fan, tunnel};
+use super::{Effective, Invalid, Map, device, fan, ovn, tunnel};
 
 /// The type of a network whose request or job record names none.
 pub const DEFAULT_TYPE: &str = "bridge";
@@ -39,8 +40,9 @@ pub const TYPES: &[NetworkType] = &[
         name: "physical",
         keys: PHYSICAL,
         unsupported: PHYSICAL_UNSUPPORTED,
-        check: |_, _| Ok(()),
+        check: ovn::check_physical,
     },
+    NetworkType { name: "ovn", keys: ovn::KEYS, unsupported: ovn::UNSUPPORTED, check: ovn::check },
 ];
 
 /// The keys of all types. The unsupported ones come last, because another type may support them.
@@ -79,6 +81,7 @@ pub const BRIDGE: &[Key] = &[
     key("ipv4.nat", Boolean, "false", "Whether to translate source addresses"),
     key("ipv4.nat.address", Text(ipv4), "", "Source address after translation"),
     key("ipv4.nat.order", OneOf(&["before", "after"]), "before", "Position of the NAT rules"),
+    IPV4_OVN_RANGES,
     key("ipv4.routes", Text(ipv4_networks), "", "More subnets to route to the bridge"),
     key("ipv4.routing", Boolean, "true", "Whether to route between the bridge and the host"),
     key("ipv6.address", Text(ipv6_subnet), "", "Address with prefix length, auto or none"),
@@ -90,6 +93,7 @@ pub const BRIDGE: &[Key] = &[
     key("ipv6.nat", Boolean, "false", "Whether to translate source addresses"),
     key("ipv6.nat.address", Text(ipv6), "", "Source address after translation"),
     key("ipv6.nat.order", OneOf(&["before", "after"]), "before", "Position of the NAT rules"),
+    IPV6_OVN_RANGES,
     key("ipv6.routes", Text(ipv6_networks), "", "More subnets to route to the bridge"),
     key("ipv6.routing", Boolean, "true", "Whether to route between the bridge and the host"),
     key("raw.dnsmasq", Text(any), "", "Lines to add to the configuration of dnsmasq"),
@@ -98,10 +102,11 @@ pub const BRIDGE: &[Key] = &[
     key("security.acls.default.egress.logged", Boolean, "false", "Whether to log it"),
     key("security.acls.default.ingress.action", OneOf(ACTIONS), "reject", "Without a match"),
     key("security.acls.default.ingress.logged", Boolean, "false", "Whether to log it"),
+    key(ENCRYPTION, Boolean, "false", "Whether WireGuard encrypts the traffic between members"),
     key("tunnel.cluster.id", Text(tunnel::id), "", "VXLAN ID; by default derived from the name"),
     key("tunnel.cluster.local", Text(ip), "", "Address to use instead of the cluster address")
         .local(),
-    key("tunnel.cluster.port", Text(tunnel::port), "4789", "UDP port; 8472 in a Fan"),
+    key("tunnel.cluster.port", Text(tunnel::port), "4789", "UDP port; Fan 8472, encrypted 4790"),
     key(
         "tunnel.cluster.protocol",
         OneOf(&["vxlan", "none"]),
@@ -120,6 +125,8 @@ pub const BRIDGE: &[Key] = &[
     key("user.*", Text(any), "", "Free text"),
     key(fan::UNDERLAY_ADDRESS, Text(ipv4), "", "Address of the member in the underlay").local(),
     key("volatile.network.ipv4.address", Text(ipv4), "", "Address of the member").local(),
+    key(KEY_EXPIRY, Text(encryption::time), "", "Time of the next rotation of the key").local(),
+    key(PUBLIC_KEYS, Text(encryption::public_keys), "", "Keys for WireGuard").local(),
 ];
 
 const UNSUPPORTED: &[Key] = &[
@@ -128,12 +135,14 @@ const UNSUPPORTED: &[Key] = &[
     unsupported("bgp.peers.*.address"),
     unsupported("bgp.peers.*.asn"),
     unsupported("bgp.peers.*.password"),
-    unsupported("ipv4.ovn.ranges"),
-    unsupported("ipv6.ovn.ranges"),
     unsupported("maas.subnet.ipv4"),
     unsupported("maas.subnet.ipv6"),
 ];
 
+const IPV4_OVN_RANGES: Key =
+    key("ipv4.ovn.ranges", Text(ipv4_ranges), "", "Addresses for the routers of OVN networks");
+const IPV6_OVN_RANGES: Key =
+    key("ipv6.ovn.ranges", Text(ipv6_ranges), "", "Addresses for the routers of OVN networks");
 const GVRP: Key = key("gvrp", Boolean, "false", "Whether to register the VLAN with GVRP");
 const VLAN: Key = key("vlan", Text(vlan), "", "VLAN on the parent to connect the instances to");
 
@@ -151,30 +160,29 @@ const MACVLAN_UNSUPPORTED: &[Key] =
 
 /// The keys of networks of type `physical`.
 const PHYSICAL: &[Key] = &[
+    key("dns.nameservers", Text(ovn::name_servers), "", "DNS servers for OVN networks"),
     GVRP,
+    key("ipv4.gateway", Text(ovn::ipv4_gateway), "", "Gateway of OVN networks, with prefix length"),
+    IPV4_OVN_RANGES,
+    key("ipv4.routes", Text(ipv4_networks), "", "Subnets that OVN networks may use outside"),
+    key("ipv4.routes.anycast", Boolean, "false", "Whether several may use the same of these"),
+    key("ipv6.gateway", Text(ovn::ipv6_gateway), "", "Gateway of OVN networks, with prefix length"),
+    IPV6_OVN_RANGES,
+    key("ipv6.routes", Text(ipv6_networks), "", "Subnets that OVN networks may use outside"),
+    key("ipv6.routes.anycast", Boolean, "false", "Whether several may use the same of these"),
     key("mtu", Text(mtu), "", "MTU of the interface while an instance uses it"),
+    key("ovn.ingress_mode", OneOf(&["l2proxy", "routed"]), "l2proxy", "How such subnets arrive"),
     key("parent", Text(interface), "", "Interface on the host").local(),
     key("user.*", Text(any), "", "Free text"),
     VLAN,
 ];
 
-/// Only networks of type `ovn` use most of these.
 const PHYSICAL_UNSUPPORTED: &[Key] = &[
     unsupported("bgp.peers.*.address"),
     unsupported("bgp.peers.*.asn"),
     unsupported("bgp.peers.*.password"),
-    unsupported("dns.nameservers"),
-    unsupported("ipv4.gateway"),
-    unsupported("ipv4.ovn.ranges"),
-    unsupported("ipv4.routes"),
-    unsupported("ipv4.routes.anycast"),
-    unsupported("ipv6.gateway"),
-    unsupported("ipv6.ovn.ranges"),
-    unsupported("ipv6.routes"),
-    unsupported("ipv6.routes.anycast"),
     unsupported("maas.subnet.ipv4"),
     unsupported("maas.subnet.ipv6"),
-    unsupported("ovn.ingress_mode"),
 ];
 
 /// Returns whether a member connects its bridge to those of the other members. External interfaces may already do that,
@@ -200,7 +208,8 @@ pub fn subnet<'a>(config: &'a Map, family: &str) -> Option<&'a str> {
 
 /// Returns whether members of earlier releases would misread these keys.
 pub fn needs_upgrade(config: &Map) -> bool {
-    fan::is_enabled(config)
+    let is_new = |key| ovn::is_uplink_key(key) || [ENCRYPTION, KEY_EXPIRY, PUBLIC_KEYS].contains(&key);
+    config.keys().map(String::as_str).any(is_new) || fan::is_enabled(config)
 }
 
 /// Returns the keys that have their own value on each member.
@@ -211,6 +220,13 @@ pub fn member_keys() -> impl Iterator<Item = &'static str> {
 /// Returns whether a key has its own value on each member.
 pub fn is_member_key(key: &str) -> bool {
     member_keys().any(|name| name == key)
+}
+
+/// Like [`is_member_key`], for a network of type `kind`, which may share a key that other types do not.
+pub fn is_member_key_of(kind: &str, key: &str) -> bool {
+    let mut own = TYPES.iter().filter(|one| one.name == kind).flat_map(|one| one.keys);
+    own.find(|one| one.name == key)
+        .map_or_else(|| is_member_key(key), |one| one.scope == Scope::Local)
 }
 
 /// Checks the configuration of a network of type `kind`. Keys of the cluster and of a member may be
@@ -243,6 +259,8 @@ fn check_bridge(name: &str, config: &Map) -> Result<(), Invalid> {
         return Err(invalid(name, "bridge.hwaddr", reason));
     }
     tunnel::check(name, config)?;
+    encryption::check(name, config)?;
+    ovn::check_bridge(name, config)?;
     for family in ["ipv4", "ipv6"] {
         check_dhcp_ranges(config, family)
             .map_err(|reason| invalid(name, &format!("{family}.dhcp.ranges"), &reason))?;
@@ -255,7 +273,7 @@ pub(super) fn invalid(name: &str, key: &str, reason: &str) -> Invalid {
 }
 
 /// Checks that the DHCP ranges are in the network's subnet, if that is known already.
-fn check_dhcp_ranges(config: &Map, family: &str) -> Result<(), String> {
+pub(super) fn check_dhcp_ranges(config: &Map, family: &str) -> Result<(), String> {
     let address =
         config.get(&format!("{family}.address")).and_then(|text| text.parse::<Cidr>().ok());
     let ranges = config.get(&format!("{family}.dhcp.ranges")).filter(|ranges| !ranges.is_empty());
@@ -271,15 +289,15 @@ pub(super) fn domains(value: &str) -> Result<(), String> {
     list(value, domain)
 }
 
-fn ipv4_subnet(value: &str) -> Result<(), String> {
+pub(super) fn ipv4_subnet(value: &str) -> Result<(), String> {
     check::address(value, "IPv4", &["none", "auto"])
 }
 
-fn ipv6_subnet(value: &str) -> Result<(), String> {
+pub(super) fn ipv6_subnet(value: &str) -> Result<(), String> {
     check::address(value, "IPv6", &["none", "auto"])
 }
 
-fn ipv4_ranges(value: &str) -> Result<(), String> {
+pub(super) fn ipv4_ranges(value: &str) -> Result<(), String> {
     ranges(value, "IPv4")
 }
 
@@ -425,7 +443,7 @@ mod tests {
             problem(&[("bogus", "1")]),
             "Invalid option for network \"br0\" option \"bogus\""
         );
-        assert_eq!(validate("m", "ovn", &Map::new()).unwrap_err().to_string(), "Unknown driver");
+        assert_eq!(validate("m", "sriov", &Map::new()).unwrap_err().to_string(), "Unknown driver");
         let config = Map::from([("ipv4.address".to_owned(), "10.0.0.1/24".to_owned())]);
         let text = "Invalid option for network \"m\" option \"ipv4.address\"";
         assert_eq!(validate("m", "macvlan", &config).unwrap_err().to_string(), text);

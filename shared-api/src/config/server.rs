@@ -2,10 +2,10 @@
 
 pub use super::keys::Scope;
 
-use super::Map;
-use super::check::{any, ensure, expiry, parse_bool, uint32};
+use super::check::{any, ensure, expiry, interface, parse_bool, uint32};
 use super::keys::Type::{Boolean, Integer, Size, Text};
 use super::keys::{Key, Suggestion, key};
+use super::{Map, ovn};
 use crate::address::Address;
 use crate::architecture::Architecture;
 
@@ -21,6 +21,7 @@ pub struct Invalid {
 impl Invalid {
     /// Creates the error for setting `key` to `value`.
     pub fn new(key: &str, value: &str, reason: impl Into<String>) -> Self {
+        let value = if key == ovn::CLIENT_KEY { "(hidden)" } else { value };
         Self { key: key.to_owned(), value: value.to_owned(), reason: reason.into() }
     }
 }
@@ -41,6 +42,8 @@ pub const CLUSTER_ADDRESS: &str = "cluster.https_address";
 pub const HEALING_THRESHOLD: &str = "cluster.healing_threshold";
 /// The limit for all rounds that one member sends, or 0.
 pub const REPLICAS_BANDWIDTH: &str = "cluster.replicas_bandwidth";
+
+const OVN_SOCKET: &str = "unix:/var/run/ovn/ovnnb_db.sock";
 
 /// The keys of the server.
 pub const KEYS: &[Key] = &[
@@ -73,6 +76,11 @@ pub const KEYS: &[Key] = &[
     key("images.compression_algorithm", Text(compression), "gzip", "Compression of images"),
     key("images.default_architecture", Text(architecture), "", "Preferred architecture of images"),
     key("images.remote_cache_expiry", Integer, "10", "Days until unused images are deleted"),
+    key(ovn::CA_CERT, Text(ovn::pem), "", "Authority of OVN, instead of /etc/ovn/ovn-central.crt"),
+    key(ovn::CLIENT_CERT, Text(ovn::pem), "", "Certificate for OVN, instead of /etc/ovn/cert_host"),
+    key(ovn::CLIENT_KEY, Text(ovn::pem), "", "Private key for OVN, instead of /etc/ovn/key_host"),
+    key(ovn::INTEGRATION_BRIDGE, Text(interface), "br-int", "Bridge that OVN controls"),
+    key(ovn::CONNECTION, Text(ovn::connection), OVN_SOCKET, "Addresses of the northbound database"),
     key("storage.backups_volume", Text(volume), "", "Volume for backups (POOL/VOLUME)").local(),
     key("storage.images_volume", Text(volume), "", "Volume for images (POOL/VOLUME)").local(),
 ];
@@ -85,7 +93,6 @@ const UNSUPPORTED: &[&str] = &[
     "core.https_trusted_proxy",
     "core.trust_ca_certificates",
     "maas.",
-    "network.ovn.",
     "rbac.",
 ];
 
@@ -224,7 +231,7 @@ mod tests {
             ("cluster.https_address", "0.0.0.0:8443", "Wildcard addresses aren't allowed"),
             ("images.compression_algorithm", "foo", "Invalid compression algorithm \"foo\""),
             ("core.debug_address", "[::]:9100", "not supported by this server"),
-            ("network.ovn.northbound_connection", "tcp:1", "not supported by this server"),
+            ("maas.api.url", "http://maas", "not supported by this server"),
         ] {
             let text = format!("cannot set '{key}' to '{value}': {reason}");
             assert_eq!(checked(key, value).unwrap_err().to_string(), text);

@@ -20,6 +20,8 @@ use std::collections::BTreeSet;
 /// A role that users can give to members. LXD sends events through these members. This server does not need it, because
 /// members exchange events directly.
 pub(super) const EVENT_HUB: &str = "event-hub";
+/// The role of the members that connect OVN networks to their uplinks. If no member has it, all do.
+pub(super) const OVN_CHASSIS: &str = "ovn-chassis";
 /// The message of a member without problems.
 const OPERATIONAL: &str = "Fully operational";
 
@@ -110,6 +112,9 @@ pub(super) fn show(member: members::Member, status: &Status, now: Timestamp) -> 
     let database = !roles.is_empty();
     if member.witness {
         roles.push(WITNESS.to_owned());
+    }
+    if member.gateway {
+        roles.insert(0, OVN_CHASSIS.to_owned());
     }
     if member.event_hub {
         roles.insert(0, EVENT_HUB.to_owned());
@@ -216,6 +221,7 @@ mod tests {
             failure_domain: "default".to_owned(),
             standby: false,
             event_hub: false,
+            gateway: false,
             witness: false,
             groups: Vec::new(),
             config: std::collections::BTreeMap::new(),

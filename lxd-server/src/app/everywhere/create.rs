@@ -74,6 +74,8 @@ async fn create_everywhere<K: ObjectKind>(
     let begin = ctx.db.write("create", |tx| {
         let begun = begin(tx, rules, id, node, requested, config)?;
         let object = rules.find(tx, &requested.name)?;
+        K::assign(tx, &object, &Map::new())?;
+        let object = rules.find(tx, &requested.name)?;
         K::check_references(tx, &object)?;
         Ok(begun)
     });
@@ -82,10 +84,7 @@ async fn create_everywhere<K: ObjectKind>(
     let (created, is_new) = match apply_to_host::<K>(ctx, &requested.name).await {
         Ok(()) => {
             reached("object: applied");
-            (
-                notify::members(ctx, Notice::Apply, &(rules.internal_url)(&requested.name)).await,
-                false,
-            )
+            (apply_elsewhere::<K>(ctx, &requested.name, &requested.kind).await, false)
         }
         Err(error) => (Err(error), before == Before::Nothing),
     };
@@ -97,6 +96,11 @@ async fn create_everywhere<K: ObjectKind>(
         rules.tables.end_creation(tx, id, state)
     });
     end.await
+}
+
+async fn apply_elsewhere<K: ObjectKind>(ctx: &Context, name: &str, kind: &str) -> Result<()> {
+    notify::members(ctx, Notice::Apply, &(K::RULES.internal_url)(name)).await?;
+    K::apply_shared(ctx, kind).await
 }
 
 /// Completes a creation that a crash has interrupted, if it had begun.
@@ -113,11 +117,11 @@ impl<K: ObjectKind> Undo for EndCreation<K> {
     async fn undo(self, ctx: &Context) -> Result<()> {
         let (name, tables) = (&self.name, K::RULES.tables);
         let found = ctx.db.read(|tx| tables.by_name(tx, name)).await?;
-        let Some(Object { id, state: State::Creating, .. }) = found else { return Ok(()) };
+        let Some(Object { id, kind, state: State::Creating, .. }) = found else { return Ok(()) };
         // In this state, members wipe no devices, and report and repeat their failures.
         ctx.db.write_idempotent(|tx| tables.end_creation(tx, id, State::Errored)).await?;
         if apply_to_host::<K>(ctx, name).await.is_ok()
-            && notify::members(ctx, Notice::Apply, &(K::RULES.internal_url)(name)).await.is_ok()
+            && apply_elsewhere::<K>(ctx, name, &kind).await.is_ok()
         {
             ctx.db.write_idempotent(|tx| tables.end_creation(tx, id, State::Created)).await?;
         }
@@ -141,7 +145,9 @@ fn define_for(
     requested: &Requested,
 ) -> Result<()> {
     let member = lookup::target(tx, target)?;
-    if let Some(key) = requested.config.keys().find(|key| !(rules.is_member_specific)(key)) {
+    if let Some(key) =
+        requested.config.keys().find(|key| !(rules.is_member_specific)(&requested.kind, key))
+    {
         let text = format!("Config key \"{key}\" may not be used as member-specific key");
         return Err(Error::invalid(text));
     }
@@ -187,9 +193,9 @@ fn begin(
             )));
         }
         if members.len() > 1 {
-            rules.only_shared(config)?;
+            rules.only_shared(&requested.kind, config)?;
         }
-        let (own, shared) = rules.split(config);
+        let (own, shared) = rules.split(&requested.kind, config);
         rules.tables.insert(tx, &new(id, requested))?;
         rules.tables.set_config(tx, id, 0, &shared)?;
         for member in &members {
@@ -237,7 +243,7 @@ fn check_announced(
         let (short, missing) = (rules.short, missing.join(", "));
         return Err(Error::invalid(format_args!("{short} not defined on nodes: {missing}")));
     }
-    rules.only_shared(&requested.config)?;
+    rules.only_shared(&requested.kind, &requested.config)?;
     if !object.state.is_pending() && !requested.config.is_empty() {
         return Err(Error::invalid(format_args!(
             "{} already partially created. Please do not specify any global config when re-running create",

@@ -70,6 +70,9 @@ pub(super) async fn resume<K: ObjectKind>(ctx: &Context, object: &Object) -> Res
 
 /// Deletes all parts of an object, and then its row.
 async fn complete<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<()> {
+    if let Some(object) = ctx.db.read_local(|tx| K::RULES.tables.by_name(tx, name)).await? {
+        K::apply_shared(ctx, &object.kind).await?;
+    }
     let path = paths::with_query(&(K::RULES.internal_url)(name), &[("id", &id.to_string())]);
     let (others, own) =
         (notify::members(ctx, Notice::Remove, &path), remove::<K>(ctx, name, Some(id)));

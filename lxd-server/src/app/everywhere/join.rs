@@ -125,7 +125,7 @@ async fn plan<K: ObjectKind>(
     keys: &[MemberConfigKey],
 ) -> Result<Planned> {
     let rules = K::RULES;
-    let mut own = rules.own_keys(&object.name, keys)?;
+    let mut own = rules.own_keys(&object.name, &object.kind, keys)?;
     if let Some(existing) = &existing {
         own = K::check_existing(existing, &object, own)?;
     }
@@ -138,7 +138,7 @@ async fn plan<K: ObjectKind>(
     } else {
         let planned = K::plan(ctx, &object).await;
         object.config = planned.map_err(|error| rules.not_created(&object.name, error))?;
-        own = rules.split(&object.config).0;
+        own = rules.split(&object.kind, &object.config).0;
     }
     Ok(Planned { object, own, existing })
 }
@@ -211,7 +211,7 @@ impl Rules {
             let object = objects.iter().find(|object| object.name == key.name);
             let object = object.ok_or_else(|| Error::not_found(self.missing))?;
             let mut config = object.config.clone();
-            config.extend(self.own_keys(&key.name, keys)?);
+            config.extend(self.own_keys(&key.name, &object.kind, keys)?);
             (self.check)(&object.name, &object.kind, &config).map_err(Error::invalid)?;
         }
         Ok(())
@@ -228,10 +228,10 @@ impl Rules {
     }
 
     /// Returns the keys that a joiner chose for an object.
-    pub fn own_keys(&self, name: &str, keys: &[MemberConfigKey]) -> Result<Map> {
+    pub fn own_keys(&self, name: &str, kind: &str, keys: &[MemberConfigKey]) -> Result<Map> {
         let mut own = Map::new();
         for key in keys.iter().filter(|key| key.entity == self.entity() && key.name == name) {
-            if !(self.is_member_specific)(&key.key) {
+            if !(self.is_member_specific)(kind, &key.key) {
                 return Err(Error::invalid(format_args!(
                     "Config key \"{}\" may not be used as member-specific key",
                     key.key

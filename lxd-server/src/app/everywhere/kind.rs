@@ -3,11 +3,13 @@
 use super::create::Requested;
 use super::update::Update;
 use super::view::View;
+use crate::app::model::projects;
 use crate::app::model::users::{self, Users};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::{Object, State, Tables};
 use crate::db::tables::references::Reference;
+use crate::db::tables::scope::{Scope, name_of};
 use crate::error::{Error, Kind, Result};
 use crate::jobs::{self, Job};
 use serde::{Deserialize, Serialize};
@@ -75,8 +77,8 @@ pub trait ObjectKind: Send + Sync + 'static {
         ready(Ok(new.config.clone()))
     }
 
-    /// Replaces values such as `auto` in an update with concrete ones.
-    fn choose(_: &Context, update: Update) -> impl Future<Output = Result<Update>> + Send {
+    /// Replaces values such as `auto` in an update of the object with this name with concrete ones.
+    fn choose(_: &Context, _: &str, update: Update) -> impl Future<Output = Result<Update>> + Send {
         ready(Ok(update))
     }
 
@@ -88,6 +90,17 @@ pub trait ObjectKind: Send + Sync + 'static {
     /// Rejects changes to keys that are fixed when the object is created.
     fn check_update(_before: &Object, _after: &Object) -> Result<()> {
         Ok(())
+    }
+
+    /// Stores the keys of a new or changed object that depend on other objects. `former` are its previous shared keys.
+    fn assign(_: &mut Tx<'_>, _: &Object, _former: &Map) -> Result<()> {
+        Ok(())
+    }
+
+    /// Applies a created, changed or deleted object of this driver or type to a service that all members share. Only the
+    /// member that serves the request calls this.
+    fn apply_shared(_: &Context, _kind: &str) -> impl Future<Output = Result<()>> + Send {
+        ready(Ok(()))
     }
 
     /// Checks a new or changed object against other objects in the database.
@@ -159,8 +172,8 @@ pub struct Rules {
     pub url: &'static str,
     /// Returns the internal URL of an object.
     pub internal_url: fn(&str) -> String,
-    /// Returns whether a key is member-specific.
-    pub is_member_specific: fn(&str) -> bool,
+    /// Returns whether a key is member-specific, by the driver or type and the key.
+    pub is_member_specific: fn(&str, &str) -> bool,
     /// Returns whether an object with this driver or type has to be defined for each member before it is created.
     pub needs_definition: fn(&str) -> bool,
     /// Validates the keys of an object by its name and its driver or type.
@@ -193,7 +206,7 @@ impl Rules {
 
     /// Returns the URL by which warnings refer to an object.
     pub fn url_of(&self, name: &str) -> String {
-        format!("{}/{name}", self.url)
+        projects::url(format!("{}/{}", self.url, name_of(name)), Scope::of_key(name).project())
     }
 
     /// Returns the lock for jobs that change this host's part of an object.
@@ -202,8 +215,8 @@ impl Rules {
     }
 
     /// Splits a configuration into member-specific and shared keys.
-    pub fn split(&self, config: &Map) -> (Map, Map) {
-        config.clone().into_iter().partition(|(key, _)| (self.is_member_specific)(key))
+    pub fn split(&self, kind: &str, config: &Map) -> (Map, Map) {
+        config.clone().into_iter().partition(|(key, _)| (self.is_member_specific)(kind, key))
     }
 
     /// Returns an error if the deletion of an object has begun.
@@ -215,8 +228,8 @@ impl Rules {
     }
 
     /// Rejects member-specific keys.
-    pub(super) fn only_shared(&self, config: &Map) -> Result<()> {
-        match config.keys().find(|key| (self.is_member_specific)(key)) {
+    pub(super) fn only_shared(&self, kind: &str, config: &Map) -> Result<()> {
+        match config.keys().find(|key| (self.is_member_specific)(kind, key)) {
             Some(key) => {
                 Err(Error::invalid(format_args!("Config key \"{key}\" is cluster member specific")))
             }

@@ -17,7 +17,7 @@ pub use join::{conflicts, deleted_by_join, prepare_join};
 pub use kind::ObjectKind;
 pub use reconcile::{Reconciliation, apply_everywhere, apply_to_host, start_all};
 pub use update::{Patch, Update, update};
-pub use view::{get, list};
+pub use view::{get, list, list_in};
 
 #[cfg(test)]
 mod tests {
@@ -36,7 +36,7 @@ mod tests {
         references: references::pools,
         url: "",
         internal_url: str::to_owned,
-        is_member_specific: |key| key == "source",
+        is_member_specific: |_, key| key == "source",
         needs_definition: |_| true,
         check: |_, _, config| match config.contains_key("bogus") {
             true => Err("Invalid option \"bogus\"".to_owned()),
@@ -112,9 +112,9 @@ mod tests {
 
         let mut chosen = keys;
         chosen[0].value = "/z".to_owned();
-        assert_eq!(RULES.own_keys("one", &chosen).unwrap(), map(&[("source", "/z")]));
-        assert_eq!(RULES.own_keys("two", &chosen).unwrap(), Map::new());
+        assert_eq!(RULES.own_keys("one", "dir", &chosen).unwrap(), map(&[("source", "/z")]));
+        assert_eq!(RULES.own_keys("two", "dir", &chosen).unwrap(), Map::new());
         chosen[0].key = "user.a".to_owned();
-        assert!(RULES.own_keys("one", &chosen).is_err());
+        assert!(RULES.own_keys("one", "dir", &chosen).is_err());
     }
 }

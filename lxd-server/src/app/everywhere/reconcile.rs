@@ -41,7 +41,7 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
         }
         // The plan fails if there is a conflict, so the undo action only deletes what this job creates.
         let planned = K::plan(ctx, &here).await?;
-        let chosen = &(planned != here.config).then(|| rules.split(&planned));
+        let chosen = &(planned != here.config).then(|| rules.split(&object.kind, &planned));
         here.config = planned;
         job.undo(&Delete::<K>::new(here.clone(), Some(object.id))).await?;
         K::create(ctx, &here).await?;
@@ -70,9 +70,11 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
 
 /// Applies an object to the hosts of all members, unless it is still being created.
 pub async fn apply_everywhere<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
-    if ctx.db.read(|tx| K::RULES.find(tx, name)).await?.state != State::Created {
+    let object = ctx.db.read(|tx| K::RULES.find(tx, name)).await?;
+    if object.state != State::Created {
         return Ok(());
     }
+    K::apply_shared(ctx, &object.kind).await?;
     apply_to_host::<K>(ctx, name).await?;
     notify::members(ctx, Notice::Apply, &(K::RULES.internal_url)(name)).await
 }
@@ -219,7 +221,8 @@ pub(in crate::app) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> 
     })
 }
 
-async fn start<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
+/// Applies the keys in this member's database replica to an object that exists on this host.
+pub(in crate::app) async fn start<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
     let _locked = ctx.jobs.lock([K::RULES.lock(&object.name)]).await;
     // The object may have been deleted in the meantime.
     let current = ctx.db.read_local(|tx| K::RULES.tables.by_name(tx, &object.name)).await?;

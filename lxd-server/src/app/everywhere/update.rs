@@ -73,13 +73,15 @@ pub async fn update<K: ObjectKind>(
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
-    let (rules, view, update) = (K::RULES, View::of(ctx), &K::choose(ctx, update).await?);
+    let (rules, view, update) = (K::RULES, View::of(ctx), &K::choose(ctx, name, update).await?);
     let (is_standalone, unchanged) = (view != View::Cluster, &unchanged);
     let write = ctx.db.write("update", |tx| {
         let view = view.or_target(tx, target)?;
         let previous = rules.find(tx, name)?;
         unchanged(&K::show(previous.clone(), &rules.users(tx)?, view))?;
         store(tx, rules, &previous, (view, is_standalone), update)?;
+        let stored = rules.find(tx, name)?;
+        K::assign(tx, &stored, &previous.config)?;
         let current = rules.find(tx, name)?;
         K::check_update(&previous, &current)?;
         K::check_references(tx, &current)?;
@@ -93,10 +95,10 @@ pub async fn update<K: ObjectKind>(
     });
     let Some(change) = &write.await? else { return Ok(()) };
     reached("object: stored");
-    let Err(error) = apply::<K>(ctx, name, &change.members).await else { return Ok(()) };
+    let Err(error) = apply::<K>(ctx, change).await else { return Ok(()) };
     let restored = ctx.db.finish_request(Err(error), |tx| restore(tx, rules, change)).await;
     // A member that fails again reports a warning, and repeats it.
-    let _ = apply::<K>(ctx, name, &change.members).await;
+    let _ = apply::<K>(ctx, change).await;
     restored
 }
 
@@ -106,15 +108,17 @@ fn concerned(object: &Object, view: View) -> Vec<u64> {
     nodes.filter(|node| [View::Cluster, View::Member(*node)].contains(&view)).collect()
 }
 
-/// Applies the keys in the database on those of these members that are online.
-async fn apply<K: ObjectKind>(ctx: &Context, name: &str, members: &[u64]) -> Result<()> {
+/// Applies the keys in the database on those of the concerned members that are online.
+async fn apply<K: ObjectKind>(ctx: &Context, change: &Change) -> Result<()> {
+    let Change { current: Object { name, kind, .. }, members, .. } = change;
     if members.contains(&ctx.node.id()) {
         apply_to_host::<K>(ctx, name).await?;
         reached("object: applied");
     }
     let mut others = lookup::online(ctx, without_witnesses).await?.answering;
     others.retain(|other| members.contains(&other.id));
-    notify::each(ctx, &others, Notice::Apply, &(K::RULES.internal_url)(name)).await
+    notify::each(ctx, &others, Notice::Apply, &(K::RULES.internal_url)(name)).await?;
+    K::apply_shared(ctx, kind).await
 }
 
 /// Stores an update of the keys in `view`. A standalone server shows all keys together.
@@ -132,7 +136,7 @@ fn store(
     let merged = object.config.clone().into_iter().chain(config.clone()).collect();
     let whole = if is_standalone || view == View::Cluster { &config } else { &merged };
     (rules.check)(&object.name, &object.kind, whole).map_err(Error::invalid)?;
-    let (own, shared) = rules.split(&config);
+    let (own, shared) = rules.split(&object.kind, &config);
     if let View::Member(node) = view {
         check_source(object, node, &own)?;
         if !is_standalone {
@@ -181,7 +185,7 @@ fn check_shared(rules: &Rules, object: &Object, config: &Map) -> Result<()> {
             rules.noun
         )));
     }
-    rules.only_shared(config)
+    rules.only_shared(&object.kind, config)
 }
 
 /// Checks an update of member-specific keys. It may contain shared keys only with their current values.

@@ -1,7 +1,7 @@
 //! Instances when the daemon starts, and when the host shuts down.
 
 use super::state::{self, Stop};
-use super::{apply, delete, watch};
+use super::{apply, delete, ports, watch};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{instance_lock, place_lock};
@@ -81,8 +81,6 @@ async fn start_in_order(ctx: &Context, all: Vec<Expanded>) {
         each.for_each_concurrent(at_once, async |one| {
             if start(ctx, &one).await {
                 tokio::time::sleep(delay(&one)).await;
-            } else if !has_pools(ctx, &one).await {
-                waiting(ctx).push(one);
             }
         })
         .await;
@@ -127,17 +125,18 @@ async fn is_evacuated(ctx: &Context) -> bool {
     member::own(ctx).await.is_ok_and(|own| own.state == members::State::Evacuated)
 }
 
-/// Returns whether the pools of all disks of an instance are available.
-async fn has_pools(ctx: &Context, one: &Expanded) -> bool {
+/// Returns whether the pools of all disks of an instance are available, and OVN if its interfaces need that.
+async fn can_start(ctx: &Context, one: &Expanded) -> bool {
     for (_, pool) in Vec::from_iter(device::pools(&one.devices)) {
         if !matches!(mounted_pool(ctx, pool).await, Ok(Some(_))) {
             return false;
         }
     }
-    true
+    ports::are_available(ctx, one).await
 }
 
-/// The task that starts instances whose storage pools were missing at the start of the daemon, as soon as they are available.
+/// The task that starts instances whose storage pools or OVN were missing at an unattended start, as soon as they are
+/// available.
 pub struct LateStarts;
 
 impl Task<Context> for LateStarts {
@@ -151,7 +150,7 @@ impl Task<Context> for LateStarts {
         }
         let all = std::mem::take(&mut *waiting(ctx));
         for one in all {
-            match has_pools(ctx, &one).await {
+            match can_start(ctx, &one).await {
                 true => drop(start(ctx, &one).await),
                 false => waiting(ctx).push(one),
             }
@@ -160,7 +159,7 @@ impl Task<Context> for LateStarts {
     }
 }
 
-/// Returns the instances that wait for their storage pools.
+/// Returns the instances that wait for their storage pools or for OVN.
 fn waiting(ctx: &Context) -> MutexGuard<'_, Vec<Expanded>> {
     #[derive(Default)]
     struct Waiting(Mutex<Vec<Expanded>>);
@@ -191,6 +190,9 @@ pub(in crate::app) async fn start_unattended(ctx: &Context, one: &Expanded) -> b
         report(one, &error);
     }
     problems::of(ctx).add_start(id, error.chain());
+    if !can_start(ctx, one).await {
+        waiting(ctx).push(one.clone());
+    }
     false
 }
 

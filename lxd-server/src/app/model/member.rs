@@ -20,6 +20,11 @@ pub fn is_clustered(ctx: &Context) -> bool {
     ctx.node.is_clustered()
 }
 
+/// Returns the id that distinguishes this cluster from others that use the same outside service.
+pub fn cluster_id(ctx: &Context) -> String {
+    ctx.node.replica().membership.cluster.clone()
+}
+
 /// Returns an error if this server is standalone.
 pub fn require_clustered(ctx: &Context) -> Result<()> {
     if is_clustered(ctx) { Ok(()) } else { Err(Error::invalid("Server is not clustered")) }

@@ -1,5 +1,5 @@
-//! The choice of IP addresses for instances and members. An address exists only once in the cluster, because networks
-//! connect all members, and instances keep theirs when they move.
+//! The choice of IP addresses for instances and members. An address of a bridge exists only once in the cluster, because
+//! networks connect all members, and instances keep theirs when they move. That of a logical network exists once on it.
 
 use host::network;
 use sha2::{Digest, Sha256};
@@ -49,6 +49,11 @@ pub fn choose(
     let hash = u128::from(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]));
     let first = total / 2 + hash.checked_rem(total - total / 2)?;
     (0..total).filter_map(|place| nth((first + place) % total)).find(is_free)
+}
+
+/// Returns the addresses of a range, including both ends.
+pub fn between((from, to): (IpAddr, IpAddr)) -> impl Iterator<Item = IpAddr> {
+    (number(from)..=number(to)).map(|number| Ipv6Addr::from(number).to_canonical())
 }
 
 fn number(address: IpAddr) -> u128 {

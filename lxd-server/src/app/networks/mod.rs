@@ -1,15 +1,22 @@
 //! Networks: their rules as objects of every member, and their addresses, ACLs, forwards, load balancers and zones.
 
+pub mod acl_log;
+mod acl_users;
 pub mod acls;
 pub mod addresses;
 pub mod allocations;
 pub mod changed;
 pub mod dns;
+pub mod encryption;
 pub mod forwards;
-mod leases;
+pub mod leases;
+mod listeners;
 pub mod load_balancers;
 pub mod member_keys;
+pub mod ovn;
+pub mod peers;
 pub mod rename;
+pub mod scoped;
 pub mod state;
 mod traffic;
 mod tunnel;
@@ -25,8 +32,9 @@ use crate::app::model::schema;
 use crate::app::model::users::Users;
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::tables::objects::{NETWORKS, Object, State};
 use crate::db::tables::references;
+use crate::db::tables::scope::{Scope, name_of};
 use crate::error::{Error, Kind, Result};
 use crate::jobs::{Job, Undo};
 use base::failpoint::reached;
@@ -47,7 +55,7 @@ impl ObjectKind for Networks {
         references: references::networks,
         url: paths::NETWORKS,
         internal_url: |name| paths::internal_network(name),
-        is_member_specific: config::network::is_member_key,
+        is_member_specific: config::network::is_member_key_of,
         needs_definition: |kind| network::capabilities(kind).needs_parent,
         check: |name, kind, config| {
             config::network::validate(name, kind, config).map_err(|error| error.to_string())
@@ -68,10 +76,15 @@ impl ObjectKind for Networks {
 
     fn validate(request: NetworksPost) -> Result<Requested> {
         let NetworksPost { mut config, description, name, kind } = request;
-        let name: NetworkName = name.parse().map_err(Error::invalid)?;
-        let kind = driver(&kind)?.name().to_owned();
+        name_of(&name).parse::<NetworkName>().map_err(Error::invalid)?;
+        let is_in_project = !Scope::of_key(&name).is_default();
+        let kind = if kind.is_empty() { network::default_type(is_in_project) } else { &kind };
+        let kind = driver(kind)?.name().to_owned();
+        if is_in_project && !ovn::is_logical(&kind) {
+            return Err(Error::invalid("Network type does not support non-default projects"));
+        }
         config.retain(|_, value| !value.is_empty());
-        Ok(Requested { name: name.into(), kind, description, config })
+        Ok(Requested { name, kind, description, config })
     }
 
     fn show(network: Object, users: &Users, view: View) -> Network {
@@ -82,7 +95,7 @@ impl ObjectKind for Networks {
             locations: Some(network.locations()),
             used_by: users.get(&network.name).cloned(),
             description: network.description,
-            name: network.name,
+            name: name_of(&network.name).to_owned(),
             kind: network.kind,
             managed: true,
         }
@@ -107,16 +120,26 @@ impl ObjectKind for Networks {
     /// Sets defaults, and chooses subnets for `auto`.
     async fn complete(ctx: &Context, new: &Requested) -> Result<Map> {
         require_upgraded(ctx, &new.config)?;
-        driver(&new.kind)?.complete(new.config.clone()).await.map_err(|error| host_error(&error))
+        encryption::check_new(ctx, &new.config).await?;
+        let is_logical = ovn::is_logical(&new.kind);
+        if is_logical {
+            schema::require_done(&ctx.db)?;
+        }
+        let reachable =
+            async { if is_logical { ovn::require_reachable(ctx).await } else { Ok(()) } };
+        let (config, reachable) =
+            tokio::join!(driver(&new.kind)?.complete(new.config.clone()), reachable);
+        reachable.and(config.map_err(|error| host_error(&error)))
     }
 
     /// Chooses subnets for `auto`.
-    async fn choose(ctx: &Context, mut update: Update) -> Result<Update> {
+    async fn choose(ctx: &Context, name: &str, mut update: Update) -> Result<Update> {
         let config = match &mut update {
             Update::Replace(config, _) => config,
             Update::Patch(patch) => &mut patch.config,
         };
         require_upgraded(ctx, config)?;
+        encryption::check_update(ctx, name, config).await?;
         *config =
             network::choose(std::mem::take(config)).await.map_err(|error| host_error(&error))?;
         Ok(update)
@@ -133,13 +156,30 @@ impl ObjectKind for Networks {
         Ok(())
     }
 
+    fn assign(tx: &mut Tx<'_>, network: &Object, former: &Map) -> Result<()> {
+        match ovn::is_logical(&network.kind) && network.state != State::Pending {
+            true => ovn::uplinks::assign(tx, network, former),
+            false => Ok(()),
+        }
+    }
+
+    async fn apply_shared(ctx: &Context, kind: &str) -> Result<()> {
+        if ovn::is_logical(kind) { ovn::apply(ctx).await } else { Ok(()) }
+    }
+
     /// Checks that the ACLs and DNS zones exist, that parents and the VXLAN ID are free, and that the targets of forwards and
     /// load balancers are in the subnets of the network.
     fn check_references(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
-        acls::check_names(tx, &network.config)?;
+        acls::check_network(tx, network)?;
         zones::check_names(tx, network)?;
+        scoped::check_limits(tx, network)?;
         check_exclusive_parent(tx, network)?;
         tunnel::check_segment(tx, network)?;
+        match ovn::is_logical(&network.kind) {
+            true => ovn::external::check_network(tx, network)?,
+            false => ovn::external::check_uplink(tx, network)?,
+        }
+        peers::check_subnets(tx, network)?;
         load_balancers::check_all(tx, network)?;
         forwards::check_all(tx, network)
     }
@@ -155,7 +195,8 @@ impl ObjectKind for Networks {
         let (driver, planned) = (driver(&network.kind)?, on_host(ctx, network).await?);
         let created = driver.create(&ctx.networks, &planned).await;
         reached("network: created");
-        created.map_err(|error| host_error(&error))
+        created.map_err(|error| host_error(&error))?;
+        ovn::connect(ctx, network).await
     }
 
     async fn start(ctx: &Context, network: &HostObject) -> Result<()> {
@@ -164,6 +205,7 @@ impl ObjectKind for Networks {
         if started.map_err(|error| host_error(&error))? {
             changed::add(ctx, &network.name);
         }
+        ovn::connect(ctx, network).await?;
         driver.check_connection(&planned).await.map_err(|error| host_error(&error))
     }
 
@@ -187,11 +229,13 @@ impl ObjectKind for Networks {
     }
 
     async fn delete(ctx: &Context, network: &HostObject) -> Result<()> {
+        ovn::disconnect(ctx, network).await?;
         let (driver, network) = (driver(&network.kind)?, separate(ctx, network)?);
         driver.delete(&ctx.networks, &network).await.map_err(|error| host_error(&error))
     }
 
     async fn check_take_over(new: &HostObject) -> Result<()> {
+        encryption::check_here(&new.config).await?;
         member_keys::locate(new).await.map(drop)
     }
 
@@ -275,7 +319,7 @@ async fn on_host(ctx: &Context, network: &HostObject) -> Result<network::Network
 pub(in crate::app) fn separate(ctx: &Context, network: &HostObject) -> Result<network::Network> {
     let HostObject { name, kind, config } = network.clone();
     let config = driver(&kind)?.effective(config);
-    let name: NetworkName = name.parse().map_err(Error::internal)?;
+    let name: NetworkName = name_of(&name).parse().map_err(Error::internal)?;
     let (root, traffic) = (ctx.dir.clone(), Traffic::default());
     Ok(network::Network { name, config, root, tunnel: None, traffic })
 }

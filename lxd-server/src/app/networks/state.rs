@@ -1,20 +1,26 @@
-//! The state of network interfaces, and the addresses in use on a network.
+//! The state of network interfaces.
 
-use super::{Networks, leases};
-use crate::app::everywhere::ObjectKind;
+use super::{ovn, scoped};
 use crate::app::model::errors::host_error;
-use crate::app::model::projects;
 use crate::context::Context;
-use crate::db::tables::objects::Object;
+use crate::db::tables::objects::NETWORKS;
+use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use host::network::{self, Address, Bridge};
-use shared_api::config::device;
 use shared_api::instances::InstanceStateNetworkAddress;
-use shared_api::networks::{NetworkLease, NetworkState, NetworkStateBridge, NetworkStateCounters};
+use shared_api::networks::{NetworkState, NetworkStateBridge, NetworkStateCounters};
 
-/// Returns the state of an interface of this host, which may be a network's.
+/// Returns the state of a logical network, or of an interface of this host, which may be a network's.
 pub async fn state(ctx: &Context, project: &str, name: &str) -> Result<NetworkState> {
-    projects::check(&ctx.db, project).await?;
+    let key = &scoped::key(ctx, project, name).await?;
+    match ctx.db.read_local(|tx| NETWORKS.by_name(tx, key)).await? {
+        Some(network) if ovn::is_logical(&network.kind) => ovn::state(ctx, &network).await,
+        _ if Scope::of_key(key).is_default() => interface_state(name).await,
+        _ => Err(Error::not_found("Network not found")),
+    }
+}
+
+async fn interface_state(name: &str) -> Result<NetworkState> {
     let state = network::state(name).await.map_err(|error| match error {
         network::Error::NotFound(_) => Error::not_found(error),
         error => host_error(&error),
@@ -37,18 +43,6 @@ pub async fn state(ctx: &Context, project: &str, name: &str) -> Result<NetworkSt
     })
 }
 
-/// Returns the addresses of a network's gateway and of the project's instances on all members.
-pub async fn leases(ctx: &Context, project: &str, name: &str) -> Result<Vec<NetworkLease>> {
-    projects::check(&ctx.db, project).await?;
-    let read = ctx.db.read(|tx| {
-        let network = Networks::RULES.find(tx, name)?;
-        let mut leases = gateways(&network);
-        leases.extend(leases::leases(tx, project, &network)?);
-        Ok(leases)
-    });
-    read.await
-}
-
 fn address(address: Address) -> InstanceStateNetworkAddress {
     InstanceStateNetworkAddress {
         family: address.family.to_owned(),
@@ -67,19 +61,4 @@ fn bridge(bridge: Bridge) -> NetworkStateBridge {
         vlan_filtering: bridge.vlan_filtering,
         upper_devices: bridge.ports,
     }
-}
-
-/// Returns the addresses of a network's gateway.
-pub fn gateways(network: &Object) -> Vec<NetworkLease> {
-    let addresses = ["ipv4.address", "ipv6.address"].map(|key| device::get(&network.config, key));
-    let gateway = |address: &str| {
-        let (address, _) = address.split_once('/')?;
-        Some(NetworkLease {
-            hostname: format!("{}.gw", network.name),
-            address: address.to_owned(),
-            kind: "gateway".to_owned(),
-            ..NetworkLease::default()
-        })
-    };
-    addresses.into_iter().flatten().filter_map(gateway).collect()
 }

@@ -15,6 +15,8 @@ const STANDBY: i64 = 1;
 const EVENT_HUB: i64 = 2;
 /// The value of `nodes_roles.role` for witnesses.
 pub(in crate::db) const WITNESS: i64 = 3;
+/// The value of `nodes_roles.role` for the gateways of OVN networks.
+const GATEWAY: i64 = 4;
 
 /// The state of a membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +54,8 @@ pub struct Member {
     pub standby: bool,
     /// Whether the user made the member an event hub, which has no effect.
     pub event_hub: bool,
+    /// Whether the member has the role `ovn-chassis`.
+    pub gateway: bool,
     /// Whether the member only votes, and has no storage pools, networks, images and instances.
     pub witness: bool,
     /// The names of its cluster groups, sorted.
@@ -94,7 +98,8 @@ const SELECT: &str = "
 SELECT nodes.id, nodes.name, nodes.description, address, state, online, heartbeat, arch, domains.name,
     EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 1),
     EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 2),
-    EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 3)
+    EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 3),
+    EXISTS (SELECT 1 FROM nodes_roles WHERE node_id = nodes.id AND role = 4)
 FROM nodes JOIN nodes_failure_domains AS domains ON domains.id = failure_domain_id";
 
 /// Returns all members, sorted by name.
@@ -337,6 +342,11 @@ pub fn set_event_hub(tx: &mut Tx<'_>, id: u64, is_event_hub: bool) -> Result<()>
     if is_event_hub { add_role(tx, id, EVENT_HUB) } else { remove_role(tx, id, EVENT_HUB) }
 }
 
+/// Gives a member the role `ovn-chassis`, or removes it.
+pub fn set_gateway(tx: &mut Tx<'_>, id: u64, is_gateway: bool) -> Result<()> {
+    if is_gateway { add_role(tx, id, GATEWAY) } else { remove_role(tx, id, GATEWAY) }
+}
+
 /// Makes a new member a witness.
 pub fn make_witness(tx: &mut Tx<'_>, id: u64) -> Result<()> {
     add_role(tx, id, WITNESS)
@@ -375,6 +385,7 @@ fn member(row: &SqliteRow) -> Member {
         standby: row.get(9),
         event_hub: row.get(10),
         witness: row.get(11),
+        gateway: row.get(12),
         groups: Vec::new(),
         config: BTreeMap::new(),
     }

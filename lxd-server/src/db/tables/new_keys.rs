@@ -2,8 +2,9 @@
 
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
+use shared_api::config::device::get;
 use shared_api::config::server::{HEALING_THRESHOLD, REPLICAS_BANDWIDTH};
-use shared_api::config::{Map, protect};
+use shared_api::config::{Devices, Map, project_networks, protect};
 
 /// Keys that have appeared together with a schema step.
 struct Step {
@@ -13,7 +14,7 @@ struct Step {
     probe: &'static str,
 }
 
-const STEPS: [Step; 2] = [
+const STEPS: [Step; 3] = [
     Step {
         keys: &["replicas.", HEALING_THRESHOLD, REPLICAS_BANDWIDTH],
         probe: "INSERT INTO fences (node_id, number) SELECT 0, 0 WHERE 0",
@@ -26,9 +27,11 @@ const STEPS: [Step; 2] = [
             protect::SCHEDULE,
             protect::SNAPSHOTS_KEEP,
             protect::TARGET,
+            project_networks::SUBNETS,
         ],
         probe: "INSERT INTO protection_policies (id) SELECT 0 WHERE 0",
     },
+    Step { keys: &["network.ovn."], probe: "INSERT INTO nodes_chassis (name) SELECT '' WHERE 0" },
 ];
 
 /// Returns an error if a configuration has keys that not all members know yet. The others would reject every later change
@@ -39,6 +42,19 @@ pub(super) fn require_support(tx: &mut Tx<'_>, config: &Map) -> Result<()> {
         if config.iter().any(|(key, value)| is_new(key) && !value.is_empty()) {
             tx.execute(probe).context("store the keys")?;
         }
+    }
+    Ok(())
+}
+
+/// Returns an error if interfaces have keys that not all members know yet. The others would start the instance without
+/// them, for example in the wrong VLAN.
+pub(super) fn require_interfaces(tx: &mut Tx<'_>, devices: &Devices) -> Result<()> {
+    let keys = ["ipv4.host_table", "ipv6.host_table", "vlan", "vlan.tagged"];
+    let is_new = |nic: &Map| {
+        get(nic, "nictype") == Some("ipvlan") || keys.iter().any(|key| get(nic, key).is_some())
+    };
+    if devices.values().any(is_new) {
+        tx.execute(STEPS[0].probe).context("store the devices")?;
     }
     Ok(())
 }
@@ -59,6 +75,12 @@ mod tests {
             let error = old.write_idempotent(|tx| require_support(tx, &set)).await.unwrap_err();
             assert!(error.message.contains("finish the upgrade"), "{error}");
             new.write_idempotent(|tx| require_support(tx, &set)).await.unwrap();
+        }
+        for (nic, is_known) in [(keys("vlan", "7"), false), (keys("nictype", "macvlan"), true)] {
+            let devices = Devices::from([("eth0".to_owned(), nic)]);
+            let stored = old.write_idempotent(|tx| require_interfaces(tx, &devices)).await;
+            assert_eq!(stored.is_ok(), is_known, "{devices:?}");
+            new.write_idempotent(|tx| require_interfaces(tx, &devices)).await.unwrap();
         }
         let threshold = keys(HEALING_THRESHOLD, "60");
         old.write_idempotent(|tx| config::set(tx, &threshold)).await.unwrap_err();

@@ -1,11 +1,14 @@
 //! Networks of type `bridge`: a bridge on each member with NAT, DHCP and DNS, and a tunnel between them.
 
 use async_trait::async_trait;
+use ipnet::IpNet;
 use shared_api::config::Map;
 use shared_api::config::fan::is_enabled as is_fan;
 use shared_api::config::network::has_tunnel;
+use shared_api::config::ovn::subnets;
 
 use super::{Capabilities, NetworkDriver};
+use crate::network::ovn::Uplink;
 use crate::network::{Error, Network, Networks, Segment, address, conflicts, fan, tunnel};
 
 pub(super) struct Bridge;
@@ -39,6 +42,14 @@ impl NetworkDriver for Bridge {
 
     fn segment(&self, name: &str, config: &Map) -> Option<Segment> {
         has_tunnel(config).then(|| Segment::of(name, &self.effective(config.clone())))
+    }
+
+    fn uplink(&self, name: &str, config: &Map) -> Option<Uplink> {
+        let gateways = [subnets(config, "ipv4.address"), subnets(config, "ipv6.address")].concat();
+        let name_servers = gateways.iter().map(IpNet::addr).collect();
+        let uplink = Uplink { name: name.to_owned(), gateways, name_servers, is_routed: false };
+        // Each member of a Fan has another gateway.
+        Some(uplink).filter(|_| !is_fan(config))
     }
 
     async fn check(&self, network: &Network) -> Result<(), Error> {

@@ -1,16 +1,19 @@
 //! The types of networks. Callers ask the driver of a network instead of comparing the name of its type.
 
 mod bridge;
+mod ovn;
 mod parent;
 
 use async_trait::async_trait;
 use shared_api::config::Map;
 use shared_api::config::network::DEFAULT_TYPE;
 
+use super::ovn::Uplink;
 use super::{Error, Network, Networks, Segment};
 
 /// The drivers of all types in [`shared_api::config::network::TYPES`].
-pub const DRIVERS: &[&dyn NetworkDriver] = &[&bridge::Bridge, &parent::MACVLAN, &parent::PHYSICAL];
+pub const DRIVERS: &[&dyn NetworkDriver] =
+    &[&bridge::Bridge, &parent::MACVLAN, &parent::PHYSICAL, &ovn::Ovn];
 
 /// The work of one type of network on a host. `host` has the networks that the daemon supervises.
 #[async_trait]
@@ -39,6 +42,16 @@ pub trait NetworkDriver: Sync {
     /// Returns the VXLAN segment of a network, if the daemon connects it to the other members.
     fn segment(&self, _name: &str, _config: &Map) -> Option<Segment> {
         None
+    }
+
+    /// Returns the gateways and name servers of a network, if it can be the uplink of logical networks.
+    fn uplink(&self, _name: &str, _config: &Map) -> Option<Uplink> {
+        None
+    }
+
+    /// Returns the interface of this host to which logical networks are connected if this one is their uplink.
+    fn uplink_interface(&self, name: &str, _config: &Map) -> String {
+        name.to_owned()
     }
 
     /// Returns an error if a new network conflicts with this host. Changes nothing.
@@ -82,12 +95,19 @@ pub struct Capabilities {
     pub needs_parent: bool,
     /// An instance takes the parent from the host, so no other network can use it.
     pub takes_parent: bool,
+    /// The network exists in OVN's northbound database, can have an uplink, and can belong to any project.
+    pub is_logical: bool,
 }
 
 /// Returns the driver of a type of network. Requests and job records omit the default type.
 pub fn driver(kind: &str) -> Option<&'static dyn NetworkDriver> {
     let kind = if kind.is_empty() { DEFAULT_TYPE } else { kind };
     DRIVERS.iter().copied().find(|driver| driver.name() == kind)
+}
+
+/// Returns the type of a network whose request names none. Projects only have logical networks.
+pub fn default_type(is_in_project: bool) -> &'static str {
+    if is_in_project { ovn::Ovn.name() } else { DEFAULT_TYPE }
 }
 
 /// Returns the features of a type of network.
@@ -110,7 +130,7 @@ mod tests {
         let names = Vec::from_iter(DRIVERS.iter().map(|driver| driver.name()));
         assert_eq!(names, Vec::from_iter(TYPES.iter().map(|kind| kind.name)));
         assert_eq!(driver("").unwrap().name(), "bridge");
-        assert!(driver("ovn").is_none());
+        assert!(driver("sriov").is_none());
     }
 
     #[test]

@@ -3,9 +3,11 @@
 use async_trait::async_trait;
 use shared_api::config::Map;
 use shared_api::config::device::get;
+use shared_api::config::ovn::{addresses, subnets};
 
 use super::{Capabilities, NetworkDriver};
 use crate::network::netlink::Netlink;
+use crate::network::ovn::Uplink;
 use crate::network::vlan::Vlan;
 use crate::network::{Error, Network, Networks};
 
@@ -28,6 +30,20 @@ impl NetworkDriver for OnParent {
     fn capabilities(&self) -> Capabilities {
         let takes_parent = self.takes_parent;
         Capabilities { needs_parent: true, takes_parent, ..Capabilities::default() }
+    }
+
+    fn uplink(&self, name: &str, config: &Map) -> Option<Uplink> {
+        self.takes_parent.then(|| Uplink {
+            name: name.to_owned(),
+            gateways: [subnets(config, "ipv4.gateway"), subnets(config, "ipv6.gateway")].concat(),
+            name_servers: addresses(config, "dns.nameservers"),
+            is_routed: get(config, "ovn.ingress_mode") == Some("routed"),
+        })
+    }
+
+    fn uplink_interface(&self, name: &str, config: &Map) -> String {
+        let parent = || get(config, "parent").unwrap_or_default().to_owned();
+        Vlan::of(name, config).map_or_else(parent, |vlan| vlan.name)
     }
 
     async fn check(&self, network: &Network) -> Result<(), Error> {

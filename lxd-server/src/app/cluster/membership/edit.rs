@@ -2,7 +2,7 @@
 //! to a new failure domain.
 
 use super::groups;
-use crate::app::cluster::listing::{self, EVENT_HUB};
+use crate::app::cluster::listing::{self, EVENT_HUB, OVN_CHASSIS};
 use crate::app::model::member::require_clustered;
 use crate::context::Context;
 use crate::db::tables::groups::set_groups;
@@ -18,7 +18,8 @@ use shared_api::config::{self, Map, member};
 const NO_GROUP: &str =
     "Update cluster groups: Failed to add member to cluster group: Failed to get cluster group ID";
 /// All roles. The leader assigns those of the database, and users cannot change them.
-const ROLES: [&str; 5] = ["database", "database-leader", "database-standby", EVENT_HUB, WITNESS];
+const ROLES: [&str; 6] =
+    ["database", "database-leader", "database-standby", EVENT_HUB, OVN_CHASSIS, WITNESS];
 
 /// A partial change of a member. Omitted fields are kept, and an empty value removes a configuration key.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -132,6 +133,7 @@ fn store(tx: &mut Tx<'_>, id: u64, domain_id: i64, wanted: &MemberPut) -> Result
     members::set_config(tx, id, &wanted.config)?;
     members::set_failure_domain(tx, id, domain)?;
     members::set_event_hub(tx, id, wanted.roles.iter().any(|role| role == EVENT_HUB))?;
+    members::set_gateway(tx, id, wanted.roles.iter().any(|role| role == OVN_CHASSIS))?;
     let groups = groups::ids(tx, &wanted.groups).map_err(|error| match error.kind {
         Kind::NotFound => error.prefix(NO_GROUP),
         _ => error,
