@@ -81,59 +81,53 @@ fn rows_with_the_same_names_are_adopted() {
 
 #[test]
 fn the_slower_of_two_writers_changes_nothing() {
-    inside(
-        "northbound::repairs::the_slower_of_two_writers_changes_nothing",
-        |sandbox| async move {
-            let central = Central::start(&sandbox, &[]);
-            let northbound = &central.northbound;
-            let with = |instance| {
-                let mut topology = example::topology();
-                topology.networks[BLUE].ports.push(port(88, instance));
-                topology
-            };
-            // In the first round, the database is still empty.
-            for round in 1..=5 {
-                let present = northbound.read().await.unwrap();
-                let instances = [20 + round, 30 + round];
-                let [one, other] = instances.map(with);
-                let results = tokio::join!(
-                    northbound.write(&present, &one),
-                    northbound.write(&present, &other)
-                );
-                let winner = match results {
-                    (Ok(true), Err(Error::Conflict)) => one,
-                    (Err(Error::Conflict), Ok(true)) => other,
-                    results => panic!("{results:?}"),
-                };
-                assert!(!central.apply(&winner).await);
-            }
+    let name = "northbound::repairs::the_slower_of_two_writers_changes_nothing";
+    inside(name, |sandbox| async move {
+        let central = Central::start(&sandbox, &[]);
+        let northbound = &central.northbound;
+        let with = |instance| {
+            let mut topology = example::topology();
+            topology.networks[BLUE].ports.push(port(88, instance));
+            topology
+        };
+        // In the first round, the database is still empty.
+        for round in 1..=5 {
             let present = northbound.read().await.unwrap();
-            central.nbctl("ls-del lxd-net2-ls-int");
-            assert!(matches!(northbound.write(&present, &with(40)).await, Err(Error::Conflict)));
-        },
-    );
+            let instances = [20 + round, 30 + round];
+            let [one, other] = instances.map(with);
+            let results =
+                tokio::join!(northbound.write(&present, &one), northbound.write(&present, &other));
+            let winner = match results {
+                (Ok(true), Err(Error::Conflict)) => one,
+                (Err(Error::Conflict), Ok(true)) => other,
+                results => panic!("{results:?}"),
+            };
+            assert!(!central.apply(&winner).await);
+        }
+        let present = northbound.read().await.unwrap();
+        central.nbctl("ls-del lxd-net2-ls-int");
+        assert!(matches!(northbound.write(&present, &with(40)).await, Err(Error::Conflict)));
+    });
 }
 
 #[test]
 fn rejected_change_is_reported_with_its_reason() {
-    inside(
-        "northbound::repairs::rejected_change_is_reported_with_its_reason",
-        |sandbox| async move {
-            let central = Central::start(&sandbox, &[]);
-            let mut topology = example::topology();
-            central.apply(&topology).await;
-            central.nbctl(
-            "lr-add foreign -- lrp-add foreign port 02:00:00:00:00:01 10.0.0.1/24 \
-            -- --id=@group get HA_Chassis_Group lxd-net2 -- set Logical_Router_Port port ha_chassis_group=@group",
+    let name = "northbound::repairs::rejected_change_is_reported_with_its_reason";
+    inside(name, |sandbox| async move {
+        let central = Central::start(&sandbox, &[]);
+        let mut topology = example::topology();
+        central.apply(&topology).await;
+        central.nbctl(
+        "lr-add foreign -- lrp-add foreign port 02:00:00:00:00:01 10.0.0.1/24 \
+        -- --id=@group get HA_Chassis_Group lxd-net2 -- set Logical_Router_Port port ha_chassis_group=@group",
         );
-            topology.networks.clear();
-            let present = central.northbound.read().await.unwrap();
-            let text = central.northbound.write(&present, &topology).await.unwrap_err().to_string();
-            assert!(
-                text.starts_with("Failed to change") && text.contains("HA_Chassis_Group"),
-                "{text}"
-            );
-            assert_eq!(central.northbound.read().await.unwrap(), present);
-        },
-    );
+        topology.networks.clear();
+        let present = central.northbound.read().await.unwrap();
+        let text = central.northbound.write(&present, &topology).await.unwrap_err().to_string();
+        assert!(
+            text.starts_with("Failed to change") && text.contains("HA_Chassis_Group"),
+            "{text}"
+        );
+        assert_eq!(central.northbound.read().await.unwrap(), present);
+    });
 }

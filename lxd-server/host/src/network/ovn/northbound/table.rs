@@ -64,7 +64,7 @@ impl Table {
         }
     }
 
-    /// Returns the columns that are compared as a whole. Those that a wanted row does not set are cleared.
+    /// Returns the columns that are compared as a whole. A column that a wanted row does not set is cleared.
     pub(super) fn columns(self) -> impl Iterator<Item = &'static str> {
         let columns = match self {
             Self::Switch => "name other_config qos_rules load_balancer_group forwarding_groups",

@@ -102,7 +102,7 @@ impl<'a> Network<'a> {
     }
 
     /// Returns the DNS servers of the instances. OVN answers queries for instance names on their way to any server, so
-    /// the router stands in if there is none.
+    /// the router stands in for a missing one.
     pub(super) fn name_servers(&self) -> Vec<IpAddr> {
         match &self.logical.uplink {
             Some(uplink) if !uplink.name_servers.is_empty() => uplink.name_servers.clone(),
