@@ -7,7 +7,7 @@ use shared_api::config::{
 use crate::differences::{self, Item};
 
 /// The keys that objects need besides the one that is tried.
-const REQUIRED: [(&str, &str); 17] = [
+const REQUIRED: [(&str, &str); 18] = [
     ("Device disk", "path=/a source=/a"),
     ("Device infiniband", "nictype=physical parent=eth0"),
     ("Device pci", "address=0000:00:01.0"),
@@ -21,6 +21,7 @@ const REQUIRED: [(&str, &str); 17] = [
     ("NIC bridged", "parent=eth0"),
     ("NIC ipvlan", "parent=eth0"),
     ("NIC macvlan", "parent=eth0"),
+    ("NIC ovn", "network=net"),
     ("NIC physical", "parent=eth0"),
     ("NIC sriov", "parent=eth0"),
     ("Network macvlan", "parent=eth0"),
@@ -79,6 +80,14 @@ fn errors(scope: &str, config: &Map) -> Vec<String> {
         ("GPU", kind) => of_device(&[("type", "gpu"), ("gputype", kind)]),
         ("Instance", _) => vec![instance::validate(config), effect::check(config, &Devices::new())],
         ("Member", _) => vec![member::validate(config)],
+        ("NIC", "ovn") => {
+            let mut nic = config.clone();
+            nic.insert("type".to_owned(), "nic".to_owned());
+            let mut results = of_device(&[("type", "nic")]);
+            results.push(device::validate_on_network("d", &nic, "ovn", &Map::new()));
+            results.push(effect::check_on_network("d", &nic, "ovn"));
+            results
+        }
         ("NIC", kind) => of_device(&[("type", "nic"), ("nictype", kind)]),
         ("Network", kind) => vec![network::validate("net", kind, config)],
         ("Pool", driver) => vec![pool::validate(driver, config)],

@@ -5,6 +5,7 @@ use tests::{
     cluster::{BRIDGE, Cluster},
     daemon::LIMIT,
     flavour::Flavour,
+    host::Host,
     rack::{Rack, SWITCH_ADDRESS},
     wait::wait_until,
 };
@@ -32,6 +33,7 @@ fn instances_use_macvlan_networks_and_routed_subnets() -> Result<()> {
     host.sh("lxc network set lan vlan=5 2>&1 | grep 'cannot change'")?;
     host.lxc(&["network", "detach", "lan", "web"])?;
     ensure!(in_web(host, "ip link show eth1").is_err());
+    names_missing_features(host)?;
 
     let reaches = |address: &str| host.sh(&format!("busybox ping -c 1 -W 2 {address}"));
     in_web(host, "ip address add 10.77.0.5/32 dev lo; ip address add 10.78.0.5/32 dev lo")?;
@@ -113,4 +115,23 @@ fn a_tunnel_connects_a_network_to_another_host() -> Result<()> {
     first.lxc(&["network", "unset", BRIDGE, "tunnel.t.protocol"])?;
     ensure!(first.sh(&format!("ip link show {interface}")).is_err());
     rack.finish()
+}
+
+/// Adds interfaces to `web` that need optional parts of the kernel. `tests/vm` sends packets through them.
+fn names_missing_features(host: &Host) -> Result<()> {
+    for (keys, feature) in [
+        ("nictype=macvlan parent=eth0 vlan=7", "VLANs (module 8021q)"),
+        ("nictype=ipvlan parent=eth0 mode=l2", "IPVLAN (module ipvlan)"),
+        ("network=lxdbr0 vlan=7", "VLAN filtering on bridges"),
+    ] {
+        match host.sh(&format!("lxc config device add web eth1 nic {keys}")) {
+            Ok(_) => drop(host.lxc(&["config", "device", "remove", "web", "eth1"])?),
+            Err(error) => {
+                let expected = format!("The kernel does not support {feature}");
+                ensure!(format!("{error:#}").contains(&expected), "{error:#}");
+            }
+        }
+        ensure!(in_web(host, "ip link show eth1").is_err(), "{keys}");
+    }
+    Ok(())
 }
