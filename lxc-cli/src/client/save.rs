@@ -1,7 +1,7 @@
 //! Storing received data in files.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Seek};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 
@@ -40,7 +40,9 @@ where
 enum Target {
     /// A temporary file, and the path that it gets when it is complete.
     Beside(NamedTempFile, PathBuf),
-    /// A device, a pipe, or a file that cannot be replaced.
+    /// A file without a name, which is copied into an existing one that cannot be replaced.
+    Spooled { spool: File, existing: File },
+    /// A device, a pipe, or the new target of a link.
     InPlace(File),
 }
 
@@ -60,7 +62,10 @@ impl Target {
         if !existing.metadata()?.is_file() {
             return Ok(Self::InPlace(existing));
         }
-        Self::replacing(path).or_else(|_| existing.set_len(0).map(|()| Self::InPlace(existing)))
+        Self::replacing(path).or_else(|_| {
+            let spool = tempfile::tempfile_in(path.canonicalize()?.with_file_name(""));
+            Ok(Self::Spooled { spool: spool.or_else(|_| tempfile::tempfile())?, existing })
+        })
     }
 
     /// Returns the replacement of a regular file.
@@ -79,16 +84,25 @@ impl Target {
     fn file(&self) -> &File {
         match self {
             Self::Beside(new, _) => new.as_file(),
-            Self::InPlace(file) => file,
+            Self::Spooled { spool: file, .. } | Self::InPlace(file) => file,
         }
     }
 
     fn complete(self) -> io::Result<()> {
-        let Self::Beside(new, path) = self else { return Ok(()) };
-        if path.exists() {
-            new.as_file().sync_all()?;
+        match self {
+            Self::Beside(new, path) => {
+                if path.exists() {
+                    new.as_file().sync_all()?;
+                }
+                new.persist(path).map(drop).map_err(|failed| failed.error)
+            }
+            Self::Spooled { mut spool, mut existing } => {
+                spool.rewind()?;
+                existing.set_len(0)?;
+                io::copy(&mut spool, &mut existing).map(drop)
+            }
+            Self::InPlace(_) => Ok(()),
         }
-        new.persist(path).map(drop).map_err(|failed| failed.error)
     }
 }
 
@@ -127,5 +141,19 @@ mod tests {
             assert_eq!(fs::read_to_string(written).unwrap(), "new data");
             assert_eq!(fs::metadata(written).unwrap().mode() & 0o777, mode);
         }
+    }
+
+    #[tokio::test]
+    async fn a_file_with_hard_links_only_changes_when_the_data_is_complete() {
+        let folder = tempfile::tempdir().unwrap();
+        let [file, twin] = ["file", "twin"].map(|name| folder.path().join(name));
+        fs::write(&file, "former contents").unwrap();
+        fs::hard_link(&file, &twin).unwrap();
+        let contents = || [&file, &twin].map(|path| fs::read_to_string(path).unwrap());
+        assert!(receive(&file, Err(ErrorKind::ConnectionReset.into())).await.is_err());
+        assert_eq!(contents(), ["former contents"; 2]);
+        receive(&file, Ok("data")).await.unwrap();
+        assert_eq!(contents(), ["new data"; 2]);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
     }
 }
