@@ -54,6 +54,13 @@ impl Repository {
         if files.is_empty() { Err(Error::NoSuchFile) } else { Ok(files) }
     }
 
+    /// Reads all directories below `path` into the cache. At a directory that it cannot read, release 0.14 ends the
+    /// archive of [`Self::dump`] and reports success.
+    pub async fn load_directories(&self, id: &str, path: &str) -> Result<(), Error> {
+        check_file(id, path.as_ref())?;
+        Run::reading(self, ["ls", "--recursive", id, path]).finish().await
+    }
+
     /// Returns the contents of a file, or a tar archive of the files, directories and symbolic links in a directory.
     ///
     /// The process starts at once, and is killed when the stream is dropped. If it fails, the stream ends with an [`Error`].

@@ -55,14 +55,22 @@ pub async fn download(
     request: &FilesPost,
 ) -> Result<Downloaded> {
     let located = Located::find(ctx, who, target, request).await?;
+    let Located { access, id, named, stored } = &located;
     // Both processes need most of their time to open the repository, so they start together.
-    let data = located.access.repository.dump(&located.id, &located.stored);
+    let data = access.repository.dump(id, stored);
     let file = located.list(false).await?.into_iter().next().context("find the file")?;
-    if !matches!(file.kind, FileKind::File | FileKind::Directory) {
-        let text = format_args!("{:?} is neither a regular file nor a directory", located.named);
-        return Err(Error::invalid(text));
+    match file.kind {
+        FileKind::File => Ok(Downloaded { file, data }),
+        FileKind::Directory => {
+            drop(data);
+            let loaded = access.repository.load_directories(id, stored).await;
+            loaded.map_err(|error| access.error(&error))?;
+            Ok(Downloaded { file, data: access.repository.dump(id, stored) })
+        }
+        _ => {
+            Err(Error::invalid(format_args!("{named:?} is neither a regular file nor a directory")))
+        }
     }
-    Ok(Downloaded { file, data })
 }
 
 impl Located {
