@@ -94,13 +94,22 @@ pub async fn get(db: &Database, project: &str, name: &str) -> Result<Profile> {
 
 /// Creates a profile. Returns the owning project, as all functions that change a profile do.
 pub async fn create(db: &Database, place: Place<'_>, request: ProfilesPost) -> Result<String> {
+    create_with_id(db, place, new_id(), request).await
+}
+
+/// Creates a profile that [`discard`] can tell from its namesakes.
+pub(in crate::app) async fn create_with_id(
+    db: &Database,
+    place: Place<'_>,
+    id: i64,
+    request: ProfilesPost,
+) -> Result<String> {
     let ProfilesPost { config, description, devices, name } = request;
     checked(&name)?;
     let profile = &profiles::Profile { name, description, config: set(config), devices };
-    let id = new_id();
     db.write("create", |tx| {
         let home = place.home(tx)?;
-        validate(tx, profile)?;
+        validate(tx, &home.name, profile)?;
         check_values(&profile.config, &profile.devices)?;
         protect::check_names(tx, &profile.config)?;
         check_restrictions(&Policy::of(tx, place.who, &home.name)?, profile, &profile.config)
@@ -180,11 +189,32 @@ pub async fn delete(db: &Database, place: Place<'_>, name: &str) -> Result<Strin
         if has_foreign_users(tx, place.who, &home.name, name)? {
             return Err(Error::invalid("Profile is currently in use"));
         }
-        check_unused("Profile", name, &users(references::profiles(tx, home.id)?))?;
-        profiles::delete(tx, home.id, name)?;
-        Ok(home.name)
+        delete_unused(tx, home.id, name).map(|()| home.name)
     })
     .await
+}
+
+/// Deletes a profile unless its name belongs to one with another id.
+pub(in crate::app) async fn discard(
+    db: &Database,
+    project: &str,
+    name: &str,
+    id: i64,
+) -> Result<()> {
+    db.write_idempotent(|tx| {
+        let home = projects::home(tx, project)?.id;
+        if profiles::id(tx, home, name)? == Some(id) {
+            delete_unused(tx, home, name)
+        } else {
+            Ok(())
+        }
+    })
+    .await
+}
+
+fn delete_unused(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<()> {
+    check_unused("Profile", name, &users(references::profiles(tx, project)?))?;
+    profiles::delete(tx, project, name)
 }
 
 async fn change(
@@ -215,7 +245,7 @@ async fn change(
         let profile = present(tx, home.id)?;
         unchanged(&show(profile.clone()))?;
         let (old, profile) = (profile.clone(), changed(profile));
-        validate(tx, &profile)?;
+        validate(tx, &home.name, &profile)?;
         let keys = usable::changed(&old.config, &profile.config);
         let devices = usable::changed(&old.devices, &profile.devices);
         check_values(&keys, &devices)?;
@@ -283,10 +313,10 @@ fn conceal(error: Error) -> Error {
 }
 
 /// Checks the keys and devices of a profile, and that its networks exist.
-fn validate(tx: &mut Tx<'_>, profile: &profiles::Profile) -> Result<()> {
+fn validate(tx: &mut Tx<'_>, project: &str, profile: &profiles::Profile) -> Result<()> {
     instance::validate_profile(&profile.config).map_err(Error::invalid)?;
     device::validate(&profile.devices).map_err(Error::invalid)?;
-    check_networks(tx, &profile.devices)
+    check_networks(tx, project, None, &profile.devices)
 }
 
 fn find(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<profiles::Profile> {

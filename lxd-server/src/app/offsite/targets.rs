@@ -3,6 +3,7 @@
 use super::access::Access;
 use crate::access::Caller;
 use crate::app::model::{protect, schema};
+use crate::app::volumes::given_or;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::backup_targets::{self as table, Target};
@@ -115,6 +116,18 @@ pub(super) fn find(tx: &mut Tx<'_>, name: &str) -> Result<Target> {
     table::by_name(tx, name)?.ok_or_else(|| Error::not_found("Backup target not found"))
 }
 
+/// Replaces a backup target that is not `known` in restored keys by the `source` of the restore, because the repository may
+/// have been added under another name. Returns a note for the user, in which `object` names the owner of the keys.
+pub(super) fn retarget(
+    (config, object): (&mut Map, &str),
+    known: &[String],
+    source: &str,
+) -> Option<String> {
+    let named = config.get_mut(TARGET).filter(|named| !known.contains(named))?;
+    let old = std::mem::replace(named, source.to_owned());
+    Some(format!("Backup target \"{source}\" replaces the missing \"{old}\" in {object}"))
+}
+
 async fn open(access: &Access) -> Result<()> {
     let found = access.repository.open().await.map_err(|error| access.error(&error))?;
     let other = || Error::invalid("The location of the backup target has another repository");
@@ -142,12 +155,11 @@ fn checked(mut config: Map) -> Result<Map> {
 }
 
 fn merge(new: &Secrets, old: &Secrets) -> Secrets {
-    let or = |new: &String, old: &String| if new.is_empty() { old } else { new }.clone();
     Secrets {
-        password: or(&new.password, &old.password),
-        access_key: or(&new.access_key, &old.access_key),
-        secret_key: or(&new.secret_key, &old.secret_key),
-        ssh_key: or(&new.ssh_key, &old.ssh_key),
+        password: given_or(&new.password, &old.password),
+        access_key: given_or(&new.access_key, &old.access_key),
+        secret_key: given_or(&new.secret_key, &old.secret_key),
+        ssh_key: given_or(&new.ssh_key, &old.ssh_key),
     }
 }
 

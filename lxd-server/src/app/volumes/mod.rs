@@ -113,7 +113,7 @@ impl Subject<'_> {
 }
 
 /// Returns the value of a request, or a default if it is empty.
-fn given_or(value: &str, default: &str) -> String {
+pub(in crate::app) fn given_or(value: &str, default: &str) -> String {
     if value.is_empty() { default } else { value }.to_owned()
 }
 

@@ -1,6 +1,7 @@
 //! Restoring instances and volumes.
 
 mod instance;
+mod probe;
 mod surroundings;
 mod trial;
 
@@ -17,7 +18,7 @@ use crate::app::instances::backups::offsite::check_replaceable;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::projects::{self, Place};
 use crate::app::owned::{self, Needs};
-use crate::app::volumes;
+use crate::app::volumes::{self, given_or};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances;
@@ -109,8 +110,8 @@ pub async fn restore(
 /// Returns the object that a request creates or replaces.
 fn restored(place: Place<'_>, request: &RestorePost) -> Subject {
     let old = &request.source.subject;
-    let or = |new: &str, old: &str| if new.is_empty() { old } else { new }.to_owned();
-    let (pool, name) = (or(request.pool_for(&old.pool), &old.pool), or(&request.name, &old.name));
+    let pool = given_or(request.pool_for(&old.pool), &old.pool);
+    let name = given_or(&request.name, &old.name);
     Subject { kind: old.kind, project: place.project.to_owned(), pool, name }
 }
 

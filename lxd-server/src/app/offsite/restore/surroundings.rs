@@ -3,20 +3,21 @@
 use super::Restore;
 use crate::access::Caller;
 use crate::app::model::locks::{files_lock, instance_lock, volume_lock};
-use crate::app::model::projects::{self, DEFAULT, Place};
+use crate::app::model::projects::{self, DEFAULT};
+use crate::app::offsite::targets;
 use crate::app::{profiles, volumes};
 use crate::context::Context;
-use crate::db::Tx;
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::{
     backup_targets, policies, profiles as profile_table, volumes as volume_table,
 };
+use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
 use crate::jobs::{Job, Undo};
 use base::id::{InstanceId, VolumeId};
 use serde::{Deserialize, Serialize};
-use shared_api::config::protect::{POLICY, TARGET};
-use shared_api::config::{Devices, Map, device};
+use shared_api::config::protect::POLICY;
+use shared_api::config::{Devices, device};
 use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilesPost};
 
@@ -29,7 +30,7 @@ pub struct DiscardRestored {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Created {
-    Profile { project: String, name: String },
+    Profile { project: String, name: String, id: i64 },
     Volume(VolumeId),
 }
 
@@ -45,8 +46,8 @@ impl Undo for DiscardRestored {
         // An interrupted creation or replacement ends first, because it decides whether the instance uses the object.
         ctx.jobs.run(ctx, "Ending restore", objects, async |_| Ok(())).await?;
         let deleted = match &self.object {
-            Created::Profile { project, name } => {
-                profiles::delete(&ctx.db, Place { project, who }, name).await.map(drop)
+            Created::Profile { project, name, id } => {
+                profiles::discard(&ctx.db, project, name, *id).await
             }
             Created::Volume(id) => {
                 let row = ctx.db.read(|tx| volume_table::by_id(tx, *id)).await?;
@@ -68,18 +69,18 @@ impl Undo for DiscardRestored {
 }
 
 impl Restore<'_> {
-    /// Replaces missing backup targets in the keys of the instance and the volumes, because the repository may have been
-    /// added under another name.
+    /// Replaces missing backup targets in the keys of the instance and the volumes.
     pub(super) async fn retarget(&mut self) -> Result<()> {
-        let (known, new) =
-            (self.ctx.db.read(backup_targets::list).await?, &self.access.target.name);
+        let (known, source) = (self.ctx.db.read(target_names).await?, &self.access.target.name);
         let described = self.manifest.instance.as_mut().and_then(|index| index.config.as_mut());
-        let instance = described.and_then(|config| Some(&mut config.container.as_mut()?.config));
-        let volumes = self.manifest.volumes.iter_mut().map(|saved| &mut saved.volume.config);
-        for old in volumes.chain(instance).filter_map(|config| config.get_mut(TARGET)) {
-            if known.iter().all(|target| target.name != *old) {
-                self.notes.add(format!("Backup target \"{new}\" replaces the missing \"{old}\""));
-                old.clone_from(new);
+        let instance = described.and_then(|config| config.container.as_mut());
+        let instance = instance.map(|one| (format!("instance \"{}\"", one.name), &mut one.config));
+        let volumes = self.manifest.volumes.iter_mut();
+        let volumes =
+            volumes.map(|one| (format!("volume \"{}\"", one.key()), &mut one.volume.config));
+        for (object, config) in volumes.chain(instance) {
+            if let Some(note) = targets::retarget((config, &object), &known, source) {
+                self.notes.add(note);
             }
         }
         Ok(())
@@ -94,33 +95,51 @@ impl Restore<'_> {
     ) -> Result<()> {
         let (ctx, project) = (self.ctx, self.place.project);
         for profile in saved {
-            let Profile { mut config, description, devices, name, .. } = profile.clone();
-            let read = ctx.db.read(|tx| {
-                let home = projects::home(tx, project)?.id;
-                let is_missing = profile_table::id(tx, home, &name)?.is_none();
-                is_missing
-                    .then(|| Ok((with_pools(tx, project, &devices)?, dangling(tx, &config)?)))
-                    .transpose()
-            });
-            let Some((devices, dangling)) = read.await? else { continue };
-            for key in dangling {
-                let value = config.remove(key).unwrap_or_default();
-                self.notes.add(format!(
-                    "Profile \"{name}\" has lost {key}, because \"{value}\" does not exist"
-                ));
-            }
-            let object = Created::Profile { project: project.to_owned(), name: name.clone() };
+            let name = &profile.name;
+            let Some((new, notes)) = ctx.db.read(|tx| self.adapt_profile(tx, profile)).await?
+            else {
+                continue;
+            };
+            notes.into_iter().for_each(|note| self.notes.add(note));
+            let id = new_id();
+            let object = Created::Profile { project: project.to_owned(), name: name.clone(), id };
             job.undo(&DiscardRestored { instance, object }).await?;
-            let new = ProfilesPost { config, description, devices, name: name.clone() };
-            let created = profiles::create(&ctx.db, self.place, new).await;
+            let created = profiles::create_with_id(&ctx.db, self.place, id, new).await;
             let home = created.map_err(|error| {
                 error.prefix(format_args!("Failed to restore profile \"{name}\""))
             })?;
-            let source = projects::url(paths::profile(&name), &home);
+            let source = projects::url(paths::profile(name), &home);
             ctx.events.lifecycle_in(&home, "profile-created", source, self.place.who, None);
             self.notes.add(format!("Profile \"{name}\" was created from the backup"));
         }
         Ok(())
+    }
+
+    /// Returns a profile that only names pools, targets and policies of this cluster, with notes about the changes. Returns
+    /// `None` if the project has a profile of its name.
+    fn adapt_profile(
+        &self,
+        tx: &mut Tx<'_>,
+        saved: &Profile,
+    ) -> Result<Option<(ProfilesPost, Vec<String>)>> {
+        let Profile { mut config, description, devices, name, .. } = saved.clone();
+        let home = projects::home(tx, self.place.project)?.id;
+        if profile_table::id(tx, home, &name)?.is_some() {
+            return Ok(None);
+        }
+        let (object, source) = (format!("profile \"{name}\""), &self.access.target.name);
+        let mut notes =
+            Vec::from_iter(targets::retarget((&mut config, &object), &target_names(tx)?, source));
+        if let Some(policy) = config.get(POLICY)
+            && policies::by_name(tx, policy)?.is_none()
+        {
+            notes.push(format!(
+                "Profile \"{name}\" has lost {POLICY}, because \"{policy}\" does not exist"
+            ));
+            config.remove(POLICY);
+        }
+        let devices = with_pools(tx, self.place.project, &devices)?;
+        Ok(Some((ProfilesPost { config, description, devices, name }, notes)))
     }
 }
 
@@ -131,7 +150,7 @@ pub(super) fn has_pool(tx: &mut Tx<'_>, name: &str) -> Result<bool> {
 /// Returns the pool for data that was in the pool `former`. `wanted` is that of the request.
 pub(super) fn pool(tx: &mut Tx<'_>, project: &str, wanted: &str, former: &str) -> Result<String> {
     if !wanted.is_empty() || has_pool(tx, former)? {
-        return Ok(if wanted.is_empty() { former } else { wanted }.to_owned());
+        return Ok(volumes::given_or(wanted, former));
     }
     let home = projects::home(tx, project)?.id;
     let devices = profile_table::by_name(tx, home, DEFAULT)?.unwrap_or_default().devices;
@@ -151,12 +170,6 @@ fn with_pools(tx: &mut Tx<'_>, project: &str, saved: &Devices) -> Result<Devices
     Ok(devices)
 }
 
-/// Returns the keys that name a policy or a target which this cluster lacks.
-fn dangling(tx: &mut Tx<'_>, config: &Map) -> Result<Vec<&'static str>> {
-    let policies = Vec::from_iter(policies::list(tx)?.into_iter().map(|policy| policy.name));
-    let targets = Vec::from_iter(backup_targets::list(tx)?.into_iter().map(|target| target.name));
-    let keys = [(POLICY, policies), (TARGET, targets)].into_iter();
-    let keys =
-        keys.filter(|(key, known)| config.get(*key).is_some_and(|name| !known.contains(name)));
-    Ok(keys.map(|(key, _)| key).collect())
+fn target_names(tx: &mut Tx<'_>) -> Result<Vec<String>> {
+    Ok(backup_targets::list(tx)?.into_iter().map(|target| target.name).collect())
 }
