@@ -28,9 +28,13 @@ fn restore_tests_run_isolated_and_leave_only_their_result() -> Result<()> {
     scene.wait_inventory(&before)?;
     ensure!(scene.phase("web")? == "two");
 
-    let keys = "backups.test.command='exit 3' backups.test.timeout=2";
-    scene.run(0, &format!("lxc config set web {keys}"))?;
-    failure(scene.run(0, "lxc backup test offsite web"), "exit status 3")?;
+    let command = "seq 1000; echo broken >/dev/stderr; exit 3";
+    scene.run(
+        0,
+        &format!("lxc config set web backups.test.command='{command}' backups.test.timeout=5"),
+    )?;
+    let error = failure(scene.run(0, "lxc backup test offsite web"), "exit status 3")?;
+    ensure!(error.contains(r#"999\n1000\nbroken""#) && !error.contains(r"\n500\n"), "{error}");
     scene.wait_inventory(&before)?;
 
     // A failure of a scheduled test is reported without a client.

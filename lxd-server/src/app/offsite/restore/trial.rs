@@ -2,33 +2,32 @@
 
 use super::Restore;
 use super::instance::{Attachment, Fate, own_devices};
+use super::probe::probe;
 use super::surroundings::{self, Created, DiscardRestored};
 use crate::access::Caller;
 use crate::app::instances::backups::offsite::{self, DeleteTested};
-use crate::app::instances::{exec_program, state};
+use crate::app::instances::state;
+use crate::app::model::member::cluster_id;
 use crate::app::model::projects::Place;
 use crate::app::model::{expand, protect};
-use crate::app::offsite::access::{Access, cluster_id};
+use crate::app::offsite::access::Access;
 use crate::app::offsite::contents::Item;
 use crate::app::offsite::duties::{self, Work};
 use crate::app::offsite::manifest::INSTANCE;
 use crate::app::offsite::{catalog, create, report};
 use crate::context::Context;
 use crate::db::tables::instances::Instance;
-use crate::error::{Error, ErrorContext, Result};
+use crate::error::{Error, Result};
 use crate::jobs::Undo;
 use crate::operations::Progress;
 use base::failpoint::reached;
 use base::id::{InstanceId, VolumeId};
 use shared_api::config::protect::{Backups, SCHEDULE, TEST_SCHEDULE, is_protection_key};
 use shared_api::config::{Devices, Map, device, replicas};
-use shared_api::instances::{self, InstanceExecPost};
+use shared_api::instances;
 use shared_api::offsite::Subject;
 use shared_api::operations::Operation;
-use std::time::Duration;
 
-/// The pause before the command is repeated.
-const PAUSE: Duration = Duration::from_secs(1);
 /// The keys that keep the policy of the project away from the volumes of a test, and those for its instance.
 const VOLUME_KEYS: [(&str, &str); 2] = [(SCHEDULE, "@never"), ("snapshots.schedule", "@never")];
 const INSTANCE_KEYS: [(&str, &str); 5] = [
@@ -130,34 +129,4 @@ fn disarm(config: &mut Map, further: &[(&str, &str)]) {
     config.retain(|key, _| !is_protection_key(key));
     let keys = VOLUME_KEYS.iter().chain(further);
     config.extend(keys.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
-}
-
-/// Repeats the command until it succeeds, because services need time to start.
-async fn probe(ctx: &Context, id: InstanceId, config: &Map, settings: &Backups) -> Result<()> {
-    let command = Vec::from(["sh", "-c", &settings.test_command].map(str::to_owned));
-    let program =
-        exec_program(config, &InstanceExecPost { command, ..InstanceExecPost::default() });
-    let mut last = "it did not end".to_owned();
-    let repeated = tokio::time::timeout(settings.test_timeout, async {
-        loop {
-            // The instance has to survive the start of its first process.
-            tokio::time::sleep(PAUSE).await;
-            if !ctx.runtime.is_running(id) {
-                return Err(Error::invalid("The restored instance has stopped"));
-            }
-            let running = ctx.runtime.access(id).and_then(|access| access.run(&program, None));
-            let exit =
-                running.context("run the command")?.wait().await.context("run the command")?;
-            if exit.code == 0 {
-                return Ok(());
-            }
-            last = exit.failure.map_or_else(|| format!("exit status {}", exit.code), str::to_owned);
-        }
-    });
-    let (repeated, seconds) = (repeated.await, settings.test_timeout.as_secs());
-    repeated.unwrap_or_else(|_| {
-        Err(Error::invalid(format_args!(
-            "The test command did not succeed within {seconds} seconds: {last}"
-        )))
-    })
 }
