@@ -2,6 +2,8 @@
 
 use super::replicas::{DATA, WEB, holders, replicated, status};
 use super::*;
+use crate::app::model::locks::{data_lock, volume_lock};
+use crate::db::tables::{instances, volumes};
 
 pub(super) const POLICIES: &str = "/1.0/protection/policies";
 const STANDARD: &str = "/1.0/protection/policies/standard";
@@ -136,6 +138,41 @@ fn keep_rules_only_delete_scheduled_snapshots_also_after_a_move() -> Outcome {
     pass_minute(&two)?;
     for url in [WEB, DATA] {
         assert_eq!(two.snapshots(url)?, ["renamed", "snap0", "snap3", "snap4"], "{url}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_running_pass_follows_changed_keep_rules() -> Outcome {
+    for collection in ["/1.0/instances", LOCAL] {
+        let [one] = cluster()?;
+        let keys = json!({"snapshots.schedule": LEAP_DAY, "snapshots.schedule.stopped": "true"});
+        create(&one, "standard", keys)?;
+        one.patch(PROJECT, config("protect.policy", "standard"))?;
+        for name in ["a", "b"] {
+            match collection {
+                LOCAL => one.post(LOCAL, json!({"name": name})).map(drop)?,
+                _ => one.init(name, json!({}))?,
+            }
+        }
+        (0..3).try_for_each(|_| pass_minute(&one))?;
+        let last = one.ctx().db.read(|tx| {
+            Ok(match instances::by_name(tx, "default", "b")? {
+                Some(row) => data_lock(row.id.volume()),
+                None => volume_lock(volumes::list(tx)?.pop().unwrap().id),
+            })
+        });
+        let locked = one.block_on(one.ctx().jobs.lock([one.block_on(last).unwrap()]));
+        one.put(STANDARD, config("snapshots.keep", "last=1"))?;
+        std::thread::scope(|scope| {
+            let pass = scope.spawn(|| pass_minute(&one));
+            // The pass has read the rules, and waits for the lock of the second object.
+            wait_until_eq(|| one.snapshots(&format!("{collection}/a")).unwrap(), ["snap2"]);
+            one.put(STANDARD, config("snapshots.keep", "last=2"))?;
+            drop(locked);
+            pass.join().unwrap()
+        })?;
+        assert_eq!(one.snapshots(&format!("{collection}/b"))?, ["snap1", "snap2"], "{collection}");
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use crate::db::Tx;
 use crate::db::tables::snapshots::{self, TakenBy};
 use crate::error::Result;
-use base::id::{SnapshotId, VolumeId};
+use base::id::VolumeId;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde::Deserialize;
@@ -11,19 +11,6 @@ use shared_api::config::keep::Rules;
 use shared_api::config::protect::SNAPSHOTS_KEEP;
 use shared_api::config::{Map, Schedule};
 use shared_api::instances::NEVER;
-
-/// A scheduled snapshot that no keep rule needs.
-pub(in crate::app) struct Surplus {
-    id: SnapshotId,
-    pub name: String,
-}
-
-impl Surplus {
-    /// Returns whether the snapshot that has its name now is still the same, and has not been renamed in between.
-    pub(in crate::app) fn is(&self, id: SnapshotId, taken_by: TakenBy) -> bool {
-        id == self.id && taken_by == TakenBy::Schedule
-    }
-}
 
 /// Returns an expiry date as the database has it.
 pub(in crate::app) fn stored(expires: Timestamp) -> String {
@@ -41,13 +28,13 @@ pub(in crate::app) fn schedule(config: &Map) -> Schedule {
     schedule.unwrap_or_default()
 }
 
-/// Returns the snapshots that `snapshots.keep` deletes from an instance or a custom volume with this configuration.
+/// Returns the names of the snapshots that `snapshots.keep` deletes from an instance or a custom volume with this configuration.
 pub(in crate::app) fn surplus(
     tx: &mut Tx<'_>,
     volume: VolumeId,
     config: &Map,
     now: Timestamp,
-) -> Result<Vec<Surplus>> {
+) -> Result<Vec<String>> {
     /// The part that the saved configurations of instances and volumes have in common.
     #[derive(Deserialize)]
     struct Cause {
@@ -64,5 +51,5 @@ pub(in crate::app) fn surplus(
     let times = Vec::from_iter(all.iter().map(|one| time(&one.created)));
     let all = all.into_iter().zip(rules.keeps(&times, &TimeZone::system()));
     let unneeded = all.filter(|(_, stays)| !stays);
-    Ok(unneeded.map(|(one, _)| Surplus { id: one.id, name: one.name }).collect())
+    Ok(unneeded.map(|(one, _)| one.name).collect())
 }

@@ -6,12 +6,12 @@ use host::storage::volumes::Volume;
 use std::path::Path;
 
 /// Returns what is locked during work on an instance.
-pub(in crate::app) fn instance_lock(id: InstanceId) -> jobs::Object {
+pub(crate) fn instance_lock(id: InstanceId) -> jobs::Object {
     jobs::Object::named("instance", &id.to_string())
 }
 
 /// Returns what jobs lock in addition if others have already locked the instance or custom volume.
-pub(in crate::app) fn data_lock(id: VolumeId) -> jobs::Object {
+pub(crate) fn data_lock(id: VolumeId) -> jobs::Object {
     jobs::Object::named("data of instance", &id.to_string())
 }
 

@@ -16,6 +16,7 @@ use crate::app::model::names::located;
 use crate::app::model::volume_users::users_of;
 use crate::app::model::{projects, protect};
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::snapshots::{self as table, SavedVolume, Snapshot, TakenBy};
 use crate::db::tables::volumes::{self, Volume};
@@ -150,7 +151,7 @@ pub async fn delete_snapshot(ctx: &Context, subject: Subject<'_>, name: &str) ->
     let task = task("Deleting storage volume snapshot", subject);
     let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
     operations.spawn(task, move |_| async move {
-        remove(&ctx, &who, (&volume, &taken.name), |_| true).await
+        remove(&ctx, &who, (&volume, &taken.name), |_, _| Ok(true)).await
     })
 }
 
@@ -213,7 +214,9 @@ pub async fn follow_schedule(
         }
         let own = taken.iter().filter(|taken| taken.volume == volume.id);
         for expired in own.filter(|taken| has_expired(taken)) {
-            if let Err(error) = remove(ctx, &who, (&volume, &expired.name), has_expired).await {
+            let removed =
+                remove(ctx, &who, (&volume, &expired.name), |_, one| Ok(has_expired(one)));
+            if let Err(error) = removed.await {
                 let volume = volume.name.as_str();
                 tracing::warn!(volume, "An expired snapshot remains: {}", error.chain());
             }
@@ -231,11 +234,16 @@ async fn delete_surplus(ctx: &Context, volume: &Volume) -> Result<()> {
     if !volume.config.contains_key(SNAPSHOTS_KEEP) {
         return Ok(());
     }
-    let (now, mut result) = (clock::now(), Ok(()));
-    for one in ctx.db.read_local(|tx| surplus(tx, volume.id, &volume.config, now)).await? {
-        let is_same = |found: &Taken| one.is(found.id, found.saved.taken_by);
-        result =
-            result.and(remove(ctx, &Caller::Daemon, (volume, &one.name), is_same).await.map(drop));
+    // The rules and the snapshots can change while the pass deletes others or waits for a lock.
+    let present = |tx: &mut Tx<'_>| {
+        let mut found = Vec::from_iter(volumes::by_id(tx, volume.id)?);
+        protect::apply_to_volumes(tx, &mut found)?;
+        surplus(tx, volume.id, &found.pop().ok_or_else(missing)?.config, clock::now())
+    };
+    let is_surplus = |tx: &mut Tx<'_>, taken: &Taken| Ok(present(tx)?.contains(&taken.name));
+    let mut result = Ok(());
+    for name in ctx.db.read_local(present).await? {
+        result = result.and(remove(ctx, &Caller::Daemon, (volume, &name), is_surplus).await);
     }
     result
 }
@@ -293,11 +301,11 @@ async fn remove(
     ctx: &Context,
     who: &Caller,
     (named, name): (&Volume, &str),
-    condition: impl Fn(&Taken) -> bool,
+    condition: impl Fn(&mut Tx<'_>, &Taken) -> Result<bool> + Sync,
 ) -> Result<()> {
     let removed = ctx.jobs.run(ctx, "Deleting snapshot", [volume_lock(named.id)], async |job| {
         let (volume, taken) = find_locked(ctx, named, name).await?;
-        if condition(&taken) {
+        if ctx.db.read_local(|tx| condition(tx, &taken)).await? {
             job.must_finish(DeleteSnapshot(contents(&volume, &taken))).await?;
             announce_deletion(ctx, who, &volume, name);
         }

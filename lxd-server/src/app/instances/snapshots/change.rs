@@ -6,9 +6,11 @@ use crate::app::data::dates::{stored, surplus};
 use crate::app::data::snapshot_names;
 use crate::app::data::snapshots::{Contents, DeleteSnapshot};
 use crate::app::instances::{lock_named, task};
-use crate::app::model::expand::Expanded;
+use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::data_lock;
+use crate::app::model::protect;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::snapshots::{self as table, Snapshot};
 use crate::error::{Error, Kind, Result};
@@ -91,7 +93,7 @@ pub async fn delete_snapshot(
     let task = task("Deleting snapshot", project, name);
     let (ctx, who, snapshot) = (ctx.clone(), who.clone(), snapshot.to_owned());
     ctx.operations.clone().spawn(task, move |_| async move {
-        delete(&ctx, &who, (&named, &snapshot), |_| true).await
+        delete(&ctx, &who, (&named, &snapshot), |_, _| Ok(true)).await
     })
 }
 
@@ -115,7 +117,7 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
         ))
     });
     for (row, snapshot) in expired.await? {
-        match delete(ctx, &Caller::Daemon, (&row, &snapshot), has_expired).await {
+        match delete(ctx, &Caller::Daemon, (&row, &snapshot), |_, one| Ok(has_expired(one))).await {
             // A client has renamed or deleted the snapshot in the meantime.
             Err(error) if error.kind == Kind::NotFound => {}
             deleted => deleted?,
@@ -126,16 +128,20 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
 
 /// Deletes the scheduled snapshots of instances that their keep rules do not need. A failure does not affect the others.
 pub(super) async fn delete_surplus(ctx: &Context, instances: &[Expanded]) -> Result<()> {
-    let now = clock::now();
-    let read = ctx.db.read_local(|tx| {
-        let of = |one: &Expanded| surplus(tx, one.row.id.volume(), &one.config, now);
-        instances.iter().map(of).collect::<Result<Vec<_>>>()
-    });
-    let mut result = Ok(());
-    for (Expanded { row, .. }, snapshots) in instances.iter().zip(read.await?) {
-        for one in snapshots {
-            let is_same = |found: &Snapshot| one.is(found.id, found.saved.taken_by);
-            match delete(ctx, &Caller::Daemon, (row, &one.name), is_same).await {
+    let of = |tx: &mut Tx<'_>, one: &Expanded| {
+        surplus(tx, one.row.id.volume(), &one.config, clock::now())
+    };
+    let read = ctx.db.read_local(|tx| instances.iter().map(|one| of(tx, one)).collect());
+    let (all, mut result): (Vec<_>, _) = (read.await?, Ok(()));
+    for (Expanded { row, .. }, names) in instances.iter().zip(all) {
+        // The rules and the snapshots can change while the pass deletes others or waits for a lock.
+        let is_surplus = |tx: &mut Tx<'_>, snapshot: &Snapshot| {
+            let found = expand::by_id(tx, row.id)?;
+            let found = protect::applied(tx, found)?;
+            Ok(of(tx, &found)?.contains(&snapshot.name))
+        };
+        for name in names {
+            match delete(ctx, &Caller::Daemon, (row, &name), is_surplus).await {
                 // A client has renamed or deleted the snapshot in the meantime.
                 Err(error) if error.kind == Kind::NotFound => {}
                 deleted => result = result.and(deleted),
@@ -161,13 +167,13 @@ async fn delete(
     ctx: &Context,
     who: &Caller,
     (named, name): (&Instance, &str),
-    condition: impl Fn(&Snapshot) -> bool,
+    condition: impl Fn(&mut Tx<'_>, &Snapshot) -> Result<bool> + Sync,
 ) -> Result<()> {
     let (_locked, found) = lock_named(ctx, named).await?;
     let deleted =
         ctx.jobs.run(ctx, "Deleting snapshot", [data_lock(named.id.volume())], async |job| {
             let snapshot = by_name(ctx, &found, name).await?;
-            if condition(&snapshot) {
+            if ctx.db.read_local(|tx| condition(tx, &snapshot)).await? {
                 job.must_finish(DeleteSnapshot(Contents::new(&found, &snapshot))).await?;
                 announce_deletion(ctx, who, named, name);
             }
