@@ -129,6 +129,15 @@ pub(super) async fn select(
     choose(all, &selector, preferred)
 }
 
+/// Returns the only backup whose id begins with a text.
+pub(super) fn by_id(mut all: Vec<Entry>, id: &str) -> Result<Option<Entry>> {
+    all.retain(|entry| !entry.is_partial && entry.backup.id.starts_with(id));
+    if all.len() > 1 {
+        return Err(Error::invalid(format_args!("The ids of several backups begin with \"{id}\"")));
+    }
+    Ok(all.pop())
+}
+
 fn choose(mut all: Vec<Entry>, selector: &Selector, preferred: Option<i64>) -> Result<Entry> {
     let Selector { subject, at, id } = selector;
     all.retain(|Entry { backup, .. }| {
@@ -138,13 +147,11 @@ fn choose(mut all: Vec<Entry>, selector: &Selector, preferred: Option<i64>) -> R
             kind if !id.is_empty() => backup.subject.kind == kind,
             _ => backup.subject == *subject,
         };
-        is_named && backup.id.starts_with(id) && at.is_none_or(|at| backup.created_at <= at)
+        is_named && at.is_none_or(|at| backup.created_at <= at)
     });
-    if !id.is_empty() && all.len() > 1 {
-        return Err(Error::invalid(format_args!("The ids of several backups begin with \"{id}\"")));
-    }
     let order = |entry: &Entry| (Some(entry.backup.object) == preferred, entry.backup.created_at);
-    all.into_iter().max_by_key(order).ok_or_else(|| {
+    let chosen = if id.is_empty() { all.into_iter().max_by_key(order) } else { by_id(all, id)? };
+    chosen.ok_or_else(|| {
         let with_id = if id.is_empty() { String::new() } else { format!(" with the id \"{id}\"") };
         let until = at.map(|at| format!(" until {at:.0}")).unwrap_or_default();
         Error::not_found(format_args!("No backup of {subject}{with_id}{until} was found"))

@@ -1,13 +1,15 @@
 //! Deleting backups: by keep rules, and on request.
 
-use super::access::{Access, cluster_id};
-use super::catalog::Entry;
+use super::access::Access;
+use super::catalog::{self, Entry};
 use super::contents::Item;
 use super::duties::{self, Occasion, Work};
 use super::runs::Turn;
-use super::{announce, locks, report, schedule, task};
+use super::{announce, locks, report, schedule, targets, task};
 use crate::access::Caller;
+use crate::app::model::member::cluster_id;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::{backup_targets, instances, volumes};
 use crate::error::{Error, Result};
 use crate::operations::Progress;
@@ -17,6 +19,7 @@ use futures::{FutureExt, TryFutureExt};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use shared_api::config::keep::Rules;
+use shared_api::config::target::Settings;
 use shared_api::offsite::Backup;
 use shared_api::operations::Operation;
 use shared_api::paths;
@@ -33,22 +36,15 @@ pub async fn prune(ctx: &Context, who: &Caller, target: &str) -> Result<Operatio
 /// Deletes the backup whose id begins with a text, and frees its space.
 pub async fn delete(ctx: &Context, who: &Caller, target: &str, id: &str) -> Result<Operation> {
     let access = Access::open(ctx, target).await?;
-    let mut found = access.entries(ctx, &[]).await?;
-    found.retain(|entry| !entry.is_partial && entry.backup.id.starts_with(id));
-    match found.len() {
-        0 => return Err(Error::not_found("Backup not found")),
-        1 => {}
-        _ => {
-            return Err(Error::invalid(format_args!(
-                "The ids of several backups begin with \"{id}\""
-            )));
-        }
-    }
+    let found = catalog::by_id(access.entries(ctx, &[]).await?, id)?;
+    let found = [found.ok_or_else(|| Error::not_found("Backup not found"))?];
     let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
     let task = task("Deleting backup", &Item::Database.subject());
     operations.spawn(task, move |progress| async move {
         let _turn = Turn::take(&ctx, &access, Work::Prune.key(access.target.id), &progress).await?;
-        remove(&ctx, (&who, &access), &found, &progress).await
+        locks::retry(&ctx, &access, &progress, || forget(&access, &found, &progress).boxed())
+            .await?;
+        free(&ctx, (&who, &access), &found, &progress).await
     })
 }
 
@@ -59,36 +55,44 @@ pub(super) async fn run(
     progress: &Progress,
 ) -> Result<()> {
     let own = access.entries(ctx, &[format!("cluster={}", cluster_id(ctx))]).await?;
-    let read = ctx.db.read(|tx| {
-        let (instances, volumes) = (instances::list(tx, None)?, volumes::list(tx)?);
-        schedule::settings(tx, instances, volumes)
-    });
-    let mut all = read.await?;
-    all.retain(|(_, backups)| backups.target == access.target.name);
-    let all = all.into_iter().map(|(item, backups)| (item, backups.keep));
-    let all = all.chain([(Item::Database, access.settings.database_keep.clone())]);
-    let rules = all.map(|(item, rules)| (item.object(), rules)).collect();
-    let expired = expired(own, &rules, clock::now(), &TimeZone::system());
+    // The rules can change while the prune waits for a lock.
+    let attempt = || async {
+        let rules = ctx.db.read(|tx| rules(tx, &access.target.name)).await?;
+        let expired = expired(own.clone(), &rules, clock::now(), &TimeZone::system());
+        forget(access, &expired, progress).await.map(|()| expired)
+    };
+    let expired = locks::retry(ctx, access, progress, || attempt().boxed()).await?;
     // An interrupted prune may have left data without a backup.
     if expired.is_empty() && occasion == Occasion::Schedule {
         return Ok(());
     }
-    remove(ctx, (who, access), &expired, progress).await
+    free(ctx, (who, access), &expired, progress).await
 }
 
-async fn remove(
+/// Returns the keep rules of the objects that use a target, by their ids.
+fn rules(tx: &mut Tx<'_>, target: &str) -> Result<BTreeMap<i64, Rules>> {
+    let (instances, volumes) = (instances::list(tx, None)?, volumes::list(tx)?);
+    let mut all = schedule::settings(tx, instances, volumes)?;
+    all.retain(|(_, backups)| backups.target == target);
+    let database = Settings::of(&targets::find(tx, target)?.config).database_keep;
+    let all = all.into_iter().map(|(item, backups)| (item.object(), backups.keep));
+    Ok(all.chain([(Item::Database.object(), database)]).collect())
+}
+
+async fn forget(access: &Access, entries: &[Entry], progress: &Progress) -> Result<()> {
+    report(progress, "Deleting backups");
+    let ids = Vec::from_iter(entries.iter().map(|entry| entry.backup.id.clone()));
+    access.repository.forget(&ids).await.map_err(|error| access.error(&error))
+}
+
+/// Announces forgotten backups, and frees their space.
+async fn free(
     ctx: &Context,
     (who, access): (&Caller, &Access),
     entries: &[Entry],
     progress: &Progress,
 ) -> Result<()> {
     let (repository, failed) = (&access.repository, |error| access.error(&error));
-    let ids = Vec::from_iter(entries.iter().map(|entry| entry.backup.id.clone()));
-    if !ids.is_empty() {
-        report(progress, "Deleting backups");
-        let forget = || repository.forget(&ids).map_err(failed).boxed();
-        locks::retry(ctx, access, progress, forget).await?;
-    }
     reached("prune: forgotten");
     for Entry { backup, .. } in entries.iter().filter(|entry| !entry.is_partial) {
         let (target, id) = (&access.target, &backup.id);
