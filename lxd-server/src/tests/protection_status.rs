@@ -16,7 +16,7 @@ use shared_api::health;
 const TARGET: TargetId = TargetId::new(7);
 
 /// Stores the target `far`, for which nothing is scheduled.
-fn add_target(member: &Member) {
+pub(super) fn add_target(member: &Member) {
     let never = ["database.schedule", "prune.schedule"].map(|key| (key.into(), "@never".into()));
     let target = Target {
         id: TARGET,

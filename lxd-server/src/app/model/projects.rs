@@ -5,6 +5,7 @@ use crate::db::tables::projects;
 use crate::db::{Database, Tx};
 use crate::error::{Error, Result};
 use base::id::ProjectId;
+use shared_api::config::Map;
 use shared_api::config::project::{PROFILES, has, is_restricted};
 use shared_api::paths;
 pub use shared_api::projects::DEFAULT;
@@ -56,17 +57,19 @@ pub async fn check(db: &Database, name: &str) -> Result<()> {
 /// Returns an error if the restrictions of a project forbid new objects of a kind: `snapshot` or `backup`.
 pub async fn require_allowed(db: &Database, name: &str, kind: &str) -> Result<()> {
     let found = db.read_local(|tx| projects::by_name(tx, name)).await?;
-    let is_forbidden = |project: &projects::Project| {
-        let value = project.config.get(&format!("restricted.{kind}s"));
-        is_restricted(&project.config) && value.is_none_or(|value| value != "allow")
-    };
-    match found.filter(is_forbidden) {
+    match found.filter(|project| !allows(&project.config, kind)) {
         Some(_) => {
             let text = format_args!("Project \"{name}\" doesn't allow for {kind} creation");
             Err(Error::forbidden(text))
         }
         None => Ok(()),
     }
+}
+
+/// Returns whether a project with these keys permits new objects of a kind: `snapshot` or `backup`.
+pub(in crate::app) fn allows(config: &Map, kind: &str) -> bool {
+    let value = config.get(&format!("restricted.{kind}s"));
+    !is_restricted(config) || value.is_some_and(|value| value == "allow")
 }
 
 /// Returns the URL of an object in a project.

@@ -2,7 +2,7 @@
 //!
 //! A pool without snapshots is read twice: while its instances run, and then only for the changes while they are paused.
 
-use super::access::{Access, cluster_id};
+use super::access::Access;
 use super::catalog::{self, Entry};
 use super::contents::{Contents, Item, View};
 use super::duties::{self, Occasion, Work};
@@ -11,9 +11,11 @@ use super::{PROGRESS, announce, locks, report, volume_of};
 use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::cluster;
 use crate::app::data::{backups, pause};
+use crate::app::model::member::cluster_id;
 use crate::app::model::{expand, member, projects};
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::tables::backup_records::{self, Duty, Key};
 use crate::db::tables::backup_targets;
 use crate::error::{Error, ErrorContext, Result};
 use crate::jobs::Locked;
@@ -68,25 +70,32 @@ struct Writer<'a> {
     progress: &'a Progress,
 }
 
-/// Writes a backup, unless an interrupted run has already written the one that is due.
+/// Writes a backup, unless an interrupted run has already written the one that is due. Returns its id.
 pub(super) async fn back_up(
     ctx: &Context,
     (who, access): (&Caller, &Access),
     (item, occasion): (&Item, Occasion),
     progress: &Progress,
-) -> Result<()> {
+) -> Result<String> {
     let subject = item.subject();
     if subject.kind != Kind::Database {
         projects::require_allowed(&ctx.db, &subject.project, "backup").await?;
     }
-    report(progress, "Opening the repository");
-    let earlier = access.entries(ctx, &catalog::series(&cluster_id(ctx), item.object())).await?;
-    let is_done =
-        |Entry { backup, .. }: &Entry| backup.scheduled && occasion.is_met(backup.created_at);
-    if earlier.iter().any(is_done) {
-        return Ok(());
-    }
-    let parent = earlier.last().map(|entry| entry.backup.id.as_str());
+    let parent = if let Occasion::Retry(due) = occasion {
+        report(progress, "Opening the repository");
+        let earlier =
+            access.entries(ctx, &catalog::series(&cluster_id(ctx), item.object())).await?;
+        let mut earlier = Vec::from_iter(earlier.into_iter().map(|entry| entry.backup));
+        if let Some(done) = earlier.iter().rfind(|one| one.scheduled && one.created_at >= due) {
+            return Ok(done.id.clone());
+        }
+        earlier.pop().map(|backup| backup.id)
+    } else {
+        // The record saves the listing, which needs half a second to open the repository and then reads every snapshot.
+        let key = Key { target: access.target.id, volume: item.volume(), duty: Duty::Backup };
+        ctx.db.read(|tx| backup_records::get(tx, key)).await?.backup
+    };
+    let parent = parent.as_deref();
     let writer = Writer { ctx, access, item, is_scheduled: occasion.is_scheduled(), progress };
     let stored = locks::retry(ctx, access, progress, || writer.write(parent).boxed()).await?;
     if !stored.problems.is_empty() {
@@ -99,9 +108,9 @@ pub(super) async fn back_up(
     let (notes, source) =
         (Notes::new(progress), paths::target_backup(&access.target.name, &stored.id));
     stored.problems.into_iter().for_each(|problem| notes.add(problem));
-    progress.add_metadata(BACKUP_ID, stored.id.into());
+    progress.add_metadata(BACKUP_ID, stored.id.clone().into());
     announce(ctx, who, "offsite-backup-created", source, &subject);
-    Ok(())
+    Ok(stored.id)
 }
 
 impl Writer<'_> {

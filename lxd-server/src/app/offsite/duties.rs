@@ -13,8 +13,9 @@ use crate::error::Result;
 use crate::operations::{NewOperation, Progress};
 use base::clock;
 use base::id::TargetId;
-use futures::FutureExt;
+use futures::{FutureExt, TryFutureExt};
 use jiff::Timestamp;
+use shared_api::offsite::Subject;
 use shared_api::operations::Operation;
 use tokio_util::sync::CancellationToken;
 
@@ -42,33 +43,28 @@ impl Occasion {
     pub(super) fn is_scheduled(self) -> bool {
         self != Self::Request
     }
-
-    /// Returns whether a scheduled backup of this time makes the run unnecessary.
-    pub(super) fn is_met(self, created: Timestamp) -> bool {
-        matches!(self, Self::Retry(due) if created >= due)
-    }
 }
 
 impl Work {
     pub(super) fn key(&self, target: TargetId) -> Key {
-        let duty = match self {
-            Self::Backup(_) => Duty::Backup,
-            Self::Test(_) => Duty::Test,
-            Self::Prune => Duty::Prune,
+        let (duty, volume) = match self {
+            Self::Backup(item) => (Duty::Backup, item.volume()),
+            Self::Test(row) => (Duty::Test, Some(row.id.volume())),
+            Self::Prune => (Duty::Prune, None),
         };
-        Key { target, volume: self.item().volume(), duty }
+        Key { target, volume, duty }
     }
 
-    fn item(&self) -> Item {
+    fn subject(&self) -> Subject {
         match self {
-            Self::Backup(item) => item.clone(),
-            Self::Test(row) => Item::Instance(row.clone()),
-            Self::Prune => Item::Database,
+            Self::Backup(item) => item.subject(),
+            Self::Test(row) => Item::Instance(row.clone()).subject(),
+            Self::Prune => Item::Database.subject(),
         }
     }
 
     fn task(&self) -> NewOperation {
-        let subject = self.item().subject();
+        let subject = self.subject();
         let description = match self {
             Self::Backup(_) => format!("Backing up {}", subject.kind.name()),
             Self::Test(_) => "Testing backup".to_owned(),
@@ -97,17 +93,15 @@ pub fn interrupt_schedules(ctx: &Context) {
     ctx.state::<Interruption>().0.cancel();
 }
 
-/// Starts scheduled work, unless another member has changed the record since it was `seen`. Returns false if the work has to
-/// wait for other runs of this member.
+/// Starts scheduled work, unless another member has changed the record since it was `seen`.
 pub(super) async fn start(
     ctx: &Context,
-    access: Access,
+    (access, turn): (Access, Turn),
     (work, occasion): (Work, Occasion),
     seen: &Record,
-) -> Result<bool> {
+) -> Result<()> {
     let interruption = ctx.state::<Interruption>().0.clone();
     let (key, id) = (work.key(access.target.id), new_id());
-    let Some(turn) = Turn::try_take(ctx, &access, key) else { return Ok(false) };
     let claimed = &Record { run: Some(access.run), ..seen.clone() };
     let claim = ctx.db.write_idempotent(|tx| {
         if table::get(tx, key)? == *seen {
@@ -116,14 +110,14 @@ pub(super) async fn start(
         Ok(table::get(tx, key)? == *claimed)
     });
     if interruption.is_cancelled() || !claim.await? {
-        return Ok(true);
+        return Ok(());
     }
     let (ctx, operations) = (ctx.clone(), ctx.operations.clone());
     let started = operations.spawn(work.task(), move |progress| async move {
         let _turn = turn;
         let done = run(&ctx, (&Caller::Daemon, &access), (&work, occasion), &progress).await;
         done.inspect_err(|error| {
-            let (duty, subject) = (key.duty.name(), work.item().subject());
+            let (duty, subject) = (key.duty.name(), work.subject());
             let target = access.target.name.as_str();
             tracing::warn!(target, duty, %subject, "Scheduled work has failed: {}", error.chain());
         })
@@ -135,7 +129,7 @@ pub(super) async fn start(
             let _ = operations.cancel(id).await;
         }
     });
-    Ok(true)
+    Ok(())
 }
 
 async fn run(
@@ -147,25 +141,27 @@ async fn run(
     let began = clock::now();
     let done = match work {
         Work::Backup(item) => {
-            create::back_up(ctx, (who, access), (item, occasion), progress).boxed()
+            create::back_up(ctx, (who, access), (item, occasion), progress).map_ok(Some).boxed()
         }
-        Work::Test(row) => restore::run_test(ctx, (who, access), row, progress).boxed(),
-        Work::Prune => prune::run(ctx, (who, access), occasion, progress).boxed(),
+        Work::Test(row) => {
+            restore::run_test(ctx, (who, access), row, progress).map_ok(|()| None).boxed()
+        }
+        Work::Prune => prune::run(ctx, (who, access), occasion, progress).map_ok(|()| None).boxed(),
     };
     let done = done.await;
     // The client of a failed request sees the error. Only a test says something about the backups.
     let is_result = matches!(work, Work::Test(_)) && progress.check_cancelled().is_ok();
     let is_interrupted = ctx.state::<Interruption>().0.is_cancelled();
     if done.is_err() && (is_interrupted || !occasion.is_scheduled() && !is_result) {
-        return done;
+        return done.map(drop);
     }
     let (key, id, date) = (work.key(access.target.id), new_id(), clock::now());
     let recorded = ctx.db.write_idempotent(|tx| {
         let mut record = table::get(tx, key)?;
         record.run.take_if(|run| *run == access.run);
         match (&done, record.failure.take()) {
-            (Ok(()), _) => {
-                record.succeeded = Some(began);
+            (Ok(backup), _) => {
+                (record.succeeded, record.backup) = (Some(began), backup.clone());
                 record.served = occasion.is_scheduled().then_some(began).or(record.served);
             }
             (Err(error), earlier) => {

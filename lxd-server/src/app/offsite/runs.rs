@@ -9,7 +9,7 @@ use crate::operations::Progress;
 use crate::peers::lookup;
 use base::id::RunId;
 use shared_api::paths;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use tokio::sync::watch;
 
 #[derive(Default)]
@@ -22,15 +22,18 @@ pub(super) struct Turn {
 }
 
 impl Turn {
-    /// Begins a run, unless the same work or too many jobs are running. A prune mostly waits, so it does not count.
-    pub(super) fn try_take(ctx: &Context, access: &Access, key: Key) -> Option<Self> {
-        let is_job = |other: &&Key| other.target == key.target && other.duty != Duty::Prune;
+    /// Begins a run, or returns those in its way: the same work, or too many jobs. A prune mostly waits, so it is no job.
+    pub(super) fn try_take(ctx: &Context, access: &Access, key: Key) -> Result<Self, Vec<RunId>> {
+        let is_job = |other: &Key| other.target == key.target && other.duty != Duty::Prune;
+        let mut obstacles = Vec::new();
         let is_taken = ctx.state::<Runs>().0.send_if_modified(|runs| {
-            let is_free = !runs.values().any(|other| *other == key)
-                && (!is_job(&&key) || runs.values().filter(is_job).count() < access.settings.jobs);
-            is_free && runs.insert(access.run.id, key).is_none()
+            let jobs = runs.values().filter(|other| is_job(other)).count();
+            let is_full = is_job(&key) && jobs >= access.settings.jobs;
+            let found = runs.iter().filter(|(_, other)| **other == key || is_full && is_job(other));
+            obstacles.extend(found.map(|(id, _)| *id));
+            obstacles.is_empty() && runs.insert(access.run.id, key).is_none()
         });
-        is_taken.then(|| Self { ctx: ctx.clone(), id: access.run.id })
+        is_taken.then(|| Self { ctx: ctx.clone(), id: access.run.id }).ok_or(obstacles)
     }
 
     /// Waits until a run can begin.
@@ -42,7 +45,7 @@ impl Turn {
     ) -> Result<Self> {
         let mut changes = ctx.state::<Runs>().0.subscribe();
         loop {
-            if let Some(turn) = Self::try_take(ctx, access, key) {
+            if let Ok(turn) = Self::try_take(ctx, access, key) {
                 return Ok(turn);
             }
             report(progress, "Waiting for other jobs");
@@ -74,7 +77,7 @@ pub(super) async fn is_alive(ctx: &Context, run: Run) -> Option<bool> {
 }
 
 /// Waits until one of these runs of this member has ended.
-pub(super) async fn any_ends(ctx: &Context, ids: &[RunId]) {
+pub(super) async fn any_ends(ctx: &Context, ids: &HashSet<RunId>) {
     let mut changes = ctx.state::<Runs>().0.subscribe();
     let _ = changes.wait_for(|runs| ids.iter().any(|id| !runs.contains_key(id))).await;
 }

@@ -4,7 +4,7 @@
 use super::access::Access;
 use super::contents::Item;
 use super::duties::{self, Occasion, Work};
-use super::runs;
+use super::runs::{self, Turn};
 use crate::app::data::daemon_storage;
 use crate::app::model::{expand, member, projects, protect};
 use crate::context::Context;
@@ -12,8 +12,8 @@ use crate::db::Tx;
 use crate::db::tables::backup_records::{self, Duty, Key, Record};
 use crate::db::tables::backup_targets::{self, Target};
 use crate::db::tables::instances::{self, Instance, State};
-use crate::db::tables::members;
 use crate::db::tables::volumes::{self, Kind, Volume};
+use crate::db::tables::{members, projects as project_table};
 use crate::error::{self, Result};
 use crate::peers::lookup;
 use crate::tasks::{LastRun, Task};
@@ -24,8 +24,11 @@ use jiff::{SignedDuration, Timestamp};
 use shared_api::config::Schedule;
 use shared_api::config::protect::Backups;
 use shared_api::config::target::Settings;
+use std::collections::HashSet;
 use std::future::pending;
+use std::mem;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The pause after a failure doubles from one minute to this.
 const RETRY_MINUTES_MAX: i64 = 60;
@@ -33,22 +36,39 @@ const RETRY_MINUTES_MAX: i64 = 60;
 /// Records that are further in the future come from a wrong clock, and delay nothing.
 const CLOCK_ERROR_MAX: SignedDuration = SignedDuration::from_hours(2);
 
+/// The interval in which the schedules of all objects are read.
+const PERIOD: Duration = Duration::from_secs(60);
+
 /// The task that starts the work that is due on this member.
 #[derive(Default)]
 pub struct Schedules {
-    /// The runs that further work waits for.
-    awaited: Vec<RunId>,
+    /// The due work that has not begun, in its order.
+    queue: Vec<Key>,
+    /// The time at which the queue was filled.
+    filled: Option<Instant>,
+    /// The runs that the queue waits for.
+    awaited: HashSet<RunId>,
+    /// Whether the end of such a run has woken the task.
+    has_room: bool,
 }
 
 /// Work with a schedule.
 struct Planned {
-    target: Target,
+    key: Key,
     work: Work,
     schedule: Schedule,
 }
 
+/// Work whose time has come.
+struct Due {
+    key: Key,
+    work: Work,
+    occasion: Occasion,
+    record: Record,
+}
+
 impl Task<Context> for Schedules {
-    const PERIOD: Option<Duration> = Some(Duration::from_secs(60));
+    const PERIOD: Option<Duration> = Some(PERIOD);
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         self.awaited.clear();
@@ -65,43 +85,37 @@ impl Task<Context> for Schedules {
             return pending().await;
         }
         runs::any_ends(ctx, &self.awaited).await;
+        self.has_room = true;
     }
 }
 
 impl Schedules {
     async fn start_due(&mut self, ctx: &Context) -> Result<()> {
+        let is_recent = self.filled.is_some_and(|filled| filled.elapsed() < PERIOD);
+        let continues = mem::take(&mut self.has_room) && is_recent;
         let targets = ctx.db.read_local(backup_targets::list).await?;
         if targets.is_empty() || member::is_witness(ctx).await {
             return Ok(());
         }
-        let (planned, records) =
-            (plan(ctx, &targets).await?, ctx.db.read(backup_records::list).await?);
-        let (now, zone, never) = (clock::now(), TimeZone::system(), Record::default());
-        let mut due = Vec::new();
-        for Planned { target, work, schedule } in planned {
-            let key = work.key(target.id);
-            let record = records.get(&key).unwrap_or(&never);
-            let backup = records.get(&Key { duty: Duty::Backup, ..key });
-            let has_backup = backup.is_some_and(|backup| backup.succeeded.is_some());
-            if let Some(occasion) = occasion(&schedule, record, now, &zone)
-                && (key.duty != Duty::Test || has_backup)
-            {
-                due.push((target, work, occasion, record));
-            }
+        if !continues {
+            self.queue = due(ctx, &targets, None).await?.into_iter().map(|one| one.key).collect();
+            self.filled = Some(Instant::now());
         }
-        // Objects whose backups take longer than their interval must not keep the others waiting.
-        due.sort_by_key(|(_, _, _, record)| record.served);
-        for (target, work, occasion, record) in due {
-            // A member that does not answer may have lost the object by a failover.
-            let is_running = match record.run {
-                Some(run) => runs::is_alive(ctx, run).await == Some(true),
-                None => false,
-            };
-            if !is_running {
-                // A run that ends during the attempt must not be missed.
-                let before = runs::alive(ctx);
-                if !duties::start(ctx, Access::of(ctx, target), (work, occasion), record).await? {
-                    self.awaited = before;
+        for key in mem::take(&mut self.queue) {
+            let Some(target) = targets.iter().find(|one| one.id == key.target) else { continue };
+            let access = Access::of(ctx, target.clone());
+            match Turn::try_take(ctx, &access, key) {
+                // The object may have changed while it was in the queue.
+                Ok(turn) => {
+                    if let Some(Due { work, occasion, record, .. }) =
+                        due(ctx, &targets, Some(key)).await?.pop()
+                    {
+                        duties::start(ctx, (access, turn), (work, occasion), &record).await?;
+                    }
+                }
+                Err(obstacles) => {
+                    self.awaited.extend(obstacles);
+                    self.queue.push(key);
                 }
             }
         }
@@ -109,43 +123,91 @@ impl Schedules {
     }
 }
 
-/// Returns the scheduled work of this member.
-async fn plan(ctx: &Context, targets: &[Target]) -> Result<Vec<Planned>> {
-    let node = ctx.node.id();
+/// Returns the work of this member that is due and not running: all of it, or `only` that of one key.
+async fn due(ctx: &Context, targets: &[Target], only: Option<Key>) -> Result<Vec<Due>> {
+    let mut planned = ctx.db.read(|tx| plan_objects(ctx, tx, targets, only)).await?;
+    if only.is_none_or(|key| key.volume.is_none()) {
+        planned.extend(plan_targets(ctx, targets).await?);
+    }
+    planned.retain(|one| only.is_none_or(|key| key == one.key));
+    let (now, zone) = (clock::now(), TimeZone::system());
     let read = ctx.db.read(|tx| {
-        let (instances, volumes) = (instances::on_member(tx, node)?, volumes::on_member(tx, node)?);
-        settings(tx, instances, volumes)
+        let mut all = Vec::new();
+        for Planned { key, work, schedule } in &planned {
+            let record = backup_records::get(tx, *key)?;
+            let backup = Key { duty: Duty::Backup, ..*key };
+            if let Some(occasion) = occasion(schedule, &record, now, &zone)
+                && (key.duty != Duty::Test || backup_records::get(tx, backup)?.succeeded.is_some())
+            {
+                all.push(Due { key: *key, work: work.clone(), occasion, record });
+            }
+        }
+        Ok(all)
     });
+    let mut idle = Vec::new();
+    for one in read.await? {
+        match one.record.run {
+            // A member that does not answer may have lost the object by a failover.
+            Some(run) if runs::is_alive(ctx, run).await == Some(true) => {}
+            _ => idle.push(one),
+        }
+    }
+    // Objects whose backups take longer than their interval must not keep the others waiting.
+    idle.sort_by_key(|one| one.record.served);
+    Ok(idle)
+}
+
+/// Returns the scheduled work for the instances and volumes of this member, or `only` for the object of one key.
+fn plan_objects(
+    ctx: &Context,
+    tx: &mut Tx<'_>,
+    targets: &[Target],
+    only: Option<Key>,
+) -> Result<Vec<Planned>> {
+    let node = ctx.node.id();
+    let (mut instances, mut volumes) = match only.map(|key| key.volume) {
+        None => (instances::on_member(tx, node)?, volumes::on_member(tx, node)?),
+        Some(Some(id)) => (
+            Vec::from_iter(instances::by_id(tx, id.instance())?),
+            Vec::from_iter(volumes::by_id(tx, id)?),
+        ),
+        Some(None) => return Ok(Vec::new()),
+    };
+    let allowed =
+        project_table::list(tx)?.into_iter().filter(|one| projects::allows(&one.config, "backup"));
+    let allowed: HashSet<String> = allowed.map(|one| one.name).collect();
+    instances.retain(|row| row.node == node && allowed.contains(&row.project));
+    volumes.retain(|row| row.node == node && allowed.contains(&row.project));
+    volumes.retain(|row| daemon_storage::require_unreserved(ctx, row).is_ok());
     let mut planned = Vec::new();
-    for (item, backups) in read.await? {
+    for (item, backups) in settings(tx, instances, volumes)? {
         let Some(target) = targets.iter().find(|target| target.name == backups.target) else {
             continue;
         };
-        let is_reserved = matches!(&item, Item::Volume(row) if daemon_storage::require_unreserved(ctx, row).is_err());
-        if is_reserved
-            || projects::require_allowed(&ctx.db, &item.subject().project, "backup").await.is_err()
-        {
-            continue;
-        }
-        let mut add =
-            |work, schedule| planned.push(Planned { target: target.clone(), work, schedule });
-        add(Work::Backup(item.clone()), backups.schedule);
+        planned.push(Planned::new(target, Work::Backup(item.clone()), backups.schedule));
         if let Item::Instance(row) = item {
-            add(Work::Test(row), backups.test_schedule);
+            planned.push(Planned::new(target, Work::Test(row), backups.test_schedule));
         }
-    }
-    let others = lookup::online(ctx, members::without_witnesses).await?.answering;
-    for target in targets.iter().filter(|_| others.iter().all(|other| other.id > node)) {
-        let Settings { database_schedule, prune_schedule, .. } = Settings::of(&target.config);
-        let all =
-            [(Work::Backup(Item::Database), database_schedule), (Work::Prune, prune_schedule)];
-        planned.extend(all.map(|(work, schedule)| Planned {
-            target: target.clone(),
-            work,
-            schedule,
-        }));
     }
     Ok(planned)
+}
+
+/// Returns the backups of the database and the prunes, which belong to the first member that answers.
+async fn plan_targets(ctx: &Context, targets: &[Target]) -> Result<Vec<Planned>> {
+    let others = lookup::online(ctx, members::without_witnesses).await?.answering;
+    let mut planned = Vec::new();
+    for target in targets.iter().filter(|_| others.iter().all(|other| other.id > ctx.node.id())) {
+        let Settings { database_schedule, prune_schedule, .. } = Settings::of(&target.config);
+        planned.push(Planned::new(target, Work::Backup(Item::Database), database_schedule));
+        planned.push(Planned::new(target, Work::Prune, prune_schedule));
+    }
+    Ok(planned)
+}
+
+impl Planned {
+    fn new(target: &Target, work: Work, schedule: Schedule) -> Self {
+        Self { key: work.key(target.id), work, schedule }
+    }
 }
 
 /// Returns the ready instances and custom volumes among these, with the keys that they and their policies have.

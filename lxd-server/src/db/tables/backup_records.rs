@@ -42,6 +42,8 @@ pub struct Record {
     pub succeeded: Option<Timestamp>,
     /// The start of the latest success that a schedule has caused.
     pub served: Option<Timestamp>,
+    /// The id of the latest backup, with which the next one compares the files. It may have been deleted.
+    pub backup: Option<String>,
     /// The latest failure, unless a success has followed it.
     pub failure: Option<Failure>,
     /// The scheduled run that has begun and not recorded its end.
