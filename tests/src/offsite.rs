@@ -1,9 +1,14 @@
 //! Backup targets, and plain restic on their repositories.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs::File,
+    os::unix::fs::FileExt,
+    path::{Path, PathBuf},
+};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::{host::Host, program};
 
@@ -24,8 +29,26 @@ pub struct Repository {
 #[derive(Debug, Deserialize)]
 pub struct Snapshot {
     pub id: String,
+    pub parent: Option<String>,
+    tree: String,
     #[serde(default)]
     pub tags: Vec<String>,
+}
+
+/// The place of a piece of data in a repository.
+#[derive(Debug)]
+pub struct Blob {
+    pack: PathBuf,
+    offset: u64,
+}
+
+impl Blob {
+    /// Inverts one byte, which damages an intact blob and repairs a damaged one.
+    pub fn flip(&self) -> Result<()> {
+        let (pack, mut byte) = (File::options().read(true).write(true).open(&self.pack)?, [0]);
+        pack.read_exact_at(&mut byte, self.offset)?;
+        Ok(pack.write_all_at(&[!byte[0]], self.offset)?)
+    }
 }
 
 impl Repository {
@@ -58,6 +81,33 @@ impl Repository {
         serde_json::from_str(&json).context("parse restic's snapshots")
     }
 
+    /// Returns the last blob of a file in the newest snapshot, or the blob of a directory. restic orders the blobs of a
+    /// pack by chance.
+    pub fn blob(&self, path: &str) -> Result<Blob> {
+        let mut id = self.snapshots()?.pop().context("the repository has a snapshot")?.tree;
+        for name in path.split('/').skip(1) {
+            let tree = self.cat("blob", &id)?;
+            let node =
+                items(&tree["nodes"]).find(|node| node["name"] == name).context(path.to_owned())?;
+            let next = items(&node["content"]).last().unwrap_or(&node["subtree"]);
+            next.as_str().context("the entry has data")?.clone_into(&mut id);
+        }
+        for index in self.restic(&["list", "index", "--no-lock"])?.lines() {
+            for pack in items(&self.cat("index", index)?["packs"]) {
+                let Some(blob) = items(&pack["blobs"]).find(|blob| blob["id"] == id) else {
+                    continue;
+                };
+                let name = pack["id"].as_str().context("a pack has an id")?;
+                let offset = blob["offset"].as_u64().context("a blob has an offset")?;
+                return Ok(Blob {
+                    pack: self.directory.join("data").join(&name[..2]).join(name),
+                    offset,
+                });
+            }
+        }
+        bail!("no index has the blob of {path}")
+    }
+
     /// Returns the number of locks.
     pub fn locks(&self) -> Result<usize> {
         Ok(self.restic(&["list", "locks", "--no-lock"])?.lines().count())
@@ -68,6 +118,11 @@ impl Repository {
         ensure!(self.locks()? == 0, "{} is still locked", self.url());
         self.restic(&["check", "--read-data", "--no-lock"]).map(drop)
     }
+
+    fn cat(&self, kind: &str, id: &str) -> Result<Value> {
+        serde_json::from_str(&self.restic(&["cat", kind, id, "--no-lock"])?)
+            .context("parse restic's output")
+    }
 }
 
 /// Adds an [`UNSCHEDULED`] target with further arguments, and returns the output of the command.
@@ -76,4 +131,8 @@ pub fn add_target(host: &Host, name: &str, url: &str, arguments: &str) -> Result
         "lxc backup target add {name} {url} {UNSCHEDULED} {arguments} --password-file - 2>&1"
     );
     host.stdout(host.command("/bin/sh")?.args(["-c", &add]), &format!("{PASSWORD}\n"))
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }

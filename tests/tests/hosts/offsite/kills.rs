@@ -5,7 +5,12 @@ use std::process::Child;
 use anyhow::{Context, Result, ensure};
 use tests::{daemon::LIMIT, failover::Driver, wait::wait_until};
 
-use super::scene::{Scene, operations, wait_end};
+use super::{
+    scene::{Scene, operations, wait_end},
+    schedules::{SCHEDULED, pass_time, run_due},
+};
+
+const UNLIMIT: &str = "lxc backup target unset offsite limits.upload";
 
 /// The process that a test kills.
 #[derive(Clone, Copy, Debug)]
@@ -103,9 +108,13 @@ fn an_instance_that_is_frozen_for_its_backup_continues_after_a_kill() -> Result<
 }
 
 #[test]
-fn a_prune_waits_for_the_backup_of_another_member() -> Result<()> {
+fn a_prune_waits_for_the_backup_of_another_member_and_follows_changed_rules() -> Result<()> {
     let scene = Scene::form("concurrent", 2, Driver::Btrfs)?;
     scene.launch("web", Driver::Btrfs)?;
+    scene.run(0, &format!("lxc config set web {SCHEDULED} backups.keep=last=1"))?;
+    run_due(&scene, &[0])?;
+    pass_time(&scene, 0)?;
+    run_due(&scene, &[0])?;
     let (backup, restic) = start_paused(&scene, "web")?;
     let prune = scene.spawn(1, "backup prune offsite")?;
     wait_until("the prune waits", LIMIT, || {
@@ -115,9 +124,10 @@ fn a_prune_waits_for_the_backup_of_another_member() -> Result<()> {
         texts.any(|text| text.contains("Waiting")).then_some(())
     })?;
     ensure!(scene.repository.locks()? > 0, "the lock of a running backup was removed");
-    scene.run(0, &format!("kill -CONT {restic}"))?;
+    scene.run(0, &format!("lxc config set web backups.keep=last=2; kill -CONT {restic}"))?;
     wait_end(backup)?;
     wait_end(prune)?;
+    ensure!(scene.backups(1, "web")?.len() == 3, "the prune has followed the former rules");
     scene.run(1, "lxc backup restore offsite web copy --start")?;
     ensure!(scene.phase("copy")? == "one");
     scene.finish()
@@ -128,7 +138,7 @@ fn a_cancelled_backup_leaves_neither_snapshots_nor_a_blocking_lock() -> Result<(
     let scene = Scene::form("cancel", 1, Driver::Btrfs)?;
     scene.launch("web", Driver::Btrfs)?;
     let before = scene.inventory()?;
-    let (client, _) = start(&scene, "create offsite web", "4KiB")?;
+    let (client, _) = start_slow(&scene, "create offsite web")?;
     // The instance is only locked while its snapshots are taken.
     scene.run(0, "lxc restart --force web; lxc snapshot web; lxc delete web/snap0")?;
     let operation = operations(scene.host(0))?.pop().context("the backup is an operation")?;
@@ -152,7 +162,7 @@ fn die_at(scene: &mut Scene, failpoint: &str, line: &str) -> Result<()> {
 
 /// Runs `lxc backup LINE` on node1, and kills the victim during an upload.
 fn interrupt(scene: &mut Scene, victim: Victim, line: &str) -> Result<()> {
-    let (client, restic) = start(scene, line, "4KiB")?;
+    let (client, restic) = start_slow(scene, line)?;
     kill(scene, victim, client, restic).context(line.to_owned())
 }
 
@@ -176,14 +186,20 @@ fn kill(scene: &mut Scene, victim: Victim, mut client: Child, restic: u32) -> Re
 /// Starts a backup of a running instance, and suspends restic during its upload.
 fn start_paused(scene: &Scene, instance: &str) -> Result<(Child, u32)> {
     scene.run(0, &format!("lxc exec {instance} -- dd if=/dev/urandom of=/large bs=1M count=4"))?;
-    let (client, restic) = start(scene, &format!("create offsite {instance}"), "1MiB")?;
-    scene.run(0, &format!("kill -STOP {restic}"))?;
+    let (client, restic) = start_limited(scene, &format!("create offsite {instance}"), "1MiB")?;
+    scene.run(0, &format!("kill -STOP {restic}; {UNLIMIT}"))?;
     Ok((client, restic))
+}
+
+/// Starts `lxc backup LINE` on node1 with an upload that takes minutes. Later commands have no limit.
+fn start_slow(scene: &Scene, line: &str) -> Result<(Child, u32)> {
+    let started = start_limited(scene, line, "4KiB")?;
+    scene.run(0, UNLIMIT).map(|_| started)
 }
 
 /// Starts `lxc backup LINE` on node1 with a limit for uploads. Returns the client and restic's process id during an
 /// upload.
-fn start(scene: &Scene, line: &str, limit: &str) -> Result<(Child, u32)> {
+fn start_limited(scene: &Scene, line: &str, limit: &str) -> Result<(Child, u32)> {
     let data = format!("{}/data", scene.repository.url());
     scene.run(
         0,
@@ -192,9 +208,7 @@ fn start(scene: &Scene, line: &str, limit: &str) -> Result<(Child, u32)> {
         ),
     )?;
     let client = scene.spawn(0, &format!("backup {line}"))?;
-    let restic = wait_upload(scene).context(line.to_owned())?;
-    scene.run(0, "lxc backup target unset offsite limits.upload")?;
-    Ok((client, restic))
+    Ok((client, wait_upload(scene).context(line.to_owned())?))
 }
 
 /// Waits until restic on node1 writes a pack, and returns its process id on that host.

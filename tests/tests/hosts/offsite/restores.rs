@@ -1,7 +1,7 @@
 //! Restores of instances, volumes and files.
 
 use anyhow::{Context, Result, ensure};
-use tests::failover::Driver;
+use tests::{failover::Driver, offsite};
 
 use super::scene::{Scene, failure};
 
@@ -65,6 +65,46 @@ fn files_and_directories_are_listed_and_restored() -> Result<()> {
     ensure!(list("")?.contains(&"/phase".to_owned()));
     let owners = run("lxc backup files offsite web '/etc/my app/a [1]*' --format yaml")?;
     ensure!(owners.contains("uid: 12\n") && owners.contains("gid: 34\n"), "{owners}");
+    scene.finish()
+}
+
+#[test]
+fn a_damaged_subdirectory_fails_the_download_of_a_directory() -> Result<()> {
+    let scene = Scene::form("damaged", 1, Driver::Btrfs)?;
+    scene.run(0, "lxc launch busybox web; lxc exec web -- mkdir -p /top/a/b/c; lxc backup create offsite web")?;
+    let blob = scene.repository.blob("/instance/rootfs/top/a/b")?;
+    blob.flip()?;
+    // The member that has written the backup has its directories in the cache.
+    scene.run(0, "rm -r /run/lxd/restic/cache")?;
+    for destination in ["top", "-"] {
+        let line = format!("lxc backup restore offsite web --file /top {destination}");
+        failure(scene.run(0, &line), "decrypting blob")?;
+    }
+    scene.run(0, "test ! -e top")?;
+    blob.flip()?;
+    scene.finish()
+}
+
+#[test]
+fn a_restore_replaces_a_missing_target_in_the_instance_its_volume_and_its_profile() -> Result<()> {
+    let scene = Scene::form("retarget", 1, Driver::Btrfs)?;
+    scene.launch("web", Driver::Btrfs)?;
+    scene.run(
+        0,
+        "lxc protect create gone; lxc profile create saved; lxc profile add web saved
+        lxc profile set saved backups.target=offsite protect.policy=gone
+        lxc config set web backups.target=offsite; lxc storage volume set fast web-data backups.target=offsite
+        lxc backup create offsite web; lxc delete --force web; lxc storage volume delete fast web-data
+        lxc profile delete saved; lxc protect delete gone; lxc backup target remove offsite",
+    )?;
+    offsite::add_target(scene.host(0), "moved", &scene.repository.url(), "")?;
+    let notes = scene.run(0, "lxc backup restore moved web 2>&1")?;
+    for text in ["\"offsite\" in profile \"saved\"", "has lost protect.policy"] {
+        ensure!(notes.contains(text), "{notes}");
+    }
+    for get in ["config get web", "storage volume get fast web-data", "profile get saved"] {
+        ensure!(scene.run(0, &format!("lxc {get} backups.target"))? == "moved\n", "{get}");
+    }
     scene.finish()
 }
 
@@ -164,23 +204,22 @@ fn replace(scene: &Scene, driver: Driver) -> Result<()> {
     let state = format!("lxc list {name} --format csv --columns pS,user.phase");
     let (before, running) = (scene.inventory()?, scene.run(0, &state)?);
 
-    // The newest large pack contains `/large`, whose middle is damaged.
-    let find =
-        format!("ls -t $(find {}/data -type f -size +1024k) | head -n 1", scene.repository.url());
-    let pack = scene.run(0, &find)?;
-    let pack = pack.trim();
-    scene.run(
-        0,
-        &format!("cp {pack} pack; dd if=/dev/zero of={pack} bs=1k seek=1500 count=64 conv=notrunc"),
-    )?;
+    let blob = scene.repository.blob("/instance/rootfs/large")?;
+    blob.flip()?;
     let restore = format!("lxc backup restore offsite {name}");
-    ensure!(scene.run(0, &format!("{restore} --replace")).is_err(), "damaged data was restored");
-    ensure!(scene.run(0, &format!("{restore} new")).is_err(), "damaged data was restored");
-    ensure!(scene.run(0, &format!("{restore} --file /large large")).is_err());
+    failure(scene.run(0, &format!("{restore} --replace")), "/instance/rootfs/large")?;
+    failure(scene.run(0, &format!("{restore} new")), "/instance/rootfs/large")?;
+    scene.run(0, "echo former >linked; ln -f linked twin")?;
+    for destination in ["large", "linked", "- >/dev/null"] {
+        let downloaded = scene.run(0, &format!("{restore} --file /large {destination}"));
+        ensure!(downloaded.is_err(), "damaged data was downloaded to {destination}");
+    }
+    ensure!(scene.run(0, "test ! -e large; cat linked")? == "former\n");
     scene.wait_inventory(&before)?;
     ensure!(scene.phase(name)? == "two" && scene.run(0, &state)? == running);
 
-    scene.run(0, &format!("test ! -e large; cp pack {pack}; {restore} --replace"))?;
+    blob.flip()?;
+    scene.run(0, &format!("{restore} --replace"))?;
     ensure!(scene.phase(name)? == "one" && scene.run(0, &state)?.ends_with(",1,one\n"));
     scene.run(0, &format!("lxc exec {name} -- test ! -e /later -a ! -e /srv/later"))?;
     scene.wait_inventory(&before)

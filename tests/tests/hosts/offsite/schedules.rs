@@ -3,12 +3,18 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use tests::{cluster, daemon::LIMIT, failover::Driver, tasks::run_task, wait::wait_until};
+use tests::{
+    cluster,
+    daemon::LIMIT,
+    failover::{Driver, protection},
+    tasks::run_task,
+    wait::wait_until,
+};
 
 use super::scene::{Scene, operations};
 
 /// Keys for backups that are only due again after [`pass_time`].
-const SCHEDULED: &str = "backups.target=offsite backups.schedule=@yearly";
+pub(super) const SCHEDULED: &str = "backups.target=offsite backups.schedule=@yearly";
 
 #[test]
 fn a_scheduled_backup_runs_once_across_members_moves_and_leaders() -> Result<()> {
@@ -37,6 +43,28 @@ fn a_scheduled_backup_runs_once_across_members_moves_and_leaders() -> Result<()>
 }
 
 #[test]
+fn a_backup_that_a_failover_interrupts_is_written_by_the_new_owner() -> Result<()> {
+    fail_over("interrupted", "backup: captured", None)
+}
+
+#[test]
+fn a_stored_backup_without_a_record_is_not_repeated_after_a_failover() -> Result<()> {
+    fail_over("unrecorded", "backup: stored", Some("node1"))
+}
+
+#[test]
+fn a_backup_is_compared_with_the_previous_one_unless_that_was_deleted() -> Result<()> {
+    let scene = Scene::form("parent", 1, Driver::Btrfs)?;
+    let create = "lxc backup create offsite web";
+    scene.run(0, &format!("lxc init busybox web; {create}; {create}"))?;
+    let all = scene.repository.snapshots()?;
+    ensure!(all[1].parent.as_ref() == Some(&all[0].id), "{all:?}");
+    scene.run(0, &format!("lxc backup delete offsite {}; {create}", all[1].id))?;
+    ensure!(scene.backups(0, "web")?.len() == 2);
+    scene.finish()
+}
+
+#[test]
 fn one_member_backs_up_the_database() -> Result<()> {
     let scene = Scene::form("database", 2, Driver::Dir)?;
     scene
@@ -56,7 +84,8 @@ fn a_prune_only_deletes_superseded_scheduled_backups_of_this_cluster() -> Result
         scene.run(0, &format!("lxc init busybox {name}; lxc backup create offsite {name}"))?;
         scene.run(0, &format!("lxc config set {name} {SCHEDULED} backups.keep=last=1"))?;
     }
-    for _ in 0..3 {
+    run_due(&scene, &[0])?;
+    for _ in 0..2 {
         pass_time(&scene, 0)?;
         run_due(&scene, &[0])?;
     }
@@ -86,6 +115,33 @@ fn a_prune_only_deletes_superseded_scheduled_backups_of_this_cluster() -> Result
     scene.finish()
 }
 
+/// Loses the owner at a failpoint of a scheduled backup. `writer` must have written the only backup, or else the new owner.
+fn fail_over(name: &str, failpoint: &str, writer: Option<&str>) -> Result<()> {
+    let mut scene = Scene::form(name, 3, Driver::Btrfs)?;
+    scene.restart(0, Some(failpoint))?;
+    scene.run(0, "lxc launch busybox web --target node1 -c replicas.count=1")?;
+    protection::wait_guarded(scene.host(1), "web")?;
+    // The daemon can die before it answers these requests.
+    let _ = scene.run(1, &format!("lxc config set web {SCHEDULED}"));
+    let _ = run_task(scene.host(0), "backups");
+    scene.site.daemons[0].take().context("the owner runs")?.wait_end()?;
+    scene.site.power_off(0)?;
+
+    let moved = protection::wait(scene.host(1), "web", "the instance fails over", |found| {
+        found.location != "node1"
+    })?;
+    wait_until("the instance runs", LIMIT, || scene.run(1, "lxc exec web true").ok())?;
+    let writer = writer.unwrap_or(&moved.location);
+    expect_backups(&scene, &[1, 2], &[writer])?;
+    scene.site.power_on(0)?;
+    protection::wait_delivered(scene.host(1), "web")?;
+    expect_backups(&scene, &[0, 1, 2], &[writer])?;
+    // The schedule continues at the new owner.
+    pass_time(&scene, 1)?;
+    expect_backups(&scene, &[0, 1, 2], &[writer, &moved.location])?;
+    scene.finish()
+}
+
 /// Lets some members run their due work twice, and checks which ones have written the backups of `web`.
 fn expect_backups(scene: &Scene, members: &[usize], writers: &[&str]) -> Result<()> {
     run_due(scene, &members.repeat(2))?;
@@ -108,7 +164,7 @@ pub(super) fn run_due(scene: &Scene, members: &[usize]) -> Result<()> {
 }
 
 /// Moves the recorded runs into the past, so that all schedules are due.
-fn pass_time(scene: &Scene, member: usize) -> Result<()> {
+pub(super) fn pass_time(scene: &Scene, member: usize) -> Result<()> {
     let update = r#"UPDATE backup_records SET record = '{"served": "2001-01-01T00:00:00Z"}'"#;
     scene.host(member).lxd(&["sql", "global", update], "").map(drop)
 }
