@@ -6,9 +6,8 @@ use serde_json::{Map, Value};
 
 use crate::access::Caller;
 use crate::app::model::projects;
-use crate::app::networks::scoped;
+use crate::app::networks::scoped::{self, Scope};
 use crate::context::Context;
-use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use crate::http::extract::Query;
 

@@ -11,7 +11,7 @@ use crate::db::Tx;
 use crate::db::tables::instances::{self, State};
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::projects::Project;
-use crate::db::tables::scope::{Scope, name_of};
+use crate::db::tables::scope::name_of;
 use crate::error::{Error, Kind, Result};
 use host::network::capabilities;
 use ipnet::IpNet;
@@ -23,6 +23,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 pub use crate::app::model::names::network_url as url;
+pub use crate::db::tables::scope::Scope;
 
 /// An interface of an instance on a managed network.
 #[derive(Clone, Debug)]

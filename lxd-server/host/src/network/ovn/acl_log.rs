@@ -44,15 +44,15 @@ fn latest(mut log: impl BufRead, acl: i64) -> io::Result<Vec<NetworkAclLogEntry>
     Ok(entries.into())
 }
 
-/// Parses `TIME|NUMBER|acl_log(THREAD)|LEVEL|name="NAME", verdict=ACTION, …: PROTOCOL,KEY=VALUE,…`, if its message begins
-/// with `prefix`.
+/// Parses `TIME|NUMBER|acl_log(THREAD)|LEVEL|name="NAME", verdict=ACTION, …: PROTOCOL,KEY=VALUE,…`, if the
+/// part from `name` on begins with `prefix`.
 fn parse(line: &str, prefix: &str) -> Option<NetworkAclLogEntry> {
     let mut columns = line.splitn(5, '|');
-    let (time, module, message) = (columns.next()?, columns.nth(1)?, columns.nth(1)?);
-    if time.is_empty() || !module.starts_with("acl_log") || !message.starts_with(prefix) {
+    let (time, module, text) = (columns.next()?, columns.nth(1)?, columns.nth(1)?);
+    if time.is_empty() || !module.starts_with("acl_log") || !text.starts_with(prefix) {
         return None;
     }
-    let (rule, packet) = message.split_once(": ")?;
+    let (rule, packet) = text.split_once(": ")?;
     let of_packet = |keys: &[&str]| keys.iter().find_map(|key| value(packet, key));
     Some(NetworkAclLogEntry {
         time: time.to_owned(),
