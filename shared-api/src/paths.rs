@@ -63,6 +63,7 @@ pub const CONFIGURATION_METADATA: &str = "/1.0/metadata/configuration";
 pub const METRICS: &str = "/1.0/metrics";
 pub const NETWORK_ACLS: &str = "/1.0/network-acls";
 pub const NETWORK_ACL: &str = "/1.0/network-acls/{name}";
+pub const NETWORK_ACL_LOG: &str = "/1.0/network-acls/{name}/log";
 pub const NETWORK_ALLOCATIONS: &str = "/1.0/network-allocations";
 pub const NETWORK_ZONES: &str = "/1.0/network-zones";
 pub const NETWORK_ZONE: &str = "/1.0/network-zones/{name}";
@@ -76,6 +77,8 @@ pub const NETWORK_LEASES: &str = "/1.0/networks/{name}/leases";
 pub const NETWORK_LOAD_BALANCERS: &str = "/1.0/networks/{name}/load-balancers";
 pub const NETWORK_LOAD_BALANCER: &str = "/1.0/networks/{name}/load-balancers/{address}";
 pub const NETWORK_LOAD_BALANCER_STATE: &str = "/1.0/networks/{name}/load-balancers/{address}/state";
+pub const NETWORK_PEERS: &str = "/1.0/networks/{name}/peers";
+pub const NETWORK_PEER: &str = "/1.0/networks/{name}/peers/{peer}";
 pub const NETWORK_STATE: &str = "/1.0/networks/{name}/state";
 pub const OPERATIONS: &str = "/1.0/operations";
 pub const OPERATION: &str = "/1.0/operations/{id}";
@@ -115,6 +118,7 @@ pub const ALL_VOLUMES_OF_TYPE: &str = "/1.0/storage-volumes/{type}";
 pub const WARNINGS: &str = "/1.0/warnings";
 pub const WARNING: &str = "/1.0/warnings/{id}";
 
+pub const INTERNAL_ENCRYPTION: &str = "/internal/encryption";
 pub const INTERNAL_EVENTS: &str = "/internal/events";
 pub const INTERNAL_IMAGE: &str = "/internal/images/{fingerprint}/{part}";
 pub const INTERNAL_INSTANCES: &str = "/internal/instances";
@@ -130,6 +134,7 @@ pub const INTERNAL_MEMORY: &str = "/internal/memory";
 pub const INTERNAL_INIT_OBSTACLES: &str = "/internal/init/obstacles";
 pub const INTERNAL_INIT_PASSWORD: &str = "/internal/init/password";
 pub const INTERNAL_INIT_SURVEY: &str = "/internal/init/survey";
+pub const INTERNAL_NETWORK_ACL_LOG: &str = "/internal/network-acls/{id}/log";
 pub const INTERNAL_NETWORK: &str = "/internal/networks/{name}";
 pub const INTERNAL_PROFILE: &str = "/internal/profiles/{name}";
 pub const INTERNAL_READY: &str = "/internal/ready";
@@ -271,6 +276,10 @@ pub fn internal_instance_move(id: i64) -> String {
     fill(INTERNAL_INSTANCE_MOVE, &id.to_string())
 }
 
+pub fn internal_network_acl_log(id: i64) -> String {
+    fill(INTERNAL_NETWORK_ACL_LOG, &id.to_string())
+}
+
 pub fn internal_network(name: impl AsRef<str>) -> String {
     fill(INTERNAL_NETWORK, name.as_ref())
 }
@@ -299,6 +308,10 @@ pub fn network_acl(name: impl AsRef<str>) -> String {
     fill(NETWORK_ACL, name.as_ref())
 }
 
+pub fn network_acl_log(name: impl AsRef<str>) -> String {
+    fill(NETWORK_ACL_LOG, name.as_ref())
+}
+
 pub fn network_forwards(name: impl AsRef<str>) -> String {
     fill(NETWORK_FORWARDS, name.as_ref())
 }
@@ -321,6 +334,14 @@ pub fn network_load_balancer(name: impl AsRef<str>, address: impl AsRef<str>) ->
 
 pub fn network_load_balancer_state(name: impl AsRef<str>, address: impl AsRef<str>) -> String {
     fill(&fill(NETWORK_LOAD_BALANCER_STATE, name.as_ref()), address.as_ref())
+}
+
+pub fn network_peers(name: impl AsRef<str>) -> String {
+    fill(NETWORK_PEERS, name.as_ref())
+}
+
+pub fn network_peer(name: impl AsRef<str>, peer: impl AsRef<str>) -> String {
+    fill(&fill(NETWORK_PEER, name.as_ref()), peer.as_ref())
 }
 
 pub fn network_state(name: impl AsRef<str>) -> String {

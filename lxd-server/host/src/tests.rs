@@ -258,7 +258,7 @@ fn acls_forwards_and_load_balancers_stay_text() {
             ["acl", "forward", "balancer"].map(|key| changed[key].take());
         let mut normalized = parse(acl.clone());
         let is_accepted = !field.ends_with("listen_address")
-            && config::acl::validate(&mut normalized).is_ok()
+            && config::acl::validate(&mut normalized, &|_| false).is_ok()
             && config::forward::validate(listen, &parse(forward.clone()), &subnets()).is_ok()
             && config::load_balancer::validate(listen, &parse(balancer.clone()), &subnets())
                 .is_ok();

@@ -12,8 +12,9 @@ use shared_api::paths;
 
 use super::{
     certificates, cluster, events, images, instances, internal, load_balancers, metadata, metrics,
-    network_acls, network_forwards, networks, offsite, operations, policies, profiles, projects,
-    protection, resources, server, storage_pools, storage_volumes, warnings, zones,
+    network_acls, network_forwards, network_peers, networks, offsite, operations, policies,
+    profiles, projects, protection, resources, server, storage_pools, storage_volumes, warnings,
+    zones,
 };
 use crate::context::Context;
 use crate::error::Error;
@@ -69,6 +70,7 @@ pub(super) fn declarations() -> routing::Router {
         .merge(metrics::routes())
         .merge(network_acls::routes())
         .merge(network_forwards::routes())
+        .merge(network_peers::routes())
         .merge(networks::routes())
         .merge(operations::routes())
         .merge(policies::routes())

@@ -13,6 +13,7 @@ use shared_api::events::Kind;
 use tower::ServiceExt;
 
 mod access;
+mod access_table;
 mod browsers;
 mod groups;
 mod joins;
