@@ -187,12 +187,58 @@ fn restricted_clients_only_manage_the_networks_of_their_project() -> Outcome {
     let tenant = one.tenant("red")?;
     assert_eq!(tenant.get("/1.0/network-zones/example.net")?["used_by"], json!([]));
     rejected(tenant.patch(LAN, config(ROUTER, "192.0.2.99")), "Only administrators");
+    rejected(
+        tenant.patch(LAN, config("bridge.hwaddr", "02:00:00:00:00:01")),
+        "Only administrators",
+    );
     rejected(tenant.on("node1").patch(LAN, json!({})), "not authorized");
     rejected(tenant.post(LAN, json!({"name": "blue/lan"})), "invalid characters");
     tenant.post(LAN, json!({"name": "web"}))?;
     assert_eq!(tenant.get("/1.0/networks")?, json!(["/1.0/networks/web?project=red"]));
     add(&one, "red/lan", "ovn", SMALL);
     rejected(tenant.post(LAN, json!({"name": "web"})), "Network \"web\" already exists");
+    Ok(())
+}
+
+#[test]
+fn restricted_clients_only_route_subnets_on_their_own_networks() -> Outcome {
+    let (one, ..) = tenants()?;
+    add(&one, "common", "ovn", &format!("{SMALL} network=up"));
+    one.create_project("guest", json!({}))?;
+    for key in ["ipv4.routes", "ipv4.routes.external"] {
+        let routed = |network| nic(&format!("network={network} {key}=198.51.100.8/32"));
+        rejected(
+            one.tenant("guest")?.patch("/1.0/profiles/default", routed("common")),
+            "forbidden",
+        );
+        one.tenant("red")?.patch("/1.0/profiles/default", routed("lan"))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn external_routes_follow_an_instance_and_have_one_interface() -> Outcome {
+    let (one, red, _) = tenants()?;
+    add(&one, "red/wan", "ovn", &format!("{SMALL} network=up"));
+    let on = |network| nic(&format!("network={network} ipv4.routes.external=198.51.100.8/32"));
+    red.init("web", on("lan"))?;
+    red.patch("/1.0/instances/web", on("wan"))?;
+    rejected(red.init("db", on("wan")), "overlaps with another network");
+    let second = json!({"devices": {"eth1": on("lan")["devices"]["eth0"]}});
+    rejected(red.patch("/1.0/instances/web", second), "overlaps with that of another NIC");
+    Ok(())
+}
+
+#[test]
+fn a_profile_with_another_network_renews_addresses_that_are_taken_there() -> Outcome {
+    let (one, red, _) = tenants()?;
+    add(&one, "red/wan", "ovn", SMALL);
+    red.patch("/1.0/profiles/default", nic("network=lan"))?;
+    red.init("web", json!({}))?;
+    let former = address(&red, "web");
+    red.init("db", nic(&format!("network=wan ipv4.address={former}")))?;
+    red.patch("/1.0/profiles/default", nic("network=wan"))?;
+    assert_ne!(address(&red, "web"), former);
     Ok(())
 }
 

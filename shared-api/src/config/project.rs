@@ -34,7 +34,7 @@ pub const KEYS: &[Key] = &[
     key("limits.disk", Type::Size, "", "Maximum sum of the sizes of root disks and volumes"),
     key("limits.instances", Type::Text(uint32), "", "Maximum number of instances"),
     key("limits.memory", Type::Size, "", "Maximum sum of the instances' limits.memory"),
-    key(LIMIT, Type::Text(uint32), "", "Maximum number of its own networks"),
+    key(LIMIT, Type::Text(uint32), "", "Maximum number of networks"),
     key(
         "limits.processes",
         Type::Text(uint32),

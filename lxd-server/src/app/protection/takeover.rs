@@ -202,7 +202,7 @@ impl New {
                 .map_or(0, |taken| seconds_since(taken, self.date)),
             snapshot: String::new(),
             pending: true,
-            // Its data is worth more than its address, and a later move gives it one.
+            // The data is worth more than the address, which a later move provides.
             problem: app_instances::shortage_on(tx, &scope.instance, self.node)?
                 .unwrap_or_default(),
         };

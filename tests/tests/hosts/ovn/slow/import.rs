@@ -27,7 +27,7 @@ lxc profile device add default eth0 nic network=lan --project red
 const SHOW: &str = "
 for project in default red; do
     for key in ipv4.address security.acls volatile.network.ipv4.address; do
-        lxc network get lan $key --project $project
+        echo $key=$(lxc network get lan $key --project $project)
     done
     lxc query \"/1.0/networks/lan/peers?recursion=1&project=$project\" | grep -e target_ -e status | tr -d , | sort
 done
@@ -79,7 +79,9 @@ fn the_networks_of_projects_are_imported_and_preseeded() -> Result<()> {
 
     script(
         host,
-        "lxc cluster backup saved
+        "lxc config set core.https_address 10.0.0.1:8443
+        lxc cluster enable node1
+        lxc cluster backup saved
         lxc network peer delete lan shared --project red
         lxc profile device remove default eth0 --project red
         lxc network delete lan --project red
