@@ -60,7 +60,8 @@ pub(super) async fn check_inherited(
     if *changes == Changes::default() {
         return Ok(());
     }
-    let Expanded { row, config, devices } = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    let Expanded { row, config, devices, .. } =
+        ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
     let mut changes = changes.clone();
     changes.keys.retain(|key| !row.config.contains_key(key));
     changes.devices.retain(|name| !row.devices.contains_key(name));

@@ -135,7 +135,7 @@ async fn states(
 }
 
 pub(super) fn show(found: Expanded, states: &HashMap<InstanceId, HostState>) -> InstanceFull {
-    let Expanded { mut row, mut config, devices } = found;
+    let Expanded { mut row, mut config, devices, .. } = found;
     let known = states.get(&row.id);
     if let Some(known) = known {
         row.config.extend(known.keys.clone());

@@ -81,7 +81,8 @@ impl View<'_> {
         let Self { scope, members, replicas, now } = *self;
         let (instance, row) = (&scope.instance, &scope.instance.row);
         let policy = Policy::of(tx, &Caller::Daemon, &row.project)?;
-        let needs = Needs::of(&instance.config, &instance.devices).without_memory();
+        let needs =
+            Needs::of(&instance.scope, &instance.config, &instance.devices).without_memory();
         let needs = needs.with_architecture(row.architecture);
         let able = Vec::from_iter(candidates.able(&needs).filter(|one| one.is_allowed(&policy)));
         let owner = members.iter().find(|member| member.id == row.node);

@@ -6,10 +6,12 @@ use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use shared_api::cluster::Member;
+use shared_api::config::project::{NETWORKS, has};
 use shared_api::finding::Finding;
 use shared_api::health::{self, DISK_MAX, LAG_MAX, percent};
 use shared_api::instances::identity;
 use shared_api::paths;
+use shared_api::projects::DEFAULT;
 use shared_api::upgrades::version_numbers;
 use shared_api::warnings::{Severity, Status, Warning};
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -224,7 +226,10 @@ fn duplicates(facts: &Facts) -> Vec<Finding> {
     for instance in &facts.instances {
         let name = format!("{} --project {}", instance.name, instance.project);
         let (config, devices) = (&instance.expanded_config, &instance.expanded_devices);
-        for one in identity::all(config, devices, &instance.location) {
+        let project = facts.projects.iter().find(|project| project.name == instance.project);
+        let owner = project.filter(|project| has(&project.config, NETWORKS));
+        let owner = owner.map_or(DEFAULT, |project| &project.name);
+        for one in identity::all(config, devices, &instance.location, owner) {
             let key = (one.kind, one.scope.clone(), one.value.clone());
             let other = *first.entry(key).or_insert(instance);
             if !std::ptr::eq(other, instance) {

@@ -13,6 +13,7 @@ use futures::future::join_all;
 use serde::Deserialize;
 use shared_api::cluster::{Cluster, Member, MemberState};
 use shared_api::config::{self, Devices, Map};
+use shared_api::projects::Project;
 use shared_api::protection::Protection;
 use shared_api::server::Server;
 use shared_api::warnings::Warning;
@@ -56,6 +57,7 @@ struct Facts {
     certificate: String,
     warnings: Vec<Warning>,
     instances: Vec<Instance>,
+    projects: Vec<Project>,
     protection: Vec<Protection>,
 }
 
@@ -130,6 +132,7 @@ async fn collect(client: &Client) -> anyhow::Result<Facts> {
         states: join_all(states).await.into_iter().collect(),
         members,
         certificate: server.environment.certificate,
+        projects: client.get(&all(paths::PROJECTS)).await?,
         warnings: client.get(&all(paths::WARNINGS)).await?,
         instances: client.get(&paths::with_query(paths::INSTANCES, &instances)).await?,
     })

@@ -32,6 +32,7 @@ fn healthy() -> Facts {
     let observed =
         |name: &str| (name.to_owned(), Ok(Observed { state: state.clone(), ahead: 7200 }));
     Facts {
+        projects: Vec::new(),
         members: names.map(member).into(),
         states: names.map(observed).into(),
         certificate: certificate(3653),

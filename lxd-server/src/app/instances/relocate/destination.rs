@@ -119,7 +119,7 @@ pub(super) fn check(
 
 /// Checks that the project of an instance has room for it after the move.
 pub(super) fn check_limits(tx: &mut Tx<'_>, present: &Expanded, arrived: &Expanded) -> Result<()> {
-    let Expanded { row, config, devices } = arrived;
+    let Expanded { row, config, devices, .. } = arrived;
     if !is_changed(&present.row, row) {
         return Ok(());
     }
@@ -142,7 +142,7 @@ pub(super) fn store(
         return addresses::follow_move(tx, present.row.id, &present.row.config);
     }
     let mut row = arrived.row.clone();
-    addresses::add(tx, row.id, row.node, &mut row.config, &arrived.devices)?;
+    addresses::add(tx, &addresses::Holder::of(arrived), &mut row.config, &arrived.devices)?;
     change::store(tx, device_id, &row)?;
     identities::update_cloud_init_id(tx, row.id, &present.config)
 }

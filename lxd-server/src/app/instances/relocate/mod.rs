@@ -24,6 +24,7 @@ use crate::app::{owned, pools};
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::replicas;
+use crate::db::tables::scope::Scope;
 use crate::error::{Error, Kind, Result};
 use crate::operations::NewOperation;
 use crate::peers::lookup::OtherMember;
@@ -104,13 +105,14 @@ pub async fn relocate(
     target: Option<&str>,
     request: InstancePost,
 ) -> Result<Operation> {
-    let expand::Expanded { row, config, devices } =
+    let expand::Expanded { row, config, devices, .. } =
         ctx.db.read_local(|tx| expand::find(tx, place.project, name)).await?;
     let new = Move::requested(ctx, &row, &request).await?;
     let devices = expand::with_pool(&devices, &devices, &new.pool).unwrap_or(devices);
-    let mut needs = owned::Needs::of(&config, &devices).with_architecture(row.architecture);
-    needs.preferred = ctx.db.read_local(|tx| replicas::holders(tx, row.id)).await?;
     let project = new.overrides.project.clone().unwrap_or_else(|| row.project.clone());
+    let scope = ctx.db.read(|tx| Scope::of(tx, &project)).await?;
+    let mut needs = owned::Needs::of(&scope, &config, &devices).with_architecture(row.architecture);
+    needs.preferred = ctx.db.read_local(|tx| replicas::holders(tx, row.id)).await?;
     authorize(place.who, Action::Change, Entity::Project(&project))?;
     projects::check(&ctx.db, &project).await?;
     let member = receiver(ctx, Place { project: &project, ..place }, target, &needs).await?;

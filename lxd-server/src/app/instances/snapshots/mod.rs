@@ -116,7 +116,7 @@ pub(super) fn expand_saved(tx: &mut Tx<'_>, rows: Vec<Instance>) -> Result<Vec<E
 }
 
 fn show(instance: Expanded, snapshot: Snapshot) -> InstanceSnapshot {
-    let Expanded { row, config, devices } = instance;
+    let Expanded { row, config, devices, .. } = instance;
     InstanceSnapshot {
         expires_at: time(&snapshot.expires),
         architecture: facts::architecture_name(row.architecture).to_owned(),

@@ -133,8 +133,9 @@ pub(in crate::app::instances) fn store_restored(
     device: i64,
     row: instances::Instance,
 ) -> Result<()> {
-    let Expanded { mut row, devices, .. } = expand_saved(tx, vec![row])?.remove(0);
-    addresses::add(tx, row.id, row.node, &mut row.config, &devices)?;
+    let Expanded { mut row, devices, scope, .. } = expand_saved(tx, vec![row])?.remove(0);
+    let holder = addresses::Holder { id: row.id, node: row.node, scope };
+    addresses::add(tx, &holder, &mut row.config, &devices)?;
     let former = expand::by_id(tx, row.id)?;
     protect::keep_rules(&mut row.config, &former.row.config);
     change::store(tx, device, &row)?;
