@@ -40,7 +40,7 @@ impl<'a> Effective<'a> {
 
     /// Reads a network interface of any supported type.
     pub fn nic(config: &'a Map) -> Self {
-        Self { config, tables: &[nic::MAC_FILTER, nic::PORT, nic::LAYER3, nic::ROUTED_ONLY] }
+        Self { config, tables: nic::WITH_DEFAULTS }
     }
 
     pub fn proxy(config: &'a Map) -> Self {

@@ -20,6 +20,7 @@ use crate::app::volumes::check_attached;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self as table, New, State};
+use crate::db::tables::scope::Scope;
 use crate::db::tables::{
     images as image_table, profiles as profile_table, projects as project_table, snapshots,
 };
@@ -199,7 +200,7 @@ impl Draft {
     ) -> Result<Stored> {
         Policy::of(tx, &self.who, &self.project)?.check_member(tx, node)?;
         check_attached(tx, node, &self.project, devices)?;
-        check_expanded(tx, &self.who, &self.project, &self.name, config, devices)
+        check_expanded(tx, &self.who, &self.project, (self.id, &self.name), config, devices)
     }
 
     /// Checks the snapshots, and that the instance can start on this member. Backups may contain values that only need a
@@ -331,8 +332,9 @@ impl Draft {
             devices.extend(profile_table::by_name(tx, home.id, name)?.unwrap_or_default().devices);
         }
         devices.extend(self.request.instance.devices.clone());
-        addresses::add(tx, self.id, node, &mut config, &devices)?;
-        addresses::require(tx, node, &config, &devices)?;
+        let holder = addresses::Holder { id: self.id, node, scope: Scope::of(tx, &self.project)? };
+        addresses::add(tx, &holder, &mut config, &devices)?;
+        addresses::require(tx, &holder, &config, &devices)?;
         Ok((config, self.request.instance.devices.clone()))
     }
 }
@@ -342,13 +344,13 @@ fn check_expanded(
     tx: &mut Tx<'_>,
     who: &Caller,
     project: &str,
-    name: &str,
+    (id, name): (InstanceId, &str),
     config: &Map,
     devices: &Devices,
 ) -> Result<Stored> {
     device::validate(devices)
         .map_err(|error| Error::invalid(format_args!("Invalid devices: {error}")))?;
-    values::check_networks(tx, devices)?;
+    values::check_networks(tx, project, Some(id), devices)?;
     let initialising = |error: Error| error.prefix("Failed initialising instance");
     let (_, root) = device::root(devices)
         .map_err(|error| initialising(Error::invalid(error).prefix("Failed getting root disk")))?;
@@ -380,10 +382,11 @@ pub(super) fn check_settings(
 ) -> Result<Stored> {
     instance::validate(&changed.row.config)
         .map_err(|error| Error::invalid(format_args!("Invalid config: {error}")))?;
-    let expand::Expanded { row, config, devices } = changed;
+    let expand::Expanded { row, config, devices, .. } = changed;
     if let Some(project) = project_table::by_name(tx, &row.project)? {
         project_limits::check_sums(tx, &project, &row.name, config, devices)
             .map_err(|error| error.prefix("Failed checking if instance update allowed"))?;
     }
-    check_expanded(tx, who, &row.project, &row.name, config, devices)
+    let stored = check_expanded(tx, who, &row.project, (row.id, &row.name), config, devices)?;
+    addresses::check_fixed(tx, &addresses::Holder::of(changed), devices).map(|()| stored)
 }

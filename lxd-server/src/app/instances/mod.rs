@@ -24,6 +24,7 @@ mod names;
 mod needs;
 mod origin;
 mod parents;
+mod ports;
 mod publish;
 mod rebuild;
 mod reconnect;
@@ -39,7 +40,7 @@ pub mod values;
 mod watch;
 
 pub use abandon::AbandonedInstances;
-pub(in crate::app) use addresses::follow_move;
+pub(in crate::app) use addresses::{follow_move, shortage_on};
 pub use apply::{NetworkUsers, apply_profile_everywhere, apply_profile_here, check_profile};
 pub use backups::{
     backup_url, create_backup, delete_backup, export, get_backup, list_backups, rename_backup,
