@@ -87,7 +87,7 @@ impl Scene {
         })
     }
 
-    /// Waits until OVN and the hosts have nothing of networks, uplinks and instances.
+    /// Waits until OVN and the hosts have removed all networks, uplinks and ports.
     pub(super) fn wait_nothing_left(&self) -> Result<()> {
         let rows = self.sh(&format!("for table in {TABLES}; do ovn-nbctl list $table; done"))?;
         ensure!(rows.is_empty(), "{rows}");

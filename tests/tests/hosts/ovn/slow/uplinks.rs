@@ -78,7 +78,7 @@ fn bridge_is_an_uplink_also_after_its_deletion() -> Result<()> {
 fn northbound_database_is_reached_with_tls() -> Result<()> {
     let scene = Scene::with_uplink("ovn-tls", 2)?;
     scene.sh(
-        "for name in server client stranger; do
+        "for name in server client untrusted; do
             openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$name \
                 -keyout $name.key -out $name.crt
         done
@@ -92,7 +92,7 @@ fn northbound_database_is_reached_with_tls() -> Result<()> {
             lxc config set network.ovn.client_key - <{name}.key"
         ))
     };
-    present("stranger")?;
+    present("untrusted")?;
     fails(scene.host(0), BLUE, &["ssl:10.0.0.1:6643"])?;
     present("client")?;
     scene.host(1).sh(BLUE)?;

@@ -33,7 +33,11 @@ impl Transaction {
 
     /// Returns the output of commands that only read, as one JSON document for each.
     pub(super) async fn read(&self) -> Result<String, Error> {
-        self.run(&["--format=json"]).await
+        // A query only fails without a connection.
+        self.run(&["--format=json"]).await.map_err(|error| match error {
+            Error::Run(failed) => Error::SwitchUnreachable(failed.stderr),
+            error => error,
+        })
     }
 
     /// Writes to the database. Open vSwitch follows in the background, and opens missing interfaces when they appear.
@@ -50,7 +54,7 @@ impl Transaction {
         if self.0.is_empty() {
             return Ok(String::new());
         }
-        // Its own timeout ends the program if the daemon is killed in the meantime.
+        // The option ends ovs-vsctl if the daemon is killed in the meantime.
         let timeout = format!("--timeout={}", 2 * TIMEOUT.as_secs());
         let program = Program::new(PROGRAM).arg(timeout).args(options).args(&self.0);
         program.limit(TIMEOUT).run().await.map_err(explain)
@@ -68,9 +72,6 @@ fn explain(failed: Failed) -> Error {
             Error::NotInstalled { program: PROGRAM, package: "ovn-host" }
         }
         Status::TimedOut(_) => Error::SwitchUnreachable(failed.status.to_string()),
-        _ if failed.stderr.contains("database connection failed") => {
-            Error::SwitchUnreachable(failed.stderr)
-        }
         _ => Error::Run(failed),
     }
 }
