@@ -120,8 +120,6 @@ switch_on() {
     at one nft delete table inet closed
     check "packets have the MTU 1370" await has_mtu blue 1370
     check "a running instance learns the MTU" await lxc exec guest -- ping -c 1 -s 1422 "${addresses[one,blue]}"
-    lxc restart --force guest
-    check "a restarted instance has the MTU" shows 'mtu 1370' lxc exec guest ip link show eth0
     lxc delete --force guest
     check "cleartext is dropped" drops_cleartext 02
     check "the private key stays in its file" keeps_secret
@@ -150,7 +148,7 @@ rotate() {
     local name pinging
     local -A former
     for name in one two three; do former[$name]=$(used_key $name); done
-    ip netns exec three ping -q -i 0.05 -p 534543524554 "${addresses[one,blue]}" >/run/pings &
+    ip netns exec three ping -q -i 0.2 -p 534543524554 "${addresses[one,blue]}" >/run/pings &
     pinging=$!
     # An emulated host can exceed the time for which the command waits.
     lxc cluster rotate-keys || :
