@@ -15,7 +15,7 @@ use crate::process::{self, Signal};
 use crate::records::{self, Ended, Running};
 use crate::spec::{IdKind, Limits, Spec};
 use crate::statistics::Statistics;
-use crate::{helper, nics, proxies, root, vlans};
+use crate::{helper, leftovers, nics, proxies, root};
 
 /// The signal at which systemd halts. It ignores SIGPWR in containers.
 const HALT_OF_SYSTEMD: i32 = 37;
@@ -54,8 +54,11 @@ impl Container {
         }
         check_access(spec)?;
         self.end_orphan()?;
+        self.release_leftovers()?;
         fs::create_dir_all(self.directory.join(config::ROOT))?;
-        for record in [records::RUNNING, records::ENDED, records::EXPIRED, records::FAILED] {
+        for record in
+            [records::RUNNING, records::ENDED, records::EXPIRED, records::FAILED, records::RELEASED]
+        {
             remove_if_exists(fs::remove_file(self.directory.join(record)))?;
         }
         remove_if_exists(fs::rename(self.log(), self.directory.join("lxc.log.old")))?;
@@ -103,9 +106,14 @@ impl Container {
         })
     }
 
-    /// Deletes the interfaces of VLANs that only this container used, if its monitor was killed.
-    pub fn release_vlans(&self) -> Result<()> {
-        vlans::release_orphans(&self.directory)
+    /// Returns whether a killed monitor may have left routes, addresses or VLANs on the host. It does not block.
+    pub fn has_leftovers(&self) -> bool {
+        leftovers::exist(&self.directory)
+    }
+
+    /// Removes the routes, addresses and VLANs that a killed monitor has left on the host, unless other containers use them.
+    pub fn release_leftovers(&self) -> Result<()> {
+        leftovers::release(&self.directory)
     }
 
     /// Returns the arguments of the helper that replaces the devices of the running container. It reads the new ones as

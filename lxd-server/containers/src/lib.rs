@@ -28,6 +28,7 @@ mod intercept;
 mod interfaces;
 mod ipvlan;
 mod isolation;
+mod leftovers;
 mod library;
 mod lxc;
 mod mount_options;

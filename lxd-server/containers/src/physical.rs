@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::devices::Nic;
 use crate::interfaces::{Interface, interfaces};
-use crate::netlink::Netlink;
+use crate::netlink::{Netlink, name_of};
 use crate::nics::{index, parse_hwaddr};
 use crate::records::{self, Running};
 
@@ -47,6 +47,14 @@ pub(crate) fn add(directory: &Path, running: &Running, nic: &Nic, parent: &str) 
     let Interface { hwaddr, mtu, up, addresses, .. } = present.ok_or(ErrorKind::NotFound)?;
     if let Some((address, _)) = addresses.iter().find(|(address, _)| !is_link_local(address)) {
         let text = format!("The host uses parent device \"{parent}\" with address {address}");
+        return Err(Error::new(ErrorKind::AddrInUse, text));
+    }
+    for attribute in netlink.link(index)?.attributes {
+        let LinkAttribute::Controller(controller) = attribute else { continue };
+        let controller = netlink.link(controller)?;
+        let controller = name_of(&controller);
+        let text =
+            format!("The host uses parent device \"{parent}\" as a port of \"{controller}\"");
         return Err(Error::new(ErrorKind::AddrInUse, text));
     }
     let settings = Settings { hwaddr: Some(hwaddr), mtu: Some(mtu), up };

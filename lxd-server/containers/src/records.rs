@@ -18,6 +18,8 @@ pub(crate) const RUNNING: &str = "running";
 pub(crate) const ENDED: &str = "ended";
 /// An empty file for a container that was ended because of the lease of its host, and not on request.
 pub(crate) const EXPIRED: &str = "expired";
+/// An empty file for a container whose addresses were released after its monitor was killed.
+pub(crate) const RELEASED: &str = "released";
 /// The attached devices.
 pub(crate) const DEVICES: &str = "devices";
 /// The root directory that a mount covers during the start, or `null`.

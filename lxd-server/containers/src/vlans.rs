@@ -72,7 +72,8 @@ pub(crate) fn acquire(directory: &Path, running: &Running, nic: &Nic) -> Result<
 pub(crate) fn resolve(directory: &Path, nic: &Nic) -> Nic {
     let mut nic = nic.clone();
     if nic.vlan.is_some()
-        && let Some(name) = parents(directory).remove(&nic.name)
+        && let Some(mut used) = records::read::<Used>(directory, RECORD)
+        && let Some(name) = used.parents.remove(&nic.name)
     {
         nic.link.set_parent(name);
     }
@@ -85,16 +86,28 @@ pub(crate) fn release(directory: &Path, nic: &Nic) -> Result<()> {
         return Ok(());
     }
     let _locked = lock(directory)?;
-    if let Some(mut used) = records::read::<Used>(directory, RECORD) {
-        used.parents.remove(&nic.name);
-        records::write(directory, RECORD, &used)?;
-    }
+    forget(directory, &nic.name)?;
     delete_unused(directory)
+}
+
+/// Removes an interface of the container from the record, and the record after its last one.
+fn forget(directory: &Path, name: &str) -> Result<()> {
+    let Some(mut used) = records::read::<Used>(directory, RECORD) else { return Ok(()) };
+    used.parents.remove(name);
+    if used.parents.is_empty() {
+        return fs::remove_file(directory.join(RECORD));
+    }
+    records::write(directory, RECORD, &used)
+}
+
+/// Returns whether the monitor of a container has ended without releasing its interfaces.
+pub(crate) fn has_orphans(directory: &Path) -> bool {
+    records::read::<Used>(directory, RECORD).is_some_and(|used| !used.running.is_alive())
 }
 
 /// Releases the interfaces of a container whose monitor has ended without doing so.
 pub(crate) fn release_orphans(directory: &Path) -> Result<()> {
-    if records::read::<Used>(directory, RECORD).is_none_or(|used| used.running.is_alive()) {
+    if !has_orphans(directory) {
         return Ok(());
     }
     let _locked = lock(directory)?;
@@ -161,4 +174,23 @@ fn lock(directory: &Path) -> Result<File> {
     let file = File::create(directory.with_file_name(LOCK))?;
     flock(&file, FlockOperation::LockExclusive)?;
     Ok(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::seccomp::Syscalls;
+
+    #[test]
+    fn the_record_ends_with_its_last_interface() {
+        let folder = tempfile::tempdir().unwrap();
+        let (directory, syscalls) = (folder.path(), Syscalls::default());
+        let running = Running { monitor: 0, monitor_since: String::new(), init: 0, syscalls };
+        let parents = ["eth0", "eth1"].map(|name| (name.to_owned(), "lan.5".to_owned())).into();
+        records::write(directory, RECORD, &Used { running, parents }).unwrap();
+        forget(directory, "eth0").unwrap();
+        assert!(has_orphans(directory));
+        forget(directory, "eth1").unwrap();
+        assert!(!has_orphans(directory));
+    }
 }

@@ -245,7 +245,7 @@ impl Runtime for Fake {
         Ok(())
     }
 
-    fn release_interfaces(&self, id: InstanceId) {
+    async fn release_interfaces(&self, id: InstanceId) {
         if !self.is_running(id) {
             self.local().reserved.remove(&id);
         }

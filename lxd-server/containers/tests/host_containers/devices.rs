@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use containers::{
-    Address, Container, Device, Devices, Disk, Ids, Link, Nic, Node, Proxy, Routes, Side,
+    Address, Container, Device, Devices, Disk, Ids, Ipvlan, IpvlanFamily, Link, Nic, Node, Proxy,
+    Routes, Side,
 };
 
 use crate::sandbox::{HELPER, MAPPED, inside, on_host, sh, start, text, wait_until};
@@ -84,6 +85,60 @@ fn nics_are_connected_and_reported() {
         spec.devices.insert("d".to_owned(), Device::Nic(nic("veth4", "eth4", none)));
         let error = change(&container, &spec.devices).unwrap_err();
         assert_eq!(error, "Failed to start device \"d\": Parent device \"none\" doesn't exist");
+    });
+}
+
+#[test]
+fn ports_of_bridges_stay_on_the_host() {
+    inside("devices::ports_of_bridges_stay_on_the_host", |sandbox| async move {
+        on_host(
+            "ip link add br0 type bridge; ip link add lan0 master br0 type veth peer name lan1",
+        );
+        let (container, running) = sandbox.start("1", MAPPED);
+        let link = Link::Physical { parent: "lan0".to_owned() };
+        let devices = named([("a", Device::Nic(nic("", "eth0", link)))]);
+        let error = change(&container, &devices).unwrap_err();
+        assert!(error.ends_with("parent device \"lan0\" as a port of \"br0\""), "{error}");
+        on_host("ip link show lan0 | grep 'master br0'; ip link set lan0 nomaster");
+        change(&container, &devices).unwrap();
+        sh(&running, "ip link show eth0");
+    });
+}
+
+#[test]
+fn addresses_are_released_once_after_a_killed_monitor() {
+    inside("devices::addresses_are_released_once_after_a_killed_monitor", |sandbox| async move {
+        on_host("ip link add lan0 type veth peer name lan1; ip link set lan0 up");
+        // The kernel may lack IPVLAN, so the test adds the record and the settings of the host.
+        let answer = |address: &str| {
+            on_host(&format!("ip route replace {address} dev lo"));
+            on_host(&format!("ip neigh replace proxy {address} dev lan0"));
+        };
+        let start_with = |id: &str, addresses: &[&str]| {
+            let (container, running) = sandbox.start(id, MAPPED);
+            addresses.iter().copied().for_each(answer);
+            let addresses = addresses.iter().map(|one| (one.parse().unwrap(), 32)).collect();
+            let families = vec![IpvlanFamily { addresses, gateway: None, table: None }];
+            let link =
+                Link::Ipvlan(Ipvlan { parent: "lan0".to_owned(), is_routed: true, families });
+            let record = serde_json::to_vec(&named([("a", Device::Nic(nic("", "eth0", link)))]));
+            fs::write(container.directory().join("devices"), record.unwrap()).unwrap();
+            (container, running)
+        };
+        let settings = |address| on_host("ip route; ip neigh show proxy").matches(address).count();
+        let (container, running) = start_with("1", &["10.9.0.2", "10.9.0.3"]);
+        assert!(!container.has_leftovers());
+        on_host(&format!("kill -9 {}", running.monitor));
+        wait_until("its end", || container.running().is_none());
+        start_with("2", &["10.9.0.3"]);
+        assert!(container.has_leftovers());
+        container.release_leftovers().unwrap();
+        assert_eq!(["10.9.0.2", "10.9.0.3"].map(settings), [0, 2]);
+
+        answer("10.9.0.2");
+        assert!(!container.has_leftovers());
+        container.release_leftovers().unwrap();
+        assert_eq!(settings("10.9.0.2"), 2);
     });
 }
 

@@ -127,11 +127,15 @@ impl Runtime for Liblxc {
         self.host_names.reserve(&self.container(instance.id), instance)
     }
 
-    fn release_interfaces(&self, id: InstanceId) {
+    async fn release_interfaces(&self, id: InstanceId) {
         let container = self.container(id);
         self.host_names.release(&container, id);
-        if let Err(error) = container.release_vlans() {
-            tracing::warn!(%id, %error, "Could not delete the unused interfaces of VLANs");
+        if !container.has_leftovers() {
+            return;
+        }
+        let released = spawn_blocking(move || container.release_leftovers()).await;
+        if let Err(error) = released.unwrap_or_else(|error| Err(error.into())) {
+            tracing::warn!(%id, %error, "Could not release the addresses and VLANs of a container");
         }
     }
 

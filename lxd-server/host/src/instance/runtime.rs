@@ -51,8 +51,9 @@ pub trait Runtime: Send + Sync {
     /// Firewall rules match these names, and are in place before the interfaces exist.
     fn reserve_interfaces(&self, instance: &Instance) -> Result<(), Error>;
 
-    /// Releases the reserved names of an instance and the interfaces of its VLANs, except those of its running container.
-    fn release_interfaces(&self, id: InstanceId);
+    /// Releases the reserved names of an instance, except those of its running container, and the routes, addresses and
+    /// VLANs that a killed monitor has left.
+    async fn release_interfaces(&self, id: InstanceId);
 
     /// Starts a prepared instance whose interfaces are reserved, and returns once its first process runs.
     async fn start(&self, instance: &Instance) -> Result<(), Error>;

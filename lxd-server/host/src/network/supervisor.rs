@@ -3,7 +3,7 @@
 use super::health::Check;
 use super::{CheckedPort, Error, Network, Obstacle, Running, obstacles};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
@@ -66,13 +66,18 @@ impl Networks {
         running.get(network).map(|network| network.plan.offline.clone()).unwrap_or_default()
     }
 
-    /// Returns the settings of the host that break the networks, or connections of other members to `member`.
-    pub async fn obstacles(&self, member: Option<SocketAddr>) -> Vec<Obstacle> {
+    /// Returns the settings of the host that break the networks, or connections of other members to `member` and to the
+    /// tunnels of OVN at `geneve`.
+    pub async fn obstacles(
+        &self,
+        member: Option<SocketAddr>,
+        geneve: Option<IpAddr>,
+    ) -> Vec<Obstacle> {
         let mut running = self.0.lock().await;
         running.values_mut().for_each(Running::reload_if_admitted);
         let plans = Vec::from_iter(running.values().map(|one| one.plan.clone()));
         drop(running);
-        obstacles::find(&plans, member).await
+        obstacles::find(&plans, member, geneve).await
     }
 
     async fn due_checks(&self) -> Vec<Check> {

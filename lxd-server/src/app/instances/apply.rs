@@ -57,13 +57,13 @@ async fn apply_changed(
         changed.extend(usable::changed(&former.devices, &found.devices).into_keys());
     }
     let found = addresses::refresh(ctx, found).await?;
-    let found = parents::resolve(ctx, found).await?;
+    let found = parents::resolve(ctx, found, &changed).await?;
     let (found, _volumes) = attach(ctx, found).await?;
     let on_host = on_host(ctx, &found)?;
     // These are in place before a new interface is used.
     prepare_networks(ctx, &on_host, &changed).await?;
     ports::change_container(ctx, &on_host).await?;
-    ctx.runtime.release_interfaces(id);
+    ctx.runtime.release_interfaces(id).await;
     Ok(())
 }
 
@@ -101,7 +101,7 @@ pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     ports::disconnect(ctx, id).await;
     let removed = network::set_rules(&ctx.dir, id, &InstanceRules::default()).await;
     removed.map_err(|error| host_error(&error))?;
-    ctx.runtime.release_interfaces(id);
+    ctx.runtime.release_interfaces(id).await;
     Ok(())
 }
 

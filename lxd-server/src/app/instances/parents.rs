@@ -1,14 +1,20 @@
 //! The connection of network interfaces to their managed networks on this member.
 
 use crate::app::model::expand::Expanded;
+use crate::app::networks::ovn::require_no_uplink;
 use crate::context::Context;
 use crate::db::tables::objects::NETWORKS;
 use crate::error::{Error, Result};
 use host::network::{driver, ovn};
 use shared_api::config::device::{self, get};
 
-/// Gives interfaces the keys that the drivers of their networks need on this member, such as the parent.
-pub(super) async fn resolve(ctx: &Context, found: Expanded) -> Result<Expanded> {
+/// Gives interfaces the keys that the drivers of their networks need on this member, such as the parent. `starting` has the
+/// names of the devices that the container is about to get.
+pub(super) async fn resolve(
+    ctx: &Context,
+    found: Expanded,
+    starting: &[String],
+) -> Result<Expanded> {
     if device::networks(&found.devices).next().is_none() {
         return Ok(found);
     }
@@ -28,6 +34,9 @@ pub(super) async fn resolve(ctx: &Context, found: Expanded) -> Result<Expanded> 
                 )));
             };
             if let Some(driver) = driver(&network.kind) {
+                if driver.capabilities().takes_parent && starting.contains(device) {
+                    require_no_uplink(tx, &network.name, device)?;
+                }
                 driver.resolve_nic(&network.name, &network.config_on(node), nic);
                 if driver.capabilities().is_logical {
                     let port = ovn::port_name(network.id, found.row.id, device);

@@ -230,7 +230,8 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     ephemeral::keep(ctx, id)?;
     let found = addresses::refresh(ctx, found).await?;
     identities::check_start(ctx, &found).await?;
-    let found = parents::resolve(ctx, found).await?;
+    let devices = Vec::from_iter(found.devices.keys().cloned());
+    let found = parents::resolve(ctx, found, &devices).await?;
     available_pool(ctx, &found).await?;
     reconnect::volumes(ctx, &found).await?;
     recovery::require_no_successor(ctx, &found.row).await?;
@@ -240,7 +241,7 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     // With this record, the next daemon completes an interrupted start or removes its rules.
     ctx.local.set_running(id, true).await?;
     let started = async {
-        apply::prepare_networks(ctx, &on_host, &Vec::from_iter(found.devices.into_keys())).await?;
+        apply::prepare_networks(ctx, &on_host, &devices).await?;
         ctx.runtime.start(&on_host).await.map_err(|error| host_error(&error))
     };
     if let Err(error) = started.await {

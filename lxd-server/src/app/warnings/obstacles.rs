@@ -1,6 +1,7 @@
 //! Warnings about firewalls and other settings of the host that break networks.
 
 use crate::app::model::member;
+use crate::app::networks::ovn;
 use crate::context::Context;
 use crate::db::tables::warnings::Condition;
 use host::network::Obstacle;
@@ -13,7 +14,8 @@ pub async fn obstacles(ctx: &Context, joining: &str) -> Vec<Obstacle> {
     let own = member::own(ctx).await.ok().filter(|_| ctx.node.is_clustered());
     let address = own.as_ref().map_or(joining, |own| &own.address);
     let address = address.parse::<Address>().ok();
-    ctx.networks.obstacles(address.and_then(|address| address.to_string().parse().ok())).await
+    let address = address.and_then(|address| address.to_string().parse().ok());
+    ctx.networks.obstacles(address, ovn::tunnel_address(ctx).await).await
 }
 
 /// Returns a condition for each obstacle.

@@ -14,7 +14,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use shared_api::health;
 
@@ -41,16 +41,21 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// Returns the obstacles for these networks, and for connections of other members to the address `member`.
-pub(super) async fn find(plans: &[Plan], member: Option<SocketAddr>) -> Vec<Obstacle> {
+/// Returns the obstacles for these networks, and for connections of other members to the addresses `member` and `geneve`.
+pub(super) async fn find(
+    plans: &[Plan],
+    member: Option<SocketAddr>,
+    geneve: Option<IpAddr>,
+) -> Vec<Obstacle> {
     let member = member.filter(|address| !address.ip().is_loopback());
-    if plans.is_empty() && member.is_none() {
+    let geneve = geneve.filter(|address| !address.is_loopback());
+    if plans.is_empty() && member.is_none() && geneve.is_none() {
         return Vec::new();
     }
     let mut found = Vec::from_iter(plans.iter().filter_map(directory::check));
     let tables = tables().await;
     if !tables.is_empty() {
-        found.extend(blocked(&tables, &needs::all(plans, member).await));
+        found.extend(blocked(&tables, &needs::all(plans, member, geneve).await));
     }
     found
 }

@@ -18,6 +18,8 @@ const LINK_LOCAL: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 2);
 const DHCP_SERVERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2);
 /// A port that the kernel may choose for a client.
 const CLIENT_PORT: u16 = 50000;
+/// The port of the tunnels of OVN.
+const GENEVE_PORT: u16 = 6081;
 
 /// A packet that has to pass.
 #[derive(Clone, Debug)]
@@ -68,8 +70,12 @@ impl fmt::Display for Purpose {
     }
 }
 
-/// Returns the packets of these networks, and of connections to the address `member`.
-pub(super) async fn all(plans: &[Plan], member: Option<SocketAddr>) -> Vec<Need> {
+/// Returns the packets of these networks, and of connections to the addresses `member` and `geneve`.
+pub(super) async fn all(
+    plans: &[Plan],
+    member: Option<SocketAddr>,
+    geneve: Option<IpAddr>,
+) -> Vec<Need> {
     let Ok(netlink) = Netlink::open() else { return Vec::new() };
     let links = netlink.links().await.unwrap_or_default();
     let addresses = netlink.addresses().await.unwrap_or_default();
@@ -85,6 +91,7 @@ pub(super) async fn all(plans: &[Plan], member: Option<SocketAddr>) -> Vec<Need>
     let v4 = routing(INTERNET_V4, "iptables").await;
     let v6 = routing(INTERNET_V6, "ip6tables").await;
     let mut needs = Vec::from_iter(member.map(|own| port("tcp", None, own, holder(own.ip()))));
+    needs.extend(geneve.map(|own| of_geneve(own, holder(own))));
     for plan in plans {
         needs.extend(of_network(plan, &v4, &v6));
         let Some(tunnel) = &plan.tunnel else { continue };
@@ -111,6 +118,11 @@ pub(super) fn of_tunnel(network: &str, tunnel: &Tunnel, input: Option<&String>) 
         });
     }
     needs
+}
+
+/// Returns the packet from another member to the tunnels of OVN. `input` is the interface with their address.
+pub(super) fn of_geneve(own: IpAddr, input: Option<String>) -> Need {
+    port("udp", None, SocketAddr::new(own, GENEVE_PORT), input)
 }
 
 /// Returns the packet from another member to a port of the host.

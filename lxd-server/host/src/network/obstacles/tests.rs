@@ -131,6 +131,19 @@ fn the_advice_for_an_encrypted_network_only_opens_the_port_of_wireguard() {
 }
 
 #[test]
+fn the_tunnels_of_ovn_need_their_port() {
+    let problems = |port: u16| {
+        let rule = format!("-A INPUT -i eth0 -p udp -m udp --dport {port} -j ACCEPT");
+        let text = format!("*filter\n:INPUT DROP [0:0]\n{rule}\nCOMMIT\n");
+        let need = needs::of_geneve([10, 0, 0, 1].into(), Some("eth0".to_owned()));
+        let found = blocked(&[iptables::parse(iptables::NFT_V4, &text).unwrap()], &[need]);
+        String::from_iter(found.into_iter().map(|obstacle| obstacle.problem))
+    };
+    assert!(problems(4789).contains("blocks port 6081/udp between the members"));
+    assert_eq!(problems(6081), "");
+}
+
+#[test]
 fn paths_in_commands_stay_one_word() {
     assert_eq!(quote("/srv/ann"), "/srv/ann");
     assert_eq!(quote("/ann's files"), r"'/ann'\''s files'");

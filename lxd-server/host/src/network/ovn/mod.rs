@@ -43,6 +43,8 @@ pub enum Error {
         "Interface {0:?} has addresses or belongs to a bridge; an uplink needs a bridge or an unconfigured interface"
     )]
     InterfaceInUse(String),
+    #[error("Open vSwitch cannot use interface {interface:?}: {reason}")]
+    InterfaceRejected { interface: String, reason: String },
     #[error("Name {0:?} cannot be used for an uplink, because it contains \":\" or \",\"")]
     UplinkName(String),
     /// Another program has connected a network with the name of an uplink.

@@ -10,6 +10,7 @@ use host::network::ovn::chassis::{self, Chassis, UplinkInterface};
 use shared_api::config::Effective;
 use shared_api::config::ovn::{INTEGRATION_BRIDGE, uplink};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use tokio::sync::Mutex;
 
 /// The connections that were made last without a failure. Networks are started every few seconds, which must not
@@ -38,6 +39,15 @@ pub async fn chassis(ctx: &Context) -> Result<Chassis> {
     let keys = ctx.db.read_local(config::all).await?;
     let integration_bridge = Effective::server(&keys).get(INTEGRATION_BRIDGE).to_owned();
     Ok(Chassis { root: ctx.dir.clone(), integration_bridge })
+}
+
+/// Returns the address at which this host receives the tunnels of OVN, if it has logical networks.
+pub async fn tunnel_address(ctx: &Context) -> Option<IpAddr> {
+    let node = ctx.node.id();
+    if !ctx.db.read_local(|tx| wanted(tx, node, None)).await.ok()?.has_networks {
+        return None;
+    }
+    chassis::tunnel_address().await.ok()
 }
 
 /// Connects this host to the uplink of a network, if that is a logical one.

@@ -11,12 +11,13 @@ mod tests;
 mod topology;
 pub(super) mod uplinks;
 
-pub use host_side::chassis;
+pub use host_side::{chassis, tunnel_address};
 pub(super) use host_side::{connect, disconnect};
 pub(super) use northbound::require_reachable;
 pub use northbound::{apply, problem};
 pub(super) use state::state;
 pub use tasks::{Follower, Repair};
+pub use uplinks::require_no_uplink;
 
 use crate::app::model::errors::host_error;
 use crate::context::Context;

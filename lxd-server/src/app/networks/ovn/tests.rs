@@ -159,3 +159,17 @@ async fn large_external_routes_need_a_routed_uplink() {
     assert_fails(route("l2proxy", "2001:db8:1::/119").await, "larger than a /120");
     route("routed", "2001:db8:1::/64").await.unwrap();
 }
+
+#[tokio::test]
+async fn instances_cannot_take_an_uplink_that_is_in_use() {
+    let db = with_uplink().await;
+    let take = async || {
+        let checked = db.read(|tx| super::require_no_uplink(tx, "up", "eth1"));
+        checked.await.map_err(|error| error.message)
+    };
+    take().await.unwrap();
+    put(&db, "a", "ovn", HIDDEN).await.unwrap();
+    assert_fails(take().await, "\"eth1\": Network \"up\" is in use as the uplink");
+    put(&db, "a", "ovn", &format!("{HIDDEN} network=none")).await.unwrap();
+    take().await.unwrap();
+}

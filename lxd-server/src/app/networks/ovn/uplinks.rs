@@ -59,6 +59,16 @@ pub(super) fn users(tx: &mut Tx<'_>, name: &str) -> Result<Vec<Object>> {
     Ok(all)
 }
 
+/// Rejects a device that would take the interface of a network from the host, if logical networks use that as their uplink.
+pub fn require_no_uplink(tx: &mut Tx<'_>, network: &str, device: &str) -> Result<()> {
+    if users(tx, network)?.is_empty() {
+        return Ok(());
+    }
+    Err(Error::invalid(format_args!(
+        "Failed to start device \"{device}\": Network \"{network}\" is in use as the uplink of an OVN network"
+    )))
+}
+
 /// Returns the addresses of a network's router on its uplink.
 pub(super) fn router_addresses(config: &Map) -> impl Iterator<Item = IpAddr> {
     FAMILIES.into_iter().filter_map(|family| device::get(config, &router_key(family))?.parse().ok())

@@ -71,12 +71,21 @@ pub async fn identity() -> Result<Identity, Error> {
     let settings = switch::settings().await?;
     let id = settings.required("system-id")?.to_owned();
     settings.required("ovn-remote")?;
-    let first = settings.required("ovn-encap-ip")?.split(',').next().unwrap_or_default();
-    let address: IpAddr = first.parse().map_err(|_| Error::Unset("ovn-encap-ip"))?;
+    let address = first_encap_ip(&settings)?;
     let link_mtu = tunnel::link_mtu(&Netlink::open()?, address).await?;
     let link_mtu = link_mtu.ok_or(network::Error::NoAddress(address))?;
     let overhead = if address.is_ipv4() { OVERHEAD.0 } else { OVERHEAD.1 };
     Ok(Identity { id, mtu: link_mtu.saturating_sub(overhead).min(MTU_MAX) })
+}
+
+/// Returns the address at which this host receives the tunnels of OVN.
+pub async fn tunnel_address() -> Result<IpAddr, Error> {
+    first_encap_ip(&switch::settings().await?)
+}
+
+fn first_encap_ip(settings: &switch::Ids) -> Result<IpAddr, Error> {
+    let first = settings.required("ovn-encap-ip")?.split(',').next().unwrap_or_default();
+    first.parse().map_err(|_| Error::Unset("ovn-encap-ip"))
 }
 
 /// Returns this host's connection to the southbound database.

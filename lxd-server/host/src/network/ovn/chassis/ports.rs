@@ -22,7 +22,7 @@ const LOGICAL_PORT: &str = "iface-id";
 
 type Wanted = BTreeMap<InstanceId, Vec<LocalPort>>;
 
-/// The latest ports of each instance that has any, by the daemon's directory.
+/// The latest ports of each instance that has any or whose removal is pending, by the daemon's directory.
 static WANTED: Mutex<BTreeMap<PathBuf, Wanted>> = Mutex::new(BTreeMap::new());
 /// Instances change their ports at the same time, but not during a repair.
 static TURN: RwLock<()> = RwLock::const_new(());
@@ -41,10 +41,7 @@ pub(super) async fn set(
 ) -> Result<(), Error> {
     let _turn = TURN.read().await;
     let marker = instance.to_string();
-    if ports.is_empty() {
-        // If the removal fails, a repair finds the ports stale.
-        all_wanted().entry(chassis.root.clone()).or_default().remove(&instance);
-    }
+    record_removal(chassis, instance, ports);
     let switch = Switch::read().await?;
     if !ports.is_empty() {
         switch.integration_bridge(chassis)?;
@@ -53,20 +50,37 @@ pub(super) async fn set(
     let wanted = Wanted::from([(instance, ports.to_vec())]);
     Changes::of(chassis, &switch, &wanted, |_| false).write(chassis).await?;
     if ports.is_empty() {
+        all_wanted().entry(chassis.root.clone()).or_default().remove(&instance);
         return chassis.unmark(&marker);
     }
     all_wanted().entry(chassis.root.clone()).or_default().extend(wanted);
     Ok(())
 }
 
+/// Records the remaining ports of an instance that gets no new ones, so that a repair completes a failed removal. An
+/// interface that is not on a logical network can have the name of a former port.
+pub(super) fn record_removal(chassis: &Chassis, instance: InstanceId, remaining: &[LocalPort]) {
+    let mut all = all_wanted();
+    let wanted = all.entry(chassis.root.clone()).or_default();
+    if remaining.iter().all(|port| wanted.get(&instance).is_some_and(|old| old.contains(port))) {
+        wanted.insert(instance, remaining.to_vec());
+    }
+}
+
+/// Returns the ports that this run of the daemon has asked for.
+pub(super) fn wanted(chassis: &Chassis) -> Wanted {
+    all_wanted().get(&chassis.root).cloned().unwrap_or_default()
+}
+
 /// Restores the ports that this run of the daemon has set, and removes stale ones.
 pub(super) async fn repair(chassis: &Chassis) -> Result<(), Error> {
     // Waiting would delay the instances that start later. The next repair follows soon.
     let Ok(_turn) = TURN.try_write() else { return Ok(()) };
-    let wanted = all_wanted().get(&chassis.root).cloned().unwrap_or_default();
+    let wanted = wanted(chassis);
     let (switch, links) = (Switch::read().await?, Netlink::open()?.links().await?);
     let is_missing = |name: &str| links.iter().all(|link| link.name != name);
     Changes::of(chassis, &switch, &wanted, is_missing).write(chassis).await?;
+    all_wanted().entry(chassis.root.clone()).or_default().retain(|_, ports| !ports.is_empty());
 
     let mut used = BTreeSet::from_iter(wanted.keys().copied());
     for (name, instance) in own_interfaces(chassis, &switch) {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
 
 use super::vsctl::{PROGRAM, Transaction};
 use super::{Chassis, Error};
@@ -18,6 +19,8 @@ pub(super) struct Switch {
     pub(super) settings: Ids,
     pub(super) bridges: BTreeMap<String, Bridge>,
     pub(super) interfaces: BTreeMap<String, Ids>,
+    /// The reasons why Open vSwitch could not open interfaces, by their names.
+    errors: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Default)]
@@ -56,7 +59,7 @@ impl Switch {
         query.add(&["--columns=external_ids", "list", HOST.0]);
         query.add(&["--columns=_uuid,name", "list", "Port"]);
         query.add(&["--columns=name,datapath_type,ports,external_ids", "list", "Bridge"]);
-        query.add(&["--columns=name,external_ids", "list", "Interface"]);
+        query.add(&["--columns=name,external_ids,error", "list", "Interface"]);
         Self::parse(&query.read().await?)
     }
 
@@ -73,7 +76,19 @@ impl Switch {
             (name, Bridge { datapath_type, ports, ids })
         });
         let bridges = bridges.collect();
-        Ok(Self { settings, bridges, interfaces: BTreeMap::from_iter(rows(tables.next())?) })
+        let mut switch = Self { settings, bridges, ..Self::default() };
+        for (name, ids, error) in rows::<(String, Ids, Value)>(tables.next())? {
+            // A missing error is printed as an empty set.
+            switch.errors.extend(error.as_str().map(|error| (name.clone(), error.to_owned())));
+            switch.interfaces.insert(name, ids);
+        }
+        Ok(switch)
+    }
+
+    /// Fails if Open vSwitch has tried in vain to open an interface.
+    pub(super) fn check_interface(&self, name: &str) -> Result<(), Error> {
+        let Some(reason) = self.errors.get(name) else { return Ok(()) };
+        Err(Error::InterfaceRejected { interface: name.to_owned(), reason: reason.clone() })
     }
 
     pub(super) fn integration_bridge(&self, chassis: &Chassis) -> Result<&Bridge, Error> {

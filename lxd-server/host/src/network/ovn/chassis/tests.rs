@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use base::id::InstanceId;
 use serde_json::{Value, json};
 
-use super::ports::Changes;
+use super::ports::{self, Changes};
 use super::switch::Switch;
 use super::{Chassis, Error, LocalPort};
 
@@ -25,6 +25,25 @@ fn only_ports_of_this_daemon_are_removed() {
     assert_eq!(changes(&[("veth1", "web")], true), (names(&["veth2"]), vec![]));
     let taken = [("veth1", "web"), ("veth2", "a"), ("veth3", "b"), ("ovn-node2-0", "c")];
     assert_eq!(changes(&taken, false).0, ["veth2"]);
+}
+
+#[test]
+fn a_repair_completes_a_failed_removal_although_the_interface_exists() {
+    let chassis = Chassis { root: "/lxd".into(), integration_bridge: "br-int".into() };
+    let repair = || Changes::of(&chassis, &switch(), &ports::wanted(&chassis), |_| false).removed;
+    let new = LocalPort { interface: "veth9".to_owned(), port: "new".to_owned() };
+    ports::record_removal(&chassis, WEB, &[new]);
+    assert!(repair().is_empty());
+    ports::record_removal(&chassis, WEB, &[]);
+    assert_eq!(Vec::from_iter(repair()), ["veth1"]);
+}
+
+#[test]
+fn interfaces_that_cannot_be_opened_are_reported() {
+    let check = |name| switch().check_interface(name).map_err(|error| error.to_string());
+    assert_eq!(["veth1", "unknown"].map(check), [Ok(()), Ok(())]);
+    let error = check("veth2").unwrap_err();
+    assert_eq!(error, "Open vSwitch cannot use interface \"veth2\": Device or resource busy");
 }
 
 #[test]
@@ -52,10 +71,10 @@ fn switch() -> Switch {
         json!(["map", [["iface-id", port], ["lxd_instance", instance], ["lxd_owner", owner]]])
     };
     let interfaces = json!([
-        ["veth1", ids("/lxd", "1", "web")],
-        ["veth2", ids("/lxd", "2", "db")],
-        ["veth3", ids("/other", "1", "web")],
-        ["ovn-node2-0", ["map", []]],
+        ["veth1", ids("/lxd", "1", "web"), ["set", []]],
+        ["veth2", ids("/lxd", "2", "db"), "Device or resource busy"],
+        ["veth3", ids("/other", "1", "web"), ["set", []]],
+        ["ovn-node2-0", ["map", []], ["set", []]],
     ]);
     let ports = json!([[["uuid", "a"], "veth1"], [["uuid", "b"], "veth2"], [["uuid", "c"], "up"]]);
     let bridges = json!([

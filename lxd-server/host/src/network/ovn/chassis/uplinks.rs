@@ -131,14 +131,15 @@ impl Connector<'_> {
         if !link.is_up() {
             self.netlink.set_up(&link.name).await?;
         }
-        Ok(())
+        self.switch.check_interface(&link.name)
     }
 
     async fn connect_linux_bridge(&self, bridge: &str, linux: &Link) -> Result<(), Error> {
         let [outer, inner] = veth_ends(bridge);
         // The bridge comes first, because it is the record of the pair.
         self.create_bridge(bridge, &inner).await?;
-        if self.netlink.link(&outer).await?.is_none() {
+        let is_new = self.netlink.link(&outer).await?.is_none();
+        if is_new {
             self.netlink.add(&outer, LinkVeth::new(&outer, &inner).build()).await?;
         }
         for name in [&inner, &outer] {
@@ -158,7 +159,8 @@ impl Connector<'_> {
                 self.netlink.set_controller(&end, linux.index).await?;
             }
         }
-        Ok(())
+        // The error of a new pair is from the time when it was missing.
+        if is_new { Ok(()) } else { self.switch.check_interface(&inner) }
     }
 
     /// Creates a bridge with one port and the datapath of the integration bridge, or replaces one that differs.
