@@ -29,6 +29,8 @@ pub const SCHEMA: &[&str] = &[
     include_str!("../migrations/0018_image_profiles.sql"),
     include_str!("../migrations/0019_replicas.sql"),
     include_str!("../migrations/0020_backups.sql"),
+    include_str!("../migrations/0021_logical_networks.sql"),
+    include_str!("../migrations/0022_chassis.sql"),
 ];
 
 /// The version of LXD whose API the daemon provides. Terraform's provider requires 5.0, and from 5.19 on, lxd-ui expects

@@ -208,7 +208,7 @@ async fn require_allowed(ctx: &Context, who: &Caller, query: &Query, name: &str)
     }
 }
 
-/// Rejects member-specific and `volatile.*` keys of a restricted client, who could take an address of the uplink with them.
+/// Rejects member-specific keys of a restricted client, and those with which it could take an address on the uplink.
 fn check_keys(
     who: &Caller,
     query: &Query,
@@ -219,7 +219,9 @@ fn check_keys(
         authorize(who, Action::Administer, Entity::Server)?;
     }
     let is_set = |(key, value): &(&String, &String)| {
-        key.starts_with("volatile.") && !value.is_empty() && present.get(*key) != Some(*value)
+        (key.starts_with("volatile.") || *key == config::ovn::HWADDR)
+            && !value.is_empty()
+            && present.get(*key) != Some(*value)
     };
     match requested.iter().find(is_set).filter(|_| !who.is_admin()) {
         Some((key, _)) => {

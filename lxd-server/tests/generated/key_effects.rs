@@ -12,18 +12,21 @@ use shared_api::config::{Usage, tables, volume};
 /// The folders of the daemon that use configurations.
 const DAEMON: [&str; 4] = ["src/app", "host/src", "src/http", "src/peers"];
 /// The files of shared-api with functions that read keys for the daemon.
-const ACCESSORS: [&str; 7] = [
+const ACCESSORS: [&str; 9] = [
     "fan.rs",
     "load_balancer.rs",
     "network.rs",
+    "nic.rs",
+    "ovn.rs",
     "pool.rs",
     "protect.rs",
     "replicas.rs",
     "target.rs",
 ];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 8] = [
+const CONSTANTS: [&str; 10] = [
     "../instances/identity.rs",
+    "encryption.rs",
     "fan.rs",
     "instance.rs",
     "pool.rs",
@@ -31,6 +34,7 @@ const CONSTANTS: [&str; 8] = [
     "protect.rs",
     "replicas.rs",
     "server.rs",
+    "ovn.rs",
 ];
 /// Keys that the code reads by a pattern: guests receive all keys of cloud-init, and Ceph's begin with the driver.
 const PATTERNS: [(&str, &str); 5] = [

@@ -208,7 +208,8 @@ pub fn subnet<'a>(config: &'a Map, family: &str) -> Option<&'a str> {
 
 /// Returns whether members of earlier releases would misread these keys.
 pub fn needs_upgrade(config: &Map) -> bool {
-    let is_new = |key| ovn::is_uplink_key(key) || [ENCRYPTION, KEY_EXPIRY, PUBLIC_KEYS].contains(&key);
+    let is_new =
+        |key| ovn::is_uplink_key(key) || [ENCRYPTION, KEY_EXPIRY, PUBLIC_KEYS].contains(&key);
     config.keys().map(String::as_str).any(is_new) || fan::is_enabled(config)
 }
 

@@ -17,6 +17,10 @@ use super::{Effective, Invalid, Map, device, fan};
 pub const FAMILIES: [&str; 2] = ["ipv4", "ipv6"];
 /// The key with the name of the uplink.
 pub const UPLINK: &str = "network";
+/// The key with the MAC address of the router.
+pub const HWADDR: &str = "bridge.hwaddr";
+/// The key with the MTU.
+pub const MTU: &str = "bridge.mtu";
 /// The value of [`UPLINK`] for a network without a connection to the outside.
 pub const NO_UPLINK: &str = "none";
 
@@ -33,8 +37,8 @@ pub const CLIENT_KEY: &str = "network.ovn.client_key";
 
 /// The keys of networks of type `ovn`.
 pub(super) const KEYS: &[Key] = &[
-    key("bridge.hwaddr", Text(hwaddr), "", "MAC address of the router"),
-    key("bridge.mtu", Text(mtu), "", "MTU; initially 1442, or less on a smaller link"),
+    key(HWADDR, Text(hwaddr), "", "MAC address of the router"),
+    key(MTU, Text(mtu), "1500", "MTU; set to 1442 or less at the creation"),
     key("dns.domain", Text(domain), "lxd", "Domain of the instances' names"),
     key("dns.search", Text(domains), "", "Search domains, separated by commas"),
     key("dns.zone.forward", Text(any), "", "DNS zone for names"),
@@ -87,6 +91,22 @@ pub fn ranges(config: &Map, key: &str) -> Vec<(IpAddr, IpAddr)> {
         start.trim().parse().ok().zip(end.trim().parse().ok())
     };
     items(config, key).filter_map(parse).collect()
+}
+
+/// Returns the ranges that an uplink leaves to routers.
+pub fn router_ranges(uplink: &Map, family: &str) -> Vec<(IpAddr, IpAddr)> {
+    ranges(uplink, if family == "ipv4" { "ipv4.ovn.ranges" } else { "ipv6.ovn.ranges" })
+}
+
+/// Returns whether several networks may use the same external subnets of an uplink.
+pub fn is_anycast(uplink: &Map, address: IpAddr) -> bool {
+    let key = if address.is_ipv4() { "ipv4.routes.anycast" } else { "ipv6.routes.anycast" };
+    Effective::network(uplink).is_on(key)
+}
+
+/// Returns the subnets that an interface uses on the uplink.
+pub fn external_routes(nic: &Map) -> Vec<IpNet> {
+    [subnets(nic, "ipv4.routes.external"), subnets(nic, "ipv6.routes.external")].concat()
 }
 
 /// Returns the subnets in a key such as `ipv4.routes`. An address keeps its host bits.

@@ -67,7 +67,8 @@ impl<'a> NetworkRules<'a> {
 pub(super) fn subnets(value: &str) -> Checked {
     list(value, |item| {
         let (uplink, subnet) = item.split_once(':').unwrap_or_default();
-        ensure(!uplink.is_empty(), || {
+        // The first group of an IPv6 subnet is no name of an uplink.
+        ensure(!uplink.is_empty() && item.parse::<ipnet::IpNet>().is_err(), || {
             format!(
                 "Subnet \"{item}\" invalid, must be in the format of \"<uplink network>:<subnet>\""
             )

@@ -152,7 +152,7 @@ pub struct Restrictions<'a> {
     pub project: &'a str,
     /// Configuration of the project. The defaults apply to missing keys.
     pub config: &'a Map,
-    /// The names of the project's OVN networks. The routes of their interfaces are not those of the host.
+    /// The names of the OVN networks that the project owns. The routes of their interfaces are not those of the host.
     pub logical_networks: &'a [String],
 }
 
@@ -404,7 +404,10 @@ impl Restrictions<'_> {
             NIC,
             "Only managed network devices are allowed",
         )?;
-        let has_routes = ["ipv4.routes", "ipv6.routes"].iter().any(|key| get(nic, key).is_some());
+        let has_routes =
+            ["ipv4.routes", "ipv6.routes", "ipv4.routes.external", "ipv6.routes.external"]
+                .iter()
+                .any(|key| get(nic, key).is_some());
         let is_logical = self.logical_networks.iter().any(|name| Some(name.as_str()) == network);
         let has_routes = has_routes && !is_logical;
         forbid(rule != "allow" && has_routes, NIC, "Routes of the host are forbidden")?;

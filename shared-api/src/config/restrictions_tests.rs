@@ -22,7 +22,8 @@ fn device(project: &str, device: &str) -> String {
 }
 
 fn violation(project: &str, subject: Subject, config: &Map, devices: &Devices) -> String {
-    let restrictions = Restrictions { project: "p", config: &map(project) };
+    let logical_networks = &["blue".to_owned()];
+    let restrictions = Restrictions { project: "p", config: &map(project), logical_networks };
     let found = restrictions.check(subject, config, devices).err();
     found.map_or(String::new(), |violation| violation.to_string())
 }
@@ -159,6 +160,10 @@ fn devices_with_access_to_the_host_are_forbidden_by_default() {
         ("restricted.devices.disk=allow", "type=disk path=/x source=/srv/../etc", ""),
         ("restricted.devices.disk.paths=/srv", "type=disk path=/x source=/srv", unmanaged),
         ("", "type=nic network=br0", ""),
+        ("", "type=nic network=br0 ipv4.routes=10.8.0.0/16", "Routes of the host are forbidden"),
+        ("", "type=nic network=blue ipv4.routes=10.8.0.0/16 security.acls=web", ""),
+        ("", "type=nic network=br0 vlan.tagged=7", "The choice of VLANs is forbidden"),
+        ("restricted.devices.nic=allow", "type=nic network=br0 vlan=7", ""),
         ("", "type=nic nictype=bridged parent=br0", managed),
         ("", "type=nic nictype=macvlan parent=eth0", managed),
         ("", "type=nic nictype=p2p", managed),

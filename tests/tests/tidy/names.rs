@@ -8,6 +8,9 @@ const TABLES: [&str; 2] = ["shared-api/src/config/pool.rs", "shared-api/src/conf
 const FOLDERS: [&str; 2] = ["lxd-server/src/app/", "lxd-server/src/api/"];
 /// Names that also mean a directory or a bridge of the kernel. They are only rejected in strings.
 const AMBIGUOUS: [&str; 2] = ["dir", "bridge"];
+/// Names that also mean a service which all members share, and to which use cases write. They are rejected as whole
+/// strings, with which code would compare the type of a network.
+const SERVICES: [&str; 1] = ["ovn"];
 
 /// Rejects the names of storage drivers and network types in [`FOLDERS`].
 pub(crate) fn drivers(files: &[File]) -> Vec<String> {
@@ -39,6 +42,9 @@ fn mentions(line: &str, name: &str) -> bool {
         let mut words = text.split(|char: char| !char.is_ascii_alphanumeric());
         words.any(|word| word == name)
     };
+    if SERVICES.contains(&name) {
+        return line.contains(&format!("\"{name}\""));
+    }
     match AMBIGUOUS.contains(&name) {
         true => line.split('"').skip(1).step_by(2).any(has_word),
         false => has_word(&line.to_lowercase()),
@@ -50,13 +56,16 @@ fn names_of_drivers_are_rejected_in_use_cases() {
     let file = |path: &str, text: &str| File { path: path.to_owned(), text: text.to_owned() };
     let count = |path, text| {
         let pools = file(TABLES[0], "Driver { name: \"zfs\", keys: ZFS },\n");
-        let networks = file(TABLES[1], "NetworkType {\n    name: \"bridge\",\n");
+        let networks =
+            file(TABLES[1], "NetworkType {\n    name: \"bridge\",\n    name: \"ovn\",\n");
         drivers(&[pools, networks, file(path, text)]).len()
     };
     let app = "lxd-server/src/app/x.rs";
     assert_eq!(count(app, "if pool.driver == \"zfs\" {\n"), 1);
     assert_eq!(count(app, "use shared_api::config::pool::ZFS_DRIVER;\n"), 1);
     assert_eq!(count(app, "config.get(\"bridge.mode\")\n"), 1);
+    assert_eq!(count(app, "if network.kind == \"ovn\" {\n"), 1);
+    assert_eq!(count(app, "ovn::apply(ctx).await?;\n"), 0);
     assert_eq!(count(app, "let name = nic::bridge(device); // \"zfs\"\n"), 0);
     assert_eq!(count("lxd-server/host/src/storage/driver.rs", "\"zfs\" => {}\n"), 0);
     assert_eq!(drivers(&[]).len(), TABLES.len());

@@ -60,7 +60,8 @@ fn rejection(container: &Container, spec: &Spec) -> String {
 /// Returns the description of a container with an interface and a proxy.
 fn connected(sandbox: &Sandbox, id: &str) -> Spec {
     let (host_name, name, link) = (format!("veth{id}"), "eth0".to_owned(), Link::PointToPoint);
-    let nic = Nic { host_name, name, hwaddr: None, mtu: None, link, routes: Vec::new(), vlan: None };
+    let nic =
+        Nic { host_name, name, hwaddr: None, mtu: None, link, routes: Vec::new(), vlan: None };
     let tcp = |port: &str| Address::Tcp(format!("127.0.0.1:{port}").parse().unwrap());
     let proxy = Proxy {
         listens_on: Side::Host,

@@ -203,12 +203,15 @@ pub fn check_profile(
         let together = usable::check_together(&changed.config, &changed.devices, devices);
         together.map_err(|error| failed(Error::invalid(error), &changed.row))?;
         let Instance { id, config, .. } = &changed.row;
-        if addresses::are_complete(config, &changed.devices) {
+        // An address of the former network may belong to another instance on a logical one.
+        let is_rewired = ports::are_needed(tx, &changed.scope, devices)?;
+        if !is_rewired && addresses::are_complete(config, &changed.devices) {
             continue;
         }
         let mut new = config.clone();
         addresses::add(tx, &addresses::Holder::of(&changed), &mut new, &changed.devices)?;
-        new.retain(|key, _| !config.contains_key(key));
+        new.retain(|key, value| config.get(key).is_none_or(|old| is_rewired && old != value));
+        new.keys().try_for_each(|key| instances::delete_key(tx, *id, key))?;
         instances::add_keys(tx, *id, &new)?;
     }
     Ok(())

@@ -143,11 +143,16 @@ fn update(
     row.devices = new.devices;
     (row.ephemeral, row.description, row.profiles) = (new.ephemeral, new.description, names);
     let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);
-    let requested = Expanded { row: row.clone(), config, devices: devices.clone() };
+    let requested = Expanded {
+        row: row.clone(),
+        config,
+        devices: devices.clone(),
+        scope: present.scope.clone(),
+    };
     identities::check_change(tx, present, &requested)?;
-    addresses::add(tx, row.id, row.node, &mut row.config, &devices)?;
+    addresses::add(tx, &addresses::Holder::of(present), &mut row.config, &devices)?;
     let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);
-    let changed = Expanded { row, config, devices };
+    let changed = Expanded { row, config, devices, scope: requested.scope };
     apply::check(tx, who, &changed)?;
     admission::check_update(&policy, present, &changed)?;
     store(tx, device_id, &changed.row)?;

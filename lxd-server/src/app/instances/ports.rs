@@ -6,11 +6,16 @@ use crate::app::model::errors::host_error;
 use crate::app::model::expand::Expanded;
 use crate::app::networks::ovn;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::objects::NETWORKS;
-use crate::error::Result;
+use crate::db::tables::scope::Scope;
+use crate::error::{Error, Result};
 use base::id::InstanceId;
 use host::instance::{Instance, interface_index};
 use host::network::ovn::chassis::LocalPort;
+use shared_api::config::Devices;
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Connects the interfaces that an instance has on logical networks, and disconnects its former ones.
 ///
@@ -24,12 +29,33 @@ pub(super) async fn connect(ctx: &Context, instance: &Instance, changed: &[Strin
         try_to_set(ctx, instance.id, &ports).await;
         return Ok(());
     }
-    ovn::apply(ctx).await?;
-    if !ctx.runtime.is_running(instance.id) {
-        // A container that was killed while the daemon was down has left the ports of its deleted interfaces.
-        set(ctx, instance.id, &[]).await?;
+    let connected = async {
+        ovn::apply(ctx).await?;
+        if !ctx.runtime.is_running(instance.id) {
+            // A container that was killed while the daemon was down has left the ports of its deleted interfaces.
+            set(ctx, instance.id, &[]).await?;
+        }
+        set(ctx, instance.id, &ports).await
+    };
+    connected.await.inspect_err(|_| {
+        failed(ctx).insert(instance.id);
+    })
+}
+
+/// Returns whether an instance could not be connected since the previous call.
+pub(super) fn take_failure(ctx: &Context, id: InstanceId) -> bool {
+    failed(ctx).remove(&id)
+}
+
+/// Returns an error if an instance needs the northbound database, and that has failed at the last attempt. Each further
+/// attempt would delay the instances that do not need it.
+pub(super) async fn require_no_outage(ctx: &Context, instance: &Expanded) -> Result<()> {
+    let Some(reason) = ovn::problem(ctx) else { return Ok(()) };
+    if !ctx.db.read_local(|tx| are_needed(tx, &instance.scope, &instance.devices)).await? {
+        return Ok(());
     }
-    set(ctx, instance.id, &ports).await
+    failed(ctx).insert(instance.row.id);
+    Err(Error::invalid(reason))
 }
 
 /// Changes a running container, and connects the interfaces again that this replaces, also in a rollback. The userspace
@@ -54,20 +80,30 @@ pub(super) async fn change_container(ctx: &Context, instance: &Instance) -> Resu
 
 /// Returns whether an instance has no interfaces on logical networks, or whether they can be connected now.
 pub(super) async fn are_available(ctx: &Context, instance: &Expanded) -> bool {
-    let needs_ovn = ctx.db.read_local(|tx| {
-        for key in instance.devices.values().filter_map(|nic| instance.scope.network_of(nic)) {
-            if NETWORKS.by_name(tx, &key)?.is_some_and(|network| ovn::is_logical(&network.kind)) {
-                return Ok(true);
-            }
+    let needed = ctx.db.read_local(|tx| are_needed(tx, &instance.scope, &instance.devices));
+    !needed.await.unwrap_or_default() || ovn::is_available(ctx).await
+}
+
+/// Returns whether any of these devices is an interface on a logical network.
+pub(super) fn are_needed(tx: &mut Tx<'_>, scope: &Scope, devices: &Devices) -> Result<bool> {
+    for key in devices.values().filter_map(|nic| scope.network_of(nic)) {
+        if NETWORKS.by_name(tx, &key)?.is_some_and(|network| ovn::is_logical(&network.kind)) {
+            return Ok(true);
         }
-        Ok(false)
-    });
-    !needs_ovn.await.unwrap_or_default() || ovn::is_available(ctx).await
+    }
+    Ok(false)
 }
 
 /// Disconnects the interfaces of a stopped instance. Its logical ports stay.
 pub(super) async fn disconnect(ctx: &Context, id: InstanceId) {
     try_to_set(ctx, id, &[]).await;
+}
+
+/// Returns the instances that could not be connected.
+fn failed(ctx: &Context) -> MutexGuard<'_, BTreeSet<InstanceId>> {
+    #[derive(Default)]
+    struct Failed(Mutex<BTreeSet<InstanceId>>);
+    ctx.state::<Failed>().0.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn try_to_set(ctx: &Context, id: InstanceId, ports: &[LocalPort]) {

@@ -176,7 +176,11 @@ async fn start(ctx: &Context, one: &Expanded) -> bool {
 /// guarded instance waits for the lease instead.
 pub(in crate::app) async fn start_unattended(ctx: &Context, one: &Expanded) -> bool {
     let id = one.row.id;
-    let Err(error) = state::start(ctx, id).await else { return true };
+    let started = async {
+        ports::require_no_outage(ctx, one).await?;
+        state::start(ctx, id).await
+    };
+    let Err(error) = started.await else { return true };
     let mark = ctx.runtime.mark(id);
     let must_wait = mark == Some(Mark::Guarded) && !lease::is_held(ctx);
     if mark == Some(Mark::Revoked) || ctx.runtime.is_running(id) {
@@ -190,7 +194,7 @@ pub(in crate::app) async fn start_unattended(ctx: &Context, one: &Expanded) -> b
         report(one, &error);
     }
     problems::of(ctx).add_start(id, error.chain());
-    if !can_start(ctx, one).await {
+    if ports::take_failure(ctx, id) || !can_start(ctx, one).await {
         waiting(ctx).push(one.clone());
     }
     false

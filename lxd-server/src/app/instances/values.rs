@@ -8,6 +8,8 @@ use crate::db::tables::objects::{NETWORKS, Object, State};
 use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use base::id::InstanceId;
+use ipnet::IpNet;
+use shared_api::config::ovn::external_routes;
 use shared_api::config::{Devices, Map, device, effect, instance, usable};
 
 /// Checks the keys and devices that a request sets in a profile or an instance, but not their relations.
@@ -33,7 +35,7 @@ pub fn check_networks(
     instance: Option<InstanceId>,
     devices: &Devices,
 ) -> Result<()> {
-    let scope = Scope::of(tx, project)?;
+    let (scope, mut taken) = (Scope::of(tx, project)?, Vec::new());
     let named: Vec<(&str, &str)> = device::networks(devices).collect();
     for (name, network) in named {
         let Some(found) = NETWORKS.by_name(tx, &scope.key(network))? else {
@@ -55,7 +57,7 @@ pub fn check_networks(
         }
         if ovn::is_logical(&found.kind) {
             let user = External::Interface { instance, device: name.to_owned() };
-            check_logical(tx, &scope, &found, nic, &user).map_err(|error| {
+            check_logical(tx, &scope, &found, nic, &user, &mut taken).map_err(|error| {
                 error.prefix(format_args!("Device validation failed for \"{name}\""))
             })?;
         }
@@ -63,18 +65,24 @@ pub fn check_networks(
     Ok(())
 }
 
-/// Checks the ACLs of an interface on a logical network, and the subnets that it uses on the uplink.
+/// Checks the ACLs of an interface on a logical network, and the subnets that it uses on the uplink. `taken` collects
+/// those of all interfaces in the request.
 fn check_logical(
     tx: &mut Tx<'_>,
     scope: &Scope,
     network: &Object,
     nic: &Map,
     user: &External,
+    taken: &mut Vec<IpNet>,
 ) -> Result<()> {
     acls::check_names(tx, scope, nic)?;
-    let lists = ["ipv4.routes.external", "ipv6.routes.external"].map(|key| device::get(nic, key));
-    for subnet in lists.into_iter().flatten().flat_map(|list| list.split(',')) {
-        external::check(tx, network, subnet.trim().parse().map_err(Error::invalid)?, user)?;
+    let own = external_routes(nic);
+    let overlaps =
+        |one: &&IpNet| taken.iter().any(|other| one.contains(other) || other.contains(*one));
+    if let Some(subnet) = own.iter().find(overlaps) {
+        let text = format!("External subnet \"{subnet}\" overlaps with that of another NIC");
+        return Err(Error::invalid(text));
     }
-    Ok(())
+    taken.extend(&own);
+    external::check(tx, network, &own, user)
 }

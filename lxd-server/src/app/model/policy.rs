@@ -153,7 +153,8 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
 
 impl Restricted {
     fn read(tx: &mut Tx<'_>, project: Project) -> Result<Self> {
-        let scope = Scope::of_config(&project.name, &project.config);
+        // On a shared network, routes would take the traffic of other projects.
+        let scope = Scope::named(&project.name);
         let mut networks = NETWORKS.list(tx)?;
         networks.retain(|one| scope.contains(&one.name) && capabilities(&one.kind).is_logical);
         let logical_networks = networks.iter().map(|one| name_of(&one.name).to_owned()).collect();

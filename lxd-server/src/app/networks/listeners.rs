@@ -49,7 +49,7 @@ pub(super) fn choose(tx: &mut Tx<'_>, network: &Object, requested: IpAddr) -> Re
             return Err(Error::invalid(text));
         }
     };
-    external::check(tx, network, address.into(), &External::Listener)?;
+    external::check(tx, network, &[address.into()], &External::Listener)?;
     // The router answers for the whole address, whichever ports it forwards.
     let has_it = |member: &Member| {
         member.address.parse().is_ok_and(|own: Address| own.host.parse() == Ok(address))

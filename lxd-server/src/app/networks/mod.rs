@@ -196,7 +196,7 @@ impl ObjectKind for Networks {
         let created = driver.create(&ctx.networks, &planned).await;
         reached("network: created");
         created.map_err(|error| host_error(&error))?;
-        ovn::connect(ctx, network).await
+        ovn::connect(ctx, network, ovn::Reuse::Success).await
     }
 
     async fn start(ctx: &Context, network: &HostObject) -> Result<()> {
@@ -205,7 +205,7 @@ impl ObjectKind for Networks {
         if started.map_err(|error| host_error(&error))? {
             changed::add(ctx, &network.name);
         }
-        ovn::connect(ctx, network).await?;
+        ovn::connect(ctx, network, ovn::Reuse::AlsoRecentFailure).await?;
         driver.check_connection(&planned).await.map_err(|error| host_error(&error))
     }
 

@@ -79,11 +79,6 @@ impl Access {
     }
 }
 
-/// Returns the id that marks the backups of this cluster.
-pub(super) fn cluster_id(ctx: &Context) -> String {
-    ctx.node.replica().membership.cluster.clone()
-}
-
 /// Deletes the temporary files of an earlier run of the daemon.
 pub fn clean(ctx: &Context) {
     restic::clean(&directory(ctx));

@@ -1,13 +1,14 @@
 //! The contents of a new backup: its description, and views of its volumes from one moment.
 
 use super::catalog::Entry;
+use super::dependencies;
 use super::manifest::{INSTANCE, Manifest, SavedVolume};
-use super::{access, dependencies};
 use crate::app::data::daemon_storage;
 use crate::app::instances::{self, backups::index};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::Expanded;
 use crate::app::model::locks::{data_lock, volume_lock};
+use crate::app::model::member::cluster_id;
 use crate::app::model::names::instance_volume;
 use crate::app::model::volume_users;
 use crate::app::pools::{mounted_pool, no_pool};
@@ -84,7 +85,7 @@ impl Item {
             subject: self.subject(),
             created_at: clock::now(),
             scheduled,
-            cluster: access::cluster_id(ctx),
+            cluster: cluster_id(ctx),
             object: self.object(),
             location: ctx.events.location(),
             ..Backup::default()

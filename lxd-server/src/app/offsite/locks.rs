@@ -1,8 +1,9 @@
 //! restic's locks, which keep prunes and backups apart. The host name in a lock names the run that holds it, so its member
 //! can confirm that it has ended. No other lock is removed before restic considers it stale.
 
-use super::access::{Access, cluster_id};
+use super::access::Access;
 use super::{report, runs};
+use crate::app::model::member::cluster_id;
 use crate::context::Context;
 use crate::db::tables::backup_records::Run;
 use crate::error::{Kind, Result};

@@ -137,7 +137,8 @@ impl Facts {
     ) -> Coverage {
         let mut config = config.clone();
         if let Some(keys) = self.projects.get(&known.project) {
-            let rules = Restrictions { project: &known.project, config: keys };
+            let rules =
+                Restrictions { project: &known.project, config: keys, logical_networks: &[] };
             let forbidden = rules.remove_forbidden_schedules(subject, &mut config);
             known.backup_problems.extend(forbidden.iter().map(ToString::to_string));
         }

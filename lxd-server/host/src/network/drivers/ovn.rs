@@ -1,5 +1,5 @@
-//! Networks of type `ovn`. They exist in OVN's northbound database, and have nothing of their own on a host, because
-//! the networks on one uplink share its connection.
+//! Networks of type `ovn`. Such a network exists in OVN's northbound database, and creates nothing on a host,
+//! because the networks on one uplink share its connection.
 
 use async_trait::async_trait;
 use shared_api::config::Map;

@@ -135,7 +135,7 @@ fn admit(
     let mut after = snapshots::expand_saved(tx, vec![saved.applied_to(&present)])?.remove(0);
     values::check_privileges(&after.config)?;
     create::check_change(tx, who, &after)?;
-    addresses::add(tx, id, present.node, &mut after.row.config, &after.devices)?;
+    addresses::add(tx, &addresses::Holder::of(&after), &mut after.row.config, &after.devices)?;
     Ok((saved, root_size(&after.devices)))
 }
 

@@ -50,8 +50,8 @@ pub(super) async fn adopt(ctx: &Context, pool: &Pool, survey: &Survey) -> Result
         described.name == name && pool::validate(&pool.driver, &described.config).is_ok()
     });
     let described = described.unwrap_or_default();
-    let (own, given) = Pools::RULES.split(&pool.config);
-    let mut shared = Pools::RULES.split(&described.config).1;
+    let (own, given) = Pools::RULES.split(&pool.driver, &pool.config);
+    let mut shared = Pools::RULES.split(&described.driver, &described.config).1;
     shared.extend(given);
     let _locked = ctx.jobs.lock([Pools::RULES.lock(name)]).await;
     let written = ctx.db.write_idempotent(|tx| {

@@ -10,7 +10,7 @@ use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use base::id::InstanceId;
 use ipnet::IpNet;
-use shared_api::config::ovn::{FAMILIES, addresses, family, subnets};
+use shared_api::config::ovn::{FAMILIES, addresses, external_routes, family, is_anycast, subnets};
 use shared_api::config::{Effective, Map};
 use std::net::IpAddr;
 
@@ -32,47 +32,16 @@ struct Claim {
     user: External,
 }
 
-/// Checks that `user` may use a subnet on the uplink of a network.
-pub fn check(tx: &mut Tx<'_>, network: &Object, subnet: IpNet, user: &External) -> Result<()> {
-    let Some(uplink) = uplinks::of(tx, network)? else {
-        let text = format!(
-            "\"{subnet}\" cannot be reached from the outside, because the network has no uplink"
-        );
-        return Err(Error::invalid(text));
-    };
-    let claim = Claim { subnet, network: network.id, user: user.clone() };
-    if claim.is_router_of(network) {
-        return Ok(());
-    }
-    let scope = Scope::of_key(&network.name);
-    let allowed = scoped::allowed_subnets(tx, &scope, &uplink.network.name)?;
-    if allowed.is_some_and(|all| !all.iter().any(|allowed| allowed.contains(&subnet))) {
-        let text = format!("Project doesn't contain \"{subnet}\" in its restricted uplink subnets");
-        return Err(Error::invalid(text));
-    }
-    if !claim.is_provided(&uplink, &scope) {
-        let text = format!("Uplink network doesn't contain \"{subnet}\" in its routes");
-        return Err(Error::invalid(text));
-    }
-    claim.check_size(&uplink)?;
-    let is_anycast = Effective::network(&uplink.network.config)
-        .is_on(&format!("{}.routes.anycast", family(subnet.addr())));
-    let networks = uplinks::users(tx, &uplink.network.name)?;
-    let routers = networks.iter().flat_map(|one| router_addresses(&one.config));
-    let takes_router = routers.into_iter().any(|router| subnet.contains(&router));
-    if takes_router
-        || !is_anycast && claims(tx, &networks)?.iter().any(|other| claim.conflicts(other))
-    {
-        return Err(Error::invalid(format_args!(
-            "External subnet \"{subnet}\" overlaps with another network, NIC, forward or load balancer"
-        )));
-    }
-    Ok(())
+/// Checks that `user` may use these subnets on the uplink of a network.
+pub fn check(tx: &mut Tx<'_>, network: &Object, subnets: &[IpNet], user: &External) -> Result<()> {
+    let claim = |subnet: &IpNet| Claim { subnet: *subnet, network: network.id, user: user.clone() };
+    check_claims(tx, network, Vec::from_iter(subnets.iter().map(claim)))
 }
 
 /// Returns the lowest address of a family in the routes of a network's uplink that its project may use, and that is free.
 pub fn free_address(tx: &mut Tx<'_>, network: &Object, family: &str) -> Result<IpAddr> {
-    let missing = || Error::invalid(format_args!("The uplink has no free address in \"{family}.routes\""));
+    let missing =
+        || Error::invalid(format_args!("The uplink has no free address in \"{family}.routes\""));
     let uplink = uplinks::of(tx, network)?.ok_or_else(missing)?.network;
     let routes = subnets(&uplink.config, &format!("{family}.routes"));
     let allowed = scoped::allowed_subnets(tx, &Scope::of_key(&network.name), &uplink.name)?;
@@ -81,10 +50,13 @@ pub fn free_address(tx: &mut Tx<'_>, network: &Object, family: &str) -> Result<I
     let mut taken = Vec::from_iter(claims(tx, &networks)?.iter().map(|claim| claim.subnet));
     taken.extend(networks.iter().flat_map(|one| router_addresses(&one.config)).map(IpNet::from));
     // A free range begins with its subnet, or after an occupied one.
-    let first = routes.iter().chain(&allowed).map(|net| if net.prefix_len() < net.max_prefix_len() { next(net.network()) } else { net.addr() });
+    let first = routes.iter().chain(&allowed).map(|net| {
+        if net.prefix_len() < net.max_prefix_len() { next(net.network()) } else { net.addr() }
+    });
     let candidates = first.chain(taken.iter().map(|net| next(net.broadcast())));
     let is_in = |all: &[IpNet], address: &IpAddr| all.iter().any(|net| net.contains(address));
-    let free = candidates.filter(|one| is_in(&routes, one) && is_in(&allowed, one) && !is_in(&taken, one));
+    let free =
+        candidates.filter(|one| is_in(&routes, one) && is_in(&allowed, one) && !is_in(&taken, one));
     free.min().ok_or_else(missing)
 }
 
@@ -102,7 +74,7 @@ pub(in crate::app::networks) fn check_network(tx: &mut Tx<'_>, network: &Object)
     }
     let mut own = claims(tx, std::slice::from_ref(network))?;
     own.retain(|claim| uplink.is_some() || claim.user != External::Network);
-    own.iter().try_for_each(|claim| check(tx, network, claim.subnet, &claim.user))
+    check_claims(tx, network, own)
 }
 
 /// Checks that a changed network still provides what the logical networks on it use.
@@ -130,6 +102,43 @@ pub(in crate::app::networks) fn check_uplink(tx: &mut Tx<'_>, network: &Object) 
         }) {
             return Err(needed(format!("\"{}\" of its routes", claim.subnet)));
         }
+    }
+    Ok(())
+}
+
+fn check_claims(tx: &mut Tx<'_>, network: &Object, mut own: Vec<Claim>) -> Result<()> {
+    own.retain(|claim| !claim.is_router_of(network));
+    let Some(Claim { subnet, .. }) = own.first() else { return Ok(()) };
+    let uplink = uplinks::of(tx, network)?.ok_or_else(|| {
+        Error::invalid(format_args!(
+            "\"{subnet}\" cannot be reached from the outside, because the network has no uplink"
+        ))
+    })?;
+    let scope = Scope::of_key(&network.name);
+    let allowed = scoped::allowed_subnets(tx, &scope, &uplink.network.name)?;
+    let networks = uplinks::users(tx, &uplink.network.name)?;
+    let routers = Vec::from_iter(networks.iter().flat_map(|one| router_addresses(&one.config)));
+    let others = claims(tx, &networks)?;
+    for claim @ Claim { subnet, .. } in &own {
+        let is_anycast = is_anycast(&uplink.network.config, subnet.addr());
+        let problem = if allowed
+            .as_ref()
+            .is_some_and(|all| !all.iter().any(|one| one.contains(subnet)))
+        {
+            format!("Project doesn't contain \"{subnet}\" in its restricted uplink subnets")
+        } else if !claim.is_provided(&uplink, &scope) {
+            format!("Uplink network doesn't contain \"{subnet}\" in its routes")
+        } else if routers.iter().any(|router| subnet.contains(router))
+            || !is_anycast && others.iter().any(|other| claim.conflicts(other))
+        {
+            format!(
+                "External subnet \"{subnet}\" overlaps with another network, NIC, forward or load balancer"
+            )
+        } else {
+            claim.check_size(&uplink)?;
+            continue;
+        };
+        return Err(Error::invalid(problem));
     }
     Ok(())
 }
@@ -172,15 +181,17 @@ impl Claim {
             // The interface of a profile is also that of its instances.
             (
                 External::Interface { instance: None, device },
-                External::Interface { device: other, .. },
-            ) => device == other,
-            // One router handles both.
-            (External::Network, External::Listener) | (External::Listener, External::Network) => {
-                true
+                External::Interface { device: name, .. },
+            ) => device == name && self.network == other.network,
+            // A request replaces the stored interfaces of its instance.
+            (External::Interface { instance, .. }, External::Interface { instance: other, .. }) => {
+                instance == other
             }
-            (own, other) => own == other,
+            (External::Interface { .. }, _) | (_, External::Interface { .. }) => false,
+            // One router handles all of these.
+            _ => self.network == other.network,
         };
-        overlaps && !(is_own && self.network == other.network)
+        overlaps && !is_own
     }
 }
 
@@ -201,15 +212,13 @@ fn claims(tx: &mut Tx<'_>, networks: &[Object]) -> Result<Vec<Claim>> {
             .map(|one| one.balancer.listen_address);
         let forwards =
             forwards::of_logical(tx, network.id)?.into_iter().map(|one| one.listen_address);
-        let listeners = forwards
-            .chain(balancers)
-            .filter_map(|address| address.parse::<IpAddr>().ok());
+        let listeners =
+            forwards.chain(balancers).filter_map(|address| address.parse::<IpAddr>().ok());
         add(listeners.map(IpNet::from).collect(), External::Listener);
         for one in interfaces.iter().filter(|one| one.network == network.name) {
             let nic = &one.instance.devices[&one.device];
-            let routes = FAMILIES.map(|family| subnets(nic, &format!("{family}.routes.external")));
             let (instance, device) = (Some(one.instance.row.id), one.device.clone());
-            add(routes.concat(), External::Interface { instance, device });
+            add(external_routes(nic), External::Interface { instance, device });
         }
     }
     Ok(all)

@@ -1,5 +1,6 @@
 //! This host as a chassis: its name in OVN, and its connections to the uplinks of all logical networks.
 
+use super::super::changed;
 use super::{is_logical, ovn_error, uplinks};
 use crate::app::everywhere::kind::HostObject;
 use crate::context::Context;
@@ -11,12 +12,25 @@ use shared_api::config::Effective;
 use shared_api::config::ovn::{INTEGRATION_BRIDGE, uplink};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
-/// The connections that were made last without a failure. Networks are started every few seconds, which must not
-/// cost a program each.
+/// Time for which starts of networks share a failure.
+const RETRY: Duration = Duration::from_secs(4);
+
+/// The last attempt. Networks are started every few seconds, which must not cost a program each.
 #[derive(Default)]
-struct Connected(Mutex<Option<Wanted>>);
+struct Connected(Mutex<Option<Attempt>>);
+
+struct Attempt {
+    wanted: Wanted,
+    ended: Instant,
+    /// The reason why the whole attempt has failed, or the reasons of single uplinks by their names.
+    outcome: Result<BTreeMap<String, String>, String>,
+    /// Whether nothing is left to do.
+    is_complete: bool,
+}
 
 #[derive(PartialEq)]
 struct Wanted {
@@ -27,11 +41,12 @@ struct Wanted {
     uplinks: BTreeMap<String, String>,
 }
 
-/// Whether connections that were made already are compared with the host again.
+/// The outcomes of an earlier attempt that make another one unnecessary.
 #[derive(Clone, Copy, PartialEq)]
-enum Check {
-    IfChanged,
-    Always,
+pub(in crate::app::networks) enum Reuse {
+    Nothing,
+    Success,
+    AlsoRecentFailure,
 }
 
 /// Returns this host's Open vSwitch.
@@ -50,13 +65,20 @@ pub async fn tunnel_address(ctx: &Context) -> Option<IpAddr> {
     chassis::tunnel_address().await.ok()
 }
 
-/// Connects this host to the uplink of a network, if that is a logical one.
-pub(in crate::app::networks) async fn connect(ctx: &Context, network: &HostObject) -> Result<()> {
+/// Connects this host to the uplink of a network, if that is a logical one, and has its instances follow changed keys.
+pub(in crate::app::networks) async fn connect(
+    ctx: &Context,
+    network: &HostObject,
+    reuse: Reuse,
+) -> Result<()> {
     if !is_logical(&network.kind) {
         return Ok(());
     }
-    let mut failures = update(ctx, None, Check::IfChanged).await?;
-    uplink(&network.config).and_then(|name| failures.remove(name)).map_or(Ok(()), Err)
+    changed::add_if_different(ctx, network);
+    let mut failures = update(ctx, None, reuse).await?;
+    uplink(&network.config)
+        .and_then(|name| failures.remove(name))
+        .map_or(Ok(()), |reason| Err(Error::invalid(reason)))
 }
 
 /// Disconnects this host from the uplink of a logical network, unless another one uses it.
@@ -64,43 +86,61 @@ pub(in crate::app::networks) async fn disconnect(
     ctx: &Context,
     network: &HostObject,
 ) -> Result<()> {
+    changed::forget(ctx, &network.name);
     if !is_logical(&network.kind) || !chassis(ctx).await?.is_used() {
         return Ok(());
     }
-    update(ctx, Some(&network.name), Check::IfChanged).await.map(drop)
+    update(ctx, Some(&network.name), Reuse::Success).await.map(drop)
 }
 
 /// Restores the connections that were removed by hand, and removes those that no network needs. The networks report the
 /// failures of their uplinks.
 pub(super) async fn repair(ctx: &Context) -> Result<()> {
-    update(ctx, None, Check::Always).await.map(drop)
+    update(ctx, None, Reuse::Nothing).await.map(drop)
 }
 
 /// Connects the uplinks of all networks but `except`. Returns the failures by the names of the uplinks.
 async fn update(
     ctx: &Context,
     except: Option<&str>,
-    check: Check,
-) -> Result<BTreeMap<String, Error>> {
-    let mut connected = ctx.state::<Connected>().0.lock().await;
+    reuse: Reuse,
+) -> Result<BTreeMap<String, String>> {
+    let mut last = ctx.state::<Connected>().0.lock().await;
     let node = ctx.node.id();
     let wanted = ctx.db.read_local(|tx| wanted(tx, node, except)).await?;
     let chassis = chassis(ctx).await?;
-    let is_done = check == Check::IfChanged && connected.as_ref() == Some(&wanted);
-    if is_done || !(wanted.has_networks || chassis.is_used()) {
+    if !wanted.has_networks && !chassis.is_used() {
+        *last = None;
         return Ok(BTreeMap::new());
     }
-    *connected = None;
+    let is_reusable = |last: &Attempt| match reuse {
+        Reuse::Nothing => false,
+        Reuse::Success => last.is_complete,
+        Reuse::AlsoRecentFailure => last.is_complete || last.ended.elapsed() < RETRY,
+    };
+    let attempt = match last.take().filter(|last| last.wanted == wanted && is_reusable(last)) {
+        Some(attempt) => attempt,
+        None => attempt(ctx, &chassis, wanted).await,
+    };
+    last.insert(attempt).outcome.clone().map_err(Error::invalid)
+}
+
+async fn attempt(ctx: &Context, chassis: &Chassis, wanted: Wanted) -> Attempt {
     let interface = |(network, interface): (String, String)| UplinkInterface { network, interface };
     let interfaces: Vec<_> = wanted.uplinks.clone().into_iter().map(interface).collect();
     let (failures, identity) = tokio::join!(chassis.set_uplinks(&interfaces), chassis::identity());
-    let failures = failures.map_err(|error| ovn_error(&error))?;
-    let is_published = !wanted.has_networks
-        || publish(ctx, &identity.map_err(|error| ovn_error(&error))?.id).await?;
-    if is_published && failures.is_empty() {
-        *connected = Some(wanted);
-    }
-    Ok(failures.into_iter().map(|(name, error)| (name, ovn_error(&error))).collect())
+    let reason = |error| ovn_error(&error).message;
+    let (is_published, failures) = match identity {
+        _ if !wanted.has_networks => (true, failures),
+        Ok(identity) => (publish(ctx, &identity.id).await.is_ok(), failures),
+        Err(error) => (false, Err(error)),
+    };
+    let by_name = |all: Vec<_>| {
+        BTreeMap::from_iter(all.into_iter().map(|(name, error)| (name, reason(error))))
+    };
+    let outcome = failures.map(by_name).map_err(reason);
+    let is_complete = is_published && outcome.as_ref().is_ok_and(BTreeMap::is_empty);
+    Attempt { wanted, ended: Instant::now(), outcome, is_complete }
 }
 
 fn wanted(tx: &mut Tx<'_>, node: u64, except: Option<&str>) -> Result<Wanted> {
@@ -115,11 +155,11 @@ fn wanted(tx: &mut Tx<'_>, node: u64, except: Option<&str>) -> Result<Wanted> {
     Ok(wanted)
 }
 
-/// Stores the name of this chassis, and returns whether the database has it. A host also starts without a quorum.
-async fn publish(ctx: &Context, name: &str) -> Result<bool> {
+/// Stores the name of this chassis. A failure only leads to another attempt, because hosts also start without a quorum.
+async fn publish(ctx: &Context, name: &str) -> Result<()> {
     let node = ctx.node.id();
     if ctx.db.read_local(names::all).await?.get(&node).is_some_and(|known| known == name) {
-        return Ok(true);
+        return Ok(());
     }
-    Ok(ctx.db.write_idempotent(|tx| names::set(tx, node, name)).await.is_ok())
+    ctx.db.write_idempotent(|tx| names::set(tx, node, name)).await
 }

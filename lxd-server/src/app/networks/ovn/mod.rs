@@ -11,8 +11,8 @@ mod tests;
 mod topology;
 pub(super) mod uplinks;
 
+pub(super) use host_side::{Reuse, connect, disconnect};
 pub use host_side::{chassis, tunnel_address};
-pub(super) use host_side::{connect, disconnect};
 pub(super) use northbound::require_reachable;
 pub use northbound::{apply, problem};
 pub(super) use state::state;

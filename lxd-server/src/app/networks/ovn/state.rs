@@ -7,7 +7,7 @@ use crate::error::Result;
 use host::network::ovn::router_hwaddr;
 use ipnet::IpNet;
 use shared_api::config::Effective;
-use shared_api::config::ovn::{FAMILIES, subnets, uplink};
+use shared_api::config::ovn::{FAMILIES, MTU, subnets, uplink};
 use shared_api::instances::InstanceStateNetworkAddress;
 use shared_api::networks::{NetworkState, NetworkStateOvn};
 
@@ -25,7 +25,7 @@ pub(in crate::app::networks) async fn state(
     Ok(NetworkState {
         addresses: gateways.map(address).collect(),
         hwaddr: router_hwaddr(network.id, config).map(|byte| format!("{byte:02x}")).join(":"),
-        mtu: Effective::network(config).parsed("bridge.mtu"),
+        mtu: Effective::network(config).parsed(MTU),
         state: "up".to_owned(),
         kind: "broadcast".to_owned(),
         ovn: Some(NetworkStateOvn { chassis: chassis.unwrap_or_default() }),

@@ -118,7 +118,7 @@ async fn external_subnets_belong_to_the_uplink_and_have_one_user() {
         let subnet = format!("{address}/32").parse().unwrap();
         let checked = db.read(|tx| {
             let network = Networks::RULES.find(tx, "b")?;
-            external::check(tx, &network, subnet, &External::Listener)
+            external::check(tx, &network, &[subnet], &External::Listener)
         });
         checked.await.map_err(|error| error.message)
     };
@@ -129,6 +129,19 @@ async fn external_subnets_belong_to_the_uplink_and_have_one_user() {
     for foreign in ["192.0.2.1", "192.0.2.10", "203.0.113.1"] {
         assert_fails(listen(foreign).await, "in its routes");
     }
+}
+
+#[tokio::test]
+async fn a_given_address_of_a_router_must_not_be_that_of_a_member() {
+    let db = with_uplink().await;
+    let taken = db.write_idempotent(|tx| {
+        let id = Networks::RULES.find(tx, "up")?.id;
+        NETWORKS.set_key(tx, id, 1, ROUTER, Some("192.0.2.10".to_owned()))
+    });
+    taken.await.unwrap();
+    let given = format!("{HIDDEN} {ROUTER}=192.0.2.10");
+    assert_fails(put(&db, "a", "ovn", &given).await, "is not a free one");
+    assert_eq!(put(&db, "a", "ovn", HIDDEN).await.unwrap()[ROUTER], "192.0.2.11");
 }
 
 #[tokio::test]
@@ -151,7 +164,7 @@ async fn large_external_routes_need_a_routed_uplink() {
         let user = &External::Interface { instance: None, device: "eth0".to_owned() };
         let checked = db.read(|tx| {
             let network = Networks::RULES.find(tx, "a")?;
-            external::check(tx, &network, subnet.parse().unwrap(), user)
+            external::check(tx, &network, &[subnet.parse().unwrap()], user)
         });
         checked.await.map_err(|error| error.message)
     };

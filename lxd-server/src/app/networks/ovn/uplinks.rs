@@ -8,7 +8,9 @@ use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use host::network::{self, NetworkDriver, autoconfigured, ovn};
 use ipnet::IpNet;
-use shared_api::config::ovn::{FAMILIES, NO_UPLINK, UPLINK, family, ranges, router_key, uplink};
+use shared_api::config::ovn::{
+    FAMILIES, MTU, NO_UPLINK, UPLINK, family, router_key, router_ranges, uplink,
+};
 use shared_api::config::{Map, device};
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -39,7 +41,7 @@ impl Uplink {
 
     /// Returns the ranges for routers.
     pub(super) fn ranges(&self, family: &str) -> Vec<(IpAddr, IpAddr)> {
-        ranges(&self.network.config, &format!("{family}.ovn.ranges"))
+        router_ranges(&self.network.config, family)
     }
 }
 
@@ -52,7 +54,7 @@ pub(super) fn by_name(tx: &mut Tx<'_>, name: &str) -> Result<Option<Uplink>> {
     Ok(NETWORKS.by_name(tx, &Scope::default().key(name))?.and_then(Uplink::new))
 }
 
-/// Returns the logical networks on an uplink. Those that are being deleted still have their addresses.
+/// Returns the logical networks on an uplink. A network that is being deleted still has its addresses.
 pub(super) fn users(tx: &mut Tx<'_>, name: &str) -> Result<Vec<Object>> {
     let mut all = NETWORKS.list(tx)?;
     all.retain(|one| super::is_logical(&one.kind) && uplink(&one.config) == Some(name));
@@ -82,7 +84,7 @@ pub(in crate::app::networks) fn assign(
     former: &Map,
 ) -> Result<()> {
     let mut config = network.config.clone();
-    for key in [UPLINK, "bridge.mtu"] {
+    for key in [UPLINK, MTU] {
         if let Some(value) = former.get(key).filter(|_| !config.contains_key(key)) {
             config.insert(key.to_owned(), value.clone());
         }
@@ -175,9 +177,9 @@ fn router_address(
             )));
         }
         (wish, _) => {
-            // The keys of this network are stored already.
-            let own: HashSet<_> = router_addresses(&network.config).collect();
-            used.extend(stored::used(tx, family, Owner::Member(0))?.difference(&own));
+            // The request has been stored, and its address must not count as that of another owner.
+            NETWORKS.set_key(tx, network.id, 0, &router_key(family), None)?;
+            used.extend(stored::used(tx, family, Owner::Member(0))?);
             let Wish::Given(address) = wish else {
                 let mut all = ranges.iter().flat_map(|range| addresses::between(*range));
                 return all

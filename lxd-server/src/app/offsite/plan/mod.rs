@@ -15,7 +15,8 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-use super::access::{Access, cluster_id};
+use super::access::Access;
+use crate::app::model::member::cluster_id;
 use crate::context::Context;
 use crate::db::inventory::{self, Kind, Schema};
 use crate::db::tables::{backup_targets, members};

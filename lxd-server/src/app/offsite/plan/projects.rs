@@ -50,7 +50,7 @@ pub(super) fn confine(planner: &mut Planner<'_>, saved: &Objects, data: &Data<'_
 
 /// Returns the members that the restrictions of a saved project allow.
 pub(super) fn allowed_members<'a>(planner: &Planner<'a>, saved: &Object) -> Vec<&'a str> {
-    let rules = Restrictions { project: &saved.name, config: &saved.config };
+    let rules = Restrictions { project: &saved.name, config: &saved.config, logical_networks: &[] };
     let is_allowed = |member: &&str| {
         let groups = planner.future.values().filter(|object| object.kind == Kind::Group);
         let own = groups.filter(|group| group.names("members").any(|name| name == *member));

@@ -55,6 +55,22 @@ fn instance_and_gateway_fail_over() -> Result<()> {
 }
 
 #[test]
+fn instances_start_after_a_power_loss_when_the_database_returns() -> Result<()> {
+    let mut scene = Scene::with_uplink("ovn-late", 2)?;
+    scene.site.rack.expect_error(ovn::NORTHBOUND);
+    scene.sh(BLUE)?;
+    scene.launch("web", "--network blue --target node2")?;
+    scene.launch("plain", "--target node2")?;
+    scene.sh("kill -KILL $(cat /run/ovn/nb.pid)")?;
+    scene.site.power_off(1)?;
+    scene.power_on(1)?;
+    scene.wait("lxc list --columns ns --format csv | xargs | grep 'plain,RUNNING web,STOPPED'")?;
+    ovn::start_northbound(scene.host(0))?;
+    scene.wait_page("web", OUTSIDE[0], "outside")?;
+    scene.finish()
+}
+
+#[test]
 fn unreachable_services_are_reported_and_spare_other_instances() -> Result<()> {
     let scene = Scene::with_uplink("ovn-unreachable", 2)?;
     let host = scene.host(0);

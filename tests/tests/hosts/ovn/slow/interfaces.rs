@@ -25,9 +25,16 @@ fn interfaces_are_checked_replaced_and_survive_an_outage() -> Result<()> {
         scene.wait_page("web", OUTSIDE[0], "outside")?;
     }
 
+    // A running instance follows a new subnet.
+    scene.sh("lxc config device unset web eth0 ipv4.address; lxc network set blue ipv4.address=10.87.0.1/24")?;
+    scene.wait(
+        "lxc exec web -- udhcpc -i eth0 -n -q -T 1 -s /etc/lease; lxc list web | grep 10.87.0",
+    )?;
+    scene.wait_page("web", OUTSIDE[0], "outside")?;
+
     let index = "lxc exec web cat /sys/class/net/eth0/ifindex";
     let before = scene.sh(index)?;
-    scene.sh("lxc network set blue bridge.mtu=1400; kill -KILL $(cat /run/ovn/nb.pid)")?;
+    scene.sh("kill -KILL $(cat /run/ovn/nb.pid)")?;
     fails(scene.host(0), "lxc network attach blue web eth1", &[ovn::NORTHBOUND])?;
     ensure!(!scene.sh("lxc config device list web")?.contains("eth1"));
     scene.site.daemons[0].take().map(Daemon::kill).transpose()?;

@@ -424,7 +424,7 @@ async fn stores_are_deleted_except_for_the_kept_ones() {
     fs::create_dir(other.tree(point(1))).unwrap();
     delete(pool, INSTANCE, &[Volume::Instance("renamed".to_owned())]).await.unwrap();
     assert!(pair.holder.has(point(1)) && !other.has(point(1)));
-    assert_eq!(instances(pool).unwrap(), [INSTANCE]);
+    assert_eq!(instances(pool).await.unwrap(), [INSTANCE]);
     delete(pool, INSTANCE, &[]).await.unwrap();
-    assert_eq!(instances(pool).unwrap(), []);
+    assert_eq!(instances(pool).await.unwrap(), []);
 }
