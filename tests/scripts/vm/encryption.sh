@@ -5,10 +5,18 @@ export LXD_DIR=/var/lib/two
 declare -A numbers=([one]=1 [two]=2 [three]=3) addresses
 
 at() { ip netns exec "$@"; }
-# Starts the daemon of a member. Further arguments are passed to systemd-run.
+# start MEMBER [FAILPOINT]: starts a daemon. A transient unit could not be started again while its dnsmasq runs.
 start() {
-    systemd-run --quiet --collect --unit "$1" --setenv "LXD_DIR=/var/lib/$1" --property KillMode=process \
-        --property "NetworkNamespacePath=/run/netns/$1" --property SyslogIdentifier=lxd "${@:2}" lxd
+    cat >"/run/systemd/system/$1.service" <<UNIT
+[Service]
+ExecStart=/usr/bin/lxd
+Environment=LXD_DIR=/var/lib/$1 ${2:+'LXD_FAIL_AT=$2'}
+KillMode=process
+NetworkNamespacePath=/run/netns/$1
+SyslogIdentifier=lxd
+UNIT
+    systemctl daemon-reload
+    systemctl start "$1"
 }
 is_ready() { LXD_DIR=/var/lib/$1 lxd waitready --timeout 5; }
 join() {
@@ -164,7 +172,7 @@ crash() {
     former=$(used_key one)
     systemctl stop one
     check "the tunnel outlives the daemon" all_connected
-    start one --setenv 'LXD_FAIL_AT=keys: tunnel switched'
+    start one 'keys: tunnel switched'
     await is_ready one
     await sh -c 'lxc cluster list --format csv | grep "^one,.*ONLINE"'
     lxc network set blue volatile.tunnel.key_expiry=2020-01-01T00:00:00Z --target one || :

@@ -195,7 +195,19 @@ pub fn check_profile(
     devices: &Devices,
 ) -> Result<()> {
     let users = users(tx, project, name)?;
-    for changed in expand::expand_all(tx, users)? {
+    let mut all = expand::expand_all(tx, users)?;
+    // An address from the former network may belong to another instance on a logical one.
+    for changed in &mut all {
+        if ports::are_needed(tx, &changed.scope, devices)? {
+            let (holder, former) = (addresses::Holder::of(changed), changed.row.config.clone());
+            addresses::add(tx, &holder, &mut changed.row.config, &changed.devices)?;
+            let mut new = changed.row.config.clone();
+            new.retain(|key, value| former.get(key) != Some(value));
+            new.keys().try_for_each(|key| instances::delete_key(tx, holder.id, key))?;
+            instances::add_keys(tx, holder.id, &new)?;
+        }
+    }
+    for changed in all {
         let failed = |error: Error, row: &Instance| {
             error.prefix(format_args!("Instance \"{}\" uses this profile", row.name))
         };
@@ -203,15 +215,12 @@ pub fn check_profile(
         let together = usable::check_together(&changed.config, &changed.devices, devices);
         together.map_err(|error| failed(Error::invalid(error), &changed.row))?;
         let Instance { id, config, .. } = &changed.row;
-        // An address of the former network may belong to another instance on a logical one.
-        let is_rewired = ports::are_needed(tx, &changed.scope, devices)?;
-        if !is_rewired && addresses::are_complete(config, &changed.devices) {
+        if addresses::are_complete(config, &changed.devices) {
             continue;
         }
         let mut new = config.clone();
         addresses::add(tx, &addresses::Holder::of(&changed), &mut new, &changed.devices)?;
-        new.retain(|key, value| config.get(key).is_none_or(|old| is_rewired && old != value));
-        new.keys().try_for_each(|key| instances::delete_key(tx, *id, key))?;
+        new.retain(|key, _| !config.contains_key(key));
         instances::add_keys(tx, *id, &new)?;
     }
     Ok(())

@@ -76,12 +76,13 @@ pub struct Joiner {
 }
 
 /// Tables whose rows belong to a member, except for `nodes_roles`.
-const MEMBER_TABLES: [&str; 15] = [
+const MEMBER_TABLES: [&str; 16] = [
     "deletions",
     "evacuations",
     "failovers",
     "images_nodes",
     "instances",
+    "nodes_chassis",
     "nodes_config",
     "nodes_cluster_groups",
     "networks_nodes",
