@@ -57,7 +57,10 @@ fn check_routes(scene: &Scene) -> Result<()> {
     ensure!(!scene.sh("ip route")?.contains("10.99."));
     scene.sh("lxc project create shop -c features.images=false -c restricted=true
         lxc profile device add default root disk path=/ pool=$(lxc profile device get default root pool) --project shop
-        lxc profile device add default eth0 nic network=blue ipv4.routes=10.98.0.0/24 --project shop")?;
+        lxc profile device add default eth0 nic network=blue --project shop")?;
+    // The network belongs to another project, whose traffic a route would divert.
+    let route = "lxc profile device set default eth0 ipv4.routes=10.98.0.0/24 --project shop";
+    fails(scene.host(0), route, &["forbidden"])?;
     scene.launch("db", "--project=shop")?;
     scene.wait_page("db --project shop", "10.99.0.1", "web")?;
     scene.sh("lxc delete --force db --project shop").map(drop)
