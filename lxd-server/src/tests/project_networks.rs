@@ -225,7 +225,7 @@ fn external_routes_follow_an_instance_and_have_one_interface() -> Outcome {
     red.patch("/1.0/instances/web", on("wan"))?;
     rejected(red.init("db", on("wan")), "overlaps with another network");
     let second = json!({"devices": {"eth1": on("lan")["devices"]["eth0"]}});
-    rejected(red.patch("/1.0/instances/web", second), "overlaps with that of another NIC");
+    rejected(red.patch("/1.0/instances/web", second), "overlaps with another NIC");
     Ok(())
 }
 

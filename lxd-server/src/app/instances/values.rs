@@ -80,7 +80,7 @@ fn check_logical(
     let overlaps =
         |one: &&IpNet| taken.iter().any(|other| one.contains(other) || other.contains(*one));
     if let Some(subnet) = own.iter().find(overlaps) {
-        let text = format!("External subnet \"{subnet}\" overlaps with that of another NIC");
+        let text = format!("External subnet \"{subnet}\" overlaps with another NIC");
         return Err(Error::invalid(text));
     }
     taken.extend(&own);
