@@ -129,6 +129,10 @@ fn own_choice(
     network: &str,
     present: Option<&str>,
 ) -> Result<Option<Ipv4Addr>> {
+    // Clustering may have been disabled since the caller looked.
+    if members::get(tx, node)?.is_none_or(|own| own.name == member::STANDALONE) {
+        return Ok(None);
+    }
     let used = addresses::used(tx, "ipv4", Owner::Member(node))?;
     let config = NETWORKS.by_name(tx, network)?.map(|found| found.config).unwrap_or_default();
     match choose(&config, "ipv4", &used, &format!("member {node} {network}"), present) {
