@@ -94,7 +94,7 @@ impl Repository {
                     Err(Error::Failed(text))
                         if text.contains(NO_SESSION) && attempts < OPENS_MAX =>
                     {
-                        attempts += 1
+                        attempts += 1;
                     }
                     result => return result,
                 }
