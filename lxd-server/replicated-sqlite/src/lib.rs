@@ -86,7 +86,7 @@ pub use sqlite::driver::{
     Sqlite, SqliteColumn, SqliteQueryResult, SqliteRow, SqliteType, SqliteValue,
 };
 pub use sqlite::expected::{ExpectedSchema, MissingStep};
-pub use sqlite::tx::{Select, Table, Tx};
+pub use sqlite::tx::{Effort, Select, Table, Tx};
 pub use sqlx;
 pub use status::{PeerStatus, Status};
 pub use transport::Network;

@@ -21,6 +21,16 @@ pub struct Tx<'c> {
     /// SQLite has interrupted a statement, because the closure took too long.
     interrupted: bool,
     expected: Option<&'static ExpectedSchema>,
+    effort: Effort,
+}
+
+/// The work of a transaction so far, which does not depend on the speed of the machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Effort {
+    /// The number of statements that it has run.
+    pub statements: usize,
+    /// The number of rows that they have returned.
+    pub rows: usize,
 }
 
 /// The code that runs the statements.
@@ -113,20 +123,19 @@ impl Connection {
 
     /// Returns access for this crate's own queries.
     pub(crate) fn tx(&mut self) -> Tx<'_> {
-        Tx { connection: self, user: User::Owner, interrupted: false, expected: None }
+        Tx::new(self, User::Owner)
     }
 }
 
 impl<'c> Tx<'c> {
     /// Gives a closure access to a connection.
     pub(crate) fn closure(connection: &'c mut Connection) -> Self {
-        Self { connection, user: User::Closure, interrupted: false, expected: None }
+        Self::new(connection, User::Closure)
     }
 
     /// Gives a closure access to a connection that has been normalised, and records what it does.
     pub(crate) fn recorded(connection: &'c mut Connection) -> Self {
-        let user = User::Recorded(Transcript::default());
-        Self { connection, user, interrupted: false, expected: None }
+        Self::new(connection, User::Recorded(Transcript::default()))
     }
 
     /// Returns what was recorded, or `None` if the closure was interrupted.
@@ -137,12 +146,22 @@ impl<'c> Tx<'c> {
         };
         (!self.interrupted).then_some(Transcript { failed, ..transcript })
     }
+
+    fn new(connection: &'c mut Connection, user: User) -> Self {
+        Self { connection, user, interrupted: false, expected: None, effort: Effort::default() }
+    }
 }
 
 impl Tx<'_> {
     /// Sets the schema that the next statements are written for. Closures of a member start with that of its options.
     pub fn expect_schema(&mut self, schema: Option<&'static ExpectedSchema>) {
         self.expected = schema;
+    }
+
+    /// Returns the work of this transaction so far.
+    #[must_use]
+    pub fn effort(&self) -> Effort {
+        self.effort
     }
 
     /// Runs a statement, or several as plain text.
@@ -260,6 +279,8 @@ impl Tx<'_> {
         }
         let outcome = self.connection.run(sql, arguments);
         self.interrupted |= outcome.as_ref().is_err_and(is_interruption);
+        self.effort.statements += 1;
+        self.effort.rows += outcome.iter().flatten().filter(|item| item.is_right()).count();
         outcome
     }
 
