@@ -7,7 +7,7 @@ use shared_api::extensions;
 use shared_api::upgrades::Release;
 use std::sync::LazyLock;
 
-/// Schema changes of the cluster database, in order. Each is replicated once, as one log entry.
+/// Schema changes of the cluster database, in order. An upgrade replicates each as one log entry.
 pub const SCHEMA: &[&str] = &[
     include_str!("../migrations/0001_cluster.sql"),
     include_str!("../migrations/0002_requests.sql"),
@@ -31,6 +31,7 @@ pub const SCHEMA: &[&str] = &[
     include_str!("../migrations/0020_backups.sql"),
     include_str!("../migrations/0021_logical_networks.sql"),
     include_str!("../migrations/0022_chassis.sql"),
+    include_str!("../migrations/0023_indexes.sql"),
 ];
 
 /// The version of LXD whose API the daemon provides. Terraform's provider requires 5.0, and from 5.19 on, lxd-ui expects

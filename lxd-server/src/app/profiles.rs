@@ -254,7 +254,7 @@ async fn change(
             .map_err(|error| error.prefix("Failed checking if profile update allowed"))?;
         profiles::update(tx, home.id, device_id, &profile)?;
         instances::follow_profile(tx, home.id, &old, &profile)?;
-        match instances::check_profile(tx, place.who, (&home.name, name), &devices) {
+        match instances::check_profile(tx, place.who, home.id, &old, &profile) {
             Err(error) if has_foreign_users(tx, place.who, &home.name, name)? => {
                 Err(conceal(error))
             }

@@ -12,6 +12,7 @@ mod fan;
 mod identities;
 mod images;
 mod instances;
+mod many_instances;
 mod member;
 mod moves;
 mod moves_between_projects;

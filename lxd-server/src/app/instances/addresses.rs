@@ -7,7 +7,7 @@ use crate::app::networks::dns;
 use crate::app::networks::member_keys::effective;
 use crate::app::networks::scoped::{self, Attached};
 use crate::context::Context;
-use crate::db::tables::addresses::{self, Owner};
+use crate::db::tables::addresses::{self, Block, Owner};
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::objects::Object;
 use crate::db::tables::scope::Scope;
@@ -19,8 +19,8 @@ use sha2::{Digest, Sha256};
 use shared_api::config::nic::{bridge, is_in_default_vlan};
 use shared_api::config::{Devices, Effective, Map, device};
 use shared_api::instances::identity::Kind;
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 /// The families of addresses, as keys and messages name them.
@@ -38,6 +38,44 @@ impl Holder {
     pub(super) fn of(instance: &Expanded) -> Self {
         Self { id: instance.row.id, node: instance.row.node, scope: instance.scope.clone() }
     }
+}
+
+/// The sources that a transaction has looked up, so that many instances with equal interfaces read their network once.
+#[derive(Default)]
+pub(super) struct Sources(HashMap<Interface, Option<Source>>);
+
+/// Everything that selects a [`Source`].
+#[derive(PartialEq, Eq, Hash)]
+struct Interface {
+    node: u64,
+    /// The project in which its network is named.
+    project: String,
+    family: &'static str,
+    keys: Map,
+}
+
+impl Sources {
+    fn get(
+        &mut self,
+        tx: &mut Tx<'_>,
+        holder: &Holder,
+        family: &'static str,
+        nic: &Map,
+    ) -> Result<Option<&Source>> {
+        let project = holder.scope.project().to_owned();
+        let interface = Interface { node: holder.node, project, family, keys: nic.clone() };
+        let known = match self.0.entry(interface) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(none) => none.insert(source(tx, holder, family, nic)?),
+        };
+        Ok(known.as_ref())
+    }
+}
+
+/// The addresses that are known to be in use. It has all those of its blocks.
+struct Used {
+    addresses: HashSet<IpAddr>,
+    blocks: HashSet<Block>,
 }
 
 /// A network that assigns an address to an interface.
@@ -59,6 +97,17 @@ pub(super) fn add(
     config: &mut Map,
     devices: &Devices,
 ) -> Result<()> {
+    add_from(tx, &mut Sources::default(), holder, config, devices)
+}
+
+/// Like [`add`], for one of many instances in a transaction.
+pub(super) fn add_from(
+    tx: &mut Tx<'_>,
+    sources: &mut Sources,
+    holder: &Holder,
+    config: &mut Map,
+    devices: &Devices,
+) -> Result<()> {
     let id = holder.id;
     config.retain(|key, _| {
         let key = key.strip_prefix("volatile.").unwrap_or_default();
@@ -74,7 +123,9 @@ pub(super) fn add(
             config.insert(key, choose_hwaddr(tx, id, &format!("{id} {name}"))?);
         }
     }
-    FAMILIES.iter().try_for_each(|(family, _)| add_family(tx, holder, family, config, devices))
+    FAMILIES
+        .iter()
+        .try_for_each(|(family, _)| add_family(tx, sources, holder, family, config, devices))
 }
 
 /// Gives an instance that has changed its member the IPv4 addresses that it needs there. Those in its `former`
@@ -82,7 +133,8 @@ pub(super) fn add(
 pub(in crate::app) fn follow_move(tx: &mut Tx<'_>, id: InstanceId, former: &Map) -> Result<()> {
     let Expanded { row, devices, scope, .. } = expand::by_id(tx, id)?;
     let mut config = former.clone();
-    add_family(tx, &Holder { id, node: row.node, scope }, "ipv4", &mut config, &devices)?;
+    let holder = Holder { id, node: row.node, scope };
+    add_family(tx, &mut Sources::default(), &holder, "ipv4", &mut config, &devices)?;
     for key in nics(&devices).map(|(name, _)| ipv4_key(name)) {
         if config.get(&key) != row.config.get(&key) {
             instances::delete_key(tx, id, &key)?;
@@ -128,7 +180,7 @@ pub(in crate::app) fn shortage_on(
     }
     let mut config = found.row.config.clone();
     if !needy.is_empty() {
-        add_family(tx, &there, "ipv4", &mut config, &found.devices)?;
+        add_family(tx, &mut Sources::default(), &there, "ipv4", &mut config, &found.devices)?;
     }
     let name = needy.into_iter().find(|name| !config.contains_key(&ipv4_key(name)));
     Ok(name.map(|name| {
@@ -138,6 +190,7 @@ pub(in crate::app) fn shortage_on(
 
 fn add_family(
     tx: &mut Tx<'_>,
+    sources: &mut Sources,
     holder: &Holder,
     family: &'static str,
     config: &mut Map,
@@ -148,22 +201,28 @@ fn add_family(
         let owner = format!("{id} {name}");
         let key = format!("volatile.{name}.{family}.address");
         let former = config.remove(&key);
-        let Some(network) = source(tx, holder, family, nic)? else { continue };
-        let used = match by_network.entry(network.logical) {
-            Entry::Occupied(used) => used.into_mut(),
-            Entry::Vacant(none) => {
-                let mut used =
-                    addresses::used_on(tx, family, Owner::Instance(id), network.logical)?;
-                let is_beside =
-                    |other: &Map| holder.scope.network_of(other) == holder.scope.network_of(nic);
-                let beside = devices.values().filter(|other| is_beside(other));
-                used.extend(beside.filter_map(|other| fixed(other, family)));
-                none.insert(used)
+        let Some(network) = sources.get(tx, holder, family, nic)? else { continue };
+        let used = by_network.entry(network.logical).or_insert_with(|| {
+            let is_beside =
+                |other: &Map| holder.scope.network_of(other) == holder.scope.network_of(nic);
+            let beside = devices.values().filter(|other| is_beside(other));
+            let addresses = beside.filter_map(|other| fixed(other, family)).collect();
+            Used { addresses, blocks: HashSet::new() }
+        });
+        // A choice is final once its block has been read. Only changes of that block conflict with the transaction.
+        while let Some(address) =
+            choose(&network.config, family, &used.addresses, &owner, former.as_deref())
+        {
+            let block = Block::of(address);
+            if used.blocks.contains(&block) {
+                used.addresses.insert(address);
+                config.insert(key, address.to_string());
+                break;
             }
-        };
-        if let Some(address) = choose(&network.config, family, used, &owner, former.as_deref()) {
-            used.insert(address);
-            config.insert(key, address.to_string());
+            let taken =
+                addresses::used_on(tx, family, Owner::Instance(id), network.logical, &block)?;
+            used.addresses.extend(taken);
+            used.blocks.insert(block);
         }
     }
     Ok(())
@@ -225,7 +284,8 @@ pub(super) fn check_fixed(tx: &mut Tx<'_>, holder: &Holder, devices: &Devices) -
 fn is_held(tx: &mut Tx<'_>, id: InstanceId, network: &Object, address: IpAddr) -> Result<bool> {
     let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
     // This query is cheap, but also finds the addresses in unused devices of profiles.
-    if !addresses::used_on(tx, family, Owner::Instance(id), Some(network.id))?.contains(&address) {
+    let (owner, block) = (Owner::Instance(id), Block::of(address));
+    if !addresses::used_on(tx, family, owner, Some(network.id), &block)?.contains(&address) {
         return Ok(false);
     }
     Ok(scoped::interfaces(tx)?.iter().any(|Attached { instance, device, network: key }| {

@@ -1,29 +1,24 @@
 //! Applies configuration and devices to running containers: when an instance or one of its profiles changes, and when the
 //! daemon starts, because it may have been killed during a change.
 
-use super::{addresses, admission, available_pool, create, on_host, parents, ports};
+use super::{addresses, available_pool, create, on_host, parents, ports};
 use crate::access::Caller;
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded, root_size};
 use crate::app::model::locks::instance_lock;
 use crate::app::model::names::instance_volume;
-use crate::app::model::projects;
 use crate::app::networks::changed;
 use crate::app::volumes::attach;
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::instances::{self, Instance};
+use crate::db::tables::instances::{self, Instance, State};
 use crate::db::tables::objects::NETWORKS;
-use crate::db::tables::references;
 use crate::error::{Error, Result};
-use crate::peers::notify::{self, Notice};
 use crate::tasks::Task;
 use base::id::InstanceId;
 use host::network::{self, InstanceRules};
 use host::storage::volumes;
-use shared_api::config::usable::{self, Changes};
-use shared_api::config::{Devices, nic};
-use shared_api::paths;
+use shared_api::config::{nic, usable};
 
 /// Applies the size of the root disk in the database, and the configuration and devices to the container, if it is
 /// running. The caller has locked the instance. `former` is the instance before a change, if that is known.
@@ -32,7 +27,7 @@ pub(super) async fn apply(ctx: &Context, id: InstanceId, former: Option<&Expande
 }
 
 /// Like [`apply`]. `changed` has the names of devices that are known to have changed, apart from `former`.
-async fn apply_changed(
+pub(super) async fn apply_changed(
     ctx: &Context,
     id: InstanceId,
     former: Option<&Expanded>,
@@ -105,24 +100,6 @@ pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     Ok(())
 }
 
-/// Applies the changes of a profile to the running instances of all members that use it.
-pub async fn apply_profile_everywhere(
-    ctx: &Context,
-    project: &str,
-    name: &str,
-    changes: &Changes,
-) -> Result<()> {
-    let users = ctx.db.read_local(|tx| users(tx, project, name)).await?;
-    apply_here(ctx, &users, changes).await?;
-    if users.iter().all(|row| row.node == ctx.node.id()) {
-        return Ok(());
-    }
-    let (keys, devices) = (changes.keys.join(","), changes.devices.join(","));
-    let query = [("project", project), ("keys", &keys), ("devices", &devices)];
-    let path = paths::with_query(&paths::internal_profile(name), &query);
-    notify::members(ctx, Notice::Apply, &path).await
-}
-
 /// The task that applies changed networks to the instances of this member. The networks wake it.
 pub struct NetworkUsers;
 
@@ -141,8 +118,9 @@ impl Task<Context> for NetworkUsers {
 /// has changed. Their programs notice that when their leases expire. Failures are logged.
 async fn apply_network(ctx: &Context, name: &str) {
     let used = ctx.db.read_local(|tx| {
-        let rows = instances::list(tx, None)?.into_iter().filter(|row| row.node == ctx.node.id());
-        expand::expand_all(tx, rows.collect())
+        let mut rows = instances::on_member(tx, ctx.node.id())?;
+        rows.retain(|row| row.state == State::Ready);
+        expand::expand_all(tx, rows)
     });
     let found = used.await.unwrap_or_default();
     let is_on = |found: &Expanded| {
@@ -161,86 +139,16 @@ async fn apply_network(ctx: &Context, name: &str) {
     }
 }
 
-/// Checks the changes of a profile for the instances of this member that use it, and applies them to the running ones.
-pub async fn apply_profile_here(
-    ctx: &Context,
-    project: &str,
-    name: &str,
-    changes: &Changes,
-) -> Result<()> {
-    apply_here(ctx, &ctx.db.read(|tx| users(tx, project, name)).await?, changes).await
-}
-
-async fn apply_here(ctx: &Context, users: &[Instance], changes: &Changes) -> Result<()> {
-    for row in users.iter().filter(|row| row.node == ctx.node.id()) {
-        let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
-        let applied = async {
-            admission::check_inherited(ctx, row.id, changes).await?;
-            let own = |name: &String| row.devices.contains_key(name);
-            let inherited = changes.devices.iter().filter(|name| !own(name)).cloned();
-            apply_changed(ctx, row.id, None, inherited.collect()).await
-        };
-        applied.await.map_err(|error| {
-            error.prefix(format_args!("Failed to update instance \"{}\"", row.name))
-        })?;
-    }
-    Ok(())
-}
-
-/// Checks the instances that use a changed profile, and chooses addresses for its new network interfaces.
-pub fn check_profile(
-    tx: &mut Tx<'_>,
-    who: &Caller,
-    (project, name): (&str, &str),
-    devices: &Devices,
-) -> Result<()> {
-    let users = users(tx, project, name)?;
-    let mut all = expand::expand_all(tx, users)?;
-    // An address from the former network may belong to another instance on a logical one.
-    for changed in &mut all {
-        if ports::are_needed(tx, &changed.scope, devices)? {
-            let (holder, former) = (addresses::Holder::of(changed), changed.row.config.clone());
-            addresses::add(tx, &holder, &mut changed.row.config, &changed.devices)?;
-            let mut new = changed.row.config.clone();
-            new.retain(|key, value| former.get(key) != Some(value));
-            new.keys().try_for_each(|key| instances::delete_key(tx, holder.id, key))?;
-            instances::add_keys(tx, holder.id, &new)?;
-        }
-    }
-    for changed in all {
-        let failed = |error: Error, row: &Instance| {
-            error.prefix(format_args!("Instance \"{}\" uses this profile", row.name))
-        };
-        check(tx, who, &changed).map_err(|error| failed(error, &changed.row))?;
-        let together = usable::check_together(&changed.config, &changed.devices, devices);
-        together.map_err(|error| failed(Error::invalid(error), &changed.row))?;
-        let Instance { id, config, .. } = &changed.row;
-        if addresses::are_complete(config, &changed.devices) {
-            continue;
-        }
-        let mut new = config.clone();
-        addresses::add(tx, &addresses::Holder::of(&changed), &mut new, &changed.devices)?;
-        new.retain(|key, _| !config.contains_key(key));
-        instances::add_keys(tx, *id, &new)?;
-    }
-    Ok(())
-}
-
 /// Checks a changed instance, whose root disk must stay in its pool.
 pub(super) fn check(tx: &mut Tx<'_>, who: &Caller, changed: &Expanded) -> Result<()> {
-    if create::check_change(tx, who, changed)?.pool != changed.row.pool {
+    require_same_pool(&changed.row, &create::check_change(tx, who, changed)?.pool)
+}
+
+/// Returns an error unless an instance is stored in the pool that its root disk names.
+pub(super) fn require_same_pool(row: &Instance, pool: &str) -> Result<()> {
+    if pool != row.pool {
         let text = "The pool of the root disk can only be changed by moving the instance";
         return Err(Error::invalid(text));
     }
     Ok(())
-}
-
-/// Returns the instances that use a profile of a project, which may be in other projects, too.
-fn users(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Vec<Instance>> {
-    let home = projects::home(tx, project)?.id;
-    let mut users = Vec::new();
-    for user in references::profiles(tx, home)?.iter().filter(|user| user.target == name) {
-        users.extend(instances::by_name(tx, &user.project, &user.name)?);
-    }
-    Ok(users)
 }

@@ -348,6 +348,17 @@ fn check_expanded(
     config: &Map,
     devices: &Devices,
 ) -> Result<Stored> {
+    let stored = check_devices(tx, project, id, devices)?;
+    check_rules(&Policy::of(tx, who, project)?, name, config, devices).map(|()| stored)
+}
+
+/// Checks the expanded devices of an instance against the networks and pools. Returns its pool.
+pub(super) fn check_devices(
+    tx: &mut Tx<'_>,
+    project: &str,
+    id: InstanceId,
+    devices: &Devices,
+) -> Result<Stored> {
     device::validate(devices)
         .map_err(|error| Error::invalid(format_args!("Invalid devices: {error}")))?;
     values::check_networks(tx, project, Some(id), devices)?;
@@ -358,10 +369,18 @@ fn check_expanded(
     pools::require_instance_support(tx, pool).map_err(initialising)?;
     pools::require_usable(tx, pool)
         .map_err(|error| initialising(error.prefix("Failed loading storage pool")))?;
-    effect::check(config, devices).map_err(Error::invalid)?;
-    Policy::of(tx, who, project)?
-        .check(|rules| rules.check(Subject::Container(name), config, devices))?;
     Ok(Stored { pool: pool.to_owned(), size: root_size(devices) })
+}
+
+/// Checks that the expanded configuration and devices of an instance have an effect, and that its project allows them.
+pub(super) fn check_rules(
+    policy: &Policy,
+    name: &str,
+    config: &Map,
+    devices: &Devices,
+) -> Result<()> {
+    effect::check(config, devices).map_err(Error::invalid)?;
+    policy.check(|rules| rules.check(Subject::Container(name), config, devices))
 }
 
 /// Checks a changed instance. Returns the pool and the size that its root disk asks for.
@@ -382,11 +401,16 @@ pub(super) fn check_settings(
 ) -> Result<Stored> {
     instance::validate(&changed.row.config)
         .map_err(|error| Error::invalid(format_args!("Invalid config: {error}")))?;
+    check_sums(tx, changed)?;
     let expand::Expanded { row, config, devices, .. } = changed;
-    if let Some(project) = project_table::by_name(tx, &row.project)? {
-        project_limits::check_sums(tx, &project, &row.name, config, devices)
-            .map_err(|error| error.prefix("Failed checking if instance update allowed"))?;
-    }
     let stored = check_expanded(tx, who, &row.project, (row.id, &row.name), config, devices)?;
     addresses::check_fixed(tx, &addresses::Holder::of(changed), devices).map(|()| stored)
+}
+
+/// Checks the sums of the limits in the project of a changed instance.
+pub(super) fn check_sums(tx: &mut Tx<'_>, changed: &expand::Expanded) -> Result<()> {
+    let expand::Expanded { row, config, devices, .. } = changed;
+    let Some(project) = project_table::by_name(tx, &row.project)? else { return Ok(()) };
+    project_limits::check_sums(tx, &project, &row.name, config, devices)
+        .map_err(|error| error.prefix("Failed checking if instance update allowed"))
 }

@@ -1,10 +1,10 @@
 //! The values that tell instances apart: MAC addresses, names of interfaces on the host, the UUID and the id for cloud-init.
 
-use crate::app::model::expand::{self, Expanded};
+use crate::app::model::expand::{self, Expanded, UsedProfiles};
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::profiles::{self, Profile};
-use crate::db::tables::{addresses, instances, references};
+use crate::db::tables::profiles::Profile;
+use crate::db::tables::{addresses, instances};
 use crate::error::{Error, Result};
 use base::id::{InstanceId, ProjectId};
 use sha2::{Digest, Sha256};
@@ -119,12 +119,15 @@ pub fn follow_profile(
     if settings(&former.config) == settings(&new.config) {
         return Ok(());
     }
-    let present = profiles::list(tx, home)?;
-    let named = |name: &String| [former].into_iter().chain(&present).find(|one| one.name == *name);
-    for user in references::profiles(tx, home)?.iter().filter(|user| user.target == former.name) {
-        let Some(row) = instances::by_name(tx, &user.project, &user.name)? else { continue };
-        let used = row.profiles.iter().filter_map(named);
-        update_cloud_init_id(tx, row.id, &expand::apply(used, &row.config, &row.devices).0)?;
+    let users = instances::with_profile(tx, home, &new.name)?;
+    let used = UsedProfiles::read(tx, &users)?;
+    for row in &users {
+        let before = used.of(row).map(|one| if one.name == new.name { former } else { one });
+        let (before, _) = expand::apply(before, &row.config, &row.devices);
+        let (after, _) = expand::apply(used.of(row), &row.config, &row.devices);
+        if let Some(next) = next_cloud_init_id(&row.name, &before, &after) {
+            set_cloud_init_id(tx, row.id, next)?;
+        }
     }
     Ok(())
 }

@@ -25,6 +25,7 @@ mod needs;
 mod origin;
 mod parents;
 mod ports;
+mod profile_users;
 mod publish;
 mod rebuild;
 mod reconnect;
@@ -41,7 +42,7 @@ mod watch;
 
 pub use abandon::AbandonedInstances;
 pub(in crate::app) use addresses::{follow_move, shortage_on};
-pub use apply::{NetworkUsers, apply_profile_everywhere, apply_profile_here, check_profile};
+pub use apply::NetworkUsers;
 pub use backups::{
     backup_url, create_backup, delete_backup, export, get_backup, list_backups, rename_backup,
     restore_backup,
@@ -69,6 +70,7 @@ pub use metadata::{
 };
 pub use migration::{receive_migration, send_instance, send_snapshot};
 pub use needs::needs;
+pub use profile_users::{apply_profile_everywhere, apply_profile_here, check_profile};
 pub use publish::publish;
 pub use rebuild::{RebuildInstance, rebuild};
 pub use recovery::{

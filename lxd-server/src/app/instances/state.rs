@@ -50,8 +50,9 @@ pub async fn change_all(
     let action = Action::parse(&request)?;
     let node = ctx.node.id();
     let found = ctx.db.read_local(|tx| {
-        let rows = instances::list(tx, Some(project))?;
-        expand::expand_all(tx, rows.into_iter().filter(|row| row.node == node).collect())
+        let mut rows = instances::on_member(tx, node)?;
+        rows.retain(|row| row.state == instances::State::Ready && row.project == project);
+        expand::expand_all(tx, rows)
     });
     let found = found.await?;
     let urls = found.iter().map(|one| instance_url(&one.row.project, &one.row.name)).collect();

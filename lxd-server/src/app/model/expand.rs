@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use base::id::InstanceId;
 use shared_api::config::{Devices, Map, device};
 use shared_api::size::Size;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// An instance with the configuration and the devices that apply to it.
 #[derive(Clone, Debug)]
@@ -20,6 +20,9 @@ pub(in crate::app) struct Expanded {
     /// The project in which its devices name networks and ACLs.
     pub scope: Scope,
 }
+
+/// The profiles of some instances by their names, and the scope of their networks, for each of their projects.
+pub(in crate::app) struct UsedProfiles(HashMap<String, (HashMap<String, Profile>, Scope)>);
 
 /// Returns a ready instance.
 pub(in crate::app) fn find(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Expanded> {
@@ -36,22 +39,40 @@ pub(in crate::app) fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Expanded>
 
 /// Expands instances of any projects.
 pub(in crate::app) fn expand_all(tx: &mut Tx<'_>, rows: Vec<Instance>) -> Result<Vec<Expanded>> {
-    let mut by_project: HashMap<String, (Vec<Profile>, Scope)> = HashMap::new();
-    for row in &rows {
-        if !by_project.contains_key(&row.project) {
-            let home = projects::home(tx, &row.project)?;
-            let known = (profiles::list(tx, home.id)?, Scope::of(tx, &row.project)?);
-            by_project.insert(row.project.clone(), known);
+    let used = UsedProfiles::read(tx, &rows)?;
+    Ok(rows.into_iter().map(|row| used.expand(row)).collect())
+}
+
+impl UsedProfiles {
+    /// Reads each profile once that any of the instances uses.
+    pub(in crate::app) fn read(tx: &mut Tx<'_>, rows: &[Instance]) -> Result<Self> {
+        let mut names: BTreeMap<&String, BTreeSet<&String>> = BTreeMap::new();
+        for row in rows {
+            names.entry(&row.project).or_default().extend(&row.profiles);
         }
+        let mut all = HashMap::new();
+        for (project, names) in names {
+            let (home, mut used) = (projects::home(tx, project)?.id, HashMap::new());
+            for name in names {
+                used.extend(profiles::by_name(tx, home, name)?.map(|found| (name.clone(), found)));
+            }
+            all.insert(project.clone(), (used, Scope::of(tx, project)?));
+        }
+        Ok(Self(all))
     }
-    let expand = |row: Instance| {
-        let (known, scope) = &by_project[&row.project];
-        let named = |name: &String| known.iter().find(|profile| profile.name == *name);
-        let (config, devices) =
-            apply(row.profiles.iter().filter_map(named), &row.config, &row.devices);
-        Expanded { row, config, devices, scope: scope.clone() }
-    };
-    Ok(rows.into_iter().map(expand).collect())
+
+    /// Returns the profiles of one of the instances, in order.
+    pub(in crate::app) fn of<'a>(&'a self, row: &'a Instance) -> impl Iterator<Item = &'a Profile> {
+        let (used, _) = &self.0[&row.project];
+        row.profiles.iter().filter_map(|name| used.get(name))
+    }
+
+    /// Expands one of the instances.
+    pub(in crate::app) fn expand(&self, row: Instance) -> Expanded {
+        let (config, devices) = apply(self.of(&row), &row.config, &row.devices);
+        let scope = self.0[&row.project].1.clone();
+        Expanded { row, config, devices, scope }
+    }
 }
 
 /// Returns the own devices of an instance with a root disk in this pool, or `None` if its devices already have that.

@@ -5,13 +5,11 @@ use super::member::STANDALONE;
 use super::names::network_url;
 use crate::access::{Action, Caller, Entity};
 use crate::db::tables::instances::{self as instance_table, State};
-use crate::db::tables::objects::NETWORKS;
 use crate::db::tables::projects::{self, Project};
-use crate::db::tables::scope::{Scope, name_of};
+use crate::db::tables::scope::{self, Scope};
 use crate::db::tables::{members, profiles, volumes};
 use crate::db::{Database, Tx};
 use crate::error::{Error, Result};
-use host::network::capabilities;
 use shared_api::config::project::is_restricted;
 use shared_api::config::restrictions::{RESTRICTED, Restrictions, Subject, Violation};
 use shared_api::paths;
@@ -154,10 +152,7 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
 impl Restricted {
     fn read(tx: &mut Tx<'_>, project: Project) -> Result<Self> {
         // On a shared network, routes would take the traffic of other projects.
-        let scope = Scope::named(&project.name);
-        let mut networks = NETWORKS.list(tx)?;
-        networks.retain(|one| scope.contains(&one.name) && capabilities(&one.kind).is_logical);
-        let logical_networks = networks.iter().map(|one| name_of(&one.name).to_owned()).collect();
+        let logical_networks = scope::logical_networks(tx, project.id)?;
         Ok(Self { project, logical_networks })
     }
 

@@ -44,7 +44,7 @@ pub fn resources(tx: &mut Tx<'_>, project: &Project) -> Result<Resources> {
 pub(in crate::app) fn check_count(tx: &mut Tx<'_>, project: &Project) -> Result<()> {
     for (key, kind) in COUNTED {
         let Some(limit) = limit(&project.config, key) else { continue };
-        if instances::in_project(tx, &project.name)?.len() as u64 >= limit {
+        if instances::count(tx, project.id)? >= limit {
             return Err(Error::forbidden(format_args!(
                 "Reached maximum number of instances{kind} in project \"{}\"",
                 project.name

@@ -46,10 +46,11 @@ pub(in crate::app) fn users(
             }
         }
     };
+    let sources = Vec::from_iter(by_name.keys().map(|(_, _, name)| *name));
     for project in project_table::list(tx)? {
         let is_own = project.id == project_table::DEFAULT || has(&project.config, VOLUMES);
         let home = if is_own { &project.name } else { projects::DEFAULT };
-        let mut rows = instance_table::in_project(tx, &project.name)?;
+        let mut rows = instance_table::with_sources(tx, &project.name, &sources)?;
         rows.retain(|row| row.state != State::Deleting);
         for found in expand::expand_all(tx, rows)? {
             let url = names::instance_url(&project.name, &found.row.name);

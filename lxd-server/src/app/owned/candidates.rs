@@ -8,7 +8,7 @@ use crate::app::model::schema;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::members::{self, Member};
-use crate::db::tables::objects::{NETWORKS, Object, POOLS, State};
+use crate::db::tables::objects::{NETWORKS, POOLS};
 use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::volumes::Volume;
 use crate::db::tables::{instances, warnings};
@@ -18,6 +18,7 @@ use shared_api::config::limits::Memory;
 use shared_api::config::{Devices, Effective, Map, device};
 use shared_api::size::Size;
 use shared_api::{architecture, paths};
+use std::collections::BTreeMap;
 
 /// The percentage by which the free memory of members may differ and still count as equal. It changes all the time.
 const MEMORY_TOLERANCE: u64 = 5;
@@ -147,8 +148,8 @@ impl Candidates {
         };
         let outdated = outdated(ctx).await?;
         let read = ctx.db.read_local(|tx| {
-            let (counts, pools) = (instances::counts(tx)?, POOLS.list(tx)?);
-            let (networks, mut all) = (NETWORKS.list(tx)?, Vec::new());
+            let (counts, pools) = (instances::counts(tx)?, POOLS.absences(tx)?);
+            let (networks, mut all) = (NETWORKS.absences(tx)?, Vec::new());
             for member in members::without_witnesses(tx)?.into_iter().filter(accepts) {
                 let Member { id, name, groups, architecture, .. } = member;
                 let count = counts.iter().find(|(node, _)| *node == id);
@@ -228,19 +229,23 @@ fn is_scheduled(member: &Member, group: Option<&str>) -> bool {
     }
 }
 
-/// Returns the names of the pools or networks of the cluster that are unusable on a member.
-fn missing(tx: &mut Tx<'_>, node: u64, collection: &str, all: &[Object]) -> Result<Vec<String>> {
+/// Returns the names of the created pools or networks that are unusable on a member. The creation of an instance reports
+/// the objects that no member can use.
+fn missing(
+    tx: &mut Tx<'_>,
+    node: u64,
+    collection: &str,
+    absences: &BTreeMap<String, Vec<u64>>,
+) -> Result<Vec<String>> {
     let urls = warnings::unresolved(tx, node, unavailable(collection))?;
-    let is_missing = |object: &&Object| {
-        let url = match collection {
-            paths::NETWORKS => network_url(&object.name),
-            _ => paths::storage_pool(&object.name),
-        };
-        urls.contains(&url) || object.part(node).is_none_or(|part| part.state != State::Created)
+    let url_of = |name: &String| match collection {
+        paths::NETWORKS => network_url(name),
+        _ => paths::storage_pool(name),
     };
-    // The creation of an instance reports the objects that no member can use.
-    let created = all.iter().filter(|object| object.state == State::Created);
-    Ok(created.filter(is_missing).map(|object| object.name.clone()).collect())
+    let has_warning = |name| !urls.is_empty() && urls.contains(&url_of(name));
+    let missing =
+        absences.iter().filter(|(name, absent)| absent.contains(&node) || has_warning(*name));
+    Ok(missing.map(|(name, _)| name.clone()).collect())
 }
 
 fn none_suits(obstacles: &[String]) -> Error {

@@ -19,18 +19,33 @@ pub enum Owner {
     Member(u64),
 }
 
+/// Addresses that an index finds together, given as the common beginning of their texts. The default has all addresses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Block(String);
+
+impl Block {
+    /// Returns the /24 of an IPv4 address. An IPv6 address has several spellings, so its block has all addresses.
+    pub fn of(address: IpAddr) -> Self {
+        let IpAddr::V4(address) = address else { return Self::default() };
+        let [first, second, third, _] = address.octets();
+        Self(format!("{first}.{second}.{third}."))
+    }
+}
+
 /// Returns the addresses of a family (`ipv4` or `ipv6`) that are assigned automatically or fixed on all networks that are
 /// not logical, except those of `owner`. They include the addresses of routers on their uplinks.
 pub fn used(tx: &mut Tx<'_>, family: &'static str, owner: Owner) -> Result<HashSet<IpAddr>> {
-    used_on(tx, family, owner, None)
+    used_on(tx, family, owner, None, &Block::default())
 }
 
-/// Like [`used`], or with the id of a logical network only its addresses, which other networks can have as well.
+/// Like [`used`], for the addresses in one block. With the id of a logical network, it only returns the addresses of that
+/// network, which other networks can have as well.
 pub fn used_on(
     tx: &mut Tx<'_>,
     family: &'static str,
     owner: Owner,
     logical: Option<i64>,
+    block: &Block,
 ) -> Result<HashSet<IpAddr>> {
     let (instance, member) = match owner {
         Owner::Instance(id) => (id.get(), -1),
@@ -41,23 +56,25 @@ pub fn used_on(
         "ifnull(instances.project_id, profiles.project_id)",
         &network_key("profiles", "profile", "own.profile_device_id"),
     );
+    let is_in_block = "value BETWEEN ?4 AND ?4 || '~'";
     // SQLite only uses the index of the addresses if the pattern is a literal.
     let select = sqlx::query(AssertSqlSafe(format!(
         "SELECT value FROM instances_config AS own
-            WHERE key GLOB 'volatile.*.{family}.address' AND instance_id <> ?1 AND {assigned} IS ?3
+            WHERE key GLOB 'volatile.*.{family}.address' AND {is_in_block}
+                AND instance_id <> ?1 AND {assigned} IS ?3
         UNION ALL SELECT value FROM instances_devices_config AS own
             JOIN instances_devices AS device ON id = instance_device_id
-            WHERE key = '{family}.address' AND instance_id <> ?1 AND {fixed} IS ?3
+            WHERE key = '{family}.address' AND {is_in_block} AND instance_id <> ?1 AND {fixed} IS ?3
         UNION ALL SELECT value FROM profiles_devices_config AS own
             JOIN profiles_devices AS device ON device.id = profile_device_id
             JOIN profiles ON profiles.id = device.profile_id
             LEFT JOIN instances_profiles ON instances_profiles.profile_id = profiles.id
             LEFT JOIN instances ON instances.id = instances_profiles.instance_id
-            WHERE key = '{family}.address' AND {inherited} IS ?3
+            WHERE key = '{family}.address' AND {is_in_block} AND {inherited} IS ?3
         UNION ALL SELECT value FROM networks_config
-            WHERE key = 'volatile.network.{family}.address' AND node_id <> ?2 AND ?3 IS NULL",
+            WHERE key = 'volatile.network.{family}.address' AND {is_in_block} AND node_id <> ?2 AND ?3 IS NULL",
     )));
-    let rows = tx.fetch_all(select.bind(instance).bind(member).bind(logical));
+    let rows = tx.fetch_all(select.bind(instance).bind(member).bind(logical).bind(&block.0));
     let rows = rows.context("read the addresses")?;
     Ok(rows.iter().filter_map(|row| row.get::<&str, _>(0).parse().ok()).collect())
 }
@@ -127,9 +144,10 @@ pub fn holders(
         Kind::Mac => devices("hwaddr"),
         Kind::Ip => format!("{} UNION {}", devices("ipv4.address"), devices("ipv6.address")),
         Kind::Interface => devices("host_name"),
-        Kind::Uuid => "SELECT instance_id FROM instances CROSS JOIN instances_config
-            ON instance_id = id AND key = 'volatile.uuid' WHERE value = ?2"
-            .to_owned(),
+        Kind::Uuid => {
+            "SELECT instance_id FROM instances_config WHERE key = 'volatile.uuid' AND value = ?2"
+                .to_owned()
+        }
     };
     let select = AssertSqlSafe(format!("SELECT instance_id FROM ({all}) WHERE instance_id <> ?1"));
     tx.fetch_all(sqlx::query_scalar(select).bind(instance).bind(value))

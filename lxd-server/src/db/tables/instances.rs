@@ -113,6 +113,61 @@ pub fn on_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Instance>> {
     all(tx, sqlx::query(AssertSqlSafe(select("node_id = ?"))).bind(signed(node)?))
 }
 
+/// Returns the ready instances that use a profile of the project `home`, sorted by their projects.
+pub fn with_profile(tx: &mut Tx<'_>, home: ProjectId, name: &str) -> Result<Vec<Instance>> {
+    let query = select(
+        "instances.state = 1 AND instances.id IN (SELECT instance_id FROM instances_profiles
+            JOIN profiles ON profiles.id = profile_id WHERE profiles.project_id = ? AND profiles.name = ?)",
+    );
+    all(tx, sqlx::query(AssertSqlSafe(query)).bind(home).bind(name))
+}
+
+/// Like [`with_profile`], for the instances of one member.
+pub fn with_profile_on(
+    tx: &mut Tx<'_>,
+    home: ProjectId,
+    name: &str,
+    node: u64,
+) -> Result<Vec<Instance>> {
+    let query = select(
+        "instances.state = 1 AND EXISTS (SELECT 1 FROM instances_profiles
+            JOIN profiles ON profiles.id = profile_id
+            WHERE instance_id = instances.id AND profiles.project_id = ? AND profiles.name = ?)
+        AND node_id = ?",
+    );
+    all(tx, sqlx::query(AssertSqlSafe(query)).bind(home).bind(name).bind(signed(node)?))
+}
+
+/// Returns whether another member than `node` has a ready instance that uses a profile of the project `home`.
+pub fn is_profile_used_elsewhere(
+    tx: &mut Tx<'_>,
+    home: ProjectId,
+    name: &str,
+    node: u64,
+) -> Result<bool> {
+    let query = "SELECT EXISTS (SELECT 1 FROM profiles
+        JOIN instances_profiles ON profile_id = profiles.id JOIN instances ON instances.id = instance_id
+        WHERE profiles.project_id = ? AND profiles.name = ? AND state = 1 AND node_id <> ?)";
+    let query = sqlx::query_scalar(query).bind(home).bind(name).bind(signed(node)?);
+    tx.fetch_one(query).context("look for users of the profile")
+}
+
+/// Returns the instances of a project, in every state, that have a device with one of these sources, or a profile with
+/// such a device.
+pub fn with_sources(tx: &mut Tx<'_>, project: &str, sources: &[&str]) -> Result<Vec<Instance>> {
+    let has_source = "key = 'source' AND value IN (SELECT value FROM json_each(?2))";
+    let query = select(&format!(
+        "projects.name = ?1 AND instances.id IN (
+            SELECT instance_id FROM instances_devices_config
+                JOIN instances_devices ON instances_devices.id = instance_device_id WHERE {has_source}
+            UNION SELECT instance_id FROM profiles_devices_config
+                JOIN profiles_devices ON profiles_devices.id = profile_device_id
+                JOIN instances_profiles USING (profile_id) WHERE {has_source})"
+    ));
+    let sources = serde_json::to_string(sources).context("write the sources of devices")?;
+    all(tx, sqlx::query(AssertSqlSafe(query)).bind(project).bind(sources))
+}
+
 /// Returns the ready instance with this name.
 pub fn by_name(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Option<Instance>> {
     let query = select("instances.state = 1 AND projects.name = ? AND instances.name = ?");
@@ -147,6 +202,12 @@ pub fn has_row(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<bool> {
         .fetch_optional(sqlx::query_scalar(query).bind(project).bind(name))
         .context("find the instance")?;
     Ok(id.is_some())
+}
+
+/// Returns the number of instances of a project, in every state.
+pub fn count(tx: &mut Tx<'_>, project: ProjectId) -> Result<u64> {
+    let query = sqlx::query_scalar("SELECT count(*) FROM instances WHERE project_id = ?");
+    tx.fetch_one(query.bind(project)).map(i64::cast_unsigned).context("count the instances")
 }
 
 /// Returns the number of instances of each member that has any, by node id.

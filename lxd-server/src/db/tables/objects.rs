@@ -9,6 +9,7 @@ use replicated_sqlite::SqliteRow;
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
 use sqlx::{AssertSqlSafe, Row};
+use std::collections::BTreeMap;
 
 /// The state of an object, or of its part on a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,6 +153,19 @@ impl Tables {
                 (SELECT 1 FROM {name}_nodes WHERE {key} = object.id AND node_id = nodes.id AND state = 1)"
         );
         tx.fetch_all(sqlx::query_scalar(AssertSqlSafe(select))).context("read the missing parts")
+    }
+
+    /// Returns the name of each created object, with the node ids of the members that have not created their parts.
+    pub fn absences(&self, tx: &mut Tx<'_>) -> Result<BTreeMap<String, Vec<u64>>> {
+        let (Self { name, key, .. }, full_name) = (self, self.full_name());
+        let select = format!(
+            "SELECT {full_name}, (SELECT json_group_array(nodes.id) FROM nodes WHERE NOT EXISTS
+                (SELECT 1 FROM {name}_nodes AS part WHERE {key} = {name}.id AND node_id = nodes.id AND part.state = 1))
+            FROM {name} WHERE state = 1"
+        );
+        let rows =
+            tx.fetch_all(sqlx::query(AssertSqlSafe(select))).context("read the missing parts")?;
+        rows.iter().map(|row| Ok((row.get(0), json(row, 1)?))).collect()
     }
 
     /// Returns all objects, sorted by name.

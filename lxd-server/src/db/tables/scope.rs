@@ -4,11 +4,14 @@
 //! Clients only see the name.
 
 use crate::db::Tx;
+use crate::db::tables::objects::IS_LOGICAL;
 use crate::db::tables::projects;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorContext, Result};
+use base::id::ProjectId;
 use shared_api::config::project::{NETWORKS, has};
 use shared_api::config::{Map, device, nic};
 use shared_api::projects::DEFAULT;
+use sqlx::AssertSqlSafe;
 
 /// The project in which the names of networks and ACLs are resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -80,6 +83,13 @@ impl Scope {
             None => Self::default().key(name),
         })
     }
+}
+
+/// Returns the names of the logical networks that a project owns, sorted.
+pub fn logical_networks(tx: &mut Tx<'_>, project: ProjectId) -> Result<Vec<String>> {
+    let query =
+        format!("SELECT name FROM networks WHERE project_id = ? AND {IS_LOGICAL} ORDER BY name");
+    tx.fetch_all(sqlx::query_scalar(AssertSqlSafe(query)).bind(project)).context("read networks")
 }
 
 /// Returns the name in a key.

@@ -3,8 +3,7 @@
 use super::on_host;
 use crate::app::data::dates::time;
 use crate::app::instances::{list, snapshots};
-use crate::app::model::expand::{self, Expanded};
-use crate::app::model::projects;
+use crate::app::model::expand::UsedProfiles;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance, State};
 use crate::db::tables::objects::POOLS;
@@ -52,9 +51,10 @@ fn describe(
     let mut all = Vec::new();
     if !instances.is_empty() {
         let mut taken = snapshots::of_instances(tx, &instances)?;
-        for found in expand::expand_all(tx, instances)? {
-            let taken = taken.remove(&found.row.id).unwrap_or_default();
-            all.push(instance(tx, found, taken)?);
+        let used = UsedProfiles::read(tx, &instances)?;
+        for row in instances {
+            let taken = taken.remove(&row.id).unwrap_or_default();
+            all.push(instance(row, &used, taken));
         }
     }
     for row in volumes {
@@ -73,17 +73,8 @@ fn describe(
     Ok(all)
 }
 
-fn instance(
-    tx: &mut Tx<'_>,
-    found: Expanded,
-    mut snapshots: Vec<InstanceSnapshot>,
-) -> Result<Described> {
-    let Instance { id, project, name, pool, .. } = found.row.clone();
-    let home = projects::home(tx, &project)?.id;
-    let mut used = Vec::new();
-    for name in &found.row.profiles {
-        used.extend(profiles::by_name(tx, home, name)?);
-    }
+fn instance(row: Instance, used: &UsedProfiles, mut snapshots: Vec<InstanceSnapshot>) -> Described {
+    let Instance { id, project, name, pool, .. } = row.clone();
     let profile = |profiles::Profile { name, description, config, devices }| Profile {
         config,
         description,
@@ -91,8 +82,9 @@ fn instance(
         name,
         used_by: Vec::new(),
     };
+    let profiles = used.of(&row).cloned().map(profile).collect();
     // The file does not follow the power state, and does not repeat the profiles for each snapshot.
-    let mut container = list::show(found, &HashMap::new()).instance;
+    let mut container = list::show(used.expand(row), &HashMap::new()).instance;
     container.status_code = StatusCode::Stopped;
     container.status = StatusCode::Stopped.text().to_owned();
     for snapshot in &mut snapshots {
@@ -103,7 +95,7 @@ fn instance(
     let config = Config {
         container: Some(container),
         snapshots,
-        profiles: used.into_iter().map(profile).collect(),
+        profiles,
         volume: Some(api::Volume {
             name,
             project,
@@ -112,7 +104,7 @@ fn instance(
         }),
         ..Config::default()
     };
-    Ok(Described { id: id.volume(), pool, volume, config })
+    Described { id: id.volume(), pool, volume, config }
 }
 
 fn custom(tx: &mut Tx<'_>, row: volumes::Volume) -> Result<Described> {

@@ -1,0 +1,160 @@
+//! The instances that use a changed profile. The transaction that stores the change checks them, and each member then
+//! applies the change to its own.
+
+use super::addresses::{self, Holder, Sources};
+use super::{admission, apply, create, ports};
+use crate::access::Caller;
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::locks::instance_lock;
+use crate::app::model::policy::Policy;
+use crate::app::model::projects;
+use crate::app::volumes::check_attached;
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::instances::{self, Instance};
+use crate::db::tables::profiles::Profile;
+use crate::error::{Error, Result};
+use crate::peers::notify::{self, Notice};
+use base::id::ProjectId;
+use shared_api::config::Devices;
+use shared_api::config::usable::{self, Changes};
+use shared_api::paths;
+use std::collections::HashMap;
+
+/// Checks the instances that use a changed profile of the project `home`, and chooses addresses for their new network
+/// interfaces. Their devices are only checked again if those of the profile have changed.
+pub fn check_profile(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    home: ProjectId,
+    former: &Profile,
+    new: &Profile,
+) -> Result<()> {
+    let users = instances::with_profile(tx, home, &new.name)?;
+    let mut all = expand::expand_all(tx, users)?;
+    let is_neighbour = |one: &Expanded, other: &Expanded| one.row.project == other.row.project;
+    let (changed, mut sources) =
+        (usable::changed(&former.devices, &new.devices), Sources::default());
+    // An address from the former network may belong to another instance on a logical one.
+    for project in all.chunk_by_mut(is_neighbour) {
+        if ports::are_needed(tx, &project[0].scope, &changed)? {
+            project.iter_mut().try_for_each(|one| renew_addresses(tx, &mut sources, one))?;
+        }
+    }
+    let has_other_devices = former.devices != new.devices;
+    for project in all.chunk_by(is_neighbour) {
+        // The sums include all instances of the project, whichever one is checked.
+        create::check_sums(tx, &project[0]).map_err(|error| blame(error, &project[0]))?;
+        let (policy, mut pools) = (Policy::of(tx, who, &project[0].row.project)?, HashMap::new());
+        for one in project {
+            if has_other_devices {
+                check_devices(tx, &mut pools, one).map_err(|error| blame(error, one))?;
+            }
+            check_config(&policy, one, &changed).map_err(|error| blame(error, one))?;
+            if has_other_devices && !addresses::are_complete(&one.row.config, &one.devices) {
+                complete_addresses(tx, &mut sources, one)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Applies the changes of a profile to the running instances of all members that use it.
+pub async fn apply_profile_everywhere(
+    ctx: &Context,
+    project: &str,
+    name: &str,
+    changes: &Changes,
+) -> Result<()> {
+    let node = ctx.node.id();
+    let read = ctx.db.read_local(|tx| {
+        let home = projects::home(tx, project)?.id;
+        let is_used_elsewhere = instances::is_profile_used_elsewhere(tx, home, name, node)?;
+        Ok((instances::with_profile_on(tx, home, name, node)?, is_used_elsewhere))
+    });
+    let (own, is_used_elsewhere) = read.await?;
+    apply_here(ctx, &own, changes).await?;
+    if !is_used_elsewhere {
+        return Ok(());
+    }
+    let (keys, devices) = (changes.keys.join(","), changes.devices.join(","));
+    let query = [("project", project), ("keys", &keys), ("devices", &devices)];
+    let path = paths::with_query(&paths::internal_profile(name), &query);
+    notify::members(ctx, Notice::Apply, &path).await
+}
+
+/// Checks the changes of a profile for the instances of this member that use it, and applies them to the running ones.
+pub async fn apply_profile_here(
+    ctx: &Context,
+    project: &str,
+    name: &str,
+    changes: &Changes,
+) -> Result<()> {
+    let own = ctx.db.read(|tx| {
+        let home = projects::home(tx, project)?.id;
+        instances::with_profile_on(tx, home, name, ctx.node.id())
+    });
+    apply_here(ctx, &own.await?, changes).await
+}
+
+async fn apply_here(ctx: &Context, own: &[Instance], changes: &Changes) -> Result<()> {
+    for row in own {
+        let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
+        let applied = async {
+            admission::check_inherited(ctx, row.id, changes).await?;
+            let own = |name: &String| row.devices.contains_key(name);
+            let inherited = changes.devices.iter().filter(|name| !own(name)).cloned();
+            apply::apply_changed(ctx, row.id, None, inherited.collect()).await
+        };
+        applied.await.map_err(|error| {
+            error.prefix(format_args!("Failed to update instance \"{}\"", row.name))
+        })?;
+    }
+    Ok(())
+}
+
+/// Checks the devices of an instance. `pools` has the devices that have passed in its project, with the pools of their
+/// root disks. Instances with equal devices get the same result, because each of them sees the others in the database.
+fn check_devices<'a>(
+    tx: &mut Tx<'_>,
+    pools: &mut HashMap<&'a Devices, String>,
+    one: &'a Expanded,
+) -> Result<()> {
+    let Expanded { row, devices, .. } = one;
+    if !pools.contains_key(devices) {
+        let pool = create::check_devices(tx, &row.project, row.id, devices)?.pool;
+        addresses::check_fixed(tx, &Holder::of(one), devices)?;
+        pools.insert(devices, pool);
+    }
+    check_attached(tx, row.node, &row.project, devices)?;
+    apply::require_same_pool(row, &pools[devices])
+}
+
+/// Checks the keys of an instance together with its devices. `changed` has the new devices of the profile.
+fn check_config(policy: &Policy, one: &Expanded, changed: &Devices) -> Result<()> {
+    let Expanded { row, config, devices, .. } = one;
+    create::check_rules(policy, &row.name, config, devices)?;
+    usable::check_together(config, devices, changed).map_err(Error::invalid)
+}
+
+/// Stores the addresses that an instance lacks, and replaces those that are no longer valid.
+fn renew_addresses(tx: &mut Tx<'_>, sources: &mut Sources, one: &mut Expanded) -> Result<()> {
+    let (holder, former) = (Holder::of(one), one.row.config.clone());
+    addresses::add_from(tx, sources, &holder, &mut one.row.config, &one.devices)?;
+    let mut new = one.row.config.clone();
+    new.retain(|key, value| former.get(key) != Some(value));
+    new.keys().try_for_each(|key| instances::delete_key(tx, holder.id, key))?;
+    instances::add_keys(tx, holder.id, &new)
+}
+
+/// Stores the addresses that an instance lacks.
+fn complete_addresses(tx: &mut Tx<'_>, sources: &mut Sources, one: &Expanded) -> Result<()> {
+    let mut new = one.row.config.clone();
+    addresses::add_from(tx, sources, &Holder::of(one), &mut new, &one.devices)?;
+    new.retain(|key, _| !one.row.config.contains_key(key));
+    instances::add_keys(tx, one.row.id, &new)
+}
+
+fn blame(error: Error, one: &Expanded) -> Error {
+    error.prefix(format_args!("Instance \"{}\" uses this profile", one.row.name))
+}
