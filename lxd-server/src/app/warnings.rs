@@ -172,7 +172,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
         all.extend(expiring_certificate(ctx));
         all.extend(offline_members(ctx).await);
         all.extend(images_without_files(ctx).await);
-        all.extend(ctx.db.read_local(ignored_keys::conditions).await.unwrap_or_default());
+        all.extend(ignored_keys::conditions(ctx).await);
     }
     all
 }

@@ -11,7 +11,7 @@ use crate::jobs::Undo;
 /// Returns the instances whose scheduled backup has reached the repository, which is missing.
 fn attempted(member: &Member) -> Vec<String> {
     let read = member.ctx().db.read(|tx| {
-        let records = backup_records::list(tx)?;
+        let records = backup_records::list(tx, None)?;
         let mut all = instances::list(tx, None)?;
         all.retain(|row| {
             let own = records.iter().find(|(key, _)| key.volume == Some(row.id.volume()));

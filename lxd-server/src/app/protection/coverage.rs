@@ -74,9 +74,10 @@ pub(super) struct Facts {
 }
 
 impl Facts {
-    pub(super) fn read(tx: &mut Tx<'_>) -> Result<Self> {
+    /// Reads the facts for the objects of a member, or for all objects.
+    pub(super) fn read(tx: &mut Tx<'_>, node: Option<u64>) -> Result<Self> {
         let mut records: HashMap<_, Vec<_>> = HashMap::new();
-        for (key, record) in backup_records::list(tx)? {
+        for (key, record) in backup_records::list(tx, node)? {
             records.entry(key.volume).or_default().push((key, record));
         }
         Ok(Self {
@@ -84,7 +85,7 @@ impl Facts {
             policies: policies::list(tx)?.into_iter().map(|policy| policy.name).collect(),
             projects: projects::list(tx)?.into_iter().map(|one| (one.name, one.config)).collect(),
             records,
-            snapshots: snapshots::newest(tx)?,
+            snapshots: snapshots::newest(tx, node)?,
         })
     }
 
@@ -198,7 +199,7 @@ impl Facts {
 
 /// Returns the coverage of a member's instances and volumes, and that of the database.
 pub(super) fn of_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Coverage>> {
-    let (facts, mut rows) = (Facts::read(tx)?, instances::on_member(tx, node)?);
+    let (facts, mut rows) = (Facts::read(tx, Some(node))?, instances::on_member(tx, node)?);
     rows.retain(|row| row.state == State::Ready);
     let mut instances = expand::expand_all(tx, rows)?;
     protect::apply(tx, &mut instances)?;

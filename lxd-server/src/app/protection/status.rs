@@ -32,7 +32,7 @@ pub async fn list(
     let is_wanted = |of: &str| project.is_none_or(|project| project == of) && who.sees(of);
     let read = ctx.db.read(|tx| {
         project.map(|name| projects::id(tx, name)).transpose()?;
-        let (facts, mut others) = (Facts::read(tx)?, Vec::new());
+        let (facts, mut others) = (Facts::read(tx, None)?, Vec::new());
         let mut rows = match project.zip(name) {
             Some((project, name)) => Vec::from_iter(instances::by_name(tx, project, name)?),
             None => instances::list(tx, project)?,
@@ -75,7 +75,7 @@ fn show_own(ctx: &Context, all: &[Coverage]) -> Vec<Protection> {
 async fn of_backups(ctx: &Context) -> Result<Vec<Condition>> {
     let own = cache::list(ctx, |tx, node| {
         let mut all =
-            if policies::are_used(tx)? { coverage::of_member(tx, node)? } else { Vec::new() };
+            if policies::are_used(tx, node)? { coverage::of_member(tx, node)? } else { Vec::new() };
         all.retain(Coverage::can_have_problems);
         Ok(all)
     });

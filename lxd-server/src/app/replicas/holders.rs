@@ -13,6 +13,7 @@ use crate::error::Result;
 use base::clock;
 use base::limits::HOLDER_OFFLINE_MAX;
 use jiff::Timestamp;
+use std::collections::HashMap;
 
 /// A member that holds a replica of an instance, or could. The fields are in the order of their weight, and the least member is
 /// the best.
@@ -39,14 +40,14 @@ struct Changes {
 pub(super) async fn assign(ctx: &Context, scopes: &[Scope]) -> Result<()> {
     let (candidates, node, now) = (Candidates::find(ctx, None).await?, ctx.node.id(), clock::now());
     let plan = |tx: &mut Tx<'_>, scopes: &[Scope]| {
-        let (members, mut all) = (members::list(tx)?, replicas::list(tx)?);
+        let (members, mut loads) = (members::list(tx)?, replicas::counts(tx)?);
         let mut planned = Vec::new();
         for scope in scopes {
-            let view = View { scope, members: &members, replicas: &all, now };
+            let view = View { scope, members: &members, loads: &loads, now };
             let mut changes = choose(view.offers(tx, &candidates)?, scope.settings.count);
             // The row keeps the base for the newer data of a former owner.
             changes.removed.retain(|holder| !scope.has_remains_on(*holder));
-            all.extend(changes.added.iter().map(|holder| Replica::new(scope.id(), *holder)));
+            changes.added.iter().for_each(|holder| *loads.entry(*holder).or_default() += 1);
             planned.extend((changes != Changes::default()).then(|| (scope.id(), changes)));
         }
         Ok(planned)
@@ -71,14 +72,14 @@ pub(super) async fn assign(ctx: &Context, scopes: &[Scope]) -> Result<()> {
 struct View<'a> {
     scope: &'a Scope,
     members: &'a [Member],
-    /// The replicas of all instances.
-    replicas: &'a [Replica],
+    /// The number of replicas that each member holds, by node id.
+    loads: &'a HashMap<u64, usize>,
     now: Timestamp,
 }
 
 impl View<'_> {
     fn offers(&self, tx: &mut Tx<'_>, candidates: &Candidates) -> Result<Vec<Offer>> {
-        let Self { scope, members, replicas, now } = *self;
+        let Self { scope, members, loads, now } = *self;
         let (instance, row) = (&scope.instance, &scope.instance.row);
         let policy = Policy::of(tx, &Caller::Daemon, &row.project)?;
         let needs =
@@ -106,7 +107,7 @@ impl View<'_> {
                 shares_domain: owner.is_some_and(|one| one.failure_domain == member.failure_domain),
                 lacks_data: !has_data,
                 is_new: replica.is_none(),
-                load: replicas.iter().filter(|replica| replica.node == member.id).count(),
+                load: loads.get(&member.id).copied().unwrap_or_default(),
                 node: member.id,
             })
         };

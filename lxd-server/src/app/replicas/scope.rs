@@ -122,7 +122,7 @@ pub(in crate::app) fn of(tx: &mut Tx<'_>, mut rows: Vec<Instance>) -> Result<Vec
 /// Returns the protected instances of this member from its replica of the database. They are only read again after a change.
 pub(in crate::app) async fn own(ctx: &Context) -> Result<Arc<Vec<Scope>>> {
     let own = cache::list(ctx, |tx, node| {
-        let is_used = replicas::are_used(tx)?;
+        let is_used = replicas::are_used(tx, node)?;
         let rows = if is_used { instances::on_member(tx, node)? } else { Vec::new() };
         Ok(of(tx, rows)?.into_iter().filter(Scope::is_protected).collect())
     });

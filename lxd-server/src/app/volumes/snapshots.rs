@@ -194,7 +194,8 @@ pub async fn follow_schedule(
         let mut all = volumes::on_member(tx, node)?;
         all.retain(|volume| volume.state == State::Ready);
         protect::apply_to_volumes(tx, &mut all)?;
-        Ok((all, table::list_of_volumes(tx)?))
+        let taken: Vec<Taken> = table::of_all(tx, all.iter().map(|volume| volume.id))?;
+        Ok((all, taken))
     });
     let (all, taken) = read.await?;
     let has_expired =

@@ -1,7 +1,8 @@
 //! Warnings about configuration keys that are accepted but have no effect.
 
-use crate::app::model::{names, projects};
+use crate::app::model::{cache, names, projects};
 use crate::app::volumes;
+use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::warnings::Condition;
@@ -18,7 +19,11 @@ use std::borrow::Borrow;
 pub(super) const IGNORED_KEYS: &str = "Configuration key without effect";
 
 /// Returns a condition for each object with such keys.
-pub(super) fn conditions(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
+pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
+    cache::list(ctx, |tx, _| read(tx)).await.map(|all| all.to_vec()).unwrap_or_default()
+}
+
+fn read(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
     let mut all = Vec::new();
     all.extend(condition(&[server::KEYS], &config::all(tx)?, "", paths::API.to_owned()));
     for one in tables::projects::list(tx)? {

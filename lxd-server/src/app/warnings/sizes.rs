@@ -1,5 +1,6 @@
 //! Warnings about sizes of volumes that their pools do not enforce.
 
+use crate::app::model::cache;
 use crate::app::model::expand::{self, root_size};
 use crate::app::pools;
 use crate::context::Context;
@@ -12,6 +13,9 @@ use shared_api::config::device::get;
 use shared_api::paths;
 use shared_api::warnings::Severity;
 
+/// The name of a pool in which a volume has a size.
+struct SizedPool(String);
+
 /// Returns a condition for each pool of this member that ignores the size of one of its volumes.
 pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     let mut all = pools::all_on_host(ctx).await.unwrap_or_default();
@@ -19,9 +23,9 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     if all.is_empty() {
         return Vec::new();
     }
-    let node = ctx.node.id();
-    let sized = ctx.db.read_local(|tx| pools_with_sizes(tx, node)).await.unwrap_or_default();
-    let names = all.iter().map(|pool| pool.name.to_string()).filter(|name| sized.contains(name));
+    let sized = cache::list(ctx, pools_with_sizes).await.unwrap_or_default();
+    let names = all.iter().map(|pool| pool.name.to_string());
+    let names = names.filter(|name| sized.iter().any(|SizedPool(pool)| pool == name));
     let condition = |name: String| Condition {
         kind: "Volume size not enforced",
         severity: Severity::Moderate,
@@ -36,12 +40,14 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
 }
 
 /// Returns the pool of each root disk and file system volume of a member that has a size.
-fn pools_with_sizes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<String>> {
+fn pools_with_sizes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<SizedPool>> {
     let rows = instances::on_member(tx, node)?;
     let mut roots = expand::expand_all(tx, rows)?;
     roots.retain(|one| root_size(&one.devices).is_some());
-    let mut custom = volumes::list(tx)?;
-    custom.retain(|one| one.node == node && !one.is_block && get(&one.config, "size").is_some());
+    let mut custom = volumes::on_member(tx, node)?;
+    custom.retain(|one| {
+        one.state == instances::State::Ready && !one.is_block && get(&one.config, "size").is_some()
+    });
     let roots = roots.into_iter().map(|one| one.row.pool);
-    Ok(roots.chain(custom.into_iter().map(|one| one.pool)).collect())
+    Ok(roots.chain(custom.into_iter().map(|one| one.pool)).map(SizedPool).collect())
 }

@@ -77,10 +77,13 @@ impl Duty {
     }
 }
 
-/// Returns all records.
-pub fn list(tx: &mut Tx<'_>) -> Result<BTreeMap<Key, Record>> {
-    let query = "SELECT backup_target_id, storage_volume_id, duty, record FROM backup_records";
-    let rows = tx.fetch_all(sqlx::query(query)).context("read the results of backups")?;
+/// Returns the records about the volumes of a member or of all, and those that are about no volume.
+pub fn list(tx: &mut Tx<'_>, node: Option<u64>) -> Result<BTreeMap<Key, Record>> {
+    let query = "SELECT backup_target_id, storage_volume_id, duty, record FROM backup_records
+        WHERE storage_volume_id IS NULL
+            OR storage_volume_id IN (SELECT id FROM storage_volumes WHERE node_id = ifnull(?, node_id))";
+    let query = sqlx::query(query).bind(node.map(u64::cast_signed));
+    let rows = tx.fetch_all(query).context("read the results of backups")?;
     rows.iter().map(entry).collect()
 }
 

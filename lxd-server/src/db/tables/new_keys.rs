@@ -87,7 +87,7 @@ mod tests {
         for known in [keys(HEALING_THRESHOLD, ""), keys("backups.compression_algorithm", "xz")] {
             old.write_idempotent(|tx| config::set(tx, &known)).await.unwrap();
         }
-        assert!(!old.read(replicas::are_used).await.unwrap());
+        assert!(!old.read(|tx| replicas::are_used(tx, 1)).await.unwrap());
         new.write_idempotent(|tx| config::set(tx, &threshold)).await.unwrap();
     }
 }

@@ -1,6 +1,6 @@
 //! Protection policies (`protection_policies`).
 
-use super::json;
+use super::{json, signed};
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use replicated_sqlite::SqliteRow;
@@ -20,13 +20,14 @@ pub fn by_name(tx: &mut Tx<'_>, name: &str) -> Result<Option<Policy>> {
     row.as_ref().map(policy).transpose()
 }
 
-/// Returns whether any policy or backup target exists, or any object names one or has a schedule of backups.
-pub fn are_used(tx: &mut Tx<'_>) -> Result<bool> {
+/// Returns whether any policy or backup target exists, or a profile, a custom volume or an instance of the member `node`
+/// names one or has a schedule of backups.
+pub fn are_used(tx: &mut Tx<'_>, node: u64) -> Result<bool> {
     let query = "SELECT EXISTS (SELECT 1 FROM protection_policies) OR EXISTS (SELECT 1 FROM backup_targets)
-        OR EXISTS (SELECT 1 FROM (SELECT key FROM instances_config UNION ALL SELECT key FROM profiles_config
-                UNION ALL SELECT key FROM storage_volumes_config)
+        OR EXISTS (SELECT 1 FROM (SELECT key FROM profiles_config UNION ALL SELECT key FROM storage_volumes_config
+                UNION ALL SELECT key FROM instances CROSS JOIN instances_config ON instance_id = id WHERE node_id = ?)
             WHERE key IN ('protect.policy', 'backups.target', 'backups.schedule', 'backups.test.schedule'))";
-    tx.fetch_one(sqlx::query_scalar(query)).context("look for policies")
+    tx.fetch_one(sqlx::query_scalar(query).bind(signed(node)?)).context("look for policies")
 }
 
 /// Stores a new policy with this id, or replaces the content of the policy with its name.

@@ -10,6 +10,7 @@ use replicated_sqlite::{Select, SqliteRow};
 use serde::{Deserialize, Serialize};
 use shared_api::config::pool::DRIVERS;
 use sqlx::{AssertSqlSafe, Row};
+use std::collections::HashMap;
 
 const SELECT: &str = "SELECT instance_id, node_id, contents, taken, pending, error FROM replicas";
 
@@ -60,23 +61,35 @@ impl Replica {
     }
 }
 
-/// Returns whether any instance, profile or policy asks for replicas, an instance is still protected, or a pool needs none.
-pub fn are_used(tx: &mut Tx<'_>) -> Result<bool> {
+/// Returns whether a profile, a policy or an instance of the member `node` asks for replicas, any instance is still
+/// protected, or a pool needs none.
+pub fn are_used(tx: &mut Tx<'_>, node: u64) -> Result<bool> {
     let remote = DRIVERS.iter().filter(|driver| driver.capabilities.clones_across_members);
     let remote = Vec::from_iter(remote.map(|driver| driver.name)).join("', '");
     let query = format!(
         "SELECT EXISTS (SELECT 1 FROM replicas) OR EXISTS (SELECT 1 FROM instances_reports)
         OR EXISTS (SELECT 1 FROM storage_pools WHERE driver IN ('{remote}'))
-        OR EXISTS (SELECT 1 FROM instances_config WHERE key = 'replicas.count')
+        OR EXISTS (SELECT 1 FROM instances CROSS JOIN instances_config ON instance_id = id
+            WHERE node_id = ? AND key = 'replicas.count')
         OR EXISTS (SELECT 1 FROM profiles_config WHERE key = 'replicas.count')
         OR EXISTS (SELECT 1 FROM protection_policies WHERE instr(config, 'replicas.count'))"
     );
-    tx.fetch_one(sqlx::query_scalar(AssertSqlSafe(query))).context("look for replicas")
+    let query = sqlx::query_scalar(AssertSqlSafe(query)).bind(signed(node)?);
+    tx.fetch_one(query).context("look for replicas")
 }
 
 /// Returns the replicas of all instances.
 pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Replica>> {
     all(tx, sqlx::query(SELECT))
+}
+
+/// Returns the number of replicas of each member that holds any, by node id.
+pub fn counts(tx: &mut Tx<'_>) -> Result<HashMap<u64, usize>> {
+    let query = sqlx::query_as("SELECT node_id, count(*) FROM replicas GROUP BY node_id");
+    let rows: Vec<(i64, i64)> = tx.fetch_all(query).context("count the replicas")?;
+    let entry =
+        |(id, count): (i64, i64)| Ok((node(id)?, count.try_into().context("read a count")?));
+    rows.into_iter().map(entry).collect()
 }
 
 /// Returns the replicas of an instance.

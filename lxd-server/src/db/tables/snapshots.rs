@@ -118,22 +118,31 @@ pub fn ids(tx: &mut Tx<'_>, volume: VolumeId) -> Result<Vec<SnapshotId>> {
     tx.fetch_all(sqlx::query_scalar(query).bind(volume)).context("read the snapshots")
 }
 
-/// Returns the date of the newest snapshot of each instance and custom volume, in RFC 3339.
-pub fn newest(tx: &mut Tx<'_>) -> Result<HashMap<VolumeId, String>> {
+/// Returns the date of the newest snapshot of each instance and custom volume of a member or of all, in RFC 3339.
+pub fn newest(tx: &mut Tx<'_>, node: Option<u64>) -> Result<HashMap<VolumeId, String>> {
     let query = "SELECT storage_volume_id, max(creation_date) FROM storage_volumes_snapshots
+        WHERE storage_volume_id IN (SELECT id FROM storage_volumes WHERE node_id = ifnull(?, node_id))
         GROUP BY storage_volume_id";
-    let rows = tx.fetch_all(sqlx::query(query)).context("read the snapshots")?;
+    let query = sqlx::query(query).bind(node.map(u64::cast_signed));
+    let rows = tx.fetch_all(query).context("read the snapshots")?;
     Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
 }
 
-/// Returns the snapshots of all instances.
-pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Snapshot>> {
-    all(tx, sqlx::query(AssertSqlSafe(select(&of_type(0)))))
+/// Returns the snapshots of several volumes of one kind in the order in which they were taken.
+pub fn of_all<C: DeserializeOwned>(
+    tx: &mut Tx<'_>,
+    volumes: impl Iterator<Item = VolumeId>,
+) -> Result<Vec<Snapshot<C>>> {
+    let ids = Vec::from_iter(volumes.map(VolumeId::get));
+    let ids = serde_json::to_string(&ids).context("write the ids of volumes")?;
+    let query = select("storage_volume_id IN (SELECT value FROM json_each(?))");
+    all(tx, sqlx::query(AssertSqlSafe(query)).bind(ids))
 }
 
 /// Returns the snapshots of all custom volumes.
 pub fn list_of_volumes(tx: &mut Tx<'_>) -> Result<Vec<Snapshot<SavedVolume>>> {
-    all(tx, sqlx::query(AssertSqlSafe(select(&of_type(2)))))
+    let query = select("storage_volume_id IN (SELECT id FROM storage_volumes WHERE type = 2)");
+    all(tx, sqlx::query(AssertSqlSafe(query)))
 }
 
 /// Returns the snapshot of an instance with this name.
@@ -219,11 +228,6 @@ fn select(condition: &str) -> String {
         "SELECT id, storage_volume_id, name, creation_date, expiry_date, instance
         FROM storage_volumes_snapshots WHERE {condition} ORDER BY creation_date, id"
     )
-}
-
-/// Returns the condition for snapshots of volumes of a type.
-fn of_type(kind: i64) -> String {
-    format!("storage_volume_id IN (SELECT id FROM storage_volumes WHERE type = {kind})")
 }
 
 fn all<'q, C: DeserializeOwned>(

@@ -104,12 +104,9 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
         snapshot.expires.parse::<Timestamp>().is_ok_and(|expires| expires <= now)
     };
     let expired = ctx.db.read_local(|tx| {
-        let mut snapshots = table::list(tx)?;
-        snapshots.retain(has_expired);
-        if snapshots.is_empty() {
-            return Ok(Vec::new());
-        }
         let all = instances::on_member(tx, node)?;
+        let mut snapshots = table::of_all(tx, all.iter().map(|row| row.id.volume()))?;
+        snapshots.retain(has_expired);
         let instance =
             |snapshot: &Snapshot| all.iter().find(|row| row.id.volume() == snapshot.volume);
         Ok(Vec::from_iter(

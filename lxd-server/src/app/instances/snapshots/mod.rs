@@ -64,10 +64,7 @@ pub(super) fn of_instances(
     tx: &mut Tx<'_>,
     rows: &[Instance],
 ) -> Result<HashMap<InstanceId, Vec<InstanceSnapshot>>> {
-    let all = match rows {
-        [one] => table::of_instance(tx, one.id)?,
-        _ => table::list(tx)?,
-    };
+    let all: Vec<Snapshot> = table::of_all(tx, rows.iter().map(|row| row.id.volume()))?;
     let rows: HashMap<InstanceId, &Instance> = rows.iter().map(|row| (row.id, row)).collect();
     let (mut saved, mut snapshots) = (Vec::new(), Vec::new());
     for snapshot in all {
