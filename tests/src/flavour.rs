@@ -1,5 +1,5 @@
-//! The implementation of `lxd` and `lxc` on a host: ours, that of a release, or the Debian packages lxd and
-//! lxd-client.
+//! The implementation of `lxd` and `lxc` on a host: ours, that of a release or another build, or the Debian packages
+//! lxd and lxd-client.
 
 use std::path::{Path, PathBuf};
 
@@ -16,6 +16,9 @@ pub enum Flavour {
     Debian,
     /// The programs of one of our releases.
     Released(Release),
+    /// Another build of our programs, in this folder.
+    #[serde(skip)]
+    Other(&'static Path),
 }
 
 impl Flavour {
@@ -34,6 +37,7 @@ impl Flavour {
             Self::Ours => built(),
             Self::Debian => Ok(PathBuf::from("/usr/bin")),
             Self::Released(release) => release.programs(),
+            Self::Other(folder) => Ok(folder.to_owned()),
         }
     }
 
@@ -44,6 +48,7 @@ impl Flavour {
             Self::Ours => "run cargo build --workspace --bins in the same profile",
             Self::Debian => "run apt-get install --no-install-recommends lxd lxd-client",
             Self::Released(_) => "run tests/upgrade",
+            Self::Other(_) => "name a folder with lxd and lxc",
         };
         ensure!(path.exists(), "{} is missing; {how}", path.display());
         Ok(path)
@@ -56,6 +61,7 @@ impl Flavour {
             Self::Ours => "ours",
             Self::Debian => "debian",
             Self::Released(_) => "released",
+            Self::Other(_) => "other",
         }
     }
 }

@@ -8,6 +8,7 @@ pub mod demo;
 pub mod disk;
 pub mod failover;
 pub mod faults;
+pub mod figures;
 pub mod flavour;
 pub mod history;
 pub mod host;

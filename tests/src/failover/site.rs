@@ -56,7 +56,12 @@ impl Driver {
 impl Site {
     /// Forms a cluster of `count` voters, or of two members that still need a witness.
     pub fn form(name: &str, count: u8, driver: Driver) -> Result<Self> {
-        let mut rack = Rack::new(name, Flavour::Ours, count)?;
+        Self::form_with(name, Flavour::Ours, count, driver)
+    }
+
+    /// Like [`Site::form`], with any build of our programs.
+    pub fn form_with(name: &str, flavour: Flavour, count: u8, driver: Driver) -> Result<Self> {
+        let mut rack = Rack::new(name, flavour, count)?;
         rack.hosts.iter_mut().try_for_each(Host::separate_cgroups)?;
         let daemons = Cluster::form(&rack)?.daemons.into_iter().map(Some).collect();
         let first = &rack.hosts[0];

@@ -23,8 +23,10 @@ const PROCESSES_PER_CORE: usize = 2;
 const LEADERS: &str = "lxd_database_leaders_total ";
 
 /// Keeps all cores busy for this time while a client writes to the leader.
-pub(crate) fn run(seconds: u64, report: &mut Report) -> Result<()> {
-    let flavour = Flavour::Ours;
+pub(crate) fn run(flavour: Flavour, seconds: u64, report: &mut Report) -> Result<()> {
+    if !report.includes(&[Row::BusyLeaders, Row::BusyP50, Row::BusyP99]) {
+        return Ok(());
+    }
     let rack = Rack::new("bench-busy", flavour, 3)?;
     let cluster = Cluster::form(&rack)?;
     let leader = cluster::leader(&rack, &rack.hosts[0])?;

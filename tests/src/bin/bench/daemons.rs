@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use reqwest::Method;
 use tests::{api::Api, cluster, daemon::Daemon, flavour::Flavour, host::Host, rack::Rack};
 
 use crate::{
@@ -26,17 +27,21 @@ const ROWS: &[Row] = &[
 const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
 const LISTS: u32 = 10;
 const CLIENTS: u32 = 16;
-const SIZE: u32 = DAEMONS as u32;
+/// Number of members in a trial, of which one does not vote.
+const TRIAL_MEMBERS: u32 = 4;
 
 /// Joins all members concurrently and measures the cluster. Failures are shown in the table.
 pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     if !report.includes(ROWS) {
         return Ok(());
     }
-    let mut rack = Rack::new(&format!("bench-daemons-{}", flavour.name()), flavour, DAEMONS)?;
+    let members = u8::try_from(if report.is_trial() { TRIAL_MEMBERS } else { DAEMONS })?;
+    let mut rack = Rack::new(&format!("bench-daemons-{}", flavour.name()), flavour, members)?;
     rack.expect_error("");
     if let Err(error) = measure(&rack, flavour, report) {
-        report.fail(flavour, ROWS, SIZE, &error);
+        // LXD's members join one by one.
+        let rows = if flavour == Flavour::Debian { &ROWS[1..] } else { ROWS };
+        report.fail(flavour, rows, DAEMONS, &error);
     }
     rack.finish()
 }
@@ -46,16 +51,22 @@ fn measure(rack: &Rack, flavour: Flavour, report: &mut Report) -> Result<()> {
     let mut daemons = daemons?;
     cluster::bootstrap(&rack.hosts[0])?;
     join_all(rack, flavour, report)?;
-    let mut add = |row, value| report.add_at(flavour, row, SIZE, Some(value));
-    cluster::wait_online(&rack.hosts[0], DAEMONS.into())?;
+    cluster::wait_online(&rack.hosts[0], rack.hosts.len())?;
+    if report.includes(&[Row::DaemonsIdleCpu]) {
+        let idle = meter::idle_leader(rack, &daemons, report)?;
+        report.add_at(flavour, Row::DaemonsIdleCpu, DAEMONS, Some(idle.cpu));
+    }
+    let creates = report.includes(&[Row::DaemonsCreate]);
+    let mut add = |row, value| report.add_at(flavour, row, DAEMONS, Some(value));
     let leader = cluster::leader(rack, &rack.hosts[0])?;
     let host = &rack.hosts[leader];
-    add(Row::DaemonsIdleCpu, meter::idle(host, &daemons[leader])?.cpu);
     for _ in 0..LISTS {
         let mut list = host.client(flavour, &["cluster", "list"])?;
         add(Row::DaemonsList, time_command(host, &mut list, "")?);
     }
-    add(Row::DaemonsCreate, load::writes(&Api::of(host), CLIENTS)?.creates_per_s);
+    if creates {
+        add(Row::DaemonsCreate, load::rate(&Api::of(host), CLIENTS, &Method::POST, 0)?);
+    }
     let writer = Api::of(&rack.hosts[(leader + 1) % rack.hosts.len()]);
     let victim = daemons.remove(leader);
     add(Row::DaemonsFailover, load::gap(&writer, "failover", || victim.kill())?.ms);
@@ -78,7 +89,7 @@ fn join_all(rack: &Rack, flavour: Flavour, report: &mut Report) -> Result<()> {
     let took = begin.elapsed().as_secs_f64() * 1000.0;
     let failed = others.iter().zip(&joined).filter(|(_, joined)| !matches!(joined, Ok(Some(_))));
     let failed: Vec<_> = failed.map(|(host, _)| host).collect();
-    report.add_at(flavour, Row::DaemonsJoin, SIZE, failed.is_empty().then_some(took));
+    report.add_at(flavour, Row::DaemonsJoin, DAEMONS, failed.is_empty().then_some(took));
     for host in failed {
         // The token may have been used.
         let _ = first.lxc(&["cluster", "revoke-token", &host.name]);

@@ -18,73 +18,102 @@ use tests::{
     wait::{wait_until, wait_until_with_interval},
 };
 
-use crate::{meter::cpu_of_host, report::Report, rows::Row};
+use crate::{
+    meter::{cpu_of_host, pause},
+    report::Report,
+    rows::Row,
+};
 
 const SERVICE: &str = "echo hello >/tmp/index.html; httpd -p 80 -h /tmp";
 /// The timeout of a request to a container, and the pause before the next one.
 const PROBE: Duration = Duration::from_millis(50);
-/// The default of `replicas.interval`, in which each idle container has one round.
-const INTERVAL: Duration = Duration::from_secs(60);
+/// The default of `replicas.interval` in seconds, in which each idle container has one round.
+const INTERVAL: u32 = 60;
+/// The interval in a trial.
+const TRIAL_INTERVAL: u32 = 10;
 
-pub(crate) fn run(report: &mut Report) -> Result<()> {
-    for count in report.sizes(&[Row::ProtectedOutage]) {
-        report.add_at(Flavour::Ours, Row::ProtectedOutage, count, Some(outage(count)?));
-    }
-    for count in report.sizes(&[Row::ProtectedIdle]) {
-        report.add_at(Flavour::Ours, Row::ProtectedIdle, count, Some(idle(count)?));
-    }
-    Ok(())
+/// A cluster whose first member runs web servers, each with a replica.
+struct Protected {
+    site: Site,
+    services: Vec<SocketAddr>,
 }
 
-/// Returns the seconds from the power loss of node1 until all its containers answer node2 again.
-fn outage(count: u32) -> Result<f64> {
-    let mut site = protect("bench-outage", count)?;
-    let services = wait_until("all containers have an address", LIMIT, || {
-        let list = site.host(0).lxc(&["list", "--format", "csv", "--columns", "4"]).ok()?;
-        let service = |line: &str| format!("{}:80", line.split(' ').next()?).parse().ok();
-        let services: Vec<SocketAddr> = list.lines().filter_map(service).collect();
-        (services.len() == count as usize).then_some(services)
-    })?;
-    wait_answers(site.host(1), &services)?;
-    let begin = Instant::now();
-    site.power_off(0)?;
-    wait_answers(site.host(1), &services)?;
-    let seconds = begin.elapsed().as_secs_f64();
-    site.rack.finish()?;
-    Ok(seconds)
+pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
+    for size in report.sizes(&[Row::ProtectedOutage]) {
+        let Protected { mut site, services } = Protected::create(flavour, size, report)?;
+        let begin = Instant::now();
+        site.power_off(0)?;
+        wait_answers(site.host(1), &services)?;
+        report.add_at(flavour, Row::ProtectedOutage, size, Some(begin.elapsed().as_secs_f64()));
+        site.rack.finish()?;
+    }
+    if report.includes(&[Row::ProtectedIdle]) { idle(flavour, report) } else { Ok(()) }
 }
 
-/// Returns the CPU time of all processes of the three hosts during one interval, in percent of one core.
-fn idle(count: u32) -> Result<f64> {
-    let site = protect("bench-idle", count)?;
-    // A container's first rounds still send the files that it has written during its boot.
-    wait_until_with_interval("no container has changes", 5 * INTERVAL, INTERVAL / 12, || {
-        let metrics = Api::of(site.host(0)).text("/1.0/metrics").ok()?;
-        let rounds = metrics.lines().filter(|line| line.starts_with("lxd_replica_round_bytes{"));
-        (rounds.filter(|line| line.ends_with(" 0")).count() == count as usize).then_some(())
-    })?;
-    let cpu = || site.rack.hosts.iter().map(cpu_of_host).sum::<Result<f64>>();
+/// Measures the CPU time of all processes of the three hosts during one interval, in percent of one core. The clusters
+/// of all sizes share that time, because each counts only its own processes and leaves the cores almost idle.
+fn idle(flavour: Flavour, report: &mut Report) -> Result<()> {
+    let sizes = report.sizes(&[Row::ProtectedIdle]);
+    let create = |size: &u32| Protected::create(flavour, *size, report);
+    let clusters = sizes.iter().map(create).collect::<Result<Vec<_>>>()?;
+    clusters.iter().try_for_each(Protected::wait_unchanged)?;
+    let cpu = || clusters.iter().map(Protected::cpu).collect::<Result<Vec<_>>>();
     let (before, begin) = (cpu()?, Instant::now());
-    wait_until("the interval ends", 2 * INTERVAL, || (begin.elapsed() >= INTERVAL).then_some(()))?;
-    let percent = 100.0 * (cpu()? - before) / begin.elapsed().as_secs_f64();
-    site.rack.finish()?;
-    Ok(percent)
+    pause(if report.is_trial() { TRIAL_INTERVAL } else { INTERVAL })?;
+    let (after, seconds) = (cpu()?, begin.elapsed().as_secs_f64());
+    for (size, (before, after)) in sizes.into_iter().zip(before.into_iter().zip(after)) {
+        report.add_at(flavour, Row::ProtectedIdle, size, Some(100.0 * (after - before) / seconds));
+    }
+    clusters.into_iter().try_for_each(|cluster| cluster.site.rack.finish())
 }
 
-/// Forms a cluster whose first member runs `count` web servers, each with a replica.
-fn protect(name: &str, count: u32) -> Result<Site> {
-    let site = Site::form(name, 3, Driver::Btrfs)?;
-    let owner = site.host(0);
-    site.create(0, "web1", SERVICE)?;
-    owner.sh(&format!(
-        "set -e; seq 2 {count} | xargs -r -P8 -I{{}} lxc copy --quiet web1 web{{}} --target node1
-        seq {count} | xargs -P8 -I{{}} lxc start web{{}}; lxc profile set default replicas.count=1"
-    ))?;
-    wait_until("all containers are guarded", LIMIT, || {
-        let guarded = Protection::all(owner).ok()?.iter().filter(|found| found.guarded).count();
-        (guarded == count as usize).then_some(())
-    })?;
-    Ok(site)
+impl Protected {
+    /// Adds the replicas after the containers have booted, so that the first round sends all their changes.
+    fn create(flavour: Flavour, size: u32, report: &Report) -> Result<Self> {
+        let site = Site::form_with(&format!("bench-protected-{size}"), flavour, 3, Driver::Btrfs)?;
+        let (owner, count) = (site.host(0), report.scaled(size) as usize);
+        site.create(0, "web1", SERVICE)?;
+        owner.sh(&format!(
+            "set -e; seq 2 {count} | xargs -r -P8 -I{{}} lxc copy --quiet web1 web{{}} --target node1
+            seq {count} | xargs -P8 -I{{}} lxc start web{{}}"
+        ))?;
+        let services = wait_until("all containers have an address", LIMIT, || {
+            let list = owner.lxc(&["list", "--format", "csv", "--columns", "4"]).ok()?;
+            let service = |line: &str| format!("{}:80", line.split(' ').next()?).parse().ok();
+            let services: Vec<SocketAddr> = list.lines().filter_map(service).collect();
+            (services.len() == count).then_some(services)
+        })?;
+        wait_answers(site.host(1), &services)?;
+        if report.is_trial() {
+            owner.sh(&format!("lxc profile set default replicas.interval={TRIAL_INTERVAL}s"))?;
+        }
+        owner.lxc(&["profile", "set", "default", "replicas.count=1"])?;
+        wait_until("all containers are guarded", LIMIT, || {
+            let guarded = Protection::all(owner).ok()?.iter().filter(|found| found.guarded).count();
+            (guarded == count).then_some(())
+        })?;
+        Ok(Self { site, services })
+    }
+
+    /// Waits until the last round of each container has found no changes.
+    fn wait_unchanged(&self) -> Result<()> {
+        wait_until_with_interval(
+            "no container has changes",
+            2 * LIMIT,
+            Duration::from_secs(2),
+            || {
+                let metrics = Api::of(self.site.host(0)).text("/1.0/metrics").ok()?;
+                let rounds =
+                    metrics.lines().filter(|line| line.starts_with("lxd_replica_round_bytes{"));
+                (rounds.filter(|line| line.ends_with(" 0")).count() == self.services.len())
+                    .then_some(())
+            },
+        )
+    }
+
+    fn cpu(&self) -> Result<f64> {
+        self.site.rack.hosts.iter().map(cpu_of_host).sum()
+    }
 }
 
 fn wait_answers(client: &Host, services: &[SocketAddr]) -> Result<()> {

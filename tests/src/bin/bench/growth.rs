@@ -30,13 +30,15 @@ const MEMBER_LISTS: u32 = 20;
 const PROFILE_LISTS: u32 = 5;
 /// Timeout of each operation. An operation that exceeds it counts as failed.
 const TIMEOUT: Duration = Duration::from_secs(40);
+/// Time after which a list gets no further samples.
+const SAMPLING: Duration = Duration::from_secs(8);
 const PROFILES: &str = "/1.0/profiles?recursion=1";
 
 /// The rows for each number of profiles.
 const BY_PROFILES: &[Row] =
     &[Row::ProfilesCreate, Row::ProfilesList, Row::ProfilesMembers, Row::ProfilesJoin];
 
-/// Adds profiles up to each size and measures the cluster there.
+/// Adds profiles up to each size and measures the cluster there. The sizes after a failure are not measured.
 pub(crate) fn profiles(flavour: Flavour, report: &mut Report) -> Result<()> {
     let sizes = report.sizes(BY_PROFILES);
     if sizes.is_empty() {
@@ -48,17 +50,22 @@ pub(crate) fn profiles(flavour: Flavour, report: &mut Report) -> Result<()> {
     let (mut daemons, mut existing) = (cluster.daemons, 0);
     for size in sizes {
         let leader = cluster::leader(&rack, &rack.hosts[0])?;
-        let api = Api::of(&rack.hosts[leader]);
-        fill(&rack.hosts[leader], existing..size - TIMED)?;
-        let rate = load::one_by_one(&api, size - TIMED..size, TIMEOUT).ok();
+        let (api, count) = (Api::of(&rack.hosts[leader]), report.scaled(size));
+        let timed = if report.includes(&[Row::ProfilesCreate]) { report.scaled(TIMED) } else { 0 };
+        fill(&rack.hosts[leader], existing..count - timed)?;
+        let rate = load::one_by_one(&api, count - timed..count, TIMEOUT).ok();
         report.add_at(flavour, Row::ProfilesCreate, size, rate);
-        existing = size;
-        lists(&api, flavour, size, report)?;
+        existing = count;
+        let mut works = lists(&api, flavour, size, report);
         if report.includes(&[Row::ProfilesJoin]) {
             let host = rack.add(flavour)?;
             daemons.push(Daemon::start_ready(host)?);
             let took = join(&rack.hosts[leader], &rack.hosts[rack.hosts.len() - 1], TIMEOUT)?;
             report.add_at(flavour, Row::ProfilesJoin, size, took);
+            works &= took.is_some();
+        }
+        if !works {
+            break;
         }
     }
     rack.finish()
@@ -66,7 +73,7 @@ pub(crate) fn profiles(flavour: Flavour, report: &mut Report) -> Result<()> {
 
 /// Creates profiles quickly. LXD needs minutes for thousands of them, so its database is filled with `lxd sql`.
 fn fill(host: &Host, numbers: Range<u32>) -> Result<()> {
-    if host.flavour == Flavour::Ours {
+    if host.flavour != Flavour::Debian {
         return load::fill(&Api::of(host), numbers, CLIENTS);
     }
     let Range { start, end } = numbers;
@@ -97,22 +104,25 @@ pub(crate) fn written(flavour: Flavour, report: &mut Report) -> Result<()> {
     rack.expect_error("");
     let cluster = Cluster::form(&rack)?;
     let leader = cluster::leader(&rack, &rack.hosts[0])?;
-    load::mix(&Api::of(&rack.hosts[leader]), WRITES, CLIENTS)?;
+    load::mix(&Api::of(&rack.hosts[leader]), report.scaled(WRITES), CLIENTS)?;
     report.add(flavour, Row::WrittenMemory, meter::memory(cluster.daemons[leader].id())?);
     let folder = rack.hosts[leader].data().join("database");
     report.add(flavour, Row::WrittenDisk, meter::disk(&folder)?);
     rack.finish()
 }
 
-fn lists(api: &Api, flavour: Flavour, size: u32, report: &mut Report) -> Result<()> {
+/// Measures the lists, and returns whether they have succeeded.
+fn lists(api: &Api, flavour: Flavour, size: u32, report: &mut Report) -> bool {
     let rows = [
         (Row::ProfilesList, PROFILES, PROFILE_LISTS),
         (Row::ProfilesMembers, "/1.0/cluster/members?recursion=1", MEMBER_LISTS),
     ];
+    let mut works = true;
     for (row, path, count) in rows {
         if !report.includes(&[row]) {
             continue;
         }
+        let first = Instant::now();
         for _ in 0..count {
             let begin = Instant::now();
             let reply =
@@ -120,12 +130,13 @@ fn lists(api: &Api, flavour: Flavour, size: u32, report: &mut Report) -> Result<
             let listed = reply.is_ok_and(|reply| reply.is_ok_and(|reply| reply.metadata().is_ok()));
             let took = listed.then(|| begin.elapsed().as_secs_f64() * 1000.0);
             report.add_at(flavour, row, size, took);
-            if took.is_none() {
+            works &= listed;
+            if !listed || first.elapsed() > SAMPLING {
                 break;
             }
         }
     }
-    Ok(())
+    works
 }
 
 /// Returns the time in ms that `lxd init` needs to join a member, or `None` if it fails or exceeds the limit.

@@ -41,9 +41,12 @@ const ROWS: &[Row] = &[
     Row::InstanceDaemon,
 ];
 /// Number of runs of each command in a round.
-const TIMES: usize = 5;
-/// Time for many commands at once.
-const SHELL_SECONDS_MAX: &str = "60";
+const TIMES: u32 = 5;
+/// Number of commands that run at once.
+const MANY: u32 = 50;
+/// Timeouts of [`MANY`] commands in seconds, about five times as long as LXD needs if it succeeds.
+const EXEC_SECONDS_MAX: u32 = 15;
+const LAUNCH_SECONDS_MAX: u32 = 120;
 /// Prints the mean memory of the containers' monitors in KiB.
 const MONITORS: &str = "for id in $(pgrep -f 'lxc monitor'); do cat /proc/$id/smaps_rollup; done |
     awk '/^Pss:/ {sum += $2; count++} END {print sum / count}'";
@@ -72,6 +75,8 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     report.add(flavour, Row::InstanceDaemon, memory(daemon.id())?);
     let monitor = host.sh(MONITORS)?.trim().parse::<f64>().context("read the monitors' memory")?;
     report.add(flavour, Row::InstanceMonitor, monitor / 1024.0);
+    // LXD stops containers much faster at once. The deletions stop those that remain.
+    let _ = host.sh("timeout 60 lxc stop --force --all");
     for name in host.lxc(&["list", "--format", "csv", "--columns", "n"])?.lines() {
         host.lxc(&["delete", "--force", name])?;
     }
@@ -97,7 +102,7 @@ pub(crate) fn wait_address(host: &Host, name: &str) -> Result<()> {
 
 /// Measures single commands.
 fn measure_single(host: &Host, report: &mut Report) -> Result<()> {
-    for number in 0..TIMES {
+    for number in 0..report.scaled(TIMES) {
         let [launched, created, copied] = ["l", "i", "c"].map(|kind| format!("{kind}{number}"));
         let begin = Instant::now();
         time(host, report, Row::InstanceLaunch, &["launch", "busybox", &launched])?;
@@ -114,7 +119,11 @@ fn measure_single(host: &Host, report: &mut Report) -> Result<()> {
             time(host, report, Row::InstanceDelete, &["delete", name])?;
         }
     }
-    shell(host, report, Row::InstanceExec50, "seq 50 | xargs -P8 -I{} lxc exec web true")
+    if !report.includes(&[Row::InstanceExec50]) {
+        return Ok(());
+    }
+    let exec = format!("seq {} | xargs -P8 -I{{}} lxc exec web true", report.scaled(MANY));
+    shell(host, report, Row::InstanceExec50, &exec, EXEC_SECONDS_MAX)
 }
 
 /// Measures 50 launches at once, and commands with that many running containers.
@@ -123,9 +132,10 @@ fn measure_many(host: &Host, report: &mut Report) -> Result<()> {
     if !report.includes(&rows) && !report.includes(&[Row::InstanceDaemon]) {
         return Ok(());
     }
-    let launch = "seq 50 | xargs -P50 -I{} lxc launch busybox many{}";
-    shell(host, report, Row::InstanceLaunch50, launch)?;
-    for _ in 0..TIMES {
+    let launch =
+        format!("seq {} | xargs -P0 -I{{}} lxc launch busybox many{{}}", report.scaled(MANY));
+    shell(host, report, Row::InstanceLaunch50, &launch, LAUNCH_SECONDS_MAX)?;
+    for _ in 0..report.scaled(TIMES) {
         time(host, report, Row::InstanceList, &["list"])?;
         time(host, report, Row::InstanceFast, &["list", "--fast"])?;
     }
@@ -138,11 +148,11 @@ fn time(host: &Host, report: &mut Report, row: Row, words: &[&str]) -> Result<()
 }
 
 /// Measures a shell command. LXD does not always complete many commands at once, which counts as a failure.
-fn shell(host: &Host, report: &mut Report, row: Row, line: &str) -> Result<()> {
+fn shell(host: &Host, report: &mut Report, row: Row, line: &str, seconds_max: u32) -> Result<()> {
     let mut command = host.command("/usr/bin/timeout")?;
     let time = time_command(
         host,
-        command.args(["--signal=KILL", SHELL_SECONDS_MAX, "sh", "-c", line]),
+        command.args(["--signal=KILL", &seconds_max.to_string(), "sh", "-c", line]),
         "",
     );
     report.add_at(host.flavour, row, 0, time.ok());

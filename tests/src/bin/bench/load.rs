@@ -22,14 +22,10 @@ use tokio::{runtime, task::JoinSet};
 
 const GETS: u32 = 300;
 const HANDSHAKES: u32 = 50;
-const DURATION: Duration = Duration::from_secs(3);
+/// Duration of one sample of a rate.
+const DURATION: Duration = Duration::from_secs(1);
 /// Number of writes that must succeed before and after the leader is stopped.
 const AFTERWARDS: u32 = 20;
-
-pub(crate) struct Rates {
-    pub(crate) creates_per_s: f64,
-    pub(crate) updates_per_s: f64,
-}
 
 pub(crate) struct Gap {
     pub(crate) ms: f64,
@@ -75,11 +71,33 @@ pub(crate) fn handshakes(host: &Host) -> Result<Vec<f64>> {
     })
 }
 
-/// Measures creates, then updates: each client creates profiles for some seconds, then updates one of them.
-pub(crate) fn writes(api: &Api, clients: u32) -> Result<Rates> {
-    let creates_per_s = rate(api, clients, Method::POST)?;
-    let updates_per_s = rate(api, clients, Method::PUT)?;
-    Ok(Rates { creates_per_s, updates_per_s })
+/// Returns the writes per second. With POST, each client creates profiles. With PUT, it updates its first one of sample 0.
+pub(crate) fn rate(api: &Api, clients: u32, method: &Method, sample: u32) -> Result<f64> {
+    let done = Arc::new(AtomicU32::new(0));
+    let creates = *method == Method::POST;
+    let kind = format!("of{clients}-{}", if creates { sample } else { 0 });
+    block_on(async {
+        let mut tasks = JoinSet::new();
+        let begin = Instant::now();
+        for client in 0..clients {
+            let (api, method, done, kind) =
+                (api.clone(), method.clone(), done.clone(), kind.clone());
+            tasks.spawn(async move {
+                let mut number = 0;
+                while begin.elapsed() < DURATION {
+                    let name = clients_name(&kind, client, if creates { number } else { 0 });
+                    write(&api, method.clone(), name).await?;
+                    done.fetch_add(1, Ordering::Relaxed);
+                    number += 1;
+                }
+                anyhow::Ok(())
+            });
+        }
+        while let Some(ended) = tasks.join_next().await {
+            ended.context("a client panicked")??;
+        }
+        Ok(f64::from(done.load(Ordering::Relaxed)) / begin.elapsed().as_secs_f64())
+    })
 }
 
 /// Runs `fault` and returns the time from its end until a new write has succeeded. The writes update the
@@ -187,34 +205,6 @@ pub(crate) fn mix(api: &Api, writes: u32, clients: u32) -> Result<()> {
             ended.context("a client panicked")??;
         }
         Ok(())
-    })
-}
-
-fn rate(api: &Api, clients: u32, method: Method) -> Result<f64> {
-    let done = Arc::new(AtomicU32::new(0));
-    let kind = format!("of{clients}");
-    block_on(async {
-        let mut tasks = JoinSet::new();
-        let begin = Instant::now();
-        for client in 0..clients {
-            let (api, method, done, kind) =
-                (api.clone(), method.clone(), done.clone(), kind.clone());
-            tasks.spawn(async move {
-                let mut number = 0;
-                while begin.elapsed() < DURATION {
-                    let creates = method == Method::POST;
-                    let name = clients_name(&kind, client, if creates { number } else { 0 });
-                    write(&api, method.clone(), name).await?;
-                    done.fetch_add(1, Ordering::Relaxed);
-                    number += 1;
-                }
-                anyhow::Ok(())
-            });
-        }
-        while let Some(ended) = tasks.join_next().await {
-            ended.context("a client panicked")??;
-        }
-        Ok(f64::from(done.load(Ordering::Relaxed)) / begin.elapsed().as_secs_f64())
     })
 }
 

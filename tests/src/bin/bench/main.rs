@@ -1,7 +1,8 @@
-//! The benchmark: compares our daemon and client with Debian's in the same run, on simulated hosts.
+//! The benchmark: compares our daemon and client with Debian's, or with another build, on simulated hosts.
 
 mod busy;
 mod daemons;
+mod data;
 mod failover;
 mod growth;
 mod instances;
@@ -10,36 +11,49 @@ mod mesh;
 mod meter;
 mod objects;
 mod offsite;
+mod output;
 mod ovn;
+mod parts;
 mod replicas;
 mod replication;
 mod report;
 mod round;
 mod rows;
+mod scale;
+mod setup;
 mod spread;
 mod start;
 mod tls;
 mod tree;
 
-use std::{fs, path::PathBuf, time::Instant};
+use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::{Context, Result};
 use clap::Parser;
 use tests::flavour::Flavour;
 
-use report::Report;
-use rows::{Row, When};
+use parts::Part;
+use report::{Record, Report};
+use rows::When;
+use setup::Setup;
+
+/// Exit status if a row is worse than with the build of `--against`.
+const REGRESSION: u8 = 1;
+/// Exit status if a measurement has failed, as for invalid arguments.
+const FAILURE: u8 = 2;
 
 /// Measure our daemon and client, and Debian's if they are installed
+///
+/// The exit status is 1 after a regression, and otherwise 2 if a measurement has failed.
 #[derive(Parser)]
 struct Arguments {
-    /// Number of rounds, each with a new cluster; the table shows medians
+    /// Number of rounds, each with a new cluster; the tables show medians
     #[arg(long, default_value_t = 5)]
     rounds: u32,
     /// Skip rows that take seconds: writes and changes of the leader
     #[arg(long)]
     quick: bool,
-    /// Add rows for many profiles, members, replicas, writes, protected containers and backups
+    /// Add the rows that take minutes: much data, many objects and members, replicas and backups
     #[arg(long)]
     growth: bool,
     /// Add rows for a cluster on busy cores, measured for this time
@@ -49,96 +63,109 @@ struct Arguments {
     /// all names
     #[arg(long, value_name = "PARTS")]
     only: Option<String>,
-    /// Measure only this implementation: ours or debian
-    #[arg(long)]
+    /// Measure only this implementation
+    #[arg(long, value_parser = ["ours", "debian"], conflicts_with = "against")]
     flavour: Option<String>,
-    /// Also write all measured values to this file, as JSON
+    /// Compare with the `lxd` and `lxc` in this folder instead of LXD, and measure all rows in each round
+    #[arg(long, value_name = "FOLDER")]
+    against: Option<PathBuf>,
+    /// Accept rows that are worse than the other build by this much, beyond the spread of the samples
+    #[arg(long, value_name = "PERCENT", default_value_t = 10)]
+    tolerance: u32,
+    /// Check the benchmark itself with about a twentieth of the data
     #[arg(long)]
+    trial: bool,
+    /// Also write all measured values to this file as JSON, after each part
+    #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// Print the tables of a file that `--json` has written, instead of measuring
+    #[arg(long, value_name = "FILE", conflicts_with = "json")]
+    print: Option<PathBuf>,
 }
 
-fn main() -> Result<()> {
-    let arguments = Arguments::parse();
-    let mut report = Report::of(arguments.only.as_deref(), |when| match when {
+#[allow(clippy::print_stderr, reason = "the error ends the program")]
+fn main() -> ExitCode {
+    run(&Arguments::parse()).unwrap_or_else(|error| {
+        eprintln!("Error: {error:#}");
+        FAILURE.into()
+    })
+}
+
+#[allow(clippy::print_stdout, reason = "the output is the result of this program")]
+fn run(arguments: &Arguments) -> Result<ExitCode> {
+    let record = match &arguments.print {
+        Some(path) => Record::read(path)?,
+        None => measure(arguments)?,
+    };
+    let tolerance = f64::from(arguments.tolerance) / 100.0;
+    println!("{}", output::markdown(&record, tolerance).trim_end());
+    if output::has_regression(&record, tolerance) {
+        return Ok(REGRESSION.into());
+    }
+    Ok(if record.has_failed() { FAILURE.into() } else { ExitCode::SUCCESS })
+}
+
+#[allow(clippy::print_stderr, reason = "shows the progress of a benchmark that takes minutes")]
+fn measure(arguments: &Arguments) -> Result<Record> {
+    let (mut flavours, is_comparison) = (flavours(arguments)?, arguments.against.is_some());
+    let record = Record::new(Setup::detect(), arguments.trial, is_comparison);
+    let mut report = Report::of(record, arguments.only.as_deref(), |when| match when {
         When::Always => true,
         When::Long => !arguments.quick,
         When::Growth => arguments.growth,
         When::Busy => arguments.busy.is_some(),
+        When::Named => false,
     })?;
-    let chosen = |flavour: &Flavour| match &arguments.flavour {
-        Some(name) => flavour.name() == name,
-        None => flavour.program("lxd").is_ok(),
+    let save = |report: &Report| arguments.json.iter().try_for_each(|to| report.record.write(to));
+    save(&report)?;
+    for round in 1..=arguments.rounds {
+        eprintln!("round {round} of {}", arguments.rounds);
+        // A comparison needs several samples of every row for their spread.
+        let has_all_parts = is_comparison || round == arguments.rounds;
+        let once: &[Part] = if has_all_parts { parts::ONCE } else { &[] };
+        for part in parts::ROUND.iter().chain(once) {
+            for flavour in &flavours {
+                part.run(*flavour, &mut report);
+                save(&report)?;
+            }
+        }
+        if has_all_parts {
+            // The daemons import each other's exports, so this part measures all of them.
+            parts::run("data", Flavour::Ours, &mut report, |_, report| {
+                data::run(&flavours, report)
+            });
+            save(&report)?;
+        }
+        // The order alternates, because the speed of a machine drifts.
+        flavours.reverse();
+    }
+    if let Some(seconds) = arguments.busy {
+        for flavour in flavours.into_iter().filter(|flavour| *flavour != Flavour::Debian) {
+            let busy = |flavour, report: &mut Report| busy::run(flavour, seconds, report);
+            parts::run("busy cores", flavour, &mut report, busy);
+            save(&report)?;
+        }
+    }
+    Ok(report.record)
+}
+
+/// Returns the implementations to measure, and checks that their programs exist.
+fn flavours(arguments: &Arguments) -> Result<Vec<Flavour>> {
+    let flavours = match (&arguments.against, arguments.flavour.as_deref()) {
+        (Some(folder), _) => {
+            let folder =
+                folder.canonicalize().with_context(|| format!("find {}", folder.display()))?;
+            vec![Flavour::Other(Box::leak(folder.into_boxed_path())), Flavour::Ours]
+        }
+        (None, Some("debian")) => vec![Flavour::Debian],
+        (None, None) if Flavour::Debian.program("lxd").is_ok() => {
+            vec![Flavour::Debian, Flavour::Ours]
+        }
+        (None, _) => vec![Flavour::Ours],
     };
-    let flavours: Vec<_> = [Flavour::Debian, Flavour::Ours].into_iter().filter(chosen).collect();
-    let measured = measure(&arguments, &flavours, &mut report);
-    // Values that were measured before a failure are reported, too.
-    write_report(&arguments, &report)?;
-    measured
-}
-
-fn measure(arguments: &Arguments, flavours: &[Flavour], report: &mut Report) -> Result<()> {
-    let rounds =
-        if report.includes_any(&[When::Always, When::Long]) { arguments.rounds } else { 0 };
-    for number in 1..=rounds {
-        for flavour in flavours {
-            part(&format!("round {number} of {rounds}"), *flavour, || {
-                round::run(*flavour, report)?;
-                round::by_password(*flavour, report)?;
-                instances::run(*flavour, report)?;
-                objects::run(*flavour, report)?;
-                ovn::run(*flavour, report)
-            })?;
-        }
-        if flavours.contains(&Flavour::Ours) {
-            part("traffic", Flavour::Ours, || mesh::run(report))?;
-        }
+    for flavour in &flavours {
+        flavour.program("lxd")?;
+        flavour.program("lxc")?;
     }
-    for flavour in flavours {
-        round::sizes(*flavour, report)?;
-    }
-    if report.includes_any(&[When::Growth]) {
-        for flavour in flavours {
-            part("8,100 writes", *flavour, || growth::written(*flavour, report))?;
-            part("profiles", *flavour, || growth::profiles(*flavour, report))?;
-            part("many daemons", *flavour, || daemons::run(*flavour, report))?;
-            part("many pools and networks", *flavour, || objects::lists(*flavour, report))?;
-            part("many instances", *flavour, || spread::run(*flavour, report))?;
-        }
-        if flavours.contains(&Flavour::Ours) {
-            part("start with many networks", Flavour::Ours, || start::networks(report))?;
-            part("many replicas", Flavour::Ours, || replicas::run(report))?;
-            part("protected containers", Flavour::Ours, || failover::run(report))?;
-            part("rounds of replicas", Flavour::Ours, || replication::run(report))?;
-            part("off-site backups", Flavour::Ours, || offsite::run(report))?;
-        }
-        if flavours.contains(&Flavour::Debian) {
-            part("exports", Flavour::Debian, || offsite::export(report))?;
-        }
-    }
-    match arguments
-        .busy
-        .filter(|_| report.includes(&[Row::BusyLeaders, Row::BusyP50, Row::BusyP99]))
-    {
-        Some(seconds) => part("busy cores", Flavour::Ours, || busy::run(seconds, report)),
-        None => Ok(()),
-    }
-}
-
-/// Measures a part of the benchmark and prints its duration.
-#[allow(clippy::print_stderr, reason = "shows the progress of a benchmark that takes minutes")]
-fn part(name: &str, flavour: Flavour, work: impl FnOnce() -> Result<()>) -> Result<()> {
-    let begin = Instant::now();
-    work().with_context(|| format!("measure {}: {name}", flavour.name()))?;
-    eprintln!("{name}, {}: {:.0} s", flavour.name(), begin.elapsed().as_secs_f64());
-    Ok(())
-}
-
-#[allow(clippy::print_stdout, reason = "the output is the result of this program")]
-fn write_report(arguments: &Arguments, report: &Report) -> Result<()> {
-    println!("{}", report.markdown());
-    if let Some(path) = &arguments.json {
-        let json = serde_json::to_vec_pretty(report).context("encode the values")?;
-        fs::write(path, json).with_context(|| format!("write {}", path.display()))?;
-    }
-    Ok(())
+    Ok(flavours)
 }

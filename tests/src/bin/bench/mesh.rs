@@ -1,11 +1,13 @@
 //! Traffic between instances on two members: a bridge compared with their hosts, and a Fan compared with the bridge.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use tests::{
     cluster::{BRIDGE, Cluster},
+    daemon::LIMIT,
     flavour::Flavour,
     host::Host,
     rack::Rack,
+    wait::wait_until,
 };
 
 use crate::{report::Report, round::time_command, rows::Row};
@@ -17,7 +19,7 @@ const PORT: u16 = 5001;
 const SIZE: u32 = 2000;
 const PINGS: u32 = 500;
 /// Number of transfers over the Fan, and over the bridge beside it.
-const PAIRS: usize = 5;
+const PAIRS: u32 = 5;
 
 /// A place from which programs of the host reach others: the host itself, or the network of an instance on it.
 struct Place<'a> {
@@ -28,11 +30,11 @@ struct Place<'a> {
 }
 
 /// Measures our implementation, because networks of LXD only connect the instances of one member.
-pub(crate) fn run(report: &mut Report) -> Result<()> {
+pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     if !report.includes(ROWS) {
         return Ok(());
     }
-    let mut rack = Rack::new("bench-mesh", Flavour::Ours, 2)?;
+    let mut rack = Rack::new("bench-mesh", flavour, 2)?;
     rack.expect_error("");
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
@@ -45,17 +47,17 @@ pub(crate) fn run(report: &mut Report) -> Result<()> {
     let on =
         |network| rack.hosts.iter().map(|host| instance(host, network)).collect::<Result<Vec<_>>>();
     let instances = on(BRIDGE)?;
-    let [(host_speed, host_delay), (speed, delay)] = [measure(&hosts)?, measure(&instances)?];
-    report.add(Flavour::Ours, Row::MeshTransfer, 100.0 * host_speed / speed);
-    report.add(Flavour::Ours, Row::MeshLatency, 100.0 * delay / host_delay);
+    let megabytes = report.scaled(SIZE);
+    let transfer = |places: &[Place<'_>]| speed(places, megabytes);
+    report.add(flavour, Row::MeshLatency, 100.0 * ping(&instances)? / ping(&hosts)?);
+    report.add(flavour, Row::MeshTransfer, 100.0 * transfer(&hosts)? / transfer(&instances)?);
     let fan = ["network", "create", FAN, "bridge.mode=fan", "fan.underlay_subnet=10.0.0.0/24"];
     rack.hosts[0].lxc(&fan)?;
     let on_fan = on(FAN)?;
     // Each network adds firewall chains that all packets pass, and single transfers vary by more than the target allows.
     // So both networks exist and take turns, and the report shows the median.
-    for _ in 0..PAIRS {
-        let [(bridge_speed, _), (fan_speed, _)] = [measure(&instances)?, measure(&on_fan)?];
-        report.add(Flavour::Ours, Row::FanTransfer, 100.0 * bridge_speed / fan_speed);
+    for _ in 0..report.scaled(PAIRS) {
+        report.add(flavour, Row::FanTransfer, 100.0 * transfer(&instances)? / transfer(&on_fan)?);
     }
     drop((hosts, instances, on_fan));
     rack.finish()
@@ -73,21 +75,28 @@ fn instance<'a>(host: &'a Host, network: &str) -> Result<Place<'a>> {
         let found = addresses.iter().find(|address| address["family"] == "inet")?;
         Some((state["pid"].to_string(), found["address"].as_str()?.to_owned()))
     };
-    let (pid, address) = tests::wait::wait_until("an address", tests::daemon::LIMIT, ready)?;
+    let (pid, address) = wait_until("an address", LIMIT, ready)?;
     Ok(Place { host, enter: format!("nsenter --net=/proc/{pid}/ns/net "), address })
 }
 
-/// Returns the speed from the first place to the second one, and the duration of a ping. Both units cancel out.
-fn measure(places: &[Place<'_>]) -> Result<(f64, f64)> {
-    let [from, to] = places else { anyhow::bail!("two places are needed") };
-    let Place { host, enter, .. } = to;
-    host.sh(&format!("{enter}busybox nc -l -p {PORT} >/dev/null 2>&1 </dev/null &"))?;
-    let Place { host, enter, .. } = from;
-    let address = &to.address;
-    let ping = host.sh(&format!("{enter}busybox ping -q -c {PINGS} -i 0.002 {address}"))?;
+/// Returns the mean duration of a ping from the first place to the second one.
+fn ping(places: &[Place<'_>]) -> Result<f64> {
+    let [Place { host, enter, .. }, to] = places else { bail!("two places are needed") };
+    let ping = host.sh(&format!("{enter}busybox ping -q -c {PINGS} -i 0.002 {}", to.address))?;
     let average = ping.rsplit_once('=').and_then(|(_, times)| times.trim().split('/').nth(1));
-    let average = average.and_then(|average| average.parse().ok()).context("read the ping")?;
-    let send = format!("dd if=/dev/zero bs=1M count={SIZE} | {enter}busybox nc {address} {PORT}");
+    average.and_then(|average| average.parse().ok()).context("read the ping")
+}
+
+/// Returns the speed from the first place to the second one, in MB per ms.
+fn speed(places: &[Place<'_>], megabytes: u32) -> Result<f64> {
+    let [from, Place { host, enter, address }] = places else { bail!("two places are needed") };
+    host.sh(&format!("{enter}busybox nc -l -p {PORT} >/dev/null 2>&1 </dev/null &"))?;
+    wait_until("nc listens", LIMIT, || {
+        host.sh(&format!("{enter}ss -Hltn sport = :{PORT} | grep -q .")).ok()
+    })?;
+    let Place { host, enter, .. } = from;
+    let send =
+        format!("dd if=/dev/zero bs=1M count={megabytes} | {enter}busybox nc {address} {PORT}");
     let took = time_command(host, host.command("/bin/sh")?.args(["-c", &send]), "")?;
-    Ok((f64::from(SIZE) / took, average))
+    Ok(f64::from(megabytes) / took)
 }

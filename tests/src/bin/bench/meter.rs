@@ -8,10 +8,14 @@ use std::{
 
 use anyhow::{Context, Result};
 use nix::{time::clock_getcpuclockid, unistd::Pid};
-use tests::{daemon::Daemon, host::Host, wait::wait_until};
+use tests::{cluster, daemon::Daemon, host::Host, rack::Rack, wait::wait_until};
 
-/// Time for which an idle daemon is observed.
-const WINDOW: Duration = Duration::from_secs(10);
+use crate::report::Report;
+
+/// Seconds after the last join in which members still change their roles; LXD does so with its next heartbeat.
+const SETTLING: u32 = 10;
+/// Seconds for which an idle daemon is observed, which cover the frequent tasks of both daemons.
+const WINDOW: u32 = 30;
 
 /// Returns the proportional memory (PSS) of a process in MiB.
 pub(crate) fn memory(id: u32) -> Result<f64> {
@@ -61,13 +65,22 @@ pub(crate) struct Idle {
     pub(crate) network: f64,
 }
 
-/// Measures the resources that an idle daemon uses during [`WINDOW`].
-pub(crate) fn idle(host: &Host, daemon: &Daemon) -> Result<Idle> {
+/// Measures the resources that the leader uses during [`WINDOW`], after the cluster has settled.
+pub(crate) fn idle_leader(rack: &Rack, daemons: &[Daemon], report: &Report) -> Result<Idle> {
+    pause(report.scaled(SETTLING))?;
+    let leader = cluster::leader(rack, &rack.hosts[0])?;
+    let (host, daemon) = (&rack.hosts[leader], &daemons[leader]);
     let (begin, cpu, bytes) = (Instant::now(), cpu(daemon.id())?, network(host)?);
-    wait_until("the window ends", 2 * WINDOW, || (begin.elapsed() >= WINDOW).then_some(()))?;
+    pause(report.scaled(WINDOW))?;
     let (cpu, bytes) = (self::cpu(daemon.id())? - cpu, network(host)? - bytes);
     let seconds = begin.elapsed().as_secs_f64();
     Ok(Idle { cpu: 100.0 * cpu / seconds, network: bytes / 1000.0 / seconds })
+}
+
+/// Waits for the end of a window of measurement.
+pub(crate) fn pause(seconds: u32) -> Result<()> {
+    let (begin, window) = (Instant::now(), Duration::from_secs(seconds.into()));
+    wait_until("the window ends", 2 * window, || (begin.elapsed() >= window).then_some(()))
 }
 
 /// Returns the CPU time of a process in seconds, including threads that have ended.
@@ -85,7 +98,7 @@ pub(crate) fn cpu_of_host(host: &Host) -> Result<f64> {
 }
 
 /// Returns the number of bytes that the host has sent and received.
-fn network(host: &Host) -> Result<f64> {
+pub(crate) fn network(host: &Host) -> Result<f64> {
     let folder = "/sys/class/net/eth0/statistics";
     let text = host.sh(&format!("cat {folder}/rx_bytes {folder}/tx_bytes"))?;
     text.lines().map(|line| line.parse::<f64>().context("count bytes")).sum()

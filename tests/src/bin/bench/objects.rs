@@ -16,8 +16,7 @@ use crate::{
 
 const ROWS: &[Row] =
     &[Row::PoolCreate, Row::PoolDelete, Row::NetworkCreate, Row::NetworkDelete, Row::VolumeCopy];
-const LISTS: &[Row] = &[Row::PoolsList, Row::NetworksList, Row::VolumesList];
-const TIMES: usize = 5;
+const TIMES: u32 = 5;
 
 /// Measures single commands.
 pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
@@ -28,6 +27,7 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     rack.expect_error("");
     let _cluster = Cluster::form(&rack)?;
     let host = &rack.hosts[0];
+    let times = report.scaled(TIMES);
     let mut time = |row, line: &str| {
         let took = time_command(host, host.command("/bin/sh")?.args(["-c", line]), "")?;
         report.add(flavour, row, took);
@@ -38,7 +38,7 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     let file = std::fs::File::create(volume.join("data"));
     std::io::copy(&mut std::io::Read::take(std::io::repeat(1), 100 << 20), &mut file?)
         .context("fill the volume")?;
-    for number in 1..=TIMES {
+    for number in 1..=times {
         time(Row::PoolCreate, &create("storage create p dir"))?;
         time(Row::PoolDelete, "lxc --quiet storage delete p")?;
         time(Row::NetworkCreate, &create("network create br1"))?;
@@ -51,16 +51,17 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
 
 /// Measures lists of many objects.
 pub(crate) fn lists(flavour: Flavour, report: &mut Report) -> Result<()> {
-    if !report.includes(LISTS) {
+    // Creating the volumes with LXD would take an hour.
+    let has_volumes = flavour != Flavour::Debian && report.includes(&[Row::VolumesList]);
+    if !has_volumes && !report.includes(&[Row::PoolsList, Row::NetworksList]) {
         return Ok(());
     }
     let mut rack = Rack::new(&format!("bench-lists-{}", flavour.name()), flavour, 3)?;
     rack.expect_error("");
     let _cluster = Cluster::form(&rack)?;
     let host = &rack.hosts[0];
-    if flavour == Flavour::Ours && report.includes(&[Row::VolumesList]) {
-        // Creating so many with LXD would take an hour.
-        host.lxd(&["sql", "global", "-"], &volumes())?;
+    if has_volumes {
+        host.lxd(&["sql", "global", "-"], &volumes(report.scaled(VOLUMES)))?;
         for _ in 0..TIMES {
             let list = &mut host.client(flavour, &["storage", "volume", "list", POOL])?;
             let took = time_command(host, list, "")?;
@@ -72,7 +73,7 @@ pub(crate) fn lists(flavour: Flavour, report: &mut Report) -> Result<()> {
         if !report.includes(&[row]) {
             return Ok(());
         }
-        fill(host, create)?;
+        fill(host, report.scaled(OBJECTS), create)?;
         for _ in 0..TIMES {
             let took = time_command(host, &mut host.client(flavour, words)?, "")?;
             report.add_at(flavour, row, OBJECTS, Some(took));
@@ -86,15 +87,15 @@ pub(crate) fn lists(flavour: Flavour, report: &mut Report) -> Result<()> {
 }
 
 /// Creates many objects. `$i` is the number of each.
-fn fill(host: &Host, create_one: &str) -> Result<()> {
-    host.sh(&format!("for i in $(seq {OBJECTS}); do {}; done", create(create_one))).map(drop)
+fn fill(host: &Host, count: u32, create_one: &str) -> Result<()> {
+    host.sh(&format!("for i in $(seq {count}); do {}; done", create(create_one))).map(drop)
 }
 
 /// Returns SQL that inserts volumes without data.
-fn volumes() -> String {
+fn volumes(count: u32) -> String {
     format!(
         "WITH RECURSIVE numbers (number) AS
-            (SELECT 1 UNION ALL SELECT number + 1 FROM numbers WHERE number < {VOLUMES})
+            (SELECT 1 UNION ALL SELECT number + 1 FROM numbers WHERE number < {count})
         INSERT INTO storage_volumes (id, name, storage_pool_id, node_id, type, project_id)
         SELECT 1000000 + number, 'v' || number, storage_pools.id, (SELECT min(id) FROM nodes), 2, projects.id
         FROM numbers, storage_pools, projects

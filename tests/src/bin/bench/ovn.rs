@@ -20,7 +20,7 @@ use crate::{
 };
 
 const ROWS: &[Row] = &[Row::OvnCreate, Row::OvnDelete, Row::OvnAddress];
-const TIMES: usize = 5;
+const TIMES: u32 = 5;
 /// LXD does not choose an uplink while the cluster also has a bridge.
 const UPLINK: &str = "network=UPLINK";
 
@@ -39,7 +39,7 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     // The first network connects the uplink, and the first container unpacks the image.
     host.lxc(&["network", "create", "blue", "--type=ovn", UPLINK])?;
     launch(host)?;
-    for _ in 0..TIMES {
+    for _ in 0..report.scaled(TIMES) {
         let mut time = |row, words: &[&str]| {
             settle(host)?;
             report.add(flavour, row, time_command(host, &mut host.client(flavour, words)?, "")?);

@@ -19,12 +19,16 @@ const SCHEMA: &str = "
 CREATE TABLE counters (name TEXT PRIMARY KEY NOT NULL, value INTEGER NOT NULL) STRICT, WITHOUT ROWID";
 const COUNT: &str = "
 INSERT INTO counters VALUES (?, 1) ON CONFLICT DO UPDATE SET value = value + 1";
-const DURATION: Duration = Duration::from_secs(2);
+const WINDOW_MS: u32 = 2000;
 /// The default number of voters; other members only hold a replica.
 const VOTERS: u64 = 3;
 
 /// Forms a group of each size, measures writes, and stops its leader.
-pub(crate) fn run(report: &mut Report) -> Result<()> {
+pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
+    // The replicas are part of this program, so they cannot be those of another build.
+    if flavour != Flavour::Ours {
+        return Ok(());
+    }
     for size in report.sizes(ROWS) {
         let folder = keep::create()?;
         let group = Group { folder: folder.clone(), members: Arc::default() };
@@ -45,12 +49,13 @@ struct Group {
 
 impl Group {
     async fn measure(&self, size: u32, report: &mut Report) -> Result<()> {
+        let window = Duration::from_millis(report.scaled(WINDOW_MS).into());
         let mut add = |row, value| report.add_at(Flavour::Ours, row, size, Some(value));
         let begin = Instant::now();
         let all = self.form(size.into()).await?;
         add(Row::CoreForm, milliseconds(begin));
-        add(Row::Core1, rate(&all[0], 1).await?);
-        add(Row::Core16, rate(&all[0], 16).await?);
+        add(Row::Core1, rate(&all[0], 1, window).await?);
+        add(Row::Core16, rate(&all[0], 16, window).await?);
         self.members.lock().unwrap_or_else(PoisonError::into_inner).remove(&1);
         let begin = Instant::now();
         let write = async {
@@ -88,13 +93,13 @@ impl Group {
 }
 
 /// Returns the writes per second; each client updates its own counter.
-async fn rate(db: &Db, clients: usize) -> Result<f64> {
+async fn rate(db: &Db, clients: usize, window: Duration) -> Result<f64> {
     let (mut tasks, begin, mut total) = (JoinSet::new(), Instant::now(), 0);
     for client in 0..clients {
         let db = db.clone();
         tasks.spawn(async move {
             let (name, mut done) = (format!("client {client}"), 0_u32);
-            while begin.elapsed() < DURATION {
+            while begin.elapsed() < window {
                 db.write(|tx| count(tx, &name)).await?;
                 done += 1;
             }

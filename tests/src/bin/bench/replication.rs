@@ -12,39 +12,32 @@ use tests::{
 
 use crate::{report::Report, round::milliseconds, rows::Row, tree::Tree};
 
-/// Number of samples of each value.
+/// Number of samples of a round and of `btrfs send`. rsync takes seconds, and has one.
 const TIMES: u32 = 3;
-const ROUND: Rows = Rows {
+/// The rows beside `btrfs send`.
+const SEND: Rows = Rows {
     unchanged: Row::ProtectedRoundUnchanged,
     changed: Row::ProtectedRoundChanged,
     bytes: Row::ProtectedRoundBytes,
 };
-const SEND: Rows = Rows {
-    unchanged: Row::ProtectedSendUnchanged,
-    changed: Row::ProtectedSendChanged,
-    bytes: Row::ProtectedSendBytes,
-};
+/// The rows that show the same rounds beside rsync.
 const RSYNC: Rows = Rows {
     unchanged: Row::ProtectedRsyncUnchanged,
     changed: Row::ProtectedRsyncChanged,
     bytes: Row::ProtectedRsyncBytes,
 };
-const BTRFS_WRITES: Writes = Writes {
-    alone: Row::ProtectedBtrfsWriteAlone,
-    p99: Row::ProtectedBtrfsWriteP99,
-    longest: Row::ProtectedBtrfsWriteLongest,
-};
-const DIR_WRITES: Writes = Writes {
-    alone: Row::ProtectedDirWriteAlone,
-    p99: Row::ProtectedDirWriteP99,
-    longest: Row::ProtectedDirWriteLongest,
-};
+const BTRFS_WRITES: Writes =
+    Writes { p99: Row::ProtectedBtrfsWriteP99, longest: Row::ProtectedBtrfsWriteLongest };
+const DIR_WRITES: Writes =
+    Writes { p99: Row::ProtectedDirWriteP99, longest: Row::ProtectedDirWriteLongest };
 
-/// Writes and flushes 4 kB without a pause for 21 s, which include two rounds. Prints the time after each write.
-const WRITER: &str = "end=$((EPOCHSECONDS + 21)); while [ $EPOCHSECONDS -lt $end ]; do
+/// Duration of [`WRITER`], which includes two rounds.
+const WRITER_SECONDS: u32 = 21;
+/// Writes and flushes 4 kB without a pause for `$1` seconds. Prints the time after each write.
+const WRITER: &str = "end=$((EPOCHSECONDS + $1)); while [ $EPOCHSECONDS -lt $end ]; do
     dd if=/dev/urandom of=/written bs=4k count=1 conv=notrunc,fsync 2>/dev/null; echo $EPOCHREALTIME; done | sort";
 
-/// The rows of one way to transfer changes.
+/// The rows beside one plain tool.
 #[derive(Clone, Copy)]
 struct Rows {
     unchanged: Row,
@@ -55,7 +48,6 @@ struct Rows {
 /// The rows of the write latency on one driver.
 #[derive(Clone, Copy)]
 struct Writes {
-    alone: Row,
     p99: Row,
     longest: Row,
 }
@@ -70,23 +62,25 @@ struct Subject {
     site: Site,
     driver: Driver,
     tree: Tree,
+    /// The number of files that the rows name.
+    size: u32,
 }
 
-pub(crate) fn run(report: &mut Report) -> Result<()> {
-    let transfers = [ROUND, SEND, RSYNC].map(Rows::all).concat();
-    for files in report.sizes(&[&transfers[..], &BTRFS_WRITES.all()].concat()) {
-        let subject = Subject::create(Driver::Btrfs, files)?;
-        if report.includes(&[SEND.all(), RSYNC.all()].concat()) {
+pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
+    let transfers = [SEND.all(), RSYNC.all()].concat();
+    for size in report.sizes(&[&transfers[..], &BTRFS_WRITES.all()].concat()) {
+        let subject = Subject::create(flavour, Driver::Btrfs, size, report)?;
+        if report.includes(&transfers) && !report.record.is_comparison {
             subject.measure_tools(report)?;
         }
         subject.protect(BTRFS_WRITES, report)?;
-        if report.includes(&ROUND.all()) {
+        if report.includes(&transfers) {
             subject.measure_rounds(report)?;
         }
         subject.site.rack.finish()?;
     }
-    for files in report.sizes(&DIR_WRITES.all()) {
-        let subject = Subject::create(Driver::Dir, files)?;
+    for size in report.sizes(&DIR_WRITES.all()) {
+        let subject = Subject::create(flavour, Driver::Dir, size, report)?;
         subject.protect(DIR_WRITES, report)?;
         subject.site.rack.finish()?;
     }
@@ -97,34 +91,41 @@ impl Rows {
     fn all(self) -> [Row; 3] {
         [self.unchanged, self.changed, self.bytes]
     }
+
+    fn values(self, idle: &Transfer, changed: &Transfer) -> [(Row, f64); 3] {
+        [(self.unchanged, idle.ms), (self.changed, changed.ms), (self.bytes, changed.bytes / 1e6)]
+    }
 }
 
 impl Writes {
-    fn all(self) -> [Row; 3] {
-        [self.alone, self.p99, self.longest]
+    fn all(self) -> [Row; 2] {
+        [self.p99, self.longest]
+    }
+
+    fn values(self, sorted: &[f64]) -> [(Row, f64); 2] {
+        [(self.p99, percentile(sorted, 99)), (self.longest, percentile(sorted, 100))]
     }
 }
 
 impl Subject {
-    fn create(driver: Driver, files: u32) -> Result<Self> {
-        let site = Site::form(&format!("bench-rounds-{}", driver.name()), 3, driver)?;
+    fn create(flavour: Flavour, driver: Driver, size: u32, report: &Report) -> Result<Self> {
+        let site = Site::form_with(&format!("bench-rounds-{}", driver.name()), flavour, 3, driver)?;
         site.host(0).lxc(&["launch", "busybox", "web", "--target", "node1"])?;
-        let tree = Tree::create(site.host(0), driver, files)?;
-        Ok(Self { site, driver, tree })
+        let tree = Tree::create(site.host(0), driver, report.scaled(size))?;
+        Ok(Self { site, driver, tree, size })
     }
 
     /// Adds a replica, and measures the writes before and after.
     fn protect(&self, rows: Writes, report: &mut Report) -> Result<()> {
         let (owner, is_selected) = (self.site.host(0), report.includes(&rows.all()));
+        let seconds = report.scaled(WRITER_SECONDS);
         if is_selected {
-            self.add(report, rows.alone, percentile(&self.latencies()?, 100));
+            self.add_plain(report, &rows.values(&self.latencies(seconds)?));
         }
         owner.lxc(&["config", "set", "web", "replicas.count=1", "replicas.interval=10s"])?;
         protection::wait_round(owner, "web")?;
         if is_selected {
-            let latencies = self.latencies()?;
-            self.add(report, rows.p99, percentile(&latencies, 99));
-            self.add(report, rows.longest, percentile(&latencies, 100));
+            self.add(report, &rows.values(&self.latencies(seconds)?));
         }
         Ok(())
     }
@@ -132,10 +133,11 @@ impl Subject {
     fn measure_rounds(&self, report: &mut Report) -> Result<()> {
         // This round sends the last changes of the writer.
         self.round()?;
-        for sample in 0..TIMES {
+        for sample in 0..report.scaled(TIMES) {
             let unchanged = self.round()?;
             self.tree.change(sample)?;
-            self.add_transfers(report, ROUND, &unchanged, &self.round()?);
+            let changed = self.round()?;
+            self.add(report, &[SEND, RSYNC].map(|rows| rows.values(&unchanged, &changed)).concat());
         }
         Ok(())
     }
@@ -157,13 +159,14 @@ impl Subject {
             let ms = milliseconds(begin);
             anyhow::Ok(Transfer { ms, bytes: shell(&format!("{stream} | wc -c"))?.trim().parse()? })
         };
-        for sample in 0..TIMES {
-            let (first, second) = (2 * sample + 1, 2 * sample + 2);
-            let (sent, synchronised) = (incremental(first)?, self.rsync(first)?);
+        for sample in 0..report.scaled(TIMES) {
+            let unchanged = incremental(2 * sample + 1)?;
             self.tree.change(sample)?;
-            self.add_transfers(report, SEND, &sent, &incremental(second)?);
-            self.add_transfers(report, RSYNC, &synchronised, &self.rsync(second)?);
+            self.add_plain(report, &SEND.values(&unchanged, &incremental(2 * sample + 2)?));
         }
+        // The first run reads the copy's inodes from the disk, which later ones find in memory.
+        self.rsync(0)?;
+        self.add_plain(report, &RSYNC.values(&self.rsync(1)?, &self.rsync(2)?));
         Ok(())
     }
 
@@ -193,8 +196,9 @@ impl Subject {
     }
 
     /// Returns the durations of the writes of [`WRITER`] in ms, in ascending order.
-    fn latencies(&self) -> Result<Vec<f64>> {
-        let times = self.site.host(0).lxc(&["exec", "web", "--", "sh", "-c", WRITER])?;
+    fn latencies(&self, seconds: u32) -> Result<Vec<f64>> {
+        let exec = ["exec", "web", "--", "sh", "-c", WRITER, "writer", &seconds.to_string()];
+        let times = self.site.host(0).lxc(&exec)?;
         let times = times.lines().map(str::parse).collect::<Result<Vec<f64>, _>>()?;
         let mut latencies: Vec<_> =
             times.windows(2).map(|two| 1000.0 * (two[1] - two[0])).collect();
@@ -208,14 +212,16 @@ impl Subject {
         format!("nsenter --mount --pid --target {}", self.site.host(index).namespace().init())
     }
 
-    fn add_transfers(&self, report: &mut Report, rows: Rows, idle: &Transfer, changed: &Transfer) {
-        self.add(report, rows.unchanged, idle.ms);
-        self.add(report, rows.changed, changed.ms);
-        self.add(report, rows.bytes, changed.bytes / 1e6);
+    fn add(&self, report: &mut Report, values: &[(Row, f64)]) {
+        for (row, value) in values {
+            report.add_at(self.site.host(0).flavour, *row, self.size, Some(*value));
+        }
     }
 
-    fn add(&self, report: &mut Report, row: Row, value: f64) {
-        report.add_at(Flavour::Ours, row, self.tree.files, Some(value));
+    fn add_plain(&self, report: &mut Report, values: &[(Row, f64)]) {
+        for (row, value) in values {
+            report.add_plain(*row, self.size, *value);
+        }
     }
 }
 

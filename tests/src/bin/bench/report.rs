@@ -1,58 +1,88 @@
-//! The measured values and their tables.
+//! The selected rows, and the record of their measured values.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt::Write,
+    fs,
+    path::Path,
 };
 
-use anyhow::{Result, ensure};
-use serde::Serialize;
-use tests::flavour::Flavour;
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+use tests::{figures::Samples, flavour::Flavour};
 
-use crate::rows::{LINES, Line, Row, When};
+use crate::{
+    rows::{self, Line, Row, When},
+    setup::Setup,
+};
 
-/// All values by flavour and row, in the row's unit; `null` for failures.
-#[derive(Debug, Serialize)]
-#[serde(transparent)]
+/// A trial uses this fraction of the data.
+const TRIAL_DIVISOR: u32 = 20;
+
+/// A run in progress.
+#[derive(Debug)]
 pub(crate) struct Report {
-    values: BTreeMap<&'static str, BTreeMap<String, Vec<Option<f64>>>>,
-    #[serde(skip)]
     selected: BTreeSet<(Row, u32)>,
+    pub(crate) record: Record,
+}
+
+/// The results of a run, as in its JSON file.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) setup: Setup,
+    pub(crate) is_trial: bool,
+    pub(crate) is_comparison: bool,
+    /// The samples by the id of their row, in the row's unit.
+    values: BTreeMap<Source, BTreeMap<String, Samples>>,
+    /// The errors of the parts that have failed.
+    pub(crate) failures: Vec<String>,
+}
+
+/// The program that a value describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Source {
+    Debian,
+    Ours,
+    /// The build of `--against`.
+    Old,
+    Plain,
 }
 
 impl Report {
     /// Selects the rows to measure: those with one of the comma-separated parts of `only` in their name, or all that
     /// `is_enabled` accepts.
-    pub(crate) fn of(only: Option<&str>, is_enabled: impl Fn(When) -> bool) -> Result<Self> {
-        let named = |line: &Line, size: u32| match only {
-            Some(parts) => {
-                let id = key(line.row, size);
-                // A row that is named is always enabled, except for the rows with busy cores, which need a duration.
-                let is_allowed = line.when != When::Busy || is_enabled(When::Busy);
-                is_allowed
-                    && parts.split(',').any(|part| id.contains(part) || line.name.contains(part))
+    pub(crate) fn of(
+        record: Record,
+        only: Option<&str>,
+        is_enabled: impl Fn(When) -> bool,
+    ) -> Result<Self> {
+        let has = |(line, size): (&Line, u32), part: &str| {
+            // Ids take precedence, because a word such as `data` occurs in unrelated names.
+            match rows::all().any(|(line, size)| line.row.id(size).contains(part)) {
+                true => line.row.id(size).contains(part),
+                false => line.name(size).contains(part),
             }
-            None => is_enabled(line.when),
         };
-        let all = || {
-            LINES.iter().flat_map(|line| line.sizes().into_iter().map(move |size| (line, size.0)))
-        };
-        let selected = all().filter(|(line, size)| named(line, *size));
-        let selected: BTreeSet<_> = selected.map(|(line, size)| (line.row, size)).collect();
-        let ids: Vec<_> = all().map(|(line, size)| key(line.row, size)).collect();
-        ensure!(!selected.is_empty(), "unknown row; the rows are {}", ids.join(" "));
-        Ok(Self { values: BTreeMap::new(), selected })
+        for part in only.iter().flat_map(|parts| parts.split(',')) {
+            ensure!(
+                rows::all().any(|row| has(row, part)),
+                "unknown row {part:?}; the rows are {}",
+                rows::all().map(|(line, size)| line.row.id(size)).collect::<Vec<_>>().join(" ")
+            );
+        }
+        let selected = rows::all().filter(|row| match only {
+            // The rows with busy cores need a duration.
+            Some(parts) if row.0.when != When::Busy || is_enabled(When::Busy) => {
+                parts.split(',').any(|part| has(*row, part))
+            }
+            _ => is_enabled(row.0.when),
+        });
+        Ok(Self { selected: selected.map(|(line, size)| (line.row, size)).collect(), record })
     }
 
     /// Returns whether one of these rows is selected, for any size.
     pub(crate) fn includes(&self, rows: &[Row]) -> bool {
         self.selected.iter().any(|(row, _)| rows.contains(row))
-    }
-
-    /// Returns whether a row of this kind is selected.
-    pub(crate) fn includes_any(&self, times: &[When]) -> bool {
-        let mut lines = LINES.iter().filter(|line| times.contains(&line.when));
-        lines.any(|line| self.includes(&[line.row]))
     }
 
     /// Returns the sizes for which one of these rows is selected, in ascending order.
@@ -62,6 +92,16 @@ impl Report {
         sizes.into_iter().collect()
     }
 
+    /// Returns whether the run only checks the benchmark itself.
+    pub(crate) fn is_trial(&self) -> bool {
+        self.record.is_trial
+    }
+
+    /// Returns `amount`, or in a trial a twentieth of it, rounded up.
+    pub(crate) fn scaled(&self, amount: u32) -> u32 {
+        if self.is_trial() { amount.div_ceil(TRIAL_DIVISOR) } else { amount }
+    }
+
     /// Records a value if its row is selected.
     pub(crate) fn add(&mut self, flavour: Flavour, row: Row, value: f64) {
         self.add_at(flavour, row, 0, Some(value));
@@ -69,13 +109,16 @@ impl Report {
 
     /// Records the value for a size if its row is selected. `None` stands for a failure.
     pub(crate) fn add_at(&mut self, flavour: Flavour, row: Row, size: u32, value: Option<f64>) {
-        if self.selected.contains(&(row, size)) {
-            let rows = self.values.entry(flavour.name()).or_default();
-            rows.entry(key(row, size)).or_default().push(value);
-        }
+        self.push(flavour.into(), row, size, value);
     }
 
-    /// Records a failure for all rows that have no value for this size, and prints its cause.
+    /// Records a value of the row's plain tool. The size is 0 for a row without sizes.
+    pub(crate) fn add_plain(&mut self, row: Row, size: u32, value: f64) {
+        self.push(Source::Plain, row, size, Some(value));
+    }
+
+    /// Records a failure for all rows that have no value for this size, and prints its cause. A failure of LXD is a
+    /// result, whereas one of our programs fails the run.
     #[allow(clippy::print_stderr, reason = "the table does not show causes")]
     pub(crate) fn fail(
         &mut self,
@@ -84,103 +127,63 @@ impl Report {
         size: u32,
         cause: &anyhow::Error,
     ) {
-        eprintln!("{}, {size}: {cause:#}", flavour.name());
+        let ids: Vec<_> = rows.iter().map(|row| row.id(size)).collect();
+        let failure = format!("{}, {}: {cause:#}", ids.join(" "), flavour.name());
+        eprintln!("{failure}");
+        if flavour != Flavour::Debian {
+            self.record.failures.push(failure);
+        }
         for row in rows {
-            let rows = self.values.get(flavour.name());
-            if rows.is_none_or(|rows| !rows.contains_key(&key(*row, size))) {
+            if self.record.samples(flavour.into(), *row, size).is_none() {
                 self.add_at(flavour, *row, size, None);
             }
         }
     }
 
-    /// Returns tables of the medians with their targets, and for some rows the value per item.
-    pub(crate) fn markdown(&self) -> String {
-        let (mut single, mut grown) = (String::new(), String::new());
-        for line in LINES {
-            for (size, target) in line.sizes() {
-                let text = if size == 0 { &mut single } else { &mut grown };
-                self.row(line, size, target, text);
-            }
+    fn push(&mut self, source: Source, row: Row, size: u32, value: Option<f64>) {
+        if self.selected.contains(&(row, size)) {
+            let rows = self.record.values.entry(source).or_default();
+            rows.entry(row.id(size)).or_default().0.push(value);
         }
-        let mut text = String::new();
-        let heads = [
-            ("figure | lxd 5.0.2 | ours | factor | target | met", single),
-            ("figure | size | lxd 5.0.2 | ours | factor | target | met | per item, ours", grown),
-        ];
-        for (head, rows) in heads.iter().filter(|(_, rows)| !rows.is_empty()) {
-            let rule = vec!["---"; head.split('|').count()].join(" | ");
-            let _ = writeln!(text, "| {head} |\n| {rule} |\n{rows}");
-        }
-        text.replace("  |", " |")
-    }
-
-    fn row(&self, line: &Line, size: u32, target: Option<f64>, text: &mut String) {
-        let Line { row, name, unit, .. } = line;
-        let (debian, ours) =
-            (self.median(Flavour::Debian, *row, size), self.median(Flavour::Ours, *row, size));
-        if debian.or(ours).is_none() {
-            return;
-        }
-        let rate = *unit == "per s";
-        let shown = |value: f64| format!("{} {unit}", short(value));
-        let cell = |value: Option<Option<f64>>| match value {
-            Some(Some(value)) => shown(value),
-            Some(None) => "fails".to_owned(),
-            None => "–".to_owned(),
-        };
-        let gain = match debian.flatten().zip(ours.flatten()) {
-            Some((debian, ours)) if debian > 0.0 && ours > 0.0 => {
-                format!("{}×", short(if rate { ours / debian } else { debian / ours }))
-            }
-            _ => "–".to_owned(),
-        };
-        let met = match ours.flatten().zip(target) {
-            Some((ours, target)) if (rate && ours >= target) || (!rate && ours <= target) => "yes",
-            Some(_) => "no",
-            None => "–",
-        };
-        let target = target.map_or("–".to_owned(), shown);
-        let grown = if size == 0 { String::new() } else { format!(" {size} |") };
-        let each = match ours.flatten() {
-            _ if size == 0 => String::new(),
-            Some(ours) if PER_ITEM.contains(row) => {
-                let each = ours / f64::from(size);
-                match each < 1.0 {
-                    true => format!(" {} µs |", short(each * 1000.0)),
-                    false => format!(" {} ms |", short(each)),
-                }
-            }
-            _ => " – |".to_owned(),
-        };
-        let (debian, ours) = (cell(debian), cell(ours));
-        let _ = writeln!(
-            text,
-            "| {name} |{grown} {debian} | {ours} | {gain} | {target} | {met} |{each}"
-        );
-    }
-
-    /// Returns the median; failures count as infinitely long.
-    fn median(&self, flavour: Flavour, row: Row, size: u32) -> Option<Option<f64>> {
-        let mut values = self.values.get(flavour.name())?.get(&key(row, size))?.clone();
-        let value = |value: &Option<f64>| value.unwrap_or(f64::INFINITY);
-        values.sort_by(|one, other| value(one).total_cmp(&value(other)));
-        values.get(values.len() / 2).copied()
     }
 }
 
-/// Rows in ms that are also shown per item.
-const PER_ITEM: &[Row] = &[Row::ProfilesList, Row::DaemonsJoin, Row::DaemonsList, Row::CoreForm];
+impl Record {
+    pub(crate) fn new(setup: Setup, is_trial: bool, is_comparison: bool) -> Self {
+        Self { setup, is_trial, is_comparison, ..Self::default() }
+    }
 
-fn key(row: Row, size: u32) -> String {
-    let id = row.id();
-    if size == 0 { id } else { format!("{id}_{size}") }
+    pub(crate) fn read(path: &Path) -> Result<Self> {
+        let json = fs::read(path).with_context(|| format!("read {}", path.display()))?;
+        serde_json::from_slice(&json).with_context(|| format!("parse {}", path.display()))
+    }
+
+    /// Replaces the file in one step, so that an interrupted run leaves a complete one.
+    pub(crate) fn write(&self, path: &Path) -> Result<()> {
+        let json = serde_json::to_vec_pretty(self).context("encode the values")?;
+        let partial = path.with_extension("partial");
+        fs::write(&partial, json)
+            .and_then(|()| fs::rename(&partial, path))
+            .with_context(|| format!("write {}", path.display()))
+    }
+
+    pub(crate) fn samples(&self, source: Source, row: Row, size: u32) -> Option<&Samples> {
+        self.values.get(&source)?.get(&row.id(size))
+    }
+
+    /// Returns whether a part, or an attempt of our daemon, has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        let mut ours = self.values.get(&Source::Ours).into_iter().flat_map(BTreeMap::values);
+        !self.failures.is_empty() || ours.any(Samples::has_failure)
+    }
 }
 
-/// Rounds to at most three digits, because measurements on a shared machine are not more precise.
-fn short(value: f64) -> String {
-    match value {
-        _ if value == value.round() || value >= 100.0 => format!("{value:.0}"),
-        _ if value >= 10.0 => format!("{value:.1}"),
-        _ => format!("{value:.2}"),
+impl From<Flavour> for Source {
+    fn from(flavour: Flavour) -> Self {
+        match flavour {
+            Flavour::Debian => Self::Debian,
+            Flavour::Ours => Self::Ours,
+            Flavour::Released(_) | Flavour::Other(_) => Self::Old,
+        }
     }
 }

@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use reqwest::Method;
 use serde_json::json;
 use tests::{
     api::Api,
@@ -30,19 +31,53 @@ use crate::{
 pub(crate) const PAUSE: Duration = Duration::from_micros(500);
 /// Number of runs of each short command in a round.
 const TIMES: u32 = 10;
+/// Number of samples of a new cluster, a restart and a rate of writes in a round.
+const REPEATS: u32 = 3;
+/// The rows of a cluster that is being formed.
+const FORMING: &[Row] = &[
+    Row::ColdApi,
+    Row::ColdReady,
+    Row::Bootstrap,
+    Row::JoinSecond,
+    Row::JoinThird,
+    Row::MemoryIdle,
+];
+/// The rows of a cluster that exists.
+const USING: &[Row] = &[
+    Row::IdleCpu,
+    Row::IdleNetwork,
+    Row::Token,
+    Row::List,
+    Row::GetLeader,
+    Row::GetOther,
+    Row::Tls,
+    Row::TlsLeader,
+    Row::TlsOther,
+    Row::RestartApi,
+    Row::RestartReady,
+    Row::RestartOnline,
+    Row::Create1,
+    Row::Create16,
+    Row::Update1,
+    Row::Update16,
+    Row::Cut,
+    Row::CutErrors,
+    Row::Stop,
+    Row::StopErrors,
+    Row::Failover,
+    Row::FailoverErrors,
+];
 
 /// Measures one round.
 pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
-    let mut rack = Rack::new(&format!("bench-{}", flavour.name()), flavour, 3)?;
-    rack.expect_error("");
-    let mut daemons = Vec::new();
-    for host in &rack.hosts {
-        daemons.push(start(host, [Row::ColdApi, Row::ColdReady], report)?);
+    if report.includes(FORMING) {
+        for _ in 1..report.scaled(REPEATS) {
+            form(flavour, report)?.0.finish()?;
+        }
+    } else if !report.includes(USING) {
+        return Ok(());
     }
-    form(&rack, report)?;
-    for daemon in &daemons {
-        report.add(flavour, Row::MemoryIdle, memory(daemon.id())?);
-    }
+    let (rack, mut daemons) = form(flavour, report)?;
     if report.includes(&[Row::IdleCpu, Row::IdleNetwork]) {
         idle(&rack, &daemons, report)?;
     }
@@ -56,9 +91,11 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
         connections(&rack, report)?;
     }
     if report.includes(&[Row::RestartApi, Row::RestartReady]) {
-        daemons.pop().context("three were started")?.stop()?;
-        daemons.push(start(&rack.hosts[2], [Row::RestartApi, Row::RestartReady], report)?);
-        cluster::wait_online(&rack.hosts[0], 3)?;
+        for _ in 0..report.scaled(REPEATS) {
+            daemons.pop().context("three were started")?.stop()?;
+            daemons.push(start(&rack.hosts[2], [Row::RestartApi, Row::RestartReady], report)?);
+            cluster::wait_online(&rack.hosts[0], 3)?;
+        }
     }
     writes(&rack, report)?;
     if report.includes(&[Row::RestartOnline]) {
@@ -81,6 +118,10 @@ pub(crate) fn by_password(flavour: Flavour, report: &mut Report) -> Result<()> {
     if !report.includes(&[Row::JoinPassword, Row::Remove]) {
         return Ok(());
     }
+    (0..report.scaled(REPEATS)).try_for_each(|_| join_and_remove(flavour, report))
+}
+
+fn join_and_remove(flavour: Flavour, report: &mut Report) -> Result<()> {
     let mut rack = Rack::new(&format!("bench-password-{}", flavour.name()), flavour, 2)?;
     rack.expect_error("");
     let [first, second] = &rack.hosts[..] else { bail!("two hosts are used") };
@@ -126,7 +167,13 @@ fn start(host: &Host, rows: [Row; 2], report: &mut Report) -> Result<Daemon> {
     Ok(daemon)
 }
 
-fn form(rack: &Rack, report: &mut Report) -> Result<()> {
+fn form(flavour: Flavour, report: &mut Report) -> Result<(Rack, Vec<Daemon>)> {
+    let mut rack = Rack::new(&format!("bench-{}", flavour.name()), flavour, 3)?;
+    rack.expect_error("");
+    let mut daemons = Vec::new();
+    for host in &rack.hosts {
+        daemons.push(start(host, [Row::ColdApi, Row::ColdReady], report)?);
+    }
     let [first, second, third] = &rack.hosts[..] else { bail!("three hosts are used") };
     let preseed = cluster::bootstrap_preseed(&first.name, &first.endpoint());
     init(first, &preseed, Row::Bootstrap, report)?;
@@ -134,7 +181,11 @@ fn form(rack: &Rack, report: &mut Report) -> Result<()> {
         let token = cluster::token(first, &host.name)?;
         init(host, &cluster::join_preseed(&host.endpoint(), &token), row, report)?;
     }
-    cluster::wait_online(first, 3)
+    cluster::wait_online(first, 3)?;
+    for daemon in &daemons {
+        report.add(flavour, Row::MemoryIdle, memory(daemon.id())?);
+    }
+    Ok((rack, daemons))
 }
 
 fn init(host: &Host, preseed: &str, row: Row, report: &mut Report) -> Result<()> {
@@ -171,10 +222,9 @@ fn requests(rack: &Rack, report: &mut Report) -> Result<()> {
 }
 
 fn idle(rack: &Rack, daemons: &[Daemon], report: &mut Report) -> Result<()> {
-    let leader = cluster::leader(rack, &rack.hosts[0])?;
-    let idle = meter::idle(&rack.hosts[leader], &daemons[leader])?;
-    report.add(rack.hosts[leader].flavour, Row::IdleCpu, idle.cpu);
-    report.add(rack.hosts[leader].flavour, Row::IdleNetwork, idle.network);
+    let idle = meter::idle_leader(rack, daemons, report)?;
+    report.add(rack.hosts[0].flavour, Row::IdleCpu, idle.cpu);
+    report.add(rack.hosts[0].flavour, Row::IdleNetwork, idle.network);
     Ok(())
 }
 
@@ -195,9 +245,16 @@ fn writes(rack: &Rack, report: &mut Report) -> Result<()> {
         if !report.includes(&[create, update]) {
             continue;
         }
-        let rates = load::writes(&Api::of(host), clients)?;
-        report.add(host.flavour, create, rates.creates_per_s);
-        report.add(host.flavour, update, rates.updates_per_s);
+        // The updates change profiles that the first sample has created.
+        for (row, method) in [(create, Method::POST), (update, Method::PUT)] {
+            for sample in 0..report.scaled(REPEATS) {
+                report.add(
+                    host.flavour,
+                    row,
+                    load::rate(&Api::of(host), clients, &method, sample)?,
+                );
+            }
+        }
     }
     Ok(())
 }

@@ -15,18 +15,18 @@ use crate::{meter, report::Report, rows::Row};
 const ROWS: &[Row] = &[Row::NetworksStart, Row::NetworksStartCpu, Row::NetworksStartMemory];
 
 /// Measures the start after a reboot, with bridges that have tunnels, NAT, DHCP and DNS for IPv4 and IPv6.
-pub(crate) fn networks(report: &mut Report) -> Result<()> {
+pub(crate) fn networks(flavour: Flavour, report: &mut Report) -> Result<()> {
     for size in report.sizes(ROWS) {
-        let mut rack = Rack::new("bench-start", Flavour::Ours, 1)?;
+        let mut rack = Rack::new("bench-start", flavour, 1)?;
         let _cluster = Cluster::form(&rack)?;
-        rack.hosts[0].lxd(&["sql", "global", "-"], &insert(size))?;
+        rack.hosts[0].lxd(&["sql", "global", "-"], &insert(report.scaled(size)))?;
         rack.reboot(0)?;
         let begin = Instant::now();
         let daemon = Daemon::start_ready(&rack.hosts[0])?;
         let took = begin.elapsed().as_secs_f64() * 1000.0;
         let cpu = meter::cpu_of_host(&rack.hosts[0])? * 1000.0;
         for (row, value) in ROWS.iter().zip([took, cpu, meter::memory(daemon.id())?]) {
-            report.add_at(Flavour::Ours, *row, size, Some(value));
+            report.add_at(flavour, *row, size, Some(value));
         }
         rack.finish()?;
     }

@@ -1,0 +1,81 @@
+//! The parts of the benchmark, each of which creates its own hosts and measures the selected rows among its own.
+
+use std::{
+    panic::{self, AssertUnwindSafe},
+    time::Instant,
+};
+
+use anyhow::{Result, anyhow};
+use tests::flavour::Flavour;
+
+use crate::report::Report;
+
+/// The parts of each round.
+pub(crate) const ROUND: &[Part] = &[
+    both("three members", crate::round::run),
+    both("join by password", crate::round::by_password),
+    both("instances", crate::instances::run),
+    both("pools and networks", crate::objects::run),
+    both("OVN", crate::ovn::run),
+    without_lxd("traffic", crate::mesh::run),
+];
+
+/// The parts that follow the rounds.
+pub(crate) const ONCE: &[Part] = &[
+    both("sizes of the programs", crate::round::sizes),
+    without_lxd("8,100 writes", crate::growth::written),
+    both("many profiles", crate::growth::profiles),
+    both("many daemons", crate::daemons::run),
+    both("many pools and networks", crate::objects::lists),
+    without_lxd("unreachable member", crate::spread::run),
+    without_lxd("start with many networks", crate::start::networks),
+    without_lxd("scale", crate::scale::run),
+    without_lxd("many replicas", crate::replicas::run),
+    without_lxd("protected containers", crate::failover::run),
+    without_lxd("rounds of replicas", crate::replication::run),
+    both("off-site backups", crate::offsite::run),
+];
+
+type Measure = fn(Flavour, &mut Report) -> Result<()>;
+
+pub(crate) struct Part {
+    name: &'static str,
+    measure: Measure,
+    measures_lxd: bool,
+}
+
+impl Part {
+    pub(crate) fn run(&self, flavour: Flavour, report: &mut Report) {
+        if self.measures_lxd || flavour != Flavour::Debian {
+            run(self.name, flavour, report, self.measure);
+        }
+    }
+}
+
+/// Runs a measurement, and prints its duration or records its failure.
+#[allow(clippy::print_stderr, reason = "shows the progress of a benchmark that takes minutes")]
+pub(crate) fn run(
+    name: &str,
+    flavour: Flavour,
+    report: &mut Report,
+    measure: impl FnOnce(Flavour, &mut Report) -> Result<()>,
+) {
+    let begin = Instant::now();
+    let result = panic::catch_unwind(AssertUnwindSafe(|| measure(flavour, report)));
+    let (name, seconds) = (format!("{name}, {}", flavour.name()), begin.elapsed().as_secs());
+    if let Err(error) = result.unwrap_or_else(|_| Err(anyhow!("the benchmark panicked"))) {
+        eprintln!("{name}: failed after {seconds} s: {error:#}");
+        report.record.failures.push(format!("{name}: {error:#}"));
+    } else if seconds > 0 {
+        eprintln!("{name}: {seconds} s");
+    }
+}
+
+const fn both(name: &'static str, measure: Measure) -> Part {
+    Part { name, measure, measures_lxd: true }
+}
+
+/// Returns a part for a feature that LXD lacks, or that would take it too long.
+const fn without_lxd(name: &'static str, measure: Measure) -> Part {
+    Part { name, measure, measures_lxd: false }
+}

@@ -1,0 +1,61 @@
+//! Rows for containers with replicas.
+
+use super::{
+    FILES, Line, Row,
+    Unit::{Megabytes, Ms, Percent, Seconds},
+    When::Growth,
+    line,
+};
+
+pub(super) const LINES: &[Line] = &[
+    line(Row::ProtectedOutage, Growth, Seconds, "power loss, 1 container").sizes(&[1]).limit(20.0),
+    line(Row::ProtectedOutage, Growth, Seconds, "power loss, {} containers")
+        .sizes(&[50])
+        .limit(30.0),
+    line(Row::ProtectedIdle, Growth, Percent, "{} idle containers, share of a core")
+        .sizes(&[5, 100])
+        .growth(1.4),
+    line(Row::ProtectedRoundUnchanged, Growth, Ms, "round for {} files without changes")
+        .sizes(FILES)
+        .plain("`btrfs send`")
+        .within(0.35),
+    line(Row::ProtectedRsyncUnchanged, Growth, Ms, "the same beside rsync")
+        .sizes(FILES)
+        .plain("rsync"),
+    line(Row::ProtectedRoundChanged, Growth, Ms, "round with 1 % of the files changed")
+        .sizes(FILES)
+        .plain("`btrfs send`")
+        .within(1.2),
+    line(Row::ProtectedRsyncChanged, Growth, Ms, "the same beside rsync")
+        .sizes(FILES)
+        .plain("rsync"),
+    line(Row::ProtectedRoundBytes, Growth, Megabytes, "data of a round with 1 % changed")
+        .sizes(FILES)
+        .plain("`btrfs send`")
+        .limit(12.0),
+    line(Row::ProtectedRsyncBytes, Growth, Megabytes, "the same beside rsync")
+        .sizes(FILES)
+        .plain("rsync"),
+    line(
+        Row::ProtectedBtrfsWriteLongest,
+        Growth,
+        Ms,
+        "longest write during rounds beside {} files, btrfs",
+    )
+    .sizes(FILES)
+    .plain("without replicas"),
+    line(Row::ProtectedBtrfsWriteP99, Growth, Ms, "99th percentile of those writes, btrfs")
+        .sizes(FILES)
+        .plain("without replicas"),
+    line(
+        Row::ProtectedDirWriteLongest,
+        Growth,
+        Ms,
+        "longest write during rounds beside {} files, `dir`",
+    )
+    .sizes(FILES)
+    .plain("without replicas"),
+    line(Row::ProtectedDirWriteP99, Growth, Ms, "99th percentile of those writes, `dir`")
+        .sizes(FILES)
+        .plain("without replicas"),
+];

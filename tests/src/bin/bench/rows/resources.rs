@@ -1,0 +1,27 @@
+//! Rows for memory, disk space and the cost of an idle cluster.
+
+use super::{
+    DAEMONS, Line, Row,
+    Unit::{KilobytesPerSecond, Mebibytes, Percent},
+    When::{Always, Growth, Long},
+    line,
+};
+
+pub(super) const LINES: &[Line] = &[
+    line(Row::MemoryIdle, Always, Mebibytes, "memory of a member after joining (PSS)").limit(15.0),
+    line(Row::WrittenMemory, Growth, Mebibytes, "memory of the leader after 8,100 writes (PSS)")
+        .limit(30.0),
+    line(Row::WrittenDisk, Growth, Mebibytes, "database directory after 8,100 writes").limit(20.0),
+    line(Row::IdleCpu, Long, Percent, "idle leader: processor time").lxd(2.0),
+    line(Row::DaemonsIdleCpu, Growth, Percent, "idle leader of {} members: processor time")
+        .sizes(&[DAEMONS]),
+    line(
+        Row::IdleNetwork,
+        Long,
+        KilobytesPerSecond,
+        "idle leader: network traffic, both directions",
+    )
+    .limit(10.0),
+    line(Row::SizeLxd, Always, Mebibytes, "size of `lxd`").limit(20.0),
+    line(Row::SizeLxc, Always, Mebibytes, "size of `lxc`").limit(6.0),
+];

@@ -1,0 +1,32 @@
+//! Rows for a cluster with many members, instances and networks.
+
+use super::{
+    Line, Row,
+    Unit::{self, KilobytesPerSecond, Mebibytes, Ms, Percent},
+    When::Growth,
+    line,
+};
+
+/// Numbers of instances. The clusters have 3 and 25 members, and 20 and 200 networks.
+const INSTANCES: &[u32] = &[250, 2500];
+
+pub(super) const LINES: &[Line] = &[
+    scale(Row::ScaleList, Ms, "`lxc list`, {} instances"),
+    scale(Row::ScaleNetworks, Ms, "`lxc network list`, {} instances"),
+    scale(Row::ScaleMembers, Ms, "`lxc cluster list`, {} instances"),
+    scale(Row::ScaleDoctor, Ms, "`lxc cluster doctor`, {} instances"),
+    // A launch is the same work in both clusters, but all members apply its writes on the same cores.
+    scale(Row::ScaleLaunch, Ms, "`lxc launch`, {} instances").growth(3.0),
+    scale(Row::ScaleProfile, Ms, "change of the profile of all {} instances"),
+    scale(Row::ScaleStart, Ms, "restart of a member until it is ready, {} instances"),
+    scale(Row::ScaleLeaderCpu, Percent, "idle leader: processor time, {} instances"),
+    scale(Row::ScaleMemberCpu, Percent, "other idle member: processor time, {} instances"),
+    scale(Row::ScaleLeaderTraffic, KilobytesPerSecond, "idle leader: traffic, {} instances"),
+    scale(Row::ScaleMemberTraffic, KilobytesPerSecond, "other idle member: traffic, {} instances"),
+    scale(Row::ScaleMemory, Mebibytes, "memory of a member (PSS), {} instances"),
+];
+
+/// Returns a row that may grow as much as the cluster.
+const fn scale(row: Row, unit: Unit, name: &'static str) -> Line {
+    line(row, Growth, unit, name).sizes(INSTANCES).growth(10.0)
+}
