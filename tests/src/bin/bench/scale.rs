@@ -1,0 +1,169 @@
+//! A cluster with many members, instances and networks, compared with a tenth of it.
+
+mod fill;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+use tests::{cluster, daemon::Daemon, flavour::Flavour, host::Host, rack::Rack, wait::wait_until};
+
+use crate::{
+    meter,
+    report::Report,
+    round::{milliseconds, time_command},
+    rows::Row,
+};
+use fill::Size;
+
+const ROWS: &[Row] = &[
+    Row::ScaleList,
+    Row::ScaleNetworks,
+    Row::ScaleMembers,
+    Row::ScaleDoctor,
+    Row::ScaleLaunch,
+    Row::ScaleProfile,
+    Row::ScaleStart,
+    Row::ScaleLeaderCpu,
+    Row::ScaleMemberCpu,
+    Row::ScaleLeaderTraffic,
+    Row::ScaleMemberTraffic,
+    Row::ScaleMemory,
+];
+/// The rows for the processor time and the traffic of the leader, and those of another member.
+const IDLE: [[Row; 2]; 2] = [
+    [Row::ScaleLeaderCpu, Row::ScaleLeaderTraffic],
+    [Row::ScaleMemberCpu, Row::ScaleMemberTraffic],
+];
+/// Seconds for which the idle cluster is observed. This includes a run of every frequent task.
+const WINDOW: u32 = 30;
+/// Number of runs of each list and launch.
+const TIMES: u32 = 5;
+/// Number of changes of the profile, and of starts of a daemon.
+const CHANGES: u32 = 3;
+
+/// A cluster that is being measured.
+struct Site<'a> {
+    rack: &'a Rack,
+    report: &'a mut Report,
+    /// The number of instances, as the rows name it.
+    size: u32,
+    leader: &'a Host,
+    /// The member that receives all commands. It is not the leader.
+    member: &'a Host,
+}
+
+/// Measures each size. A failure of one does not affect the others.
+pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
+    for size in report.sizes(ROWS) {
+        let objects = Size::of(report.scaled(size))?;
+        let mut rack = Rack::new(&format!("bench-scale-{size}"), flavour, objects.members)?;
+        rack.expect_error("");
+        match measure(&rack, objects, size, report) {
+            Ok(()) => rack.finish()?,
+            Err(error) => report.fail(flavour, ROWS, size, &error),
+        }
+    }
+    Ok(())
+}
+
+fn measure(rack: &Rack, objects: Size, size: u32, report: &mut Report) -> Result<()> {
+    let mut daemons = fill::cluster(rack, objects)?.daemons;
+    let leader = cluster::leader(rack, &rack.hosts[0])?;
+    let other = (0..rack.hosts.len()).rfind(|index| *index != leader).context("find a member")?;
+    let (leader, member) = (&rack.hosts[leader], &rack.hosts[other]);
+    let (mut site, daemon) = (Site { rack, report, size, leader, member }, daemons.remove(other));
+    site.idle()?;
+    site.add(Row::ScaleMemory, meter::memory(daemon.id())?);
+    site.lists()?;
+    site.starts(daemon)?;
+    site.launches()?;
+    site.profile_changes()
+}
+
+impl Site<'_> {
+    /// Measures all processes of the leader's host and of the other member's during the same time.
+    fn idle(&mut self) -> Result<()> {
+        if !self.report.includes(IDLE.as_flattened()) {
+            return Ok(());
+        }
+        let hosts = [self.leader, self.member];
+        let usage =
+            |host| anyhow::Ok([100.0 * meter::cpu_of_host(host)?, meter::network(host)? / 1000.0]);
+        let window = Duration::from_secs(self.report.scaled(WINDOW).into());
+        let (begin, before) = (Instant::now(), hosts.map(usage));
+        wait_until("the window ends", 2 * window, || (begin.elapsed() >= window).then_some(()))?;
+        let (seconds, after) = (begin.elapsed().as_secs_f64(), hosts.map(usage));
+        for (rows, (before, after)) in IDLE.into_iter().zip(before.into_iter().zip(after)) {
+            for (row, (before, after)) in rows.into_iter().zip(before?.into_iter().zip(after?)) {
+                self.add(row, (after - before) / seconds);
+            }
+        }
+        Ok(())
+    }
+
+    fn lists(&mut self) -> Result<()> {
+        for _ in 0..TIMES {
+            self.time(Row::ScaleList, &["list"])?;
+            self.time(Row::ScaleNetworks, &["network", "list"])?;
+            self.time(Row::ScaleMembers, &["cluster", "list"])?;
+            self.doctor()?;
+        }
+        Ok(())
+    }
+
+    /// Measures `lxc cluster doctor`, whose exit status does not tell findings such as a full disk from a failure.
+    fn doctor(&mut self) -> Result<()> {
+        let words = ["cluster", "doctor", "--format", "json"];
+        let (mut doctor, begin) =
+            (self.member.client(self.member.flavour, &words)?, Instant::now());
+        let output = self.member.capture(&mut doctor, "")?;
+        let took = milliseconds(begin);
+        serde_json::from_slice::<Vec<Value>>(&output.stdout)
+            .with_context(|| format!("run doctor: {}", String::from_utf8_lossy(&output.stderr)))?;
+        self.add(Row::ScaleDoctor, took);
+        Ok(())
+    }
+
+    /// Measures restarts of the member's daemon, during which its containers and bridges stay.
+    fn starts(&mut self, mut daemon: Daemon) -> Result<()> {
+        for _ in 0..CHANGES {
+            daemon.stop()?;
+            let begin = Instant::now();
+            daemon = Daemon::start_ready(self.member)?;
+            self.add(Row::ScaleStart, milliseconds(begin));
+            cluster::wait_online(self.member, self.rack.hosts.len())?;
+        }
+        Ok(())
+    }
+
+    fn launches(&mut self) -> Result<()> {
+        for number in 0..TIMES {
+            self.time(Row::ScaleLaunch, &["launch", "busybox", &format!("new{number}")])?;
+            fill::wait_described(self.rack, "")?;
+        }
+        Ok(())
+    }
+
+    fn profile_changes(&mut self) -> Result<()> {
+        for number in 0..CHANGES {
+            let value = format!("change-{number}");
+            let key = format!("user.scale={value}");
+            self.time(Row::ScaleProfile, &["profile", "set", "default", &key])?;
+            // The members rewrite all descriptions after a change, which would slow down the next one.
+            if number + 1 < CHANGES {
+                fill::wait_described(self.rack, &value)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn time(&mut self, row: Row, words: &[&str]) -> Result<()> {
+        let mut client = self.member.client(self.member.flavour, words)?;
+        time_command(self.member, &mut client, "").map(|took| self.add(row, took))
+    }
+
+    fn add(&mut self, row: Row, value: f64) {
+        self.report.add_at(self.member.flavour, row, self.size, Some(value));
+    }
+}
