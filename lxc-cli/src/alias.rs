@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use crate::options::before_command;
+
 /// The word in the target of an alias that its arguments replace.
 const ARGUMENTS: &str = "@ARGS@";
 
@@ -11,7 +13,7 @@ pub(crate) fn expand(
     command_line: Vec<OsString>,
     aliases: &BTreeMap<String, String>,
 ) -> Vec<OsString> {
-    let (options, command) = command_line.split_at(options(&command_line));
+    let (options, command) = command_line.split_at(before_command(&command_line));
     let matching = aliases.iter().filter_map(|(alias, target)| {
         let words: Vec<&str> = alias.split_whitespace().collect();
         let is_match = !words.is_empty()
@@ -32,18 +34,6 @@ pub(crate) fn expand(
         expanded.extend_from_slice(arguments);
     }
     expanded
-}
-
-/// Returns the number of words before the command: the program's name and the global options.
-fn options(command_line: &[OsString]) -> usize {
-    let mut count = 1;
-    while let Some(option) = command_line.get(count)
-        && option.as_encoded_bytes().starts_with(b"-")
-    {
-        // The only global option with a value.
-        count += if option == "--project" { 2 } else { 1 };
-    }
-    count.min(command_line.len())
 }
 
 #[cfg(test)]

@@ -2,12 +2,13 @@
 
 use std::ffi::OsString;
 
-use clap::{Arg, ArgAction, Args, CommandFactory, Parser, Subcommand};
+use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
     alias, backup, cluster, config, file, image, info, instance, manpage, monitor, network,
     operation, profile, project, protect, query, remote, storage, version, warning,
 };
+use crate::options;
 
 /// Command line client for LXD
 #[derive(Parser)]
@@ -39,47 +40,81 @@ pub(crate) struct Global {
     verbose: bool,
 }
 
-#[derive(Subcommand)]
-pub(crate) enum Command {
-    Alias(alias::Group),
-    Backup(backup::Group),
-    Cluster(cluster::Group),
-    Config(config::Group),
-    Console(instance::console::Arguments),
-    Copy(instance::copy::Arguments),
-    Delete(instance::delete::Arguments),
-    Exec(instance::exec::Arguments),
-    Export(instance::export::Arguments),
-    File(file::Group),
-    Image(image::Group),
-    Import(instance::import::Arguments),
-    Info(info::Arguments),
-    Init(instance::init::Arguments),
-    Launch(instance::launch::Arguments),
-    List(instance::list::Arguments),
-    Manpage(manpage::Arguments),
-    Monitor(monitor::Arguments),
-    Move(instance::r#move::Arguments),
-    Network(network::Group),
-    Operation(operation::Group),
-    Pause(instance::pause::Arguments),
-    Profile(profile::Group),
-    Project(project::Group),
-    Protect(protect::Group),
-    Publish(instance::publish::Arguments),
-    Query(query::Arguments),
-    Rebuild(instance::rebuild::Arguments),
-    Remote(remote::Group),
-    Rename(instance::rename::Arguments),
-    Restart(instance::restart::Arguments),
-    Restore(instance::restore::Arguments),
-    Shell(instance::exec::ShellArguments),
-    Snapshot(instance::snapshot::Arguments),
-    Start(instance::start::Arguments),
-    Stop(instance::stop::Arguments),
-    Storage(storage::Group),
-    Version(version::Arguments),
-    Warning(warning::Group),
+type Define = fn(clap::Command) -> clap::Command;
+
+/// Declares the commands, and the functions that define each of them separately.
+macro_rules! commands {
+    ($($word:literal => $name:ident($arguments:ty),)*) => {
+        #[derive(Subcommand)]
+        pub(crate) enum Command {
+            $(#[command(name = $word)] $name($arguments),)*
+        }
+
+        const DEFINITIONS: &[(&str, Define)] = &[$(($word, <$arguments>::augment_args),)*];
+    };
+}
+
+commands! {
+    "alias" => Alias(alias::Group),
+    "backup" => Backup(backup::Group),
+    "cluster" => Cluster(cluster::Group),
+    "config" => Config(config::Group),
+    "console" => Console(instance::console::Arguments),
+    "copy" => Copy(instance::copy::Arguments),
+    "delete" => Delete(instance::delete::Arguments),
+    "exec" => Exec(instance::exec::Arguments),
+    "export" => Export(instance::export::Arguments),
+    "file" => File(file::Group),
+    "image" => Image(image::Group),
+    "import" => Import(instance::import::Arguments),
+    "info" => Info(info::Arguments),
+    "init" => Init(instance::init::Arguments),
+    "launch" => Launch(instance::launch::Arguments),
+    "list" => List(instance::list::Arguments),
+    "manpage" => Manpage(manpage::Arguments),
+    "monitor" => Monitor(monitor::Arguments),
+    "move" => Move(instance::r#move::Arguments),
+    "network" => Network(network::Group),
+    "operation" => Operation(operation::Group),
+    "pause" => Pause(instance::pause::Arguments),
+    "profile" => Profile(profile::Group),
+    "project" => Project(project::Group),
+    "protect" => Protect(protect::Group),
+    "publish" => Publish(instance::publish::Arguments),
+    "query" => Query(query::Arguments),
+    "rebuild" => Rebuild(instance::rebuild::Arguments),
+    "remote" => Remote(remote::Group),
+    "rename" => Rename(instance::rename::Arguments),
+    "restart" => Restart(instance::restart::Arguments),
+    "restore" => Restore(instance::restore::Arguments),
+    "shell" => Shell(instance::exec::ShellArguments),
+    "snapshot" => Snapshot(instance::snapshot::Arguments),
+    "start" => Start(instance::start::Arguments),
+    "stop" => Stop(instance::stop::Arguments),
+    "storage" => Storage(storage::Group),
+    "version" => Version(version::Arguments),
+    "warning" => Warning(warning::Group),
+}
+
+/// Parses a command line whose aliases are expanded.
+pub(crate) fn parse(line: &[OsString]) -> Result<Cli, clap::Error> {
+    let parse = |root: clap::Command| {
+        let arranged = options::arrange(&root, line.to_vec());
+        Cli::from_arg_matches(&root.try_get_matches_from(arranged)?)
+    };
+    // Defining all commands takes longer than most requests. Only help, errors and short names such as `ls` need them.
+    match only_named_command(line).map(parse) {
+        Some(Ok(cli)) => Ok(cli),
+        _ => parse(command_for(line)),
+    }
+}
+
+/// Returns a definition with only the command that follows the global options of a line.
+fn only_named_command(line: &[OsString]) -> Option<clap::Command> {
+    let word = line.get(options::before_command(line))?;
+    let (name, define) = DEFINITIONS.iter().find(|(name, _)| word == name)?;
+    let root = clap::Command::new("lxc").version(env!("CARGO_PKG_VERSION")).propagate_version(true);
+    Some(Global::augment_args(root).subcommand(with_help(define(clap::Command::new(*name)))))
 }
 
 /// Returns the definition of all commands.
@@ -90,7 +125,7 @@ pub(crate) fn command() -> clap::Command {
 }
 
 /// Returns the definition for a command line. With `--sub-commands`, the help includes that of all subcommands.
-pub(crate) fn command_for(line: &[OsString]) -> clap::Command {
+fn command_for(line: &[OsString]) -> clap::Command {
     fn flattened(command: clap::Command) -> clap::Command {
         command.flatten_help(true).mut_subcommands(flattened)
     }
@@ -111,4 +146,26 @@ fn with_help(command: clap::Command) -> clap::Command {
         .disable_help_subcommand(true)
         .arg_required_else_help(is_incomplete)
         .mut_subcommands(with_help)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_the_same_without_the_others() {
+        for (name, _) in DEFINITIONS {
+            let line = ["lxc", "--project", "list", name, "--help"].map(OsString::from);
+            let help = |root: clap::Command| root.try_get_matches_from(&line).unwrap_err();
+            let named = only_named_command(&line).unwrap();
+            assert_eq!(named.get_subcommands().count(), 1);
+            assert_eq!(help(named).to_string(), help(command()).to_string());
+        }
+    }
+
+    #[test]
+    fn help_of_the_program_lists_all_commands() {
+        let help = parse(&["lxc", "--help", "cluster"].map(OsString::from)).err().unwrap();
+        assert!(help.to_string().contains("\n  warning "), "{help}");
+    }
 }

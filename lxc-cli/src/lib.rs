@@ -23,9 +23,6 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::FromArgMatches;
-
-use crate::cli::Cli;
 use crate::context::Context;
 use crate::settings::Settings;
 use crate::ui::Ui;
@@ -68,10 +65,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>, environment: Environment) -
     // Commands that need the settings report why they cannot be read.
     let aliases = Settings::load(&environment).map(|settings| settings.aliases());
     let args = alias::expand(args, &aliases.unwrap_or_default());
-    let command = cli::command_for(&args);
-    let args = options::arrange(&command, args);
-    let parsed = command.try_get_matches_from(args);
-    let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
+    let cli = match cli::parse(&args) {
         Ok(cli) => cli,
         Err(error) => return error::usage(error, &Ui::default()),
     };

@@ -42,6 +42,18 @@ pub(crate) fn arrange(root: &Command, line: Vec<OsString>) -> Vec<OsString> {
     arranged
 }
 
+/// Returns the number of words before the command: the program's name and the global options.
+pub(crate) fn before_command(command_line: &[OsString]) -> usize {
+    let mut count = 1;
+    while let Some(option) = command_line.get(count)
+        && option.as_encoded_bytes().starts_with(b"-")
+    {
+        // The only global option with a value.
+        count += if option == "--project" { 2 } else { 1 };
+    }
+    count.min(command_line.len())
+}
+
 /// Returns the command of a line, the words that name the program and the command, and the other words.
 fn find_command<'a>(
     root: &'a Command,
