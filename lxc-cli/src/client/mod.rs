@@ -28,7 +28,7 @@ use shared_api::download::Proxies;
 use shared_api::fingerprint::Fingerprint;
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
-use shared_api::response::{Failure, Kind};
+use shared_api::response::Failure;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
 use crate::settings::{Identity, Members};
@@ -205,7 +205,7 @@ impl Client {
         let header = Some((IF_MATCH, etag)).filter(|_| !etag.is_empty());
         let request = Request { header, ..Request::new(Method::PUT, path, body)? };
         let response = self.send(request).await?;
-        if response.envelope::<IgnoredAny>()?.kind != Kind::Async {
+        if !response.is_operation()? {
             return response.metadata::<IgnoredAny>().map(drop);
         }
         self.finish(&response).await.map(drop)

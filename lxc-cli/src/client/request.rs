@@ -5,7 +5,8 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName};
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared_api::response::Response;
+use serde_json::value::RawValue;
+use shared_api::response::{Kind, Response};
 
 use super::upload::Upload;
 use crate::ui::Progress;
@@ -104,14 +105,29 @@ impl Raw {
 
     /// Returns the metadata of a success, or the failure that the server reports.
     pub(crate) fn metadata<T: DeserializeOwned>(&self) -> anyhow::Result<Option<T>> {
-        Ok(self.envelope()?.into_result()?)
+        let Some(text) = self.result()? else { return Ok(None) };
+        serde_json::from_str(text).map_err(|error| self.unreadable(error))
     }
 
-    /// Parses the response. If it is not JSON, the error contains the HTTP status.
-    pub(crate) fn envelope<T: DeserializeOwned>(&self) -> anyhow::Result<Response<Option<T>>> {
-        serde_json::from_str(&self.body).map_err(|error| match self.status.is_success() {
+    /// Returns whether the request has started an operation.
+    pub(crate) fn is_operation(&self) -> anyhow::Result<bool> {
+        Ok(self.envelope()?.kind == Kind::Async)
+    }
+
+    fn result(&self) -> anyhow::Result<Option<&str>> {
+        Ok(self.envelope()?.into_result()?.map(RawValue::get))
+    }
+
+    /// Parses the response except for its metadata, so that this is compiled once instead of for each type.
+    fn envelope(&self) -> anyhow::Result<Response<Option<&RawValue>>> {
+        serde_json::from_str(&self.body).map_err(|error| self.unreadable(error))
+    }
+
+    /// Describes a body that is not the expected JSON. After a failure, the error contains the HTTP status.
+    fn unreadable(&self, error: serde_json::Error) -> anyhow::Error {
+        match self.status.is_success() {
             true => anyhow!(error).context(format!("Failed to read the response of {}", self.url)),
             false => anyhow!("Failed to fetch {}: {}", self.url, self.status),
-        })
+        }
     }
 }

@@ -4,7 +4,6 @@ use anyhow::{Context as _, bail};
 use reqwest::Method;
 use serde_json::Value;
 use shared_api::operations::Operation;
-use shared_api::response::Kind;
 
 use crate::context::Context;
 use crate::json;
@@ -49,15 +48,13 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     if response.status.is_success() && !response.body.trim_start().starts_with('{') {
         return Ok(ctx.ui.data(response.body)?);
     }
-    let mut envelope = response.envelope::<Value>()?;
-    if arguments.wait && envelope.kind == Kind::Async {
+    if arguments.wait && response.is_operation()? {
         let operation: Option<Operation> = response.metadata()?;
         if let Some(operation) = operation {
             response = client.wait(&operation).await?;
-            envelope = response.envelope()?;
         }
     }
-    let metadata = envelope.into_result()?;
+    let metadata = response.metadata::<Value>()?;
     if arguments.raw {
         return Ok(ctx.ui.data(format_args!("{}\n\n", json::indent(&response.body)))?);
     }

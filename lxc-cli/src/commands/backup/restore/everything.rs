@@ -5,7 +5,6 @@ use reqwest::Method;
 use serde::de::IgnoredAny;
 use shared_api::offsite::{Plan, PlannedRequest, Step};
 use shared_api::paths;
-use shared_api::response::Kind;
 
 use crate::commands::backup::repository::{Failures, Repository};
 use crate::error::ErrorWithHint;
@@ -63,7 +62,7 @@ async fn take(repository: &Repository, step: &Step) -> anyhow::Result<()> {
         let method: Method = method.parse().context("The plan contains an invalid method")?;
         let body = (!body.is_null()).then(|| body.to_string());
         let response = repository.client.raw(method, url, body).await?;
-        if response.envelope::<IgnoredAny>()?.kind != Kind::Async {
+        if !response.is_operation()? {
             response.metadata::<IgnoredAny>()?;
             continue;
         }
