@@ -70,6 +70,7 @@ const CALLS: &[(&str, &[&str], &str)] = &[
             "lxd-server/containers/src/apparmor.rs",
             "lxd-server/containers/src/enter.rs",
             "lxd-server/containers/src/proxies.rs",
+            "lxc-cli/build.rs",
             "lxc-cli/src/editor.rs",
             "lxc-cli/src/commands/cluster/maintain.rs",
             "lxc-cli/src/commands/file/mount.rs",
