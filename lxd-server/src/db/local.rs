@@ -175,6 +175,8 @@ impl Local {
         &self,
         work: impl FnOnce(&mut Tx<'_>) -> Result<T, replicated_sqlite::Error> + Send + 'static,
     ) -> Result<Result<T, replicated_sqlite::Error>> {
+        // With the box, the task is compiled for each type of result instead of each caller.
+        let work: Box<dyn FnOnce(&mut Tx<'_>) -> _ + Send> = Box::new(work);
         let mut connection = self.0.clone().lock_owned().await;
         let run = move || connection.as_mut().map(|connection| connection.transaction(work));
         let done = tokio::task::spawn_blocking(run).await.context("use the local database")?;

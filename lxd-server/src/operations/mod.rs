@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use serde_json::{Map, Value};
 use shared_api::operations::{Class, Operation, StatusCode};
 use tokio::sync::{oneshot, watch};
@@ -61,6 +62,9 @@ struct Entry {
     listed: bool,
 }
 
+/// The work of an operation without its type, so that the task around it is compiled only once.
+type Work<'a> = Box<dyn FnOnce(Progress) -> BoxFuture<'static, Result<()>> + 'a>;
+
 impl Operations {
     /// Creates an empty registry that publishes each change to `events`.
     pub fn new(events: Events) -> Self {
@@ -79,7 +83,7 @@ impl Operations {
         F: Future<Output = Result<()>> + Send + 'static,
     {
         let entry = self.insert(task, Class::Task, None, Expected::default())?;
-        Ok(self.start(entry, work))
+        Ok(self.start(entry, Box::new(|progress| Box::pin(work(progress)))))
     }
 
     /// Like [`Self::spawn`], for work with WebSockets that the client has to connect. `metadata` receives their secrets
@@ -97,18 +101,14 @@ impl Operations {
     {
         let (expected, sockets, secrets) = Expected::new(count);
         let entry = self.insert(task, Class::Websocket, Some(metadata(secrets)), expected)?;
-        Ok(self.start(entry, |progress| work(progress, sockets)))
+        Ok(self.start(entry, Box::new(|progress| Box::pin(work(progress, sockets)))))
     }
 
-    fn start<W, F>(&self, entry: Entry, work: W) -> Operation
-    where
-        W: FnOnce(Progress) -> F,
-        F: Future<Output = Result<()>> + Send + 'static,
-    {
+    fn start(&self, entry: Entry, work: Work<'_>) -> Operation {
         let progress = Progress::new(self.0.events.clone(), entry.clone());
         progress.set_status(StatusCode::Running);
         let running = entry.state.borrow().clone();
-        let work = cancellable(entry.cancel.clone(), Box::pin(work(progress.clone())));
+        let work = cancellable(entry.cancel.clone(), work(progress.clone()));
         let (registry, id) = (self.clone(), running.id);
         tokio::spawn(async move {
             work::run(work, &progress).await;

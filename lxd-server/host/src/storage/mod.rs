@@ -324,5 +324,7 @@ where
     T: Send + 'static,
     F: FnOnce() -> Result<T, Error> + Send + 'static,
 {
+    // With the box, the task is compiled for each type of result instead of each caller.
+    let work: Box<dyn FnOnce() -> Result<T, Error> + Send> = Box::new(work);
     tokio::task::spawn_blocking(work).await.expect("the work does not panic and is not cancelled")
 }
