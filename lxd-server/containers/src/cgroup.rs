@@ -3,6 +3,7 @@
 //! Cgroup v1 has one hierarchy for each controller, v2 a single one for all. Hosts with both keep the controllers in
 //! v1.
 
+mod entry;
 pub mod priority;
 
 use std::fs::{self, File};
@@ -10,9 +11,7 @@ use std::io::{Error, ErrorKind, Result, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rustix::io::Errno;
-
-use crate::process::wait_until;
+use crate::process::{read_text, wait_until};
 use crate::spec::Limits;
 
 const MOUNT: &str = "/sys/fs/cgroup";
@@ -153,22 +152,6 @@ impl Cgroups {
 
     pub(crate) fn version(&self) -> Version {
         self.version
-    }
-
-    /// Moves this process into them.
-    pub(crate) fn join(&self) -> Result<()> {
-        for Cgroup { directory, .. } in &self.groups {
-            let joined = fs::write(directory.join("cgroup.procs"), "0");
-            if !joined.as_ref().is_err_and(|error| is(error, Errno::BUSY)) {
-                joined?;
-                continue;
-            }
-            // In v2, a cgroup whose init has delegated controllers to its services accepts no processes.
-            let leaf = directory.join(".exec");
-            fs::create_dir_all(&leaf)?;
-            fs::write(leaf.join("cgroup.procs"), "0")?;
-        }
-        Ok(())
     }
 
     /// Applies all limits, also those that are `None`.
@@ -315,7 +298,7 @@ impl Cgroups {
     }
 
     pub(crate) fn read(&self, key: &str) -> Result<String> {
-        fs::read_to_string(self.file(key)?)
+        read_text(self.file(key)?)
     }
 
     fn write(&self, key: &str, value: &str) -> Result<()> {
@@ -452,7 +435,7 @@ fn remove(directory: &Path) -> bool {
 
 /// Returns the cgroup of a process in each hierarchy.
 fn of_process(pid: i32) -> Result<Vec<Cgroup>> {
-    let text = fs::read_to_string(format!("/proc/{pid}/cgroup"))?;
+    let text = read_text(format!("/proc/{pid}/cgroup"))?;
     let version = Version::of_host();
     // A line is NUMBER:CONTROLLERS:PATH.
     let groups = text.lines().filter_map(|line| {
@@ -476,10 +459,6 @@ pub(crate) fn container_of(pid: i32) -> Result<Option<String>> {
         let mut names = group.directory.iter().skip_while(|name| *name != CONTAINERS);
         names.nth(1).map(|id| id.to_string_lossy().into_owned())
     }))
-}
-
-fn is(error: &Error, errno: Errno) -> bool {
-    error.raw_os_error() == Some(errno.raw_os_error())
 }
 
 fn describe(error: &Error, verb: &str, key: &str) -> Error {

@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::cgroup::{self, Cgroups, Usage};
+use crate::cgroup::{self, Cgroups};
 use crate::config::{self, Config};
 use crate::devices::{Device, Devices};
 use crate::process::{self, Signal};
@@ -194,11 +194,6 @@ impl Container {
     /// Applies limits to the running container. A limit that is `None` is removed.
     pub fn set_limits(&self, limits: &Limits) -> Result<()> {
         self.cgroups()?.set_limits(limits)
-    }
-
-    /// Returns the resource usage of the running container.
-    pub fn usage(&self) -> Result<Usage> {
-        self.cgroups()?.usage()
     }
 
     /// Returns the detailed resource usage of the running container.

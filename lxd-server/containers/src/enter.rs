@@ -3,7 +3,7 @@
 //! It forks once, and the child becomes the program. The helper itself stays outside the container and its cgroups.
 //! Otherwise it would be frozen with the container, and would keep its init from delegating controllers.
 
-#![allow(unsafe_code, reason = "fork is unsafe in programs with several threads")]
+#![allow(unsafe_code, reason = "rustix cannot set the personality")]
 #![allow(clippy::disallowed_methods, reason = "the helper reads its task from the environment")]
 
 use std::collections::BTreeMap;
@@ -14,6 +14,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use rustix::fs::{FileType, Gid, Uid, fchown, fstat};
 use rustix::process::{
@@ -27,6 +28,7 @@ use rustix::thread::{
 };
 
 use crate::cgroup::Cgroups;
+use crate::cgroup::priority::Ordinary;
 use crate::exec::{Exec, VARIABLE};
 use crate::helper::report;
 use crate::records::Running;
@@ -34,6 +36,9 @@ use crate::seccomp::Filter;
 use crate::{apparmor, descriptors, intercept, process};
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// The time for which the helper waits in the daemon's cgroups. Leaving them takes longer than many programs run.
+const BRIEF: Duration = Duration::from_millis(50);
 
 /// Exit codes, as of shells and of programs such as env(1).
 const HELPER_FAILED: i32 = 125;
@@ -53,6 +58,13 @@ fn run_program(arguments: &[&str]) -> Result<i32> {
     let &[running] = arguments else { return Err(ErrorKind::InvalidInput.into()) };
     let running: Running = serde_json::from_str(running)?;
     let exec: Exec = serde_json::from_str(&env::var(VARIABLE).map_err(Error::other)?)?;
+    let ordinary = Ordinary::of_helper()?;
+    ordinary.iter().try_for_each(Ordinary::reset_oom_score)?;
+    let leave_daemon = || ordinary.iter().for_each(Ordinary::leave_daemon);
+    if running.syscalls.intercepts() {
+        // The supervisor inherits the cgroups.
+        leave_daemon();
+    }
     let container = Target::find(running)?;
     container.give_streams(&exec)?;
     adopt_personality(container.running.init)?;
@@ -60,13 +72,14 @@ fn run_program(arguments: &[&str]) -> Result<i32> {
     set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
     // Only children enter a process namespace.
     move_into_thread_name_spaces(container.init.as_fd(), Namespaces::PROCESS_ID)?;
-    // SAFETY: helpers are single-threaded.
-    match unsafe { libc::fork() } {
-        -1 => Err(Error::last_os_error()),
-        0 => container.enter(&exec).map(|()| become_program(&exec)),
-        pid => {
+    match container.cgroups.fork()? {
+        None => container.enter(&exec).map(|()| become_program(&exec)),
+        Some(pid) => {
             // The daemon notices when the program closes its streams.
             process::release_streams()?;
+            if !ends_soon(pid) {
+                leave_daemon();
+            }
             wait(pid)
         }
     }
@@ -133,9 +146,8 @@ impl Target {
         Ok(())
     }
 
-    /// Moves this process into the container, and gives it the program's identity.
+    /// Moves this process into the namespaces of the container, and gives it the program's identity.
     fn enter(&self, exec: &Exec) -> Result<()> {
-        self.cgroups.join()?;
         apparmor::confine_next_program(self.running.init)?;
         let mut namespaces = Namespaces::MOUNT
             | Namespaces::NETWORK
@@ -197,9 +209,15 @@ fn start_supervisor(running: &Running) -> Result<UnixStream> {
     Ok(near.expect("only the supervisor takes its copy"))
 }
 
-fn wait(pid: i32) -> Result<i32> {
+/// Returns whether a child ends within [`BRIEF`].
+fn ends_soon(child: Pid) -> bool {
+    let child = process::open(child.as_raw_pid());
+    child.and_then(|child| process::wait_for_input(child, BRIEF)).unwrap_or_default()
+}
+
+fn wait(pid: Pid) -> Result<i32> {
     loop {
-        match waitpid(Pid::from_raw(pid), WaitOptions::empty()) {
+        match waitpid(Some(pid), WaitOptions::empty()) {
             Err(rustix::io::Errno::INTR) => {}
             Err(error) => return Err(error.into()),
             Ok(None) => return Err(Error::other("the program disappeared")),

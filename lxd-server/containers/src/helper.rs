@@ -197,9 +197,16 @@ fn reset_process() {
     umask(Mode::from_raw_mode(0o022));
     // SAFETY: the process has just been started, so it has no handlers, and no open files but the standard streams.
     unsafe {
-        // An ignored SIGCHLD would make liblxc fail.
+        // An ignored SIGCHLD would make liblxc fail. signal(2) cannot reset the two that posix_spawn(3) ignores.
+        let (default, former) = ([0_u64; 4], std::ptr::null_mut::<u64>());
         for signal in 1..=libc::SIGRTMAX() {
-            libc::signal(signal, libc::SIG_DFL);
+            libc::syscall(
+                libc::SYS_rt_sigaction,
+                signal,
+                &raw const default,
+                former,
+                size_of::<u64>(),
+            );
         }
         libc::close_range(3, libc::c_uint::MAX, 0);
     }

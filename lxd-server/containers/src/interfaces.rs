@@ -1,17 +1,13 @@
 //! Network interfaces of running containers.
 
-use std::io::{Error, Result};
+use std::io::Result;
 use std::net::IpAddr;
-use std::os::fd::AsFd;
-use std::thread;
 
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::address::{AddressAttribute, AddressMessage};
 use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
-use rustix::thread::{ThreadNameSpaceType, move_into_thread_name_spaces};
 
 use crate::netlink::Netlink;
-use crate::records::Running;
 
 /// A network interface in a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,20 +34,6 @@ pub struct Counters {
     pub errors_sent: u64,
     pub packets_dropped_inbound: u64,
     pub packets_dropped_outbound: u64,
-}
-
-impl Running {
-    /// Returns the network interfaces of the container. This takes well under a millisecond.
-    pub fn interfaces(&self) -> Result<Vec<Interface>> {
-        let init = self.open_init()?;
-        // The thread ends in the container's network namespace, so no other code can run there.
-        let read = move || {
-            move_into_thread_name_spaces(init.as_fd(), ThreadNameSpaceType::NETWORK)?;
-            interfaces()
-        };
-        let thread = thread::Builder::new().name("interfaces".to_owned()).spawn(read)?;
-        thread.join().unwrap_or_else(|_| Err(Error::other("reading the interfaces failed")))
-    }
 }
 
 /// Returns the interfaces of this thread's network namespace.

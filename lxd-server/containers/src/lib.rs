@@ -24,6 +24,7 @@ mod file_server;
 mod files;
 mod guard;
 pub mod helper;
+mod inspection;
 mod intercept;
 mod interfaces;
 mod ipvlan;
@@ -73,6 +74,7 @@ pub use files::{
     NewFile,
 };
 pub use guard::{Guard, Mark};
+pub use inspection::{Inspection, inspect};
 pub use interfaces::{Counters, Interface};
 pub use isolation::{Access, Isolation};
 pub use library::LibraryInfo;

@@ -6,9 +6,11 @@
 )]
 
 use std::ffi::CStr;
-use std::fs::{self, File};
-use std::io::{Error, ErrorKind, Result};
+use std::fs::File;
+use std::io::{Error, ErrorKind, Read, Result};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::path::Path;
+use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -32,6 +34,14 @@ pub(crate) fn wait_until(mut condition: impl FnMut() -> bool) -> bool {
         thread::sleep(Duration::from_millis(1));
     }
     true
+}
+
+/// Reads a file of /proc or of a cgroup. Such files report no size, so `fs::read_to_string` needs a system call for each
+/// doubling of its buffer.
+pub(crate) fn read_text(path: impl AsRef<Path>) -> Result<String> {
+    let mut text = String::with_capacity(4096);
+    File::open(path)?.take(u64::MAX).read_to_string(&mut text)?;
+    Ok(text)
 }
 
 /// Opens a process. The descriptor becomes readable when the process ends, and never refers to another process.
@@ -67,7 +77,14 @@ pub(crate) fn signal(process: &OwnedFd, number: i32) -> Result<()> {
 /// Returns the time at which a process started, which distinguishes it from a later one with the same id, also after
 /// a restart of the host. Returns `None` if the process has ended, even if its parent has not waited for it yet.
 pub(crate) fn start_time(pid: i32) -> Option<String> {
-    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    static BOOT: OnceLock<String> = OnceLock::new();
+    let boot = match BOOT.get() {
+        Some(boot) => boot,
+        None => {
+            let boot = read_text("/proc/sys/kernel/random/boot_id").ok()?;
+            BOOT.get_or_init(|| boot)
+        }
+    };
     Some(format!("{} {}", boot.trim(), start_ticks(pid)?))
 }
 
@@ -83,7 +100,7 @@ pub(crate) fn since_boot() -> Duration {
 
 /// Returns the start of a process in hundredths of a second since that of the host.
 fn start_ticks(pid: i32) -> Option<u64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let stat = read_text(format!("/proc/{pid}/stat")).ok()?;
     // The program's name is in parentheses and may contain any character.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
     if matches!(fields.next()?, "Z" | "X") {
@@ -94,7 +111,7 @@ fn start_ticks(pid: i32) -> Option<u64> {
 
 /// Returns a field of /proc/PID/status, such as `PPid`.
 pub(crate) fn status(pid: i32, field: &str) -> Result<String> {
-    let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let text = read_text(format!("/proc/{pid}/status"))?;
     let value = text.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     let value = value.ok_or_else(|| Error::other(format!("process {pid} has no field {field}")))?;
     Ok(value.trim().to_owned())

@@ -16,7 +16,7 @@ use base::id::InstanceId;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use host::instance::{Access, Control, Error, Inspection, Instance, RunningContainer, Runtime};
-use host::instance::{LibraryInfo, Mark, Statistics, Target, records};
+use host::instance::{Inspections, LibraryInfo, Mark, Statistics, Target, records};
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -218,8 +218,10 @@ impl Runtime for Fake {
             .collect()
     }
 
-    fn inspect(&self, id: InstanceId) -> Option<Inspection> {
-        self.with(id, |_| Inspection { init: INIT, ..Inspection::default() })
+    fn inspect(&self, ids: &[InstanceId], _: bool) -> io::Result<Inspections> {
+        let inspection = |is_frozen| Inspection { init: INIT, is_frozen, ..Inspection::default() };
+        let running = |&id: &InstanceId| self.with(id, |one| (id, inspection(one.is_frozen)));
+        Ok(ids.iter().filter_map(running).collect())
     }
 
     fn statistics(&self, id: InstanceId) -> io::Result<Statistics> {

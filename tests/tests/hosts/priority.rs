@@ -38,7 +38,9 @@ fn only_the_daemon_has_priority() -> Result<()> {
                 set -- $(echo $file | cut -d/ -f3); grep -qsa cmdline $file || {DESCRIBE}
             done 2>/dev/null | grep ."
         );
-        described += &wait_until(program, LIMIT, || host.sh(&script).ok())?;
+        // The helper of a program leaves the daemon's cgroups once the program has run for a moment.
+        let is_settled = |lines: &String| program != "forkexec" || !lines.contains("lxd.daemon");
+        described += &wait_until(program, LIMIT, || host.sh(&script).ok().filter(is_settled))?;
     }
     for line in described.lines() {
         ensure!(line.starts_with("500 ") && !line.contains("lxd.daemon"), "{described}");

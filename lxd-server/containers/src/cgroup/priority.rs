@@ -16,6 +16,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use rustix::fs::{Mode, OFlags};
+use serde::{Deserialize, Serialize};
 
 use super::{CONTAINERS, Cgroup, Version, of_process};
 
@@ -47,10 +48,38 @@ const OOM_PROTECTION: i32 = -900;
 /// The settings of programs. They are prepared once, because nothing may be allocated after a fork.
 static ORDINARY: OnceLock<Ordinary> = OnceLock::new();
 
-struct Ordinary {
+/// The environment variable that passes [`ORDINARY`] to a helper.
+const VARIABLE: &str = "LXD_PRIORITY";
+
+/// The settings of a process without priority.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Ordinary {
     oom_score: String,
     /// The files through which a process joins [`PROGRAMS`].
     cgroups: Vec<CString>,
+}
+
+impl Ordinary {
+    /// Returns the settings that this helper has got from [`variable`].
+    #[allow(clippy::disallowed_methods, reason = "helpers read their task from the environment")]
+    pub(crate) fn of_helper() -> Result<Option<Self>> {
+        let Ok(text) = std::env::var(VARIABLE) else { return Ok(None) };
+        Ok(serde_json::from_str(&text)?)
+    }
+
+    /// Resets the OOM score of this process. A privileged write also sets its minimum, so containers cannot return to
+    /// the daemon's value.
+    pub(crate) fn reset_oom_score(&self) -> Result<()> {
+        write(OOM_SCORE, &self.oom_score)
+    }
+
+    /// Moves this single-threaded process out of the daemon's cgroups. In v2, this takes about 10 ms.
+    pub(crate) fn leave_daemon(&self) {
+        for file in &self.cgroups {
+            // The program is still needed if an operator has removed the cgroup.
+            let _ = write(file, "0");
+        }
+    }
 }
 
 /// Gives this process priority over containers, as far as the host permits. Returns the failures.
@@ -76,19 +105,20 @@ pub fn raise() -> Vec<String> {
 }
 
 /// Makes a program start without the priority of [`raise`].
-///
-/// A privileged write of the OOM score also sets its minimum, so containers cannot return to the daemon's value.
 pub fn withhold(command: &mut Command) {
     let Some(ordinary) = ORDINARY.get() else { return };
     let reset = move || {
-        for file in &ordinary.cgroups {
-            // The program is still needed if an operator has removed the cgroup.
-            let _ = write(file, "0");
-        }
-        write(OOM_SCORE, &ordinary.oom_score)
+        ordinary.leave_daemon();
+        ordinary.reset_oom_score()
     };
     // SAFETY: the closure only makes system calls. It neither allocates nor locks.
     unsafe { command.pre_exec(reset) };
+}
+
+/// Returns the name and value of the environment variable with which the helper of an [`Exec`](crate::Exec) gives up
+/// the priority itself. Unlike [`withhold`], this needs no fork of the daemon.
+pub fn variable() -> (&'static str, String) {
+    (VARIABLE, serde_json::to_string(&ORDINARY.get()).expect("strings are valid JSON"))
 }
 
 /// Limits all containers together to less than the host's memory, unless they have such a limit. Otherwise each

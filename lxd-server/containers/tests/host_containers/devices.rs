@@ -10,7 +10,7 @@ use containers::{
     Routes, Side,
 };
 
-use crate::sandbox::{HELPER, MAPPED, inside, on_host, sh, start, text, wait_until};
+use crate::sandbox::{HELPER, MAPPED, inside, inspect, on_host, sh, start, text, wait_until};
 
 fn nic(host: &str, name: &str, link: Link) -> Nic {
     let (host_name, name) = (host.to_owned(), name.to_owned());
@@ -60,7 +60,7 @@ fn nics_are_connected_and_reported() {
         ]);
         let running = start(&container, &spec);
         sh(&running, "ip addr add 10.9.0.2/24 dev eth0; ping -c 1 10.9.0.1");
-        let found = running.interfaces().unwrap();
+        let found = inspect(&container).interfaces;
         let mut names: Vec<_> = found.iter().map(|interface| &*interface.name).collect();
         names.sort_unstable();
         assert_eq!(names, ["eth0", "lo", "mac0", "p2p0"]);
@@ -76,11 +76,11 @@ fn nics_are_connected_and_reported() {
         // After the monitor is killed, the same interfaces can be created again.
         on_host(&format!("kill -9 {}", running.monitor));
         wait_until("its end", || container.running().is_none());
-        let running = start(&container, &spec);
-        assert_eq!(running.interfaces().unwrap().len(), 4);
+        start(&container, &spec);
+        assert_eq!(inspect(&container).interfaces.len(), 4);
         spec.devices.remove("c");
         change(&container, &spec.devices).unwrap();
-        assert_eq!(running.interfaces().unwrap().len(), 3);
+        assert_eq!(inspect(&container).interfaces.len(), 3);
         let none = bridge("none");
         spec.devices.insert("d".to_owned(), Device::Nic(nic("veth4", "eth4", none)));
         let error = change(&container, &spec.devices).unwrap_err();

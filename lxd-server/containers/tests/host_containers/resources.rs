@@ -4,7 +4,7 @@ use std::fs;
 
 use containers::Limits;
 
-use crate::sandbox::{MAPPED, exec, inside, on_host, run, sh, start, wait_until};
+use crate::sandbox::{MAPPED, exec, inside, inspect, on_host, run, sh, start, wait_until};
 
 #[test]
 fn limits_hold_and_can_be_changed() {
@@ -27,7 +27,7 @@ fn limits_hold_and_can_be_changed() {
         assert_eq!(run(&running, &eat).status.code(), Some(137));
         assert_ne!(sh(&running, fork), "0");
         assert_eq!(sh(&running, "nproc"), "1");
-        let usage = container.usage().unwrap();
+        let usage = inspect(&container).usage;
         assert!(usage.processes >= 2 && usage.cpu > 1_000_000, "{usage:?}");
         assert!(usage.memory > 0 && usage.memory_peak >= 30 << 20, "{usage:?}");
         assert!(usage.memory_peak <= 32 << 20, "{usage:?}");
@@ -38,6 +38,25 @@ fn limits_hold_and_can_be_changed() {
         assert_eq!(sh(&running, "nproc"), on_host("nproc"));
         container.set_limits(&spec.limits).unwrap();
         assert_eq!(run(&running, &eat).status.code(), Some(137));
+    });
+}
+
+#[test]
+fn inspections_of_many_containers_keep_their_order() {
+    inside("resources::inspections_of_many_containers_keep_their_order", |sandbox| async move {
+        let (first, one) = sandbox.start("1", MAPPED);
+        let (second, two) = sandbox.start("2", MAPPED);
+        sh(&one, "ip link set lo mtu 1401");
+        sh(&two, "ip link set lo mtu 1402");
+        second.freeze().unwrap();
+        let three = [first, sandbox.container("3"), second.clone()];
+        let many = Vec::from_iter(three.iter().cycle().take(60).cloned());
+        let found = containers::inspect(&many, true).unwrap().into_iter();
+        let found =
+            found.map(|one| one.map(|one| (one.init, one.is_frozen, one.interfaces[0].mtu)));
+        let expected = [Some((one.init, false, 1401)), None, Some((two.init, true, 1402))];
+        assert_eq!(Vec::from_iter(found), expected.repeat(20));
+        second.unfreeze().unwrap();
     });
 }
 

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use containers::{Container, Devices, Exec, Ids, Limits, Program, Running, Spec, Syscalls};
+use containers::{
+    Container, Devices, Exec, Ids, Inspection, Limits, Program, Running, Spec, Syscalls,
+};
 use tempfile::TempDir;
 
 /// The environment variable that is set in the process with the new namespaces.
@@ -123,6 +125,11 @@ pub(crate) fn start(container: &Container, spec: &Spec) -> Running {
     let log = fs::read_to_string(container.directory().join("lxc.log")).unwrap_or_default();
     assert!(output.status.success(), "{}{log}", text(&output.stderr));
     container.running().unwrap()
+}
+
+/// Returns the detailed state of a running container.
+pub(crate) fn inspect(container: &Container) -> Inspection {
+    containers::inspect(std::slice::from_ref(container), true).unwrap().remove(0).unwrap()
 }
 
 /// Returns the command that runs a shell script in a container.

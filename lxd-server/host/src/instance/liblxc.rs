@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 use super::console::Consoles;
 use super::files::Files;
 use super::host_names::HostNames;
-use super::{Access, Control, Error, Inspection, Instance, RunningContainer, Runtime};
+use super::{Access, Control, Error, Inspections, Instance, RunningContainer, Runtime};
 use super::{GUEST_API, reason, records, start, templates, trial};
 use crate::programs::Program;
 
@@ -89,14 +89,10 @@ impl Runtime for Liblxc {
         running
     }
 
-    fn inspect(&self, id: InstanceId) -> Option<Inspection> {
-        let container = self.container(id);
-        let running = container.running()?;
-        Some(Inspection {
-            init: running.init,
-            usage: container.usage().unwrap_or_default(),
-            interfaces: running.interfaces().unwrap_or_default(),
-        })
+    fn inspect(&self, ids: &[InstanceId], is_detailed: bool) -> io::Result<Inspections> {
+        let containers = Vec::from_iter(ids.iter().map(|id| self.container(*id)));
+        let found = ids.iter().zip(containers::inspect(&containers, is_detailed)?);
+        Ok(found.filter_map(|(id, inspection)| Some((*id, inspection?))).collect())
     }
 
     fn statistics(&self, id: InstanceId) -> io::Result<Statistics> {

@@ -28,15 +28,15 @@ pub use access::Access;
 pub use console::OpenConsole;
 pub use containers::{
     Counters, DiskStatistics, Exec, FileError, FileInfo, FileKind, FileRequest, FileSystem,
-    Interface, LibraryInfo, Mark, Modify, NewFile, Statistics, Target, Usage, UsbEvents,
-    container_of_peer, interface_index, no_apparmor,
+    Inspection, Interface, LibraryInfo, Mark, Modify, NewFile, Statistics, Target, Usage,
+    UsbEvents, container_of_peer, interface_index, no_apparmor,
 };
 pub use files::{Session, Sftp};
 pub(super) use ids::unshift;
 pub use liblxc::Liblxc;
 pub use metadata::{defer_templates, pending as pending_templates};
 pub use program::{Exit, Program as Command, Remote, Streams};
-pub use runtime::{Control, Inspection, RunningContainer, Runtime};
+pub use runtime::{Control, Inspections, RunningContainer, Runtime};
 pub use ssh_keys::with_ssh_keys;
 
 use base::id::InstanceId;

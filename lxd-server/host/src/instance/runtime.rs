@@ -1,13 +1,13 @@
 //! The interface through which the daemon runs instances. Tests replace the containers behind it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use base::id::InstanceId;
-use containers::{Interface, LibraryInfo, Mark, Statistics, Target, Usage};
+use containers::{Inspection, LibraryInfo, Mark, Statistics, Target};
 use futures::future::BoxFuture;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
@@ -33,8 +33,8 @@ pub trait Runtime: Send + Sync {
     /// Returns the running containers with a wanted id, sorted by id, whether the database lists them or not.
     fn running(&self, is_wanted: &dyn Fn(InstanceId) -> bool) -> Vec<RunningContainer>;
 
-    /// Returns the process, usage and interfaces of an instance, or `None` if it is not running.
-    fn inspect(&self, id: InstanceId) -> Option<Inspection>;
+    /// Returns the states of those of these instances that are running. Detailed states have the usage and interfaces.
+    fn inspect(&self, ids: &[InstanceId], is_detailed: bool) -> io::Result<Inspections>;
 
     /// Returns the detailed resource usage of a running instance.
     fn statistics(&self, id: InstanceId) -> io::Result<Statistics>;
@@ -95,6 +95,9 @@ pub trait Runtime: Send + Sync {
     async fn interrupt(&self, id: InstanceId) -> io::Result<()>;
 }
 
+/// The states of running instances.
+pub type Inspections = HashMap<InstanceId, Inspection>;
+
 /// An action on the processes of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {
@@ -114,13 +117,4 @@ pub struct RunningContainer {
     pub init: i32,
     /// The directory of its volume.
     pub volume: PathBuf,
-}
-
-/// The state of a running container. Parts are empty if it ends while they are read.
-#[derive(Debug, Default)]
-pub struct Inspection {
-    /// The process id of its init on the host.
-    pub init: i32,
-    pub usage: Usage,
-    pub interfaces: Vec<Interface>,
 }

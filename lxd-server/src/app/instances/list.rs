@@ -9,7 +9,7 @@ use crate::app::pools::volume_path;
 use crate::app::replicas::pause_lock;
 use crate::context::Context;
 use crate::db::tables::instances;
-use crate::error::Result;
+use crate::error::{ErrorContext, Result};
 use crate::peers::lookup;
 use base::id::InstanceId;
 use futures::future::join_all;
@@ -94,8 +94,13 @@ pub async fn here(ctx: &Context, is_detailed: bool) -> Result<HashMap<InstanceId
     let last_used = ctx.local.last_used().await?;
     let ctx = ctx.clone();
     let read = tokio::task::spawn_blocking(move || {
+        let ids = Vec::from_iter(rows.iter().map(|row| row.id));
+        let running = ctx.runtime.inspect(&ids, is_detailed);
+        let mut running = running.context("read the states of instances")?;
         let state = |row: &instances::Instance| {
-            let (status, state) = host_state(&ctx, row.id, is_detailed);
+            let running = running.remove(&row.id);
+            let status = status(&ctx, row.id, running.as_ref());
+            let state = is_detailed.then(|| state(status, running));
             let last_used = last_used.get(&row.id).cloned().unwrap_or_default();
             let backups =
                 if is_detailed { backups::list(&ctx, row.id.volume()) } else { Ok(Vec::new()) };
@@ -105,9 +110,9 @@ pub async fn here(ctx: &Context, is_detailed: bool) -> Result<HashMap<InstanceId
                 HostState { status, last_used, state, backups: backups.unwrap_or_default(), keys },
             )
         };
-        rows.iter().map(state).collect()
+        Ok(rows.iter().map(state).collect())
     });
-    read.await.map_err(|_| crate::error::Error::internal("A task panicked"))
+    read.await.map_err(|_| crate::error::Error::internal("A task panicked"))?
 }
 
 /// Returns the states of the instances of these members. Members that do not answer in time are left out.
@@ -188,19 +193,12 @@ fn state_keys(
     keys.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
-fn host_state(
-    ctx: &Context,
-    id: InstanceId,
-    is_detailed: bool,
-) -> (StatusCode, Option<InstanceState>) {
-    let status = match ctx.runtime.is_running(id) {
-        false => StatusCode::Stopped,
-        true if ctx.runtime.is_frozen(id) && !ctx.jobs.is_locked(&pause_lock(id)) => {
-            StatusCode::Frozen
-        }
-        true => StatusCode::Running,
-    };
-    (status, is_detailed.then(|| state(status, ctx.runtime.inspect(id))))
+fn status(ctx: &Context, id: InstanceId, running: Option<&instance::Inspection>) -> StatusCode {
+    match running {
+        None => StatusCode::Stopped,
+        Some(one) if one.is_frozen && !ctx.jobs.is_locked(&pause_lock(id)) => StatusCode::Frozen,
+        Some(_) => StatusCode::Running,
+    }
 }
 
 fn state(status: StatusCode, running: Option<instance::Inspection>) -> InstanceState {

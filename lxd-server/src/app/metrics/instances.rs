@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorContext, Result};
 use crate::metrics::openmetrics::{Label, Text};
 use host::facts;
 use host::instance::{self, DiskStatistics, Inspection, Interface, Runtime, Statistics};
@@ -55,9 +55,14 @@ pub(super) async fn add(ctx: &Context, project: Option<&str>, text: &mut Text) -
     let mut rows = ctx.db.read_local(|tx| instances::on_member(tx, node)).await?;
     rows.retain(|row| project.is_none_or(|project| row.project == project));
     let runtime = ctx.runtime.clone();
-    let read = move || rows.into_iter().filter_map(|row| usage(&*runtime, row)).collect::<Vec<_>>();
+    let read = move || {
+        let ids = Vec::from_iter(rows.iter().map(|row| row.id));
+        let mut running = runtime.inspect(&ids, true).context("read the states of instances")?;
+        let usage = |row: Instance| usage(&*runtime, running.remove(&row.id)?, row);
+        Ok::<_, Error>(Vec::from_iter(rows.into_iter().filter_map(usage)))
+    };
     let all = tokio::task::spawn_blocking(read).await;
-    let all = all.map_err(|_| Error::internal("A task panicked"))?;
+    let all = all.map_err(|_| Error::internal("A task panicked"))??;
     cpu_and_processes(&all, text);
     memory(&all, text);
     disks(&all, text);
@@ -65,9 +70,9 @@ pub(super) async fn add(ctx: &Context, project: Option<&str>, text: &mut Text) -
     Ok(())
 }
 
-/// Returns the usage of an instance, or `None` if it is not running or ends meanwhile.
-fn usage(runtime: &dyn Runtime, row: Instance) -> Option<Usage> {
-    let Inspection { usage, interfaces, .. } = runtime.inspect(row.id)?;
+/// Returns the usage of an instance, or `None` if it has ended meanwhile.
+fn usage(runtime: &dyn Runtime, inspection: Inspection, row: Instance) -> Option<Usage> {
+    let Inspection { usage, interfaces, .. } = inspection;
     let statistics = runtime.statistics(row.id).ok()?;
     let instance::Usage { memory, swap, processes, .. } = usage;
     let of_host = facts::system().total_ram;
