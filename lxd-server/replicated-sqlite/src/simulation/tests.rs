@@ -61,6 +61,17 @@ fn a_snapshot_whose_stream_dies_silently_is_sent_again() {
 }
 
 #[test]
+fn a_member_that_starts_late_gets_entries_as_soon_as_it_is_connected() {
+    if let Some(seed) = entropy::seed() {
+        simulate(seed, World::late_member);
+        return;
+    }
+    let this =
+        "simulation::tests::a_member_that_starts_late_gets_entries_as_soon_as_it_is_connected";
+    child(this, 1).unwrap();
+}
+
+#[test]
 fn a_snapshot_whose_stream_is_the_first_and_dies_silently_is_sent_again() {
     if let Some(seed) = entropy::seed() {
         simulate(seed, World::lose_first_stream);

@@ -6,14 +6,14 @@ use crate::simulation::clients::{Client, Record};
 use crate::simulation::disk::{self, Speed};
 use crate::simulation::faults::Recovery;
 use crate::simulation::history;
-use crate::simulation::host::Host;
+use crate::simulation::host::{Death, Host};
 use crate::simulation::leases::Site;
 use crate::simulation::net::{Cut, Net};
 use crate::simulation::plan::Plan;
 use crate::simulation::trace::Trace;
 use crate::simulation::workload::{self, STEPS};
 use crate::types::NodeId;
-use crate::{Db, Error, Tx};
+use crate::{Db, Error, Options, Tx};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use rand::rngs::StdRng;
@@ -129,6 +129,31 @@ impl World {
         self.until("several attempts", |world| world.now >= given_up)?;
         self.net.restore_links();
         self.disconnect_after_snapshot()
+    }
+
+    /// Adds a member before it runs. Once it is connected, it must not wait for openraft's pause of 200 ms.
+    pub(super) fn late_member(&mut self) -> Verdict {
+        (self.plan.voters, self.plan.spares, self.plan.duplicate_rate) = (1, 1, 0.0);
+        (self.plan.drift, self.plan.options, self.speed) = (0.0, Options::default(), Speed::NONE);
+        self.create_group()?;
+        for (from, to) in [(1, 2), (2, 1)] {
+            self.net.set(from, to, |route| (route.delay, route.jitter) = (0, 0));
+        }
+        self.until("it opens", |world| world.hosts[&2].db().is_some())?;
+        self.hosts.get_mut(&2).ok_or("it is missing")?.die(Death::Kill, &mut self.rng);
+        self.checks.forget(2);
+        let (address, leader) = (self.hosts[&2].address(), self.hosts[&1].db().ok_or("closed")?);
+        self.call(1, |db| async move { db.add_learner(2, &address).await }.boxed())?;
+        let refused = self.now + 50;
+        self.until("several attempts", |world| world.now >= refused)?;
+        self.hosts.entry(2).and_modify(Host::start);
+        self.until("it is connected", |_| leader.status().peers[&2].connected)?;
+        let connected = self.now;
+        self.until("entries arrive", |_| leader.status().peers[&2].matched.is_some())?;
+        match self.now - connected {
+            ..150 => Ok(()),
+            took => Err(format!("the first entries took {took} ms")),
+        }
     }
 
     fn create_group_with_spare(&mut self) -> Verdict {

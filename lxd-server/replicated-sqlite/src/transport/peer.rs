@@ -73,16 +73,10 @@ impl Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
+        // openraft pauses after a failure by delaying the input, so the state of the link only counts afterwards.
+        let input = stream::iter(input.next().await).chain(input);
         let connection = timeout(self.links.pace().extend(option.hard_ttl()), self.link.up()).await;
-        let ticket = match connection.unwrap_or(Err(Lost::Silent)) {
-            Ok(connection) => connection.ticket(),
-            Err(lost) => {
-                // openraft pauses after a failure by delaying the input. Without reading from it, it would try again
-                // immediately and forever.
-                input.next().await;
-                return Err(failed(lost));
-            }
-        };
+        let ticket = connection.unwrap_or(Err(Lost::Silent)).map_err(failed)?.ticket();
         let feeder = AbortOnDropHandle::new(tokio::spawn(feed(input, ticket.sender())));
         let responses = (ticket, feeder, self.link.clone());
         let output = stream::unfold(Some(responses), |responses| async move {
