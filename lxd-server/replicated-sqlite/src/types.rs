@@ -52,7 +52,7 @@ pub(crate) enum Command {
     /// The changes of a batch of transactions, computed on data version `base` and the schema with digest
     /// `schema`. The transactions' ids travel inside, as rows of `_tx`.
     Change { base: u64, schema: u64, changeset: Vec<u8> },
-    /// A schema step. The session extension does not record DDL.
+    /// One or more schema steps. The session extension does not record DDL.
     Ddl { from: u32, to: u32, sql: String },
     /// The digests of the leader's tables at data version `base`.
     Check { base: u64, hashes: Vec<TableHash> },

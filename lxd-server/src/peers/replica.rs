@@ -55,7 +55,7 @@ impl Replica {
         create_directory(database, &directory, &authority, &member, None)?;
         let replica = Self::open(database, &directory, options).await?;
         replica.db.bootstrap("").await?;
-        replica.db.migrate(&release::schema()).await?;
+        replica.db.create_schema(&release::schema()).await?;
         Ok(replica)
     }
 

@@ -6,7 +6,7 @@ use crate::group::freshness::Freshness;
 use crate::group::parts::Parts;
 use crate::group::quorum::Quorum;
 use crate::group::view::{GroupView, ViewWatch};
-use crate::group::{election, log_retention, read_index, slow_disk_handover, slowness};
+use crate::group::{beat, election, log_retention, read_index, slow_disk_handover};
 use crate::log::store::LogStore;
 use crate::metrics::Recorder;
 use crate::options::Options;
@@ -26,6 +26,7 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Config, ReadPolicy, SnapshotPolicy};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -119,7 +120,7 @@ impl Db {
         let (raft, view) = (member.raft.clone(), member.view.receiver());
         self.spawn(follow_membership(raft.clone(), view, member.links.clone()));
         self.spawn(slow_disk_handover::watch(member.clone()));
-        self.spawn(slowness::watch(member.clone()));
+        self.spawn(beat::run(member.clone()));
         self.spawn(log_retention::run(member.clone()));
         if member.options.elect_on_reset {
             self.spawn(election::on_reset(raft, resets));
@@ -176,34 +177,55 @@ impl Db {
     /// `NotLeader`; `Refused` with the reason if a step fails or violates these rules.
     pub async fn migrate(&self, steps: &[&str]) -> Result<(), Error> {
         let start = Instant::now();
-        for (number, sql) in steps.iter().enumerate() {
-            let from = u32::try_from(number).map_err(io)?;
-            while self.0.member.store.progress().schema <= from {
-                let start = if self.is_only_voter() { Instant::now() } else { start };
-                let deadline = start + self.0.member.options.deadline;
-                self.ready(deadline, true)?;
-                let leader = self.status().leader;
-                if leader.is_some_and(|leader| leader != self.0.member.identity.node) {
-                    return Err(Error::NotLeader { leader });
-                }
-                match self.schema_step(from, sql).await? {
-                    Verdict::Committed { .. } | Verdict::RetryNow => {}
-                    Verdict::Refused(reason) => {
-                        return Err(Error::Refused(format!("schema step {}: {reason}", from + 1)));
-                    }
-                    _ => self.pause(deadline).await,
-                }
-            }
+        for (from, sql) in (0..).zip(steps) {
+            self.apply_steps(from..from + 1, sql, true, start).await?;
         }
         Ok(())
     }
 
-    async fn schema_step(&self, from: u32, sql: &str) -> Result<Verdict, Error> {
-        let (reply, verdict) = oneshot::channel();
-        let step = SchemaStep { from, sql: sql.to_owned(), reply };
-        let request = WriterRequest::SchemaStep(step);
-        self.0.writer.send(request).await.map_err(|_| Error::Stopped)?;
-        verdict.await.map_err(|_| Error::Stopped)
+    /// Gives a new group its schema. Unlike [`Db::migrate`], this writes a single log entry and does not try the steps
+    /// first, so a test should pass them to that function. A step that fails stops the replica.
+    ///
+    /// # Errors
+    /// `NotLeader`; `Refused` if the group already has a schema.
+    pub async fn create_schema(&self, steps: &[&str]) -> Result<(), Error> {
+        if self.0.member.store.progress().schema > 0 {
+            return Err(Error::Refused("the group already has a schema".to_owned()));
+        }
+        let count = u32::try_from(steps.len()).map_err(io)?;
+        // A step can end without a semicolon, or in a comment.
+        self.apply_steps(0..count, &steps.join("\n;"), false, Instant::now()).await
+    }
+
+    /// Replicates the SQL of these steps as one entry, unless the schema already has them.
+    async fn apply_steps(
+        &self,
+        Range { start: from, end: to }: Range<u32>,
+        sql: &str,
+        needs_trial: bool,
+        start: Instant,
+    ) -> Result<(), Error> {
+        while self.0.member.store.progress().schema < to {
+            let start = if self.is_only_voter() { Instant::now() } else { start };
+            let deadline = start + self.0.member.options.deadline;
+            self.ready(deadline, true)?;
+            let leader = self.status().leader;
+            if leader.is_some_and(|leader| leader != self.0.member.identity.node) {
+                return Err(Error::NotLeader { leader });
+            }
+            let (reply, verdict) = oneshot::channel();
+            let step = SchemaStep { from, to, sql: sql.to_owned(), needs_trial, reply };
+            let request = WriterRequest::SchemaStep(step);
+            self.0.writer.send(request).await.map_err(|_| Error::Stopped)?;
+            match verdict.await.map_err(|_| Error::Stopped)? {
+                Verdict::Committed { .. } | Verdict::RetryNow => {}
+                Verdict::Refused(reason) => {
+                    return Err(Error::Refused(format!("schema step {to}: {reason}")));
+                }
+                _ => self.pause(deadline).await,
+            }
+        }
+        Ok(())
     }
 
     /// Closes this member. Its files can be opened again when this returns. A leader should transfer the leadership

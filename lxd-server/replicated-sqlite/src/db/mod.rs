@@ -15,6 +15,7 @@ use crate::group::read_index::WaitingRead;
 use crate::status::Status;
 use crate::transaction::outstanding::Outstanding;
 use crate::transaction::queue::WriterRequest;
+use crate::types::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -52,6 +53,18 @@ impl std::fmt::Debug for Db {
 }
 
 impl Db {
+    /// Returns [`Status::node`] without computing the rest of the status.
+    #[must_use]
+    pub fn node(&self) -> NodeId {
+        self.0.member.identity.node
+    }
+
+    /// Returns [`Status::applied`] without computing the rest of the status.
+    #[must_use]
+    pub fn last_applied(&self) -> u64 {
+        self.0.member.store.index()
+    }
+
     /// Waits until this member has applied an entry after the one at `index`, and returns the index of the last one.
     /// Waits forever on a member that has stopped.
     pub async fn applied_after(&self, index: u64) -> u64 {

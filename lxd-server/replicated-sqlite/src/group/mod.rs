@@ -1,5 +1,6 @@
 //! The group of members: this member's view of its leader and quorum, and background tasks that maintain the group.
 
+pub(crate) mod beat;
 pub(crate) mod election;
 pub(crate) mod freshness;
 pub(crate) mod log_retention;

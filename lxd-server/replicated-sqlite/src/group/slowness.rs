@@ -2,24 +2,12 @@
 //! host without free processor time, and those of responses, which show slow members, links and disks.
 
 use crate::group::parts::Parts;
+use crate::transport::pace::Delays;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
 
-/// Observes the delays until Raft stops.
-pub(crate) async fn watch(member: Parts) {
-    let pace = member.links.pace();
-    let mut own = pace.delays();
-    loop {
-        let due = Instant::now() + member.options.heartbeat;
-        sleep_until(due).await;
-        own.note(due.elapsed());
-        pace.allow_for(own.repeated().max(delay_of_majority(&member)));
-        // Followers with a smaller factor expect heartbeats at the usual interval.
-        let owes_heartbeat = pace.factor() > 1 && member.raft.is_leader();
-        if owes_heartbeat && member.raft.trigger().heartbeat().await.is_err() {
-            return;
-        }
-    }
+/// Chooses the pace for the delays of this member's timers, `own`, and for those of the responses.
+pub(super) fn adapt(member: &Parts, own: &Delays) {
+    member.links.pace().allow_for(own.repeated().max(delay_of_majority(member)));
 }
 
 /// Returns the delay within which a majority responds. A slow minority does not count, because it must be replaced

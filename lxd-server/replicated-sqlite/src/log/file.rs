@@ -160,7 +160,7 @@ impl LogFile {
         }
         // After a failed step every other operation must still get its response, so errors are kept until the end.
         let mut result = self.lower_mark(&operations, extent.mark);
-        result = result.and(self.connection.execute("BEGIN IMMEDIATE"));
+        result = result.and(self.connection.begin());
         for operation in operations {
             let step = self.run(operation, done, extent);
             result = result.and(step);

@@ -64,6 +64,7 @@ pub(crate) enum Failure {
 }
 
 /// Applies a changeset in the caller's transaction. Any conflict fails it, because a replica must not guess.
+/// After a failure, the caller must roll back.
 pub(crate) fn apply(connection: &mut Connection, changeset: &[u8]) -> Result<(), Failure> {
     if changeset.is_empty() {
         return Ok(());
@@ -73,13 +74,16 @@ pub(crate) fn apply(connection: &mut Connection, changeset: &[u8]) -> Result<(),
     // SAFETY: the buffer outlives the call, has `size` bytes and is only read, although the C signature does
     // not say so; the callback touches nothing.
     let mut apply = || unsafe {
-        sqlite3changeset_apply(
+        sqlite3changeset_apply_v2(
             raw(connection),
             size,
             changeset.as_ptr().cast_mut().cast(),
             None,
             Some(abort),
             ptr::null_mut(),
+            ptr::null_mut(),
+            ptr::null_mut(),
+            SQLITE_CHANGESETAPPLY_NOSAVEPOINT,
         )
     };
     let code = if changeset.len() > LARGE { run_blocking(apply) } else { apply() };

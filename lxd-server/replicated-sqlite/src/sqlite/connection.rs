@@ -107,6 +107,12 @@ impl Connection {
         self.run(sql, None).map(drop)
     }
 
+    /// Begins a transaction that writes. Like the statements that end it, this one is kept prepared, so it has the
+    /// prefix that closures may not use.
+    pub(crate) fn begin(&mut self) -> sqlx::Result<()> {
+        self.run("/* writer */ BEGIN IMMEDIATE", Some(&[])).map(drop)
+    }
+
     /// Runs a statement, which is kept prepared. Without arguments (not even an empty list) the text may hold
     /// several statements, which are not kept.
     pub(crate) fn run(
@@ -197,14 +203,14 @@ impl Connection {
     /// Commits, which may wait for the disk.
     pub(crate) async fn commit(&mut self) -> sqlx::Result<()> {
         pause().await;
-        run_blocking(|| self.execute("COMMIT"))
+        run_blocking(|| self.run("/* writer */ COMMIT", Some(&[])).map(drop))
     }
 
     /// Rolls back the open transaction, if there is one: on a full disk, for example, SQLite has done so itself.
     pub(crate) fn roll_back(&mut self) {
         if !self.0.is_autocommit() {
             // If it fails and a transaction is still open, the next BEGIN reports it.
-            let _ = self.execute("ROLLBACK");
+            let _ = self.run("/* writer */ ROLLBACK", Some(&[]));
         }
     }
 

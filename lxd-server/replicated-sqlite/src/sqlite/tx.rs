@@ -110,7 +110,7 @@ impl Connection {
         &mut self,
         work: impl FnOnce(&mut Tx<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        self.execute("BEGIN IMMEDIATE").map_err(Error::Sql)?;
+        self.begin().map_err(Error::Sql)?;
         let result = work(&mut self.tx()).and_then(|value| {
             run_blocking(|| self.execute("COMMIT")).map_err(Error::Sql)?;
             Ok(value)

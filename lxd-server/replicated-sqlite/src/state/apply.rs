@@ -110,7 +110,7 @@ impl StateMachine {
 async fn apply_all(store: &Store, log: &LogStore, entries: &[Entry]) -> Result<Vec<Applied>> {
     let mut writers = store.writers().await?;
     let mut progress = store.progress();
-    writers.apply.execute("BEGIN IMMEDIATE").map_err(io)?;
+    writers.apply.begin().map_err(io)?;
     let applied = entries.iter().map(|entry| apply_entry(&mut writers, &mut progress, entry));
     let result = applied.collect::<Result<Vec<_>>>().and_then(|all| {
         progress.durable = log.durable().min(progress.index());

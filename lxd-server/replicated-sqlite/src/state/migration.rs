@@ -42,7 +42,7 @@ fn shape(tx: &mut Tx<'_>) -> sqlx::Result<Shape> {
 /// Tries a schema step and rolls it back. Returns the reason if it cannot be applied.
 pub(crate) fn try_step(writers: &mut Writers, sql: &str) -> sqlx::Result<Option<String>> {
     let before = shape(&mut writers.work.tx())?;
-    writers.work.execute("BEGIN IMMEDIATE")?;
+    writers.work.begin()?;
     writers.set_author(Author::SchemaStep);
     let result = writers.work.execute(sql);
     writers.set_author(Author::Writer);
@@ -55,7 +55,7 @@ pub(crate) fn try_step(writers: &mut Writers, sql: &str) -> sqlx::Result<Option<
         return Ok(Some(violation));
     }
     // As it will be applied: without foreign keys and triggers.
-    writers.apply.execute("BEGIN IMMEDIATE")?;
+    writers.apply.begin()?;
     let result = writers.apply.execute(sql);
     writers.apply.roll_back();
     Ok(result.err().map(|error| error.to_string()))

@@ -40,7 +40,7 @@ impl Readers {
     /// Returns a connection in a transaction, which sees the same state for as long as it is held.
     pub(crate) async fn snapshot(&self) -> sqlx::Result<Reader> {
         let mut reader = self.take().await?;
-        reader.execute("BEGIN")?;
+        reader.run("/* writer */ BEGIN", Some(&[]))?;
         Ok(reader)
     }
 

@@ -33,7 +33,7 @@ pub(super) fn ended_itself() -> Verdict {
 
 /// Returns whether a changeset can be applied to the state that it was computed on.
 pub(super) fn try_changeset(apply: &mut Connection, changeset: &[u8]) -> Result<bool, Error> {
-    apply.execute("BEGIN IMMEDIATE")?;
+    apply.begin()?;
     let result = changeset::apply(apply, changeset);
     apply.execute("ROLLBACK")?;
     match result {

@@ -36,10 +36,13 @@ pub(crate) struct Call {
     pub(crate) borrower: Option<oneshot::Sender<ConnectionLease>>,
 }
 
-/// The schema step after number `from`.
+/// The schema steps after number `from`, up to number `to`.
 pub(crate) struct SchemaStep {
     pub(crate) from: u32,
+    pub(crate) to: u32,
     pub(crate) sql: String,
+    /// Whether the leader tries the SQL before it proposes it.
+    pub(crate) needs_trial: bool,
     pub(crate) reply: oneshot::Sender<Verdict>,
 }
 

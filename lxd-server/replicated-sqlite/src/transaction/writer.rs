@@ -59,9 +59,9 @@ impl Writer {
     /// Processes transactions until all senders of requests are dropped.
     pub(crate) async fn run(mut self, mut requests: mpsc::Receiver<WriterRequest>) {
         while self.gather(&mut requests).await {
-            while let Some(SchemaStep { from, sql, reply }) = self.steps.pop_front() {
-                let verdict = self.schema_step(from, &sql).await;
-                let _ = reply.send(verdict.unwrap_or_else(|error| self.retry(&error)));
+            while let Some(step) = self.steps.pop_front() {
+                let verdict = self.schema_step(&step).await;
+                let _ = step.reply.send(verdict.unwrap_or_else(|error| self.retry(&error)));
             }
             let count = self.queue.len().min(if self.run_alone > 0 { 1 } else { BATCH });
             if count == 0 {
@@ -236,10 +236,11 @@ impl Writer {
         }
     }
 
-    /// Replicates a schema step after trying it.
-    async fn schema_step(&mut self, from: u32, sql: &str) -> Result<Verdict, Error> {
+    /// Replicates a schema step.
+    async fn schema_step(&mut self, step: &SchemaStep) -> Result<Verdict, Error> {
+        let &SchemaStep { from, to, ref sql, needs_trial, .. } = step;
         let Some(term) = self.leader_term().await else { return Ok(Verdict::Retry) };
-        {
+        if needs_trial {
             let mut writers = self.member.store.writers().await?;
             if self.member.store.progress().schema != from {
                 return Ok(Verdict::RetryNow);
@@ -248,7 +249,7 @@ impl Writer {
                 return Ok(Verdict::Refused(violation));
             }
         }
-        let step = Command::Ddl { from, to: from + 1, sql: sql.to_owned() };
+        let step = Command::Ddl { from, to, sql: sql.clone() };
         Ok(match self.propose(term, step).await {
             Some((index, Applied::Done)) => Verdict::Committed { index, attempt: 0 },
             Some((_, Applied::Stale)) => Verdict::RetryNow,
@@ -259,7 +260,7 @@ impl Writer {
     /// Runs a batch on top of the current state and records its changes.
     async fn prepare(&self, batch: &mut [Task]) -> Result<Prepared, Error> {
         let mut writers = self.member.store.owned_writers().await?;
-        writers.work.execute("BEGIN IMMEDIATE")?;
+        writers.work.begin()?;
         // Read under the write lock, so this is the version that the transactions run on.
         let progress = self.member.store.progress();
         let capture = changeset::capture(&mut writers.work)?;

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncRead;
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// Largest number of calls that wait to be written.
 const QUEUE: usize = 1024;
@@ -246,24 +246,25 @@ impl Link {
         }
     }
 
-    /// Sends a ping when nothing was received for a while. Returns after several silence periods: on a lossy network a
+    /// Sends pings unless other calls are answered. Returns after several silence periods: on a lossy network a
     /// stalled stream recovers sooner than another one opens.
     async fn probe(&self, connection: &Connection) {
-        let interval = self.pace.ping_interval();
+        let mut seen = 0;
         loop {
-            let answered = lock(&self.answered).unwrap_or_else(Instant::now);
-            if answered.elapsed() >= SILENCES * self.pace.silence() {
+            sleep_until(self.pace.next_ping()).await;
+            let silence = lock(&self.answered).unwrap_or_else(Instant::now).elapsed();
+            if silence >= SILENCES * self.pace.silence() {
                 return;
             }
-            if answered.elapsed() < interval {
-                sleep_until(answered + interval).await;
+            let latest = connection.answers.last.load(Ordering::Relaxed);
+            if std::mem::replace(&mut seen, latest) != latest && silence < self.pace.ping_interval()
+            {
                 continue;
             }
-            let number = connection.answers.next_number();
-            connection.answers.measure(number);
+            seen = connection.answers.next_number();
+            connection.answers.measure(seen);
             // With a full queue the ping is not needed, and the silence is measured all the same.
-            let _ = connection.frames.try_send((number, Request::Ping));
-            sleep(interval).await;
+            let _ = connection.frames.try_send((seen, Request::Ping));
         }
     }
 }

@@ -21,12 +21,18 @@ pub(crate) struct Pace {
     factor: Arc<AtomicU32>,
     heartbeat: Duration,
     silence: Duration,
+    created: Instant,
 }
 
 impl Pace {
     pub(crate) fn new(options: &Options) -> Self {
         let factor = Arc::new(AtomicU32::new(1));
-        Self { factor, heartbeat: options.heartbeat, silence: options.silence() }
+        Self {
+            factor,
+            heartbeat: options.heartbeat,
+            silence: options.silence(),
+            created: Instant::now(),
+        }
     }
 
     pub(crate) fn factor(&self) -> u32 {
@@ -52,10 +58,17 @@ impl Pace {
         self.extend(self.silence)
     }
 
-    /// Returns the time without a response after which a member is pinged. It does not grow, because the others may
+    /// Returns the time between two pings. It does not grow, because the others may
     /// have a smaller factor.
     pub(crate) fn ping_interval(&self) -> Duration {
         self.silence / 3
+    }
+
+    /// Returns the next time for pings. All links share it, so that a member wakes once for all of them.
+    pub(crate) fn next_ping(&self) -> Instant {
+        let (now, interval) = (Instant::now(), self.ping_interval());
+        now + interval
+            - Duration::from_nanos_u128((now - self.created).as_nanos() % interval.as_nanos())
     }
 
     /// Returns an empty record of delays.

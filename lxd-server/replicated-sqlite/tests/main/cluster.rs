@@ -41,9 +41,7 @@ impl Cluster {
     /// Starts a group of `count` voters with the schema above.
     pub(crate) async fn start(count: u64, options: Options) -> Self {
         let mut cluster = Self::empty(options);
-        cluster.open(1).await;
-        let first = cluster.db(1);
-        first.bootstrap(&cluster.addresses[&1]).await.unwrap();
+        let first = cluster.bootstrap().await;
         first.migrate(&[SCHEMA]).await.unwrap();
         for id in 2..=count {
             cluster.join(id).await;
@@ -63,6 +61,13 @@ impl Cluster {
         let (members, addresses) = (BTreeMap::new(), BTreeMap::new());
         let shared = watch::Sender::default();
         Self { dir, options, wire: Wire::new(), members, addresses, shared }
+    }
+
+    /// Opens the first member, which has no schema yet.
+    pub(crate) async fn bootstrap(&mut self) -> Db {
+        self.open(1).await;
+        self.db(1).bootstrap(&self.addresses[&1]).await.unwrap();
+        self.db(1)
     }
 
     /// Adds a member that does not vote.

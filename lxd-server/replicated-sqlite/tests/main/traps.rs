@@ -44,6 +44,26 @@ fn rejection<T: std::fmt::Debug>(result: Result<T, Error>) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_group_gets_all_steps_in_one_entry() {
+    let mut cluster = Cluster::empty(Options::default());
+    let db = cluster.bootstrap().await;
+    let steps = [
+        crate::cluster::SCHEMA,
+        "ALTER TABLE pets ADD COLUMN age INTEGER -- without a semicolon",
+        "ALTER TABLE pets ADD COLUMN size INTEGER;",
+        "ALTER TABLE pets ADD COLUMN weight INTEGER",
+    ];
+    let before = db.status().applied;
+    db.create_schema(&steps[..3]).await.unwrap();
+    assert_eq!((db.status().schema, db.status().applied), (3, before + 1));
+    assert!(rejection(db.create_schema(&steps).await).contains("already has a schema"));
+    db.migrate(&steps).await.unwrap();
+    cluster.join(2).await;
+    let sql = "SELECT count(age + size + weight) FROM pets";
+    assert_eq!(within(cluster.db(2).read(|tx| number(tx, sql))).await.unwrap(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tables_that_changesets_cannot_replicate_are_rejected() {
     let cluster = Cluster::start(1, Options::default()).await;
     let db = cluster.db(1);
