@@ -19,6 +19,7 @@ use super::{
 use crate::context::Context;
 use crate::error::Error;
 use crate::http::authentication::{self, Authenticator};
+use crate::http::chain::{self, Chain};
 use crate::http::routing::{self, Rule, Scope};
 use crate::http::shared_lists::{self, SharedLists};
 use crate::http::{
@@ -89,7 +90,7 @@ pub(super) fn declarations() -> routing::Router {
 fn routes(ctx: Context) -> Router {
     let (handlers, rules) = declarations().into_parts();
     let authenticator = Arc::new(Authenticator::new(ctx.clone(), rules));
-    handlers
+    let chain = Chain::new()
         // The last middleware is the first to process a request.
         .layer(middleware::from_fn(authorization::require))
         .layer(middleware::from_fn_with_state(Arc::<SharedLists>::default(), shared_lists::share))
@@ -104,8 +105,8 @@ fn routes(ctx: Context) -> Router {
         .layer(middleware::from_fn_with_state(authenticator, authentication::identify))
         .layer(middleware::from_fn_with_state(ctx.clone(), cors::allow))
         .layer(middleware::from_fn(error::report))
-        .layer(middleware::from_fn_with_state(ctx.clone(), request_metrics::count))
-        .with_state(ctx)
+        .layer(middleware::from_fn_with_state(ctx.clone(), request_metrics::count));
+    handlers.layer(middleware::from_fn_with_state(chain, chain::enter)).with_state(ctx)
 }
 
 /// Rejects HEAD requests without a handler, as LXD does, before they are forwarded.
