@@ -11,7 +11,7 @@ use crate::app::model::member;
 use crate::app::networks::{self, Networks};
 use crate::app::pools::{self, Pools};
 use crate::app::{actions, everywhere, images, instances, offsite, owned, volumes, warnings};
-use crate::app::{protection, replicas};
+use crate::app::{environment, protection, replicas};
 use crate::args::{self, Global, Witness};
 use crate::commands;
 use crate::context::{Context, Parts};
@@ -77,7 +77,11 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
         let group = global.group.as_deref();
         let ctx = match witness {
             Some(witness) => start_witness(&dir, group, events, witness).await?,
-            None => start(&dir, group, events, Arc::new(Liblxc::new(&dir))).await?,
+            None => {
+                let runtime = Arc::new(Liblxc::new(&dir));
+                tokio::spawn(environment::examine_host(runtime.clone()));
+                start(&dir, group, events, runtime).await?
+            }
         };
         let reason = wait_for_stop(&ctx).await?;
         stop(&ctx, reason).await;
@@ -163,7 +167,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Serving, "control-loop", |_| cluster::ControlLoop::default());
     all.add(ctx, Serving, "replica-recovery", |_| cluster::ReplicaRecovery::default());
     all.add(ctx, Serving, "removal", |_| cluster::RemovalWatch::default());
-    all.add(ctx, Serving, "cluster-certificate", |_| cluster::CertificateSwitch);
+    all.add(ctx, Serving, "cluster-certificate", cluster::CertificateSwitch::new);
     all.add(ctx, Serving, "key-rotation", cluster::KeyRotation::new);
     all.add(ctx, Serving, "cluster-log", |_| cluster::ChangeLog::default());
     all.add(ctx, Serving, "history", |_| cluster::history::Recorder);

@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::db::tables::objects;
 use crate::error::{ErrorContext, Result};
 use crate::release;
+use host::instance::Runtime;
 use host::{facts, network, resources, storage};
 use shared_api::extensions;
 use shared_api::resources::Resources;
@@ -14,7 +15,7 @@ use shared_api::server::{Environment, StorageDriver};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 /// The extensions whose fields an owner of the second release ignores. It would report success for a push that it has
 /// not sent, and the client of a move would then delete the original.
@@ -38,6 +39,11 @@ pub fn usable_extensions(ctx: &Context) -> impl Iterator<Item = &'static str> {
 pub async fn resources() -> Result<Resources> {
     let read = tokio::task::spawn_blocking(|| resources::read(Path::new("/")));
     read.await.context("read the hardware of the host")
+}
+
+/// Runs the programs whose results are cached for [`environment`], so that the first request does not wait for them.
+pub async fn examine_host(runtime: Arc<dyn Runtime>) {
+    tokio::join!(storage::supported(), runtime.library());
 }
 
 /// Returns the current environment for a client that uses this project.

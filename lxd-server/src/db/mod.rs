@@ -61,6 +61,13 @@ impl Changes {
     }
 }
 
+/// A state of this member's copy of the database. Equal revisions have the same contents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Revision {
+    node: u64,
+    applied: u64,
+}
+
 /// The cluster database, accessed through this member's replica. Errors of the replica are converted into messages for
 /// users.
 ///
@@ -116,6 +123,12 @@ impl Database {
     /// Switches to another replica and returns the previous one, which is still open.
     pub fn exchange(&self, db: Db) -> Db {
         self.replicas.send_replace(db)
+    }
+
+    /// Returns the present state of this member's copy of the database. Later reads see at least that state.
+    pub fn revision(&self) -> Revision {
+        let replica = self.replicas.borrow();
+        Revision { node: replica.node(), applied: replica.last_applied() }
     }
 
     /// Returns the changes of this member's copy of the database. The first one is the present state.

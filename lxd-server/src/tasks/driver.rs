@@ -9,12 +9,15 @@ use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 /// Pause before the restart after a panic. It doubles if the task panics again within [`BACK_OFF_MAX`].
 const BACK_OFF_MIN: Duration = Duration::from_secs(1);
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
+
+/// Periods end on multiples of this time, so that an idle daemon wakes once for all tasks.
+const GRID: Duration = Duration::from_secs(1);
 
 /// The part of a task that outlives its panics.
 pub(super) struct Slot {
@@ -22,6 +25,8 @@ pub(super) struct Slot {
     woken: Notify,
     progress: watch::Sender<Progress>,
     stop: CancellationToken,
+    /// The origin of the [`GRID`].
+    origin: Instant,
 }
 
 #[derive(Default)]
@@ -34,8 +39,8 @@ struct Progress {
 }
 
 impl Slot {
-    pub(super) fn new(name: &'static str, stop: CancellationToken) -> Self {
-        Self { name, woken: Notify::new(), progress: watch::Sender::default(), stop }
+    pub(super) fn new(name: &'static str, stop: CancellationToken, origin: Instant) -> Self {
+        Self { name, woken: Notify::new(), progress: watch::Sender::default(), stop, origin }
     }
 
     pub(super) fn wake(&self) {
@@ -96,13 +101,22 @@ impl Slot {
 
     async fn wait_until_due<C: Sync, T: Task<C>>(&self, ctx: &C, task: &mut T, last: LastRun) {
         let retry = last.failure.and(T::RETRY);
-        let pause = retry.or(T::PERIOD);
+        let now = Instant::now();
+        let due = retry.map(|pause| now + pause).or(T::PERIOD.map(|period| self.end(now, period)));
         tokio::select! {
             () = self.stop.cancelled() => {}
             () = self.woken.notified() => {}
-            () = sleep(pause.unwrap_or_default()), if pause.is_some() => {}
+            () = sleep_until(due.unwrap_or(now)), if due.is_some() => {}
             () = task.wake_up(ctx, last), if retry.is_none() => {}
         }
+    }
+
+    /// Returns the end of a period, rounded down to the [`GRID`] or to a multiple of a shorter period.
+    fn end(&self, start: Instant, period: Duration) -> Instant {
+        let end = start + period;
+        end - Duration::from_nanos_u128(
+            (end - self.origin).as_nanos() % period.min(GRID).as_nanos(),
+        )
     }
 
     fn record_run(&self, error: Option<&Error>) {

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// The task that binds addresses which were not available when the daemon started.
@@ -32,7 +33,7 @@ pub const GUARDED_STARTS: &str = "guarded-starts";
 /// A run is due when [`Self::PERIOD`] has passed since the end of the previous one, when [`Self::wake_up`] completes, or
 /// after [`Tasks::wake`]. Runs never overlap. The fields of a task are its state between runs, which a panic discards.
 pub trait Task<C>: Send + 'static {
-    /// Longest pause between two runs.
+    /// Longest pause between two runs. The driver shortens it by less than a second, so that tasks run together.
     const PERIOD: Option<Duration> = None;
     /// Pause after a failed run, which replaces the period and [`Self::wake_up`].
     const RETRY: Option<Duration> = None;
@@ -75,13 +76,14 @@ pub struct Tasks {
     drivers: Mutex<JoinSet<()>>,
     stage: watch::Sender<Stage>,
     stop: CancellationToken,
+    created: Instant,
 }
 
 impl Tasks {
     /// Creates an empty set. No run begins after `stop` is cancelled.
     pub fn new(stop: CancellationToken) -> Self {
         let stage = watch::Sender::new(Stage::Open);
-        Self { slots: Mutex::default(), drivers: Mutex::default(), stage, stop }
+        Self { slots: Mutex::default(), drivers: Mutex::default(), stage, stop, created: Instant::now() }
     }
 
     /// Adds a task. `new` creates its state when `stage` is reached, and again after each panic.
@@ -90,15 +92,17 @@ impl Tasks {
         C: Clone + Send + Sync + 'static,
         T: Task<C>,
     {
-        let slot = Arc::new(Slot::new(name, self.stop.clone()));
+        let slot = Arc::new(Slot::new(name, self.stop.clone(), self.created));
         let former = lock(&self.slots).insert(name, slot.clone());
         assert!(former.is_none(), "two tasks are called {name}");
         let (ctx, mut reached) = (ctx.clone(), self.stage.subscribe());
-        lock(&self.drivers).spawn(async move {
+        let drive = async move {
             if reached.wait_for(|reached| *reached >= stage).await.is_ok() {
                 slot.drive(&ctx, new).await;
             }
-        });
+        };
+        // With the box, the runtime's code for a task is compiled only once.
+        lock(&self.drivers).spawn(futures::FutureExt::boxed(drive));
     }
 
     /// Starts the tasks of this stage and of earlier ones.

@@ -96,6 +96,16 @@ async fn a_task_runs_from_its_stage_after_each_period_and_wake_up() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn periods_end_on_whole_seconds() {
+    let daemon = Daemon::new::<2>(Stage::Serving, []);
+    timeout(Duration::from_millis(700), pending::<()>()).await.unwrap_err();
+    daemon.tasks.reach(Stage::Serving);
+    pass(4).await;
+    let start = |(time, _): &(Instant, u32)| (*time - daemon.started).as_millis();
+    assert_eq!(Vec::from_iter(lock(&daemon.script.runs).iter().map(start)), [700, 2000, 4000]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_pause_after_a_failure_replaces_period_and_wake_up() {
     let daemon = Daemon::new::<10>(Stage::Open, [Step::Fail(Kind::Internal)]);
     daemon.script.event.notify_one();

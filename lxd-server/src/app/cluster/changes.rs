@@ -2,6 +2,7 @@
 //! it observes, so the logs of any member explain an outage.
 
 use super::listing;
+use crate::app::model::cache;
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
 use crate::error::Result;
@@ -65,9 +66,9 @@ async fn observe(ctx: &Context) -> View {
     if !crate::app::model::member::is_clustered(ctx) {
         return view;
     }
-    let members = ctx.db.read_local(members::list).await.unwrap_or_default();
+    let members = cache::list(ctx, |tx, _| members::list(tx)).await.unwrap_or_default();
     let (status, now) = (ctx.db.replica().status(), clock::now());
-    for member in members.into_iter().filter(|member| member.state != State::Joining) {
+    for member in members.iter().filter(|member| member.state != State::Joining).cloned() {
         let id = member.id;
         let mut shown = listing::show(member, &status, now);
         if let Some(place) = shown.roles.iter().position(|role| role == "database-leader") {

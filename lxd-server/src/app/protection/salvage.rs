@@ -4,6 +4,7 @@ use super::guarding::set_mark;
 use crate::app::data::claims::{self, User};
 use crate::app::data::delete::delete_volumes;
 use crate::app::instances::forget_container;
+use crate::app::model::cache;
 use crate::app::model::expand::{self, root_size};
 use crate::app::model::locks::{data_lock, instance_lock, name_lock, volume_lock};
 use crate::app::replicas::scope::replicated;
@@ -49,8 +50,9 @@ impl Task<Context> for Salvage {
     const RETRY: Option<Duration> = Some(Duration::from_secs(10));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let (pending, mut result) = (ctx.db.read_local(failovers::pending).await?, Ok(()));
-        for failover in pending.into_iter().filter(|one| one.node == ctx.node.id()) {
+        let (pending, mut result) =
+            (cache::list(ctx, |tx, _| failovers::pending(tx)).await?, Ok(()));
+        for failover in pending.iter().filter(|one| one.node == ctx.node.id()).cloned() {
             let id = failover.instance;
             if let Err(error) = salvage(ctx, failover).boxed().await {
                 tracing::warn!(%id, "Data from before a failover is still here: {}", error.chain());

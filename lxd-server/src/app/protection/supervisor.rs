@@ -4,21 +4,27 @@
 //! renewal deletes the fence.
 
 use super::failover::{self, Extent};
+use crate::app::model::cache;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::{config, reports};
 use crate::error::Result;
-use crate::tasks::Task;
+use crate::tasks::{LastRun, Task};
 use base::limits::FENCE_AFTER;
 use futures::FutureExt;
+use replicated_sqlite::Status;
 use replicated_sqlite::leases::{Fence, LEASE, MARGIN};
 use shared_api::config::Effective;
 use shared_api::config::server::HEALING_THRESHOLD;
 use std::collections::HashMap;
+use std::future::pending;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
+/// Pause between two checks while members are watched.
+const POLL: Duration = Duration::from_millis(500);
 /// Pause before the next attempt for instances that have stayed down.
 const RETRY: Duration = Duration::from_secs(5);
 
@@ -35,20 +41,24 @@ struct Watch {
 }
 
 impl Task<Context> for Supervisor {
-    const PERIOD: Option<Duration> = Some(Duration::from_millis(500));
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(1));
+
+    async fn wake_up(&mut self, _: &Context, _: LastRun) {
+        if self.0.is_empty() { pending().await } else { sleep(POLL).await }
+    }
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let status = ctx.db.replica().status();
-        if !status.leads() || status.peers.is_empty() {
+        let members = cache::list(ctx, |tx, _| reports::guarded_members(tx)).await?;
+        let status = (!members.is_empty()).then(|| ctx.db.replica().status());
+        let Some(status) = status.filter(Status::leads) else {
             self.0.clear();
             return Ok(());
-        }
-        let read = |tx: &mut Tx<'_>| Ok((reports::guarded_members(tx)?, config::all(tx)?));
-        let (members, settings) = ctx.db.read_local(read).await?;
+        };
+        let settings = ctx.db.read_local(config::all).await?;
         let threshold = Duration::from_secs(Effective::server(&settings).parsed(HEALING_THRESHOLD));
         let patience = threshold.saturating_sub(LEASE + MARGIN).max(FENCE_AFTER);
         self.0.retain(|node, _| members.contains(node));
-        for node in members.into_iter().filter(|node| *node != status.node) {
+        for node in members.iter().copied().filter(|node| *node != status.node) {
             let heard = status.peers.get(&node).and_then(|peer| peer.last_ack);
             let since = heard.unwrap_or_else(Instant::now);
             let watch = self.0.entry(node).or_insert(Watch { since, fence: None, attempt: None });
@@ -77,7 +87,7 @@ impl Watch {
                 if let Err(error) = failover::run(&ctx, fence.wait().await, Extent::Guarded).await {
                     tracing::warn!(node, "A failover was postponed: {}", error.chain());
                 }
-                tokio::time::sleep(RETRY).await;
+                sleep(RETRY).await;
             };
             self.attempt = Some(AbortOnDropHandle::new(tokio::spawn(attempt.boxed())));
         }

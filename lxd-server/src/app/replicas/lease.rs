@@ -1,6 +1,7 @@
 //! The lease of this member, with which its guarded instances end. `replicated_sqlite::leases` has the rule that makes
 //! it safe to start them elsewhere afterwards.
 
+use crate::app::model::cache;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::failovers;
@@ -42,13 +43,12 @@ impl Task<Context> for Renewal {
     const PERIOD: Option<Duration> = Some(PERIOD);
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let node = ctx.node.id();
         let is_guarded = |id: &InstanceId| ctx.runtime.mark(*id) == Some(Mark::Guarded);
         self.example = self.example.filter(is_guarded).or_else(|| guarded(ctx).pop());
         if self.example.is_none() {
             *lease(ctx) = Lease::default();
             // Instances without a guard may have been failed over by hand.
-            return revoke(ctx, ctx.db.read_local(|tx| taken_over(tx, node)).await?).await;
+            return revoke(ctx, cache::list(ctx, taken_over).await?.to_vec()).await;
         }
         if fs::read_to_string(kept_running(ctx)).is_ok_and(|boot| boot == clock::boot_id()) {
             extend(ctx, clock::since_boot() + LEASE).await?;

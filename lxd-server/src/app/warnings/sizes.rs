@@ -13,9 +13,6 @@ use shared_api::config::device::get;
 use shared_api::paths;
 use shared_api::warnings::Severity;
 
-/// The name of a pool in which a volume has a size.
-struct SizedPool(String);
-
 /// Returns a condition for each pool of this member that ignores the size of one of its volumes.
 pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     let mut all = pools::all_on_host(ctx).await.unwrap_or_default();
@@ -25,7 +22,7 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     }
     let sized = cache::list(ctx, pools_with_sizes).await.unwrap_or_default();
     let names = all.iter().map(|pool| pool.name.to_string());
-    let names = names.filter(|name| sized.iter().any(|SizedPool(pool)| pool == name));
+    let names = names.filter(|name| sized.contains(name));
     let condition = |name: String| Condition {
         kind: "Volume size not enforced",
         severity: Severity::Moderate,
@@ -40,7 +37,7 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
 }
 
 /// Returns the pool of each root disk and file system volume of a member that has a size.
-fn pools_with_sizes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<SizedPool>> {
+fn pools_with_sizes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<String>> {
     let rows = instances::on_member(tx, node)?;
     let mut roots = expand::expand_all(tx, rows)?;
     roots.retain(|one| root_size(&one.devices).is_some());
@@ -49,5 +46,5 @@ fn pools_with_sizes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<SizedPool>> {
         one.state == instances::State::Ready && !one.is_block && get(&one.config, "size").is_some()
     });
     let roots = roots.into_iter().map(|one| one.row.pool);
-    Ok(roots.chain(custom.into_iter().map(|one| one.pool)).map(SizedPool).collect())
+    Ok(roots.chain(custom.into_iter().map(|one| one.pool)).collect())
 }

@@ -15,6 +15,7 @@ use crate::db::tables::{config, tokens};
 use crate::error::{Error, Result};
 use crate::tasks::{LastRun, Task};
 use base::clock;
+use futures::FutureExt;
 use jiff::Timestamp;
 use replicated_sqlite::{Db, Status};
 use shared_api::cluster::MemberRoles;
@@ -23,9 +24,12 @@ use shared_api::health::LAG_MAX;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
+use tokio::time::sleep;
 
-/// Delay after a change, so that changes in quick succession are handled together.
+/// Delay after a change, so that changes in quick succession are handled together. Joins are not delayed.
 const DEBOUNCE: Duration = Duration::from_millis(20);
+/// Pause between iterations while a step can become due without a change of the database or of the connections.
+const POLL: Duration = Duration::from_millis(500);
 /// Time limit for one step, after which the next iteration starts.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A member that responded within this time is online.
@@ -55,10 +59,20 @@ struct Seen {
     replica: Db,
     status: watch::Receiver<Status>,
     applied: u64,
+    is_settled: bool,
+}
+
+/// The result of an iteration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Stepped,
+    /// A member is joining, silent or behind, or a step is postponed.
+    Waiting,
+    Settled,
 }
 
 impl Task<Context> for ControlLoop {
-    const PERIOD: Option<Duration> = Some(Duration::from_millis(500));
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let replica = ctx.db.replica();
@@ -69,10 +83,12 @@ impl Task<Context> for ControlLoop {
             run_step(ctx, &replica, since, &mut self.joiners).await
         } else {
             *self = Self::default();
-            Ok(false)
+            Ok(Outcome::Settled)
         };
-        let is_idle = !matches!(stepped, Ok(true));
-        self.seen = is_idle.then_some(Seen { replica, status: watched, applied: status.applied });
+        let is_idle = !matches!(stepped, Ok(Outcome::Stepped));
+        let is_settled = upgraded.is_ok() && matches!(stepped, Ok(Outcome::Settled));
+        let applied = status.applied;
+        self.seen = is_idle.then_some(Seen { replica, status: watched, applied, is_settled });
         if let Err(error) = &stepped {
             tracing::debug!("Cluster maintenance postponed: {}", error.chain());
         }
@@ -80,12 +96,15 @@ impl Task<Context> for ControlLoop {
     }
 
     async fn wake_up(&mut self, _: &Context, _: LastRun) {
-        let Some(Seen { replica, status, applied }) = &mut self.seen else { return };
+        let Some(Seen { replica, status, applied, is_settled }) = &mut self.seen else { return };
+        let debounce = if self.joiners.is_empty() { DEBOUNCE } else { Duration::ZERO };
+        // Other members only follow the schema, which is not urgent.
+        let delay = if self.led_since.is_some() { debounce } else { POLL };
         tokio::select! {
-            _ = status.changed() => {}
-            _ = replica.applied_after(*applied), if self.led_since.is_some() => {}
+            () = status.changed().then(|_| sleep(debounce)) => {}
+            () = replica.applied_after(*applied).then(|_| sleep(delay)) => {}
+            () = sleep(POLL), if !*is_settled => {}
         }
-        tokio::time::sleep(DEBOUNCE).await;
     }
 }
 
@@ -100,34 +119,40 @@ async fn follow_schema(ctx: &Context) -> Result<()> {
     advanced.inspect_err(|error| tracing::debug!("Database upgrade postponed: {}", error.chain()))
 }
 
-/// Takes the next step. Returns whether there was one.
+/// Takes the next step, if there is one.
 async fn run_step(
     ctx: &Context,
     db: &Db,
     led_since: Instant,
     joiners: &mut Joiners,
-) -> Result<bool> {
+) -> Result<Outcome> {
     // Not a local read, because a new leader may not have applied all committed entries yet.
     let stored = ctx.db.read(stored).await?;
     let (status, now) = (db.status(), clock::now());
     if joiners.cancel_timed_out(ctx, &stored.joins).await?
         || update_online_state(ctx, &stored, &status, led_since, now).await?
     {
-        return Ok(true);
+        return Ok(Outcome::Stepped);
     }
-    let Some(step) = roles::plan(&view(&stored, &status)) else { return Ok(false) };
+    let view = view(&stored, &status);
+    let Some(step) = roles::plan(&view) else {
+        let is_current = |one: &MemberView| one.id == status.node || one.online && one.caught_up;
+        let is_settled =
+            stored.joins.is_empty() && !view.changing && view.members.iter().all(is_current);
+        return Ok(if is_settled { Outcome::Settled } else { Outcome::Waiting });
+    };
     let is_witness = stored.members.iter().any(|member| member.id == status.node && member.witness);
     if is_witness && matches!(step, Step::Transfer(_)) && led_since.elapsed() < WITNESS_TERM {
-        return Ok(false);
+        return Ok(Outcome::Waiting);
     }
     tracing::debug!(?step, "Changing database roles");
     if matches!(step, Step::SetVoters(_)) {
         // No time limit: an unfinished change of voters requires a majority of both the old and the new ones.
-        return apply(ctx, db, step).await.map(|()| true);
+        return apply(ctx, db, step).await.map(|()| Outcome::Stepped);
     }
     let applied = tokio::time::timeout(STEP_TIMEOUT, apply(ctx, db, step)).await;
     // If a replica did not respond, the next iteration takes that into account.
-    applied.map_or(Ok(false), |applied| applied.map(|()| true))
+    applied.map_or(Ok(Outcome::Waiting), |applied| applied.map(|()| Outcome::Stepped))
 }
 
 pub(super) fn stored(tx: &mut Tx<'_>) -> Result<Stored> {

@@ -16,6 +16,11 @@ use std::time::Instant;
 pub(super) struct Joiners(HashMap<String, (Timestamp, Instant)>);
 
 impl Joiners {
+    /// Returns whether no join was in progress at the last check.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Records keepalives. Returns a join whose joiner has been silent for [`limits::JOIN_TIMEOUT`].
     fn timed_out<'j>(&mut self, joins: &'j [Join], now: Instant) -> Option<&'j Join> {
         self.0.retain(|fingerprint, _| joins.iter().any(|join| join.fingerprint == *fingerprint));

@@ -6,18 +6,21 @@ use crate::access::Caller;
 use crate::app::cluster::this_server::{MEMBERSHIP, replica};
 use crate::app::model::{member, schema};
 use crate::context::Context;
-use crate::db::Tx;
 use crate::db::tables::{client_tokens, cluster_certificate, tokens};
+use crate::db::{Changes, Tx};
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::lookup;
 use crate::peers::notify::{self, Notice};
-use crate::tasks::Task;
+use crate::tasks::{LastRun, Task};
 use crate::tls::{self, KeyPair};
 use base::failpoint::reached;
 use shared_api::cluster::{ClusterCertificatePut, VoidTokens};
 use shared_api::paths;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Pause before the certificate is compared after a change of the database, or after a failure.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// Replaces the cluster certificate on all members. Unused tokens contain the fingerprint of the previous one, so they
 /// become invalid, and joins that use them are cancelled.
@@ -85,10 +88,21 @@ pub(super) fn void_tokens(tx: &mut Tx<'_>) -> Result<VoidTokens> {
 }
 
 /// The task that presents new cluster certificates as they reach this member.
-pub struct CertificateSwitch;
+pub struct CertificateSwitch(Changes);
+
+impl CertificateSwitch {
+    pub fn new(ctx: &Context) -> Self {
+        Self(ctx.db.changes())
+    }
+}
 
 impl Task<Context> for CertificateSwitch {
-    const PERIOD: Option<Duration> = Some(Duration::from_secs(2));
+    const RETRY: Option<Duration> = Some(PAUSE);
+
+    async fn wake_up(&mut self, _: &Context, _: LastRun) {
+        self.0.next().await;
+        tokio::time::sleep(PAUSE).await;
+    }
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         present_certificate(ctx).await.inspect_err(|error| {
