@@ -1,6 +1,7 @@
 //! The program `lxd`: parses the command line and runs the daemon or a command.
 
 use clap::Parser;
+use host::gzip;
 use host::instance::render;
 use lxd_server::args::{Arguments, Command};
 use lxd_server::commands::{self, init};
@@ -17,6 +18,10 @@ fn main() -> ExitCode {
     if words == [render::HELPER] {
         return render::helper();
     }
+    if let Some(code) = gzip::helper(&words) {
+        return code;
+    }
+    gzip::use_helpers();
     let arguments = Arguments::parse();
     let outcome = match &arguments.command {
         None | Some(Command::Daemon) => daemon::run(&arguments.global, None),

@@ -4,6 +4,7 @@ pub mod backup;
 pub mod disk;
 pub mod dns;
 pub mod facts;
+pub mod gzip;
 pub mod image;
 pub mod instance;
 pub mod kernel;

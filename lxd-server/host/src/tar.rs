@@ -3,6 +3,7 @@
 //!
 //! Only this module builds its command lines. By default, tar decodes backslashes in names and treats some as patterns.
 
+mod compression;
 mod header;
 mod reader;
 mod room;
@@ -19,6 +20,7 @@ use std::path::Path;
 
 use futures::{Stream, StreamExt, stream};
 use shared_api::backups::Compression;
+use tokio::io::BufReader;
 use tokio_util::bytes::Bytes;
 use tokio_util::io::ReaderStream;
 
@@ -31,6 +33,9 @@ const CHUNK_BYTES: usize = 256 << 10;
 const ATTRIBUTES: [&str; 2] = ["--xattrs", "--xattrs-include=*"];
 /// The option for access control lists as text, which has the names of the host's users instead of their ids.
 const ACLS: &str = "--acls";
+
+/// The option with which tar extracts files in pieces of 256 KiB instead of 10 KiB. New archives would be padded to that size.
+const LARGE_RECORDS: &str = "--record-size=256K";
 
 /// The exit status if files have changed while they were read. The archive is still valid.
 pub(super) const FILES_CHANGED: i32 = 1;
@@ -66,7 +71,7 @@ pub(super) fn extract_directory(name: &str, into: &Path) -> Program {
 
 /// Returns a program that writes the data of the files in its standard input to its standard output.
 pub(super) fn print() -> Program {
-    tar("--extract").arg("--to-stdout")
+    tar("--extract").args(["--to-stdout", LARGE_RECORDS])
 }
 
 /// A new archive of files and directories that are in different places.
@@ -102,8 +107,7 @@ impl Archive {
     /// Writes the archive to an open file or a pipe.
     pub(super) async fn write_to(self, file: File, compression: &Compression) -> Result<(), Error> {
         // Tar would start the compressor through a shell, and not as a worker.
-        let mut words = compression.program().unwrap_or("cat").split_ascii_whitespace();
-        let compressor = Program::worker(words.next().unwrap_or_default()).args(words);
+        let compressor = compression::compressor(compression);
         Ok(self.tar.arg("--").args(self.paths).pipe(compressor, file).await?)
     }
 
@@ -111,8 +115,9 @@ impl Archive {
     /// lacks files is still valid.
     pub(super) fn stream(self) -> impl Stream<Item = io::Result<Bytes>> {
         let (mut writer, reader) = tokio::io::duplex(CHUNK_BYTES);
-        let tar = self.tar.arg("--").args(self.paths).drain(|mut output| async move {
-            tokio::io::copy(&mut output, &mut writer).await.map(drop)
+        let tar = self.tar.arg("--").args(self.paths).drain(|output| async move {
+            let mut output = BufReader::with_capacity(CHUNK_BYTES, output);
+            tokio::io::copy_buf(&mut output, &mut writer).await.map(drop)
         });
         let tar = tokio::spawn(tar);
         let end = async { tar.await?.map(|()| Bytes::new()).map_err(io::Error::other) };
@@ -127,7 +132,7 @@ fn create() -> Program {
 
 fn unpack(into: &Path) -> Program {
     let tar = tar("--extract").args(["--numeric-owner", "--same-owner", "--same-permissions"]);
-    tar.args(ATTRIBUTES).arg("--directory").arg(into)
+    tar.args(ATTRIBUTES).arg(LARGE_RECORDS).arg("--directory").arg(into)
 }
 
 /// Returns tar for an archive in its standard input or output. `--no-unquote` only affects the arguments after it.

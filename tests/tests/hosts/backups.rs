@@ -32,9 +32,9 @@ fn backups_are_exchanged_with_lxd() -> Result<()> {
     run(near, Flavour::Ours, "snapshot web first")?;
     write(near, "two")?;
     let uuid = run(near, Flavour::Ours, "config get web volatile.uuid")?;
-    for client in [Flavour::Ours, Flavour::Debian] {
+    for (client, compression) in [(Flavour::Ours, "gzip"), (Flavour::Debian, "zstd")] {
         let file = rack.folder.join(client.name()).display().to_string();
-        run(near, client, &format!("export web {file} --compression zstd"))?;
+        run(near, client, &format!("export web {file} --compression {compression}"))?;
         ensure!(Api::of(near).get("/1.0/instances/web/backups")? == json!([]));
         // LXD restores it, and its backup of that is restored here.
         run(lxd, Flavour::Debian, &format!("import {file} {}", client.name()))?;

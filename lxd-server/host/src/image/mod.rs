@@ -8,12 +8,12 @@ mod unpack;
 
 pub use super::tar::Room;
 pub use pack::{metadata, pack};
-pub(super) use unpack::decompressor;
+pub(super) use unpack::compressor_of;
 pub use unpack::{check, check_types};
 pub use unpack::{extension, unpack};
 
 use std::fs::File;
-use std::io;
+use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
@@ -21,6 +21,9 @@ use shared_api::images::ImageMetadata;
 
 use crate::programs::Failed;
 use base::limits;
+
+/// The bytes of an image's file that are hashed at once.
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// The files of an image in `LXD_DIR/images`: `FINGERPRINT` and, for split images, `FINGERPRINT.rootfs` (mode 0600).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,7 +155,8 @@ fn hash(files: &Files) -> Result<(u64, String), Error> {
     let mut size = 0;
     let mut hash = Sha256::new();
     for path in std::iter::once(&files.metadata).chain(&files.rootfs) {
-        let read = File::open(path).and_then(|mut file| io::copy(&mut file, &mut hash));
+        let file = File::open(path).map(|file| BufReader::with_capacity(CHUNK_BYTES, file));
+        let read = file.and_then(|mut file| io::copy(&mut file, &mut hash));
         size += read.map_err(Error::file("read", path))?;
     }
     Ok((size, format!("{:x}", hash.finalize())))

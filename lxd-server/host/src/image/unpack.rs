@@ -59,10 +59,9 @@ pub fn extension(path: &Path) -> Result<&'static str, Error> {
     tarball(&head(path)?).map(|(_, _, extension, _)| extension).ok_or(Error::UnknownFormat)
 }
 
-/// Returns the program that turns a tarball with these first bytes into an uncompressed one.
-pub(crate) fn decompressor(head: &[u8]) -> Result<Program, Error> {
-    let (.., compressor) = tarball(head).ok_or(Error::UnknownFormat)?;
-    Ok(compressor.map_or(Program::worker("cat"), |name| Program::worker(name).arg("-dc")))
+/// Returns the name of the program that has compressed a tarball with these first bytes, if it is compressed.
+pub(crate) fn compressor_of(head: &[u8]) -> Result<Option<&'static str>, Error> {
+    tarball(head).map(|(.., compressor)| compressor).ok_or(Error::UnknownFormat)
 }
 
 fn head(path: &Path) -> Result<Vec<u8>, Error> {

@@ -15,9 +15,10 @@ use tokio::io::{
 use tokio::process::ChildStdin;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::compression::decompressor;
 use super::header::{self, BLOCK, Header};
 use super::{CHUNK_BYTES, Room};
-use crate::image::{self, Error};
+use crate::image::Error;
 use crate::programs::{self, Program, Running};
 use base::limits;
 
@@ -69,14 +70,13 @@ impl Reader {
                 let (file, mut head) = (File::open(&path), [0; BLOCK]);
                 let file = file.and_then(|file| file.read_at(&mut head, 0).map(|_| file));
                 let file = file.map_err(Error::file("read", &path))?;
-                (path, image::decompressor(&head)?.spawn(file.into(), Stdio::piped())?, None)
+                (path, decompressor(&head)?.spawn(file.into(), Stdio::piped())?, None)
             }
             Source::Stream(mut data) => {
                 let (path, mut head) = (PathBuf::from(STREAM), Vec::new());
                 let read = (&mut data).take(BLOCK as u64).read_to_end(&mut head).await;
                 read.map_err(Error::file("read", &path))?;
-                let mut program =
-                    image::decompressor(&head)?.spawn(Stdio::piped(), Stdio::piped())?;
+                let mut program = decompressor(&head)?.spawn(Stdio::piped(), Stdio::piped())?;
                 let data = AsyncReadExt::chain(Cursor::new(head), data);
                 let (mut data, mut to) =
                     (BufReader::with_capacity(CHUNK_BYTES, data), program.stdin());
