@@ -20,7 +20,7 @@ use crate::error;
 use crate::ui::Progress;
 
 /// Bytes of a file that are read at once.
-const CHUNK: usize = 64 * 1024;
+const CHUNK: usize = 256 * 1024;
 /// Size of the largest body that a server records in order to recognise a repeated request, with some reserve.
 const REPEATABLE_BYTES_MAX: u64 = 1 << 20;
 

@@ -28,6 +28,7 @@ use crate::http::filter;
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
+use crate::peers::streams::CHUNK_BYTES;
 
 /// The types of sources with which an image is created from an instance.
 const INSTANCE_SOURCES: [&str; 3] = ["instance", "container", "snapshot"];
@@ -260,7 +261,7 @@ where
 {
     let mut data = StreamReader::new(data.map_err(std::io::Error::other));
     let mut file = tokio::fs::File::create(path).await.context("store the upload")?;
-    tokio::io::copy(&mut data, &mut file).await.context("store the upload")?;
+    tokio::io::copy_buf(&mut data, &mut file).await.context("store the upload")?;
     file.flush().await.context("store the upload")
 }
 
@@ -339,7 +340,8 @@ async fn file(path: &FilePath) -> Result<HttpBody> {
 }
 
 async fn read(path: &FilePath) -> Result<ReaderStream<tokio::fs::File>> {
-    Ok(ReaderStream::new(tokio::fs::File::open(path).await.context("read the image")?))
+    let file = tokio::fs::File::open(path).await.context("read the image")?;
+    Ok(ReaderStream::with_capacity(file, CHUNK_BYTES))
 }
 
 async fn list_aliases(State(ctx): State<Context>, query: Query) -> Result<Response> {

@@ -18,7 +18,7 @@ use host::storage::volumes::{self, Claim, Limits, Part, Quota};
 use shared_api::backups::Index;
 use std::io::{self, Cursor};
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::timeout;
 use tokio_util::bytes::Bytes;
@@ -85,14 +85,15 @@ impl Upload {
         (&mut rest).take(HEAD_BYTES).read_to_end(&mut head).await.context("read the backup")?;
         let (is_whole, head) = ((head.len() as u64) < HEAD_BYTES, Cursor::new(Bytes::from(head)));
         let found = Box::pin(backup::read_index(Source::Stream(Box::new(head.clone())))).await;
-        let mut data = AsyncReadExt::chain(head, rest);
+        let data = AsyncReadExt::chain(head, rest);
         let (index, source, stored) = match found {
             Ok(index) => (index, Source::Stream(Box::new(data)), None),
             Err(ArchiveError::Damaged | ArchiveError::Program(_)) if !is_whole => {
                 let directory = backups::unfinished(ctx)?;
                 let path = directory.path().join("backup");
                 let mut file = tokio::fs::File::create(&path).await.context("store the upload")?;
-                tokio::io::copy(&mut data, &mut file).await.context("store the upload")?;
+                let mut data = BufReader::with_capacity(4 * CHUNK_BYTES, data);
+                tokio::io::copy_buf(&mut data, &mut file).await.context("store the upload")?;
                 let found = Box::pin(backup::read_index(&path)).await;
                 (found.map_err(|error| host_error(&error))?, Source::File(path), Some(directory))
             }
