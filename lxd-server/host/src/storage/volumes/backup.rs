@@ -70,6 +70,9 @@ async fn extract(
         return block::extract(backup, (new, bytes), rooms).await;
     }
     backup.extract(new, rooms).await?;
+    if layout != Layout::Instance && part.first_id == 0 {
+        return Ok(());
+    }
     let (root, first_id) = (new.to_owned(), part.first_id);
     blocking(move || {
         let failed = Error::host("change the owners of", &root);
