@@ -2,8 +2,10 @@
 //!
 //! Only this file starts programs. Output and running time are limited, and no shell is involved.
 
+mod pipes;
 mod workers;
 
+pub(super) use pipes::{chunks, widen};
 pub use workers::cancellable;
 pub(super) use workers::{cancelled, is_cancelled};
 
@@ -72,7 +74,7 @@ impl Program {
 
     /// Creates a worker: a program that may run for long, and that can be killed at any time without harm. It is killed when
     /// the daemon dies, and when the work that waits for it is [cancelled](cancellable).
-    pub fn worker(name: &str) -> Self {
+    pub fn worker(name: impl Into<OsString>) -> Self {
         Self { is_worker: true, ..Self::at(name.into()) }
     }
 
@@ -143,6 +145,12 @@ impl Program {
         self.limit = limit;
         self.is_brief &= limit <= TIME_MAX;
         self
+    }
+
+    /// Starts a helper with the daemon's priority, which it gives up itself.
+    pub(crate) fn yielding(self) -> Self {
+        let (name, value) = containers::priority::variable();
+        Self { is_brief: true, ..self.env(name, value) }
     }
 
     /// Sets the largest standard output, in bytes.
@@ -280,12 +288,12 @@ impl Program {
 impl Running {
     /// Takes the standard input, which must be a pipe.
     pub fn stdin(&mut self) -> ChildStdin {
-        self.child.stdin.take().expect("stdin is piped")
+        self.child.stdin.take().inspect(widen).expect("stdin is piped")
     }
 
     /// Takes the standard output, which must be a pipe.
     pub fn stdout(&mut self) -> ChildStdout {
-        self.child.stdout.take().expect("stdout is piped")
+        self.child.stdout.take().inspect(widen).expect("stdout is piped")
     }
 
     /// Waits for the end of the program and of `stream`, which uses its pipes. If the stream fails, the program is killed.

@@ -9,6 +9,7 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::process::Child;
+use tokio_util::io::StreamReader;
 
 use crate::programs;
 
@@ -62,9 +63,10 @@ impl Program {
         }
         let mut child = spawn(running, exec, [Stdio::piped(), Stdio::piped(), Stdio::piped()])?;
         let lost = || Error::other("the streams of the program are missing");
+        let output = child.stdout.take().ok_or_else(lost)?;
         let streams = Streams {
-            input: Box::new(child.stdin.take().ok_or_else(lost)?),
-            output: Box::new(child.stdout.take().ok_or_else(lost)?),
+            input: Box::new(child.stdin.take().inspect(programs::widen).ok_or_else(lost)?),
+            output: Box::new(StreamReader::new(programs::chunks(output)?)),
             errors: Some(Box::new(child.stderr.take().ok_or_else(lost)?)),
         };
         Ok((Self { child, terminal: None }, streams))
@@ -126,5 +128,5 @@ impl Exit {
 fn spawn(running: &Running, exec: &Exec, files: [Stdio; 3]) -> io::Result<Child> {
     let (name, value) = exec.variable();
     let helper = programs::Program::helper()?.args(exec.arguments(running)).env(name, value);
-    helper.attach(files).map_err(Error::other)
+    helper.yielding().attach(files).map_err(Error::other)
 }

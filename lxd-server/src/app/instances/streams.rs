@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// Bytes that are read at once.
-const CHUNK_BYTES: usize = 32 << 10;
+const CHUNK_BYTES: usize = 128 << 10;
 /// Total time to wait for output after a program has ended, because a background process may keep its stream open.
 const QUIET: Duration = Duration::from_millis(100);
 /// Output that is sent after a program has ended, in bytes. An unprivileged process cannot make a pipe hold more.

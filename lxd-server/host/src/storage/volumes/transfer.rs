@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use shared_api::config::pool::capabilities;
 use tokio::io::AsyncWrite;
 use tokio::process::ChildStdout;
-use tokio_util::io::ReaderStream;
 
 use super::cache::Cache;
 use super::checksums::Caching;
@@ -21,15 +20,13 @@ use super::unchanged::{Listing, Stamp};
 use super::{
     Checksums, Volume, btrfs, flush, flush_directory, nested, patch, snapshot_path, unfinished,
 };
-use crate::programs::{Failed, Program, Status};
+use crate::programs::{self, Failed, Program, Status};
 use crate::storage::driver::{self, Kind};
 use crate::storage::managed::{self, contents};
 use crate::storage::{self, Error, Pool, blocking};
 use crate::tar;
 use base::clock;
 
-/// Bytes of a frame.
-const FRAME_BYTES: usize = 128 << 10;
 /// Unchanged files that are listed in a frame.
 const FRAME_FILES: usize = 256;
 
@@ -308,7 +305,7 @@ pub(super) async fn send_data(
     output: ChildStdout,
     frames: &mut Writer<impl AsyncWrite + Unpin>,
 ) -> io::Result<()> {
-    let mut data = ReaderStream::with_capacity(output, FRAME_BYTES);
+    let mut data = programs::chunks(output)?;
     while let Some(chunk) = data.next().await {
         // A broken pipe would be attributed to the program.
         frames.send(chunk?).await.map_err(|_| ErrorKind::ConnectionAborted)?;
