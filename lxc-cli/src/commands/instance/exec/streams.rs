@@ -3,14 +3,17 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::io;
+use std::os::fd::AsFd;
 
 use anyhow::Context as _;
+use futures::future::ready;
 use futures::stream::{self, SplitSink, SplitStream};
 use futures::{SinkExt, Stream, StreamExt};
 use serde_json::{Value, json};
 use shared_api::operations::Operation;
 use shared_api::paths;
-use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::fs::File;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_tungstenite::tungstenite::Message;
 
@@ -34,7 +37,10 @@ const SIGNALS: [fn() -> SignalKind; 7] = [
 const END_OF_TRANSMISSION: &[u8] = b"\x04";
 
 /// Maximum size of a message with input, in bytes.
-pub(in crate::commands::instance) const INPUT_MAX: usize = 32 * 1024;
+pub(in crate::commands::instance) const INPUT_MAX: usize = 128 * 1024;
+
+/// Maximum number of messages whose output is written at once.
+const OUTPUT_MESSAGES_MAX: usize = 16;
 
 /// Connects the user's terminal with the one of the command, and returns the operation when the command has ended.
 pub(super) async fn with_terminal(
@@ -54,7 +60,7 @@ pub(super) async fn with_terminal(
     };
     let end = async {
         tokio::select! {
-            copied = copy_output(output, tokio::io::stdout()) => copied?,
+            copied = copy_output(output, io::stdout()) => copied?,
             never = input => match never {},
         }
         // The operation ends when both ends of the terminal are closed, as they are now.
@@ -79,10 +85,7 @@ pub(super) async fn with_pipes(
     let (_unused_stdout, stdout) = stdout.split();
     let (_unused_stderr, stderr) = stderr.split();
     let end = async {
-        tokio::try_join!(
-            copy_output(stdout, tokio::io::stdout()),
-            copy_output(stderr, tokio::io::stderr()),
-        )?;
+        tokio::try_join!(copy_output(stdout, io::stdout()), copy_output(stderr, io::stderr()))?;
         client.end(operation).await
     };
     let (mut sink, received) = stdin.split();
@@ -145,18 +148,23 @@ async fn copy_input(mut sink: Sink) -> Sink {
 
 /// Writes what a WebSocket receives until the server ends it with a text. The connection may also just be closed.
 pub(in crate::commands::instance) async fn copy_output(
-    mut stream: SplitStream<WebSocket>,
-    mut output: impl AsyncWrite + Unpin,
+    stream: SplitStream<WebSocket>,
+    output: impl AsFd,
 ) -> io::Result<()> {
-    while let Some(Ok(message)) = stream.next().await {
-        match message {
-            Message::Binary(data) => {
-                output.write_all(&data).await?;
-                output.flush().await?;
-            }
-            Message::Text(_) | Message::Close(_) => break,
-            _ => {}
-        }
+    // Unlike `Stdout`, a file does not split its writes at line ends.
+    let mut output = File::from_std(output.as_fd().try_clone_to_owned()?.into());
+    let is_open = |message: &Result<Message, _>| {
+        ready(!matches!(message, Ok(Message::Text(_) | Message::Close(_)) | Err(_)))
+    };
+    // Each write waits for another thread, so it includes all messages that have arrived.
+    let mut batches = stream.take_while(is_open).ready_chunks(OUTPUT_MESSAGES_MAX);
+    while let Some(messages) = batches.next().await {
+        let data = messages.iter().filter_map(|message| match message {
+            Ok(Message::Binary(data)) => Some(&data[..]),
+            _ => None,
+        });
+        output.write_all(&Vec::from_iter(data).concat()).await?;
+        output.flush().await?;
     }
     Ok(())
 }
