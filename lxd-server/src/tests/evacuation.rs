@@ -1,6 +1,8 @@
 //! The plan of an evacuation, the evacuation itself, and the restoration of a member.
 
 use super::*;
+use crate::app::model::locks::instance_lock;
+use crate::db::tables::instances;
 
 fn change(client: &Client, member: &str, action: &str, mode: &str) -> Outcome {
     let url = format!("/1.0/cluster/members/{member}/state");
@@ -36,6 +38,24 @@ fn instances_leave_an_evacuated_member_and_return() -> Outcome {
     change(&two, "node2", "restore", "")?;
     wait_until_eq(|| one.places(), before);
     assert_eq!(two.key("web", "volatile.evacuate.origin")?, "");
+    Ok(())
+}
+
+#[test]
+fn an_evacuation_moves_one_instance_to_each_member_at_a_time() -> Outcome {
+    let [one, two, _three] = cluster()?;
+    for name in ["a", "b", "c", "d"] {
+        one.on("node2").init(name, json!({}))?;
+    }
+    let first = two.block_on(two.ctx().db.read(|tx| instances::by_name(tx, "default", "a")));
+    let locked = two.block_on(two.ctx().jobs.lock([instance_lock(first.unwrap().unwrap().id)]));
+    let operation =
+        two.begin("POST", "/1.0/cluster/members/node2/state", json!({"action": "evacuate"}))?;
+    let waiting = "a Stopped node2, b Stopped node3, c Stopped node2, d Stopped node2";
+    wait_until_eq(|| two.places(), waiting);
+    drop(locked);
+    two.wait(operation)?;
+    assert_eq!(two.places(), "a Stopped node1, b Stopped node3, c Stopped node1, d Stopped node3");
     Ok(())
 }
 

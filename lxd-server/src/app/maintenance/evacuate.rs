@@ -15,6 +15,7 @@ use crate::db::tables::members::{self, State};
 use crate::error::{Error, Kind, Result};
 use crate::operations::{NewOperation, Progress};
 use crate::peers::lookup;
+use futures::future::join_all;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::operations::Operation;
 use std::collections::BTreeSet;
@@ -22,6 +23,8 @@ use std::time::Duration;
 
 /// Time that other members have to take over the leadership and the vote before instances move.
 const HANDOVER: Duration = Duration::from_secs(10);
+/// Instances that are moved or stopped at the same time.
+const STEPS_AT_ONCE: usize = 4;
 
 /// Moves the instances of this member to others, or stops them if they must not move. It receives no new ones until it is
 /// restored. `mode` replaces the key `cluster.evacuate` of the instances, unless it is empty.
@@ -80,17 +83,36 @@ async fn take_steps(ctx: &Context, mode: &str, progress: &Progress) -> Result<()
     let (mut taken, mut failures) = (BTreeSet::new(), Failures::default());
     loop {
         require_state(ctx, State::Evacuated).await?;
-        // The plan is read for each step, because other members may have failed or filled up since the last one.
-        let steps = match plan::steps(ctx, mode).await {
+        // The plan is read again, because other members may have failed or filled up since the last steps.
+        let mut steps = match plan::steps(ctx, mode).await {
             Err(error) if error.kind == Kind::Unavailable => continue,
             steps => steps?,
         };
-        let next = steps.into_iter().find(|step| taken.insert(step.instance.row.id));
-        let Some(Step { instance, action }) = next else { return failures.check("this member") };
-        if let Err(error) = take(ctx, &instance.row, action, progress).await {
-            failures.add(&instance.row, &error);
+        steps.retain(|step| !taken.contains(&step.instance.row.id));
+        if steps.is_empty() {
+            return failures.check("this member");
+        }
+        let next = concurrent(steps).map(async |Step { instance, action }| {
+            let outcome = take(ctx, &instance.row, action, progress).await;
+            (instance.row, outcome)
+        });
+        for (row, outcome) in join_all(Vec::from_iter(next)).await {
+            taken.insert(row.id);
+            if let Err(error) = outcome {
+                failures.add(&row, &error);
+            }
         }
     }
+}
+
+/// Returns the first steps of a plan that can be taken at the same time. Each member receives only one instance, because
+/// another transfer to its pool would extend the downtime.
+fn concurrent(steps: Vec<Step>) -> impl Iterator<Item = Step> {
+    let mut receivers = BTreeSet::new();
+    steps.into_iter().take(STEPS_AT_ONCE).take_while(move |step| match &step.action {
+        Action::Migrate(target) => receivers.insert(target.id),
+        Action::Stop(_) | Action::Fail(_) => true,
+    })
 }
 
 async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress) -> Result<()> {

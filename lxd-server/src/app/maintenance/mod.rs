@@ -1,7 +1,7 @@
 //! Maintenance of a member: moving its instances to others, rebooting its host, and moving them back.
 //!
 //! The state of the member in the database decides whether it is evacuated or restored. So the latest command cancels an
-//! earlier opposite one, which ends after its current instance.
+//! earlier opposite one, which ends after its current instances.
 
 pub mod evacuate;
 pub mod plan;

@@ -1,4 +1,4 @@
-//! The plan of an evacuation. The evacuation takes the first step of the current plan until none is left, so it does what
+//! The plan of an evacuation. The evacuation takes the first steps of the current plan until none is left, so it does what
 //! clients see in the plan.
 
 use crate::access::Caller;
