@@ -53,6 +53,7 @@ impl ObjectKind for Pools {
     const HOLDS_DATA: bool = true;
     type Request = PoolsPost;
     type Shown = Pool;
+    type Lookups = ();
 
     fn validate(request: PoolsPost) -> Result<Requested> {
         let PoolsPost { mut config, description, name, driver } = request;
@@ -94,7 +95,7 @@ impl ObjectKind for Pools {
         Ok(())
     }
 
-    async fn start(ctx: &Context, pool: &HostObject) -> Result<()> {
+    async fn start(ctx: &Context, pool: &HostObject, (): &()) -> Result<()> {
         storage::start(&on_host(ctx, pool)?).await.map_err(|error| host_error(&error))
     }
 

@@ -131,8 +131,12 @@ fn networks_start_together_even_if_one_fails() -> Result<()> {
     for _ in 0..2 {
         host.sh(": >/run/nft")?;
         let daemon = Daemon::start_ready(host)?;
-        let transactions = host.sh("grep -c -e -f /run/nft")?;
-        ensure!(transactions.trim() == "2", "{transactions}");
+        // Checks of an intact host start no program.
+        for task in ["networks", "warnings"] {
+            run_task(host, task)?;
+        }
+        let calls = host.sh("cat /run/nft")?;
+        ensure!(calls.lines().eq(["-f -"; 2]), "{calls}");
         for counted in [
             "nft list ruleset | grep -c masquerade",
             "ip -oneline link show type vxlan | grep -c master",

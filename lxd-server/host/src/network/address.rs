@@ -1,4 +1,4 @@
-//! Random subnets for networks with `auto` addresses.
+//! Subnets and MAC addresses, and the choice of random subnets for networks with `auto` addresses.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -62,8 +62,21 @@ async fn used_subnets() -> Result<Vec<IpNet>, Error> {
     Ok(used)
 }
 
-fn overlap(one: &IpNet, other: &IpNet) -> bool {
+/// Returns whether two subnets have an address in common.
+pub fn overlap(one: &IpNet, other: &IpNet) -> bool {
     one.contains(&other.network()) || other.contains(&one.network())
+}
+
+/// Parses a MAC address.
+pub fn parse_hwaddr(text: &str) -> Option<[u8; 6]> {
+    let bytes: Vec<u8> =
+        text.split(':').map(|byte| u8::from_str_radix(byte, 16).ok()).collect::<Option<_>>()?;
+    bytes.try_into().ok()
+}
+
+/// Returns a MAC address as `00:16:3e:…`.
+pub fn hwaddr_text(hwaddr: [u8; 6]) -> String {
+    hwaddr.map(|byte| format!("{byte:02x}")).join(":")
 }
 
 /// Returns the address that an interface with this MAC address chooses in a subnet.

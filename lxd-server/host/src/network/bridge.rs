@@ -126,10 +126,8 @@ async fn add_ports(netlink: &Netlink, bridge: &Link, ports: &[String]) -> Result
         if port.controller == Some(bridge.index) {
             continue;
         }
-        let addresses = netlink.addresses().await?;
-        let has_address = addresses
-            .iter()
-            .any(|address| address.index == port.index && address.scope == AddressScope::Universe);
+        let addresses = netlink.addresses_of(&port).await?;
+        let has_address = addresses.iter().any(|address| address.scope == AddressScope::Universe);
         if port.controller.is_some() || has_address {
             return Err(Error::PortInUse(name.clone()));
         }

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use ipnet::IpNet;
 
-use super::netlink::{AddressEntry, Netlink};
+use super::netlink::Netlink;
 use super::plan::Plan;
 use super::{Error, Network};
 
@@ -33,14 +33,14 @@ pub async fn check(network: &Network) -> Result<(), Error> {
 pub(super) async fn check_subnets(network: &Network) -> Result<(), Error> {
     let plan = Plan::of(network)?;
     let netlink = Netlink::open()?;
-    let (links, addresses) = (netlink.links().await?, netlink.addresses().await?);
-    let interface = |address: &AddressEntry| links.iter().find(|link| link.index == address.index);
+    let addresses = netlink.addresses().await?;
     let ipv4 = plan.ipv4.map(|ipv4| IpNet::V4(ipv4.address));
     let ipv6 = plan.ipv6.map(|ipv6| IpNet::V6(ipv6.address));
     for subnet in ipv4.into_iter().chain(ipv6) {
         for address in addresses.iter().filter(|address| subnet.contains(&address.net.addr())) {
-            if let Some(link) = interface(address).filter(|link| link.name != plan.name) {
-                let (address, interface) = (address.net.addr(), link.name.clone());
+            let link = netlink.link_at(address.index).await?;
+            if let Some(link) = link.filter(|link| link.name != plan.name) {
+                let (address, interface) = (address.net.addr(), link.name);
                 return Err(Error::SubnetInUse { address, interface, subnet: subnet.trunc() });
             }
         }

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::str::FromStr;
 
 use super::leases::{self, Lease};
-use super::names;
 use super::plan::{Dhcp6, MTU, Plan, V4, V6};
+use super::{hwaddr_text, names};
 
 /// Names of hosts that are keywords in a line for `--dhcp-hostsdir`.
 const KEYWORDS: [&str; 2] = ["ignore", "infinite"];
@@ -36,7 +36,7 @@ impl fmt::Display for Word {
 
 /// Returns the line for `--dhcp-hostsdir` of a network interface.
 pub(super) fn lease_line(lease: &Lease) -> String {
-    let hwaddr = lease.hwaddr.map(|byte| format!("{byte:02x}")).join(":");
+    let hwaddr = hwaddr_text(lease.hwaddr);
     let addresses = lease.addresses.iter().map(|address| match address {
         IpAddr::V4(address) => format!(",{address}"),
         IpAddr::V6(address) => format!(",[{address}]"),

@@ -5,9 +5,9 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::Error;
-use super::nft::{Script, list, nft};
+use super::nft::{Script, delete_table, nft};
 use super::plan::{Dhcp6, Nat, Order, Plan};
+use super::ruleset::{self, Family};
 
 /// A chain of each network. It only exists while it has rules.
 struct Chain {
@@ -58,21 +58,23 @@ pub(super) fn script(plan: &Plan) -> Script {
 }
 
 /// Returns whether the first chain of the network exists, or the plan has none.
-pub(super) async fn has_rules(plan: &Plan) -> bool {
+pub(super) fn has_rules(plan: &Plan) -> bool {
     let Some(first) = CHAINS.iter().find(|chain| !(chain.rules)(plan).is_empty()) else {
         return true;
     };
-    list(&["chain", "inet", "lxd", &first.name(&plan.name)]).await.is_ok()
+    !ruleset::lacks_chain(Family::Inet, "lxd", &first.name(&plan.name))
 }
 
-/// Removes the network's chains, and the table if no other network uses it.
-pub(super) async fn remove(network: &str) -> Result<(), Error> {
-    replace(network, |_| Vec::new()).run().await?;
-    let table = list(&["table", "inet", "lxd"]).await?;
-    if table.lines().any(|line| line.trim_start().starts_with("chain ")) {
-        return Ok(());
+/// Returns commands that remove the network's chains, or the table if no other network uses it.
+pub(super) fn removal(network: &str) -> Script {
+    let own = CHAINS.map(|chain| chain.name(network));
+    let is_other = |chain: &ruleset::Chain| {
+        chain.family == Family::Inet && chain.table == "lxd" && !own.contains(&chain.name)
+    };
+    match ruleset::chains().is_ok_and(|all| !all.iter().any(is_other)) {
+        true => delete_table(Family::Inet, "lxd"),
+        false => replace(network, |_| Vec::new()),
     }
-    nft!("delete table inet lxd\n").run().await
 }
 
 impl Chain {
@@ -86,6 +88,9 @@ fn replace(network: &str, rules: impl Fn(&Chain) -> Vec<Script>) -> Script {
     let mut script = nft!("add table inet lxd\n");
     for chain in &CHAINS {
         let (name, rules) = (chain.name(network), rules(chain));
+        if rules.is_empty() && ruleset::lacks_chain(Family::Inet, "lxd", &name) {
+            continue;
+        }
         script += nft!(
             "add chain inet lxd {name} {{ type {kind} hook {hook} priority {priority}; policy accept; }}
             flush chain inet lxd {name}\n",

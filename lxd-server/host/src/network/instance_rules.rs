@@ -9,6 +9,7 @@ use base::id::InstanceId;
 
 use super::Error;
 use super::nft::{Script, bits, delete_table, nft};
+use super::ruleset::Family;
 
 /// The file that says that an instance has rules, next to its records.
 const MARK: &str = "firewall";
@@ -78,10 +79,10 @@ impl InstanceRules {
     pub(crate) fn script(&self, instance: InstanceId) -> Script {
         let table = format!("lxd_instance_{instance}");
         let mut script = Script::default();
-        for (family, chains) in [("inet", self.inet()), ("bridge", self.bridge())] {
+        for (family, chains) in [(Family::Inet, self.inet()), (Family::Bridge, self.bridge())] {
             script += delete_table(family, &table);
             if chains.iter().any(|(_, rules)| !rules.is_empty()) {
-                script += nft!("table {family} {table} {{\n", family, table);
+                script += nft!("table {family} {table} {{\n", family = family.name(), table);
                 for (number, (hook, rules)) in chains.iter().enumerate() {
                     let rules = Script::lines(rules);
                     script +=

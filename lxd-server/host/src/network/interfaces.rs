@@ -7,7 +7,7 @@ use rtnetlink::packet_route::link::{BridgeId, BridgeStpState, InfoBridge, InfoKi
 
 use super::Error;
 use super::netlink::{AddressEntry, Link, Netlink};
-use super::{tunnel, wireguard};
+use super::{hwaddr_text, tunnel, wireguard};
 
 /// An interface of the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -150,10 +150,8 @@ fn transmission(link: &Link) -> &'static str {
 }
 
 fn hwaddr(link: &Link) -> String {
-    if link.flags.contains(LinkFlags::Loopback) || link.hwaddr.len() != 6 {
-        return String::new();
-    }
-    link.hwaddr.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":")
+    let bytes = link.hwaddr.as_slice().try_into().ok();
+    bytes.filter(|_| !link.flags.contains(LinkFlags::Loopback)).map(hwaddr_text).unwrap_or_default()
 }
 
 fn address(entry: &AddressEntry) -> Address {

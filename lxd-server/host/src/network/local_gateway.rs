@@ -5,10 +5,10 @@
 
 use shared_api::config::{device, ovn::FAMILIES};
 
-use super::Network;
 use super::nft::{Script, nft};
 use super::ovn::chassis;
 use super::plan::Plan;
+use super::{Network, hwaddr_text};
 
 /// Returns the port through which routers reach a bridge, if the bridge has addresses for them.
 pub(super) fn port(network: &Network) -> Option<String> {
@@ -21,7 +21,7 @@ pub(super) fn port(network: &Network) -> Option<String> {
 /// Returns a chain for a table of bridges, which delivers the packets of routers for any gateway to this host.
 pub(super) fn chain(plan: &Plan) -> Option<Script> {
     let port = plan.ovn_port.as_ref()?;
-    let hwaddr = plan.hwaddr.map(|byte| format!("{byte:02x}")).join(":");
+    let hwaddr = hwaddr_text(plan.hwaddr);
     let deliver = nft!("ether daddr set {hwaddr} meta pkttype set host accept", hwaddr);
     let subnets = [
         plan.ipv4

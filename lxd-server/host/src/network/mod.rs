@@ -29,15 +29,18 @@ mod orphan;
 pub mod ovn;
 mod plan;
 mod release;
+mod rules;
+mod ruleset;
 mod supervisor;
 mod sysctl;
 mod together;
 mod traffic;
 mod tunnel;
 mod vlan;
+mod watch;
 mod wireguard;
 
-pub use address::{autoconfigured, choose, fill};
+pub use address::{autoconfigured, choose, fill, hwaddr_text, overlap, parse_hwaddr};
 pub use conflicts::check;
 pub use dnsmasq_syntax::Word;
 pub use drivers::{Capabilities, DRIVERS, NetworkDriver, capabilities, default_type, driver};
@@ -49,22 +52,21 @@ pub use leases::{Lease, remove_leases, set_leases};
 pub use load_balancers::{CheckedPort, all_backends, checked_ports};
 pub use names::set_names;
 pub use obstacles::Obstacle;
-pub use plan::{address_ranges, has_dynamic_names, parse_hwaddr};
+pub use plan::{address_ranges, has_dynamic_names};
 pub use supervisor::Networks;
 pub use traffic::Traffic;
-pub use tunnel::{Segment, Tunnel, forget_location};
+pub use tunnel::{Segment, Tunnel, forget_locations};
 pub use vlan::{Vlan, carry_vlans};
 pub use wireguard::{Encryption, KeyFiles, PublicKey};
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use shared_api::config::Map;
 use shared_api::name::NetworkName;
 
 use health::{Check, Health};
-use netlink::Netlink;
+use netlink::{Link, Netlink};
 use plan::Plan;
 
 /// A network that the daemon manages on this host.
@@ -86,8 +88,8 @@ pub struct Network {
 pub struct Running {
     plan: Plan,
     dnsmasq: Option<dnsmasq::Service>,
-    /// Time of the last check of the bridge and the firewall rules.
-    checked: Instant,
+    /// The settings of the last successful update, and the count of the host's changes before it.
+    verified: Option<(Network, u64)>,
     /// The health of the backends of load balancers.
     health: Health,
     /// Whether the bridge was deleted, and the caller has yet to reconnect the instances.
@@ -96,16 +98,13 @@ pub struct Running {
     was_locked_out: bool,
 }
 
-/// Interval between checks of the bridge and the firewall rules, which other programs may have changed.
-const CHECK_INTERVAL: Duration = Duration::from_secs(15);
-
 impl Running {
     fn new(plan: Plan, dnsmasq: Option<dnsmasq::Service>) -> Self {
         Self {
             was_locked_out: obstacles::is_locked_out(&plan),
             plan,
             dnsmasq,
-            checked: Instant::now(),
+            verified: None,
             health: Health::default(),
             was_deleted: false,
         }
@@ -148,8 +147,8 @@ pub async fn start(network: &Network) -> Result<Running, Error> {
     bring_up(measured_plan(network).await?).await
 }
 
-/// Changes a running network, and returns whether this may affect the settings of instances. If it fails, the previous
-/// state is restored.
+/// Changes or repairs a running network, and returns whether this may affect the settings of instances. If a change fails,
+/// the previous state is restored.
 pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Error> {
     let mut plan = Plan::on_link(network, running.plan.link_mtu)?;
     if plan.tunnel_address() != running.plan.tunnel_address() {
@@ -168,22 +167,17 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
         service.stop().await;
     }
     if !running.was_deleted && plan == running.plan && running.is_served(&plan) {
-        if running.checked.elapsed() > CHECK_INTERVAL {
-            repair(&netlink, &plan).await?;
-            running.checked = Instant::now();
-        }
-        tunnel::apply(&netlink, &plan).await?;
-        return vlan::apply(&plan).await.map(|()| false);
+        return repair(&netlink, &plan).await.map(|()| false);
     }
-    let affects_instances = !plan.differs_only_in_traffic(&running.plan);
-    let old = plan.fallback(&running.plan);
+    let affects_instances = plan.affects_instances(&running.plan);
+    let (old, former) = (plan.fallback(&running.plan), running.plan.clone());
     let removed = old.ports.iter().filter(|port| !plan.ports.contains(port));
     let changed = match bridge::release(&netlink, removed).await {
-        Ok(()) => replace_plan(running, &netlink, plan).await,
+        Ok(()) => replace_plan(running, &netlink, plan, Some(&former)).await,
         Err(error) => Err(error),
     };
     if changed.is_err()
-        && let Err(error) = replace_plan(running, &netlink, old).await
+        && let Err(error) = replace_plan(running, &netlink, old, None).await
     {
         let network = running.plan.name.as_str();
         tracing::error!(network, %error, "Failed to restore a network after a failed change");
@@ -206,10 +200,7 @@ async fn record(running: &mut Running, check: &Check, has_passed: bool) -> Resul
 /// Stops a network but keeps its files, so that [`start`] can restore it. `lxd shutdown` does this.
 pub async fn stop(running: Running) -> Result<(), Error> {
     let Running { plan, dnsmasq, .. } = running;
-    if let Some(service) = dnsmasq {
-        service.stop().await;
-    }
-    take_down(&Netlink::open()?, &plan).await
+    take_down(&Netlink::open()?, &plan, dnsmasq).await
 }
 
 /// Removes a network and its files, whether it is running or not. Missing parts are ignored.
@@ -219,11 +210,8 @@ pub async fn delete(network: &Network, running: Option<Running>) -> Result<(), E
     if running.is_none() && !Plan::bare(network).dir.exists() {
         return Ok(());
     }
-    if let Some(service) = running.and_then(|running| running.dnsmasq) {
-        service.stop().await;
-    }
     let plan = Plan::bare(network);
-    take_down(&Netlink::open()?, &plan).await?;
+    take_down(&Netlink::open()?, &plan, running.and_then(|running| running.dnsmasq)).await?;
     remove_dir(&plan.dir).await
 }
 
@@ -240,14 +228,15 @@ async fn bring_up(plan: Plan) -> Result<Running, Error> {
         return Err(Error::Exists(plan.name));
     }
     let started = async {
-        apply(&netlink, &plan).await?;
-        start_service(&plan).await
+        apply(&netlink, &plan, None).await?;
+        orphan::stop(&plan).await?;
+        start_dnsmasq(&plan).await
     };
     match started.await {
         Ok(dnsmasq) => Ok(Running::new(plan, dnsmasq)),
         Err(error) => {
             if existing.is_none()
-                && let Err(error) = take_down(&netlink, &plan).await
+                && let Err(error) = take_down(&netlink, &plan, None).await
             {
                 let network = plan.name.as_str();
                 tracing::error!(network, %error, "Failed to remove a partly created network");
@@ -257,15 +246,15 @@ async fn bring_up(plan: Plan) -> Result<Running, Error> {
     }
 }
 
-/// Applies the plan to the interfaces and the firewall rules.
-async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
+/// Applies the plan to the interfaces and the firewall rules. `former` is the plan that the host has, if that is certain.
+async fn apply(netlink: &Netlink, plan: &Plan, former: Option<&Plan>) -> Result<(), Error> {
     if plan.encryption().is_some() {
         // A tunnel in cleartext must also end if a later step fails.
         tunnel::remove_former(netlink, plan).await?;
     }
     bridge::apply(netlink, plan).await?;
     // The rules exist before the first packet.
-    apply_rules(plan).await?;
+    rules::apply(plan, former).await?;
     external_tunnels::apply(netlink, plan).await?;
     tunnel::apply(netlink, plan).await?;
     vlan::apply(plan).await
@@ -273,35 +262,23 @@ async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
 
 /// Restores the settings and the firewall rules that other programs have removed.
 async fn repair(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
-    let has_rules = firewall::has_rules(plan).await
-        && tunnel::has_rules(plan).await
-        && traffic::has_rules(plan).await;
-    if !has_rules {
-        apply_rules(plan).await?;
+    if !rules::exist(plan) {
+        rules::apply(plan, None).await?;
     }
     bridge::configure(netlink, plan).await?;
-    external_tunnels::apply(netlink, plan).await
+    external_tunnels::apply(netlink, plan).await?;
+    tunnel::apply(netlink, plan).await?;
+    vlan::apply(plan).await
 }
 
-async fn apply_rules(plan: &Plan) -> Result<(), Error> {
-    let chains = firewall::script(plan);
-    let (chains, tables) = tokio::join!(chains.run(), apply_tables(plan));
-    chains.and(tables)
+/// Stops the supervised dnsmasq of a network, or without one those of an earlier run.
+async fn stop_dnsmasq(plan: &Plan, service: Option<dnsmasq::Service>) -> Result<(), Error> {
+    let Some(service) = service else { return orphan::stop(plan).await };
+    service.stop().await;
+    Ok(())
 }
 
-/// Replaces the tables that only this network uses.
-async fn apply_tables(plan: &Plan) -> Result<(), Error> {
-    let mut script = tunnel::script(plan);
-    script += traffic::script(plan);
-    script.run().await
-}
-
-/// Starts dnsmasq if the network needs it. One of an earlier run is stopped.
-async fn start_service(plan: &Plan) -> Result<Option<dnsmasq::Service>, Error> {
-    orphan::stop(plan).await?;
-    start_dnsmasq(plan).await
-}
-
+/// Starts dnsmasq if the network needs it.
 async fn start_dnsmasq(plan: &Plan) -> Result<Option<dnsmasq::Service>, Error> {
     if !plan.has_service() {
         dnsmasq::remove_files(plan)?;
@@ -310,22 +287,28 @@ async fn start_dnsmasq(plan: &Plan) -> Result<Option<dnsmasq::Service>, Error> {
     dnsmasq::start(plan).await.map(Some)
 }
 
-async fn replace_plan(running: &mut Running, netlink: &Netlink, plan: Plan) -> Result<(), Error> {
+async fn replace_plan(
+    running: &mut Running,
+    netlink: &Netlink,
+    plan: Plan,
+    former: Option<&Plan>,
+) -> Result<(), Error> {
     if running.is_served(&plan) && dnsmasq::has_same_settings(&plan, &running.plan) {
-        apply(netlink, &plan).await?;
+        apply(netlink, &plan, former).await?;
     } else {
-        if let Some(service) = running.dnsmasq.take() {
-            service.stop().await;
-        }
-        apply(netlink, &plan).await?;
-        running.dnsmasq = start_service(&plan).await?;
+        stop_dnsmasq(&plan, running.dnsmasq.take()).await?;
+        apply(netlink, &plan, former).await?;
+        running.dnsmasq = start_dnsmasq(&plan).await?;
     }
     running.plan = plan;
     Ok(())
 }
 
-async fn take_down(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
-    orphan::stop(plan).await?;
+async fn take_down(
+    netlink: &Netlink,
+    plan: &Plan,
+    service: Option<dnsmasq::Service>,
+) -> Result<(), Error> {
     let plan = &Plan {
         tunnel: None,
         external_tunnels: Vec::new(),
@@ -333,21 +316,23 @@ async fn take_down(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
         access: None,
         ..plan.clone()
     };
+    stop_dnsmasq(plan, service).await?;
+    external_tunnels::apply(netlink, plan).await?;
+    let Some(bridge) = netlink.link(&plan.name).await?.filter(Link::is_bridge) else {
+        return disconnect(netlink, plan, None).await;
+    };
+    let ports = netlink.ports(&bridge).await?;
     // Each removal waits until the kernel no longer uses the object, so they overlap well.
-    let (tunnel, chains) = tokio::join!(tunnel::apply(netlink, plan), firewall::remove(&plan.name));
-    // The tables protect the tunnel from other hosts as long as it exists.
-    tunnel?;
-    let (bridge, tables) = tokio::join!(remove_bridge(netlink, plan), apply_tables(plan));
-    bridge.and(chains).and(tables)
+    let (tunnel, bridge) =
+        tokio::join!(disconnect(netlink, plan, Some(&ports)), netlink.delete(&bridge));
+    tunnel.and(bridge)
 }
 
-/// Removes the bridge with its tunnels to other hosts. The plan must have no tunnels.
-async fn remove_bridge(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
-    external_tunnels::apply(netlink, plan).await?;
-    match netlink.link(&plan.name).await? {
-        Some(link) if link.is_bridge() => netlink.delete(&link).await,
-        _ => Ok(()),
-    }
+/// Removes the tunnel and the firewall rules of a network, whose bridge has these ports.
+async fn disconnect(netlink: &Netlink, plan: &Plan, ports: Option<&[Link]>) -> Result<(), Error> {
+    // The rules protect the tunnel from other hosts as long as it exists.
+    tunnel::remove(netlink, plan, ports).await?;
+    rules::remove(plan).await
 }
 
 async fn remove_dir(dir: &Path) -> Result<(), Error> {

@@ -17,10 +17,12 @@ use rtnetlink::packet_route::link::{
     Stats64,
 };
 use rtnetlink::packet_route::route::{
-    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope,
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope, RouteType,
 };
 use rtnetlink::sys::AsyncSocket;
-use rtnetlink::{Handle, LinkBridge, LinkMessageBuilder, LinkUnspec, RouteMessageBuilder};
+use rtnetlink::{
+    Handle, LinkBridge, LinkGetRequest, LinkMessageBuilder, LinkUnspec, RouteMessageBuilder,
+};
 use rustix::io::Errno;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -98,12 +100,12 @@ impl Netlink {
 
     /// Returns an interface by name.
     pub(super) async fn link(&self, name: &str) -> Result<Option<Link>, Error> {
-        let mut found = pin!(self.handle.link().get().match_name(name).execute());
-        match found.try_next().await {
-            Ok(message) => Ok(message.map(Link::from)),
-            Err(rtnetlink::Error::NetlinkError(error)) if error.raw_code() == NO_DEVICE => Ok(None),
-            Err(error) => Err(failed(format_args!("find interface {name:?}"))(error)),
-        }
+        one_link(self.handle.link().get().match_name(name), name).await
+    }
+
+    /// Returns an interface by index.
+    pub(super) async fn link_at(&self, index: u32) -> Result<Option<Link>, Error> {
+        one_link(self.handle.link().get().match_index(index), index).await
     }
 
     /// Returns all interfaces.
@@ -141,6 +143,22 @@ impl Netlink {
 
     /// Returns the index of the interface through which an address is reached, if there is a route.
     pub(super) async fn interface_to(&self, address: IpAddr) -> Option<u32> {
+        self.route_to(address).await?.attributes.into_iter().find_map(|attribute| match attribute {
+            RouteAttribute::Oif(index) => Some(index),
+            _ => None,
+        })
+    }
+
+    /// Returns whether the kernel delivers the packets for an address to this host.
+    pub(super) async fn is_local(&self, address: IpAddr) -> bool {
+        !address.is_unspecified()
+            && self
+                .route_to(address)
+                .await
+                .is_some_and(|route| route.header.kind == RouteType::Local)
+    }
+
+    async fn route_to(&self, address: IpAddr) -> Option<RouteMessage> {
         // The kernel rejects the table and the protocol that `RouteMessageBuilder` sets.
         let (family, destination) = match address {
             IpAddr::V4(address) => (AddressFamily::Inet, RouteAddress::Inet(address)),
@@ -151,11 +169,7 @@ impl Netlink {
         request.header.destination_prefix_length = IpNet::from(address).prefix_len();
         request.attributes.push(RouteAttribute::Destination(destination));
         let routes = self.handle.route().get(request).execute();
-        let route = pin!(routes).next().await?.ok()?;
-        route.attributes.into_iter().find_map(|attribute| match attribute {
-            RouteAttribute::Oif(index) => Some(index),
-            _ => None,
-        })
+        pin!(routes).next().await?.ok()
     }
 
     /// Returns the routes to an interface that were not added by the kernel.
@@ -261,6 +275,9 @@ impl Netlink {
         mtu: u32,
         hwaddr: &[u8],
     ) -> Result<(), Error> {
+        if link.is_up() && link.mtu == mtu && link.hwaddr == hwaddr {
+            return Ok(());
+        }
         let mut change = LinkUnspec::new_with_index(link.index).up();
         if link.mtu != mtu {
             change = change.mtu(mtu);
@@ -279,9 +296,19 @@ impl Netlink {
         request.execute().await.map_err(failed(format_args!("bridge {:?}", port.name)))
     }
 
+    /// Deletes an interface. The kernel blocks the sender for tens of milliseconds, so a separate thread sends the request.
     pub(super) async fn delete(&self, link: &Link) -> Result<(), Error> {
-        let request = self.handle.link().del(link.index);
-        request.execute().await.map_err(failed(format_args!("delete {:?}", link.name)))
+        let (action, index) = (format!("delete {:?}", link.name), link.index);
+        let (connection, handle, _) = rtnetlink::new_connection().map_err(failed(&action))?;
+        let request = async move {
+            tokio::select! {
+                deleted = handle.link().del(index).execute() => deleted,
+                () = connection => Err(rtnetlink::Error::RequestFailed),
+            }
+        };
+        let runtime = tokio::runtime::Handle::current();
+        let deleted = tokio::task::spawn_blocking(move || runtime.block_on(request)).await;
+        deleted.map_err(failed(&action))?.map_err(failed(&action))
     }
 
     /// Adds an address. The host's own packets never have an IPv6 address that is not `preferred`.
@@ -303,6 +330,14 @@ impl Netlink {
     pub(super) async fn remove_address(&self, address: AddressEntry) -> Result<(), Error> {
         let request = self.handle.address().del(address.message);
         request.execute().await.map_err(failed(format_args!("remove {}", address.net)))
+    }
+}
+
+async fn one_link(request: LinkGetRequest, key: impl fmt::Debug) -> Result<Option<Link>, Error> {
+    match pin!(request.execute()).try_next().await {
+        Ok(message) => Ok(message.map(Link::from)),
+        Err(rtnetlink::Error::NetlinkError(error)) if error.raw_code() == NO_DEVICE => Ok(None),
+        Err(error) => Err(failed(format_args!("find interface {key:?}"))(error)),
     }
 }
 

@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::AddAssign;
 
 use super::Error;
+use super::ruleset::{Family, lacks_table};
 use crate::programs::Program;
 
 /// Builds a [`Script`] like `format!`. Each value must be listed, as `name` or `name = value`.
@@ -64,9 +65,12 @@ impl Script {
         }
     }
 
-    /// Runs the commands as one transaction.
+    /// Runs the commands as one transaction, if there are any.
     pub(super) async fn run(&self) -> Result<(), Error> {
-        Program::new("nft").args(["-f", "-"]).stdin(self.text()?).run().await?;
+        let text = self.text()?;
+        if !text.trim().is_empty() {
+            Program::new("nft").args(["-f", "-"]).stdin(text).run().await?;
+        }
         Ok(())
     }
 
@@ -137,20 +141,18 @@ macro_rules! words {
 }
 words!(String, u16, u32, u64, usize, i64, IpAddr, Ipv4Addr, Ipv6Addr);
 
-/// Returns commands that delete a table, which need not exist.
-pub(super) fn delete_table(family: &str, table: &str) -> Script {
-    // Only existing tables can be deleted.
-    nft!("add table {family} {table}\ndelete table {family} {table}\n", family, table)
-}
-
-/// Returns whether a table exists.
-pub(super) async fn has_table(family: &str, table: &str) -> bool {
-    list(&["table", family, table]).await.is_ok()
-}
-
-/// Returns the text of a table or chain, which these words name. Fails if it does not exist.
-pub(super) async fn list(words: &[&str]) -> Result<String, Error> {
-    Ok(Program::new("nft").arg("list").args(words).run().await?)
+/// Returns commands that delete a table, or none if it does not exist now. After any deletion, nft waits about 15 ms for
+/// the kernel.
+pub(super) fn delete_table(family: Family, table: &str) -> Script {
+    if lacks_table(family, table) {
+        return Script::default();
+    }
+    // Only existing tables can be deleted, and another program may be faster.
+    nft!(
+        "add table {family} {table}\ndelete table {family} {table}\n",
+        family = family.name(),
+        table
+    )
 }
 
 /// Returns the output of `nft list` in JSON, without the elements of named sets, or `None` if it fails.

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use shared_api::config::{Effective, Map, fan};
 
 use super::acls::Access;
-use super::address::autoconfigured;
+use super::address::{autoconfigured, parse_hwaddr};
 use super::external_tunnels::{self, ExternalTunnel};
 use super::load_balancers::CheckedPort;
 use super::{Encryption, Error, Network, Traffic, Tunnel, Word};
@@ -206,10 +206,19 @@ impl Plan {
         own.into_iter().chain([*gateway]).map(IpNet::V6).collect()
     }
 
-    /// Returns whether both plans have the same network, with the same or other forwards and ACLs.
-    pub(super) fn differs_only_in_traffic(&self, other: &Self) -> bool {
+    /// Returns whether the plans differ in more than their forwards, ACLs and other members, which instances do not follow.
+    pub(super) fn affects_instances(&self, other: &Self) -> bool {
         let (traffic, access) = (other.traffic.clone(), other.access.clone());
-        Self { traffic, access, ..self.clone() } == *other
+        Self { traffic, access, ..self.with_peers(other.tunnel.as_ref()) } != *other
+    }
+
+    /// Returns this plan with the other members of a tunnel.
+    pub(super) fn with_peers(&self, other: Option<&Tunnel>) -> Self {
+        let mut plan = self.clone();
+        if let Some((own, other)) = plan.tunnel.as_mut().zip(other) {
+            own.peers.clone_from(&other.peers);
+        }
+        plan
     }
 
     /// Returns the address of this host that the tunnel uses.
@@ -394,13 +403,6 @@ impl<'a> Config<'a> {
 
 fn invalid(key: &'static str, value: &str) -> Error {
     Error::Value { key, value: value.to_owned() }
-}
-
-/// Parses a MAC address.
-pub fn parse_hwaddr(text: &str) -> Option<[u8; 6]> {
-    let bytes: Vec<u8> =
-        text.split(':').map(|byte| u8::from_str_radix(byte, 16).ok()).collect::<Option<_>>()?;
-    bytes.try_into().ok()
 }
 
 /// Returns a hardware address that stays the same when the bridge is created again and differs between members.

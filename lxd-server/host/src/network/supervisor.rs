@@ -1,20 +1,33 @@
 //! All running networks of this host.
 
 use super::health::Check;
-use super::{CheckedPort, Error, Network, Obstacle, Running, obstacles};
+use super::obstacles::{self, Firewalls};
+use super::watch::Watch;
+use super::{CheckedPort, Error, Network, Obstacle, Running, rules, together};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
-/// The running networks by name. Only one of them is changed at a time. Clones share them.
+/// The running networks. Only one of them is changed at a time. Clones share them.
 #[derive(Clone, Default)]
-pub struct Networks(Arc<Mutex<BTreeMap<String, Running>>>);
+pub struct Networks {
+    running: Arc<Mutex<BTreeMap<String, Running>>>,
+    watch: Arc<Mutex<Watch>>,
+    firewalls: Arc<Mutex<Firewalls>>,
+}
 
 impl Networks {
+    /// Returns a number that grows whenever the host has changed in a way that may require the repair of a network.
+    pub async fn changes(&self) -> u64 {
+        let has_rules = !self.running.lock().await.is_empty();
+        let mut watch = self.watch.lock().await;
+        if has_rules { watch.all() } else { watch.interfaces() }
+    }
+
     /// Creates a network. If that fails, it is removed again.
     pub(super) async fn create(&self, network: &Network) -> Result<(), Error> {
-        let mut running = self.0.lock().await;
+        let mut running = self.running.lock().await;
         let created = super::create(network).await?;
         running.insert(network.name.to_string(), created);
         Ok(())
@@ -22,21 +35,33 @@ impl Networks {
 
     /// Starts a network, or applies its current configuration if it is running. Returns whether that has changed.
     pub(super) async fn start(&self, network: &Network) -> Result<bool, Error> {
-        let mut running = self.0.lock().await;
-        if let Some(current) = running.get_mut(network.name.as_str()) {
-            return super::update(current, network).await;
+        let mut running = self.running.lock().await;
+        let Some(current) = running.get(network.name.as_str()) else {
+            running.insert(network.name.to_string(), super::start(network).await?);
+            return Ok(false);
+        };
+        let changes = self.watch.lock().await.all();
+        if current.verified.as_ref().is_some_and(|(one, at)| one == network && *at == changes) {
+            return Ok(false);
         }
-        let started = super::start(network).await?;
-        running.insert(network.name.to_string(), started);
-        Ok(false)
+        if !rules::exist(&current.plan) {
+            // A flushed ruleset affects all networks. After a failure, each update reports its own reason.
+            let _ = together::restore_rules(&running).await;
+        }
+        let current = running.get_mut(network.name.as_str()).expect("the networks are locked");
+        let updated = super::update(current, network).await;
+        current.verified = updated.is_ok().then(|| (network.clone(), changes));
+        updated
     }
 
-    /// Starts those networks that do not run yet, much faster than one after the other. Networks that fail stay stopped.
+    /// Starts those networks that do not run yet, and admits new members to the others, much faster than one after the
+    /// other. Networks that fail stay as they are.
     pub(super) async fn start_together(&self, networks: &[Network]) -> Result<(), Error> {
-        let mut running = self.0.lock().await;
+        let mut running = self.running.lock().await;
+        together::follow_members(&mut running, networks).await?;
         let is_stopped = |network: &&Network| !running.contains_key(network.name.as_str());
         let stopped: Vec<_> = networks.iter().filter(is_stopped).collect();
-        for started in super::together::start(&stopped).await? {
+        for started in together::start(&stopped).await? {
             running.insert(started.plan.name.clone(), started);
         }
         Ok(())
@@ -44,7 +69,7 @@ impl Networks {
 
     /// Removes a network and its files. Missing parts are ignored.
     pub(super) async fn delete(&self, network: &Network) -> Result<(), Error> {
-        let mut running = self.0.lock().await;
+        let mut running = self.running.lock().await;
         let current = running.remove(network.name.as_str());
         super::delete(network, current).await
     }
@@ -62,7 +87,7 @@ impl Networks {
 
     /// Returns the backends of load balancers that are offline for this member.
     pub async fn offline_backends(&self, network: &str) -> BTreeSet<CheckedPort> {
-        let running = self.0.lock().await;
+        let running = self.running.lock().await;
         running.get(network).map(|network| network.plan.offline.clone()).unwrap_or_default()
     }
 
@@ -73,21 +98,21 @@ impl Networks {
         member: Option<SocketAddr>,
         geneve: Option<IpAddr>,
     ) -> Vec<Obstacle> {
-        let mut running = self.0.lock().await;
+        let mut running = self.running.lock().await;
         running.values_mut().for_each(Running::reload_if_admitted);
         let plans = Vec::from_iter(running.values().map(|one| one.plan.clone()));
         drop(running);
-        obstacles::find(&plans, member, geneve).await
+        obstacles::find(&mut *self.firewalls.lock().await, &plans, member, geneve).await
     }
 
     async fn due_checks(&self) -> Vec<Check> {
-        let mut running = self.0.lock().await;
+        let mut running = self.running.lock().await;
         let due = |network: &mut Running| network.health.start_due(&network.plan);
         running.values_mut().flat_map(due).collect()
     }
 
     async fn record(&self, check: &Check, has_passed: bool) {
-        let mut running = self.0.lock().await;
+        let mut running = self.running.lock().await;
         let Some(network) = running.get_mut(&check.network) else { return };
         if let Err(error) = super::record(network, check, has_passed).await {
             tracing::warn!(network = check.network, %error, "Failed to update a load balancer");
@@ -96,7 +121,7 @@ impl Networks {
 
     /// Stops all networks. The next start of the daemon restores them.
     pub async fn stop(&self) {
-        let running = std::mem::take(&mut *self.0.lock().await);
+        let running = std::mem::take(&mut *self.running.lock().await);
         for (name, network) in running {
             if let Err(error) = super::stop(network).await {
                 tracing::warn!(network = name, %error, "Failed to stop a network");

@@ -1,4 +1,4 @@
-//! Starts many networks at once, with the same work of the daemon for each.
+//! Starts and changes many networks at once, with the same work of the daemon for each.
 //!
 //! One after the other, each would cost as much as all earlier ones: nft reads all tables whenever it starts, and every
 //! running dnsmasq lists all interfaces whenever an address is added. So each step is taken for all networks, and
@@ -12,8 +12,8 @@ use super::netlink::Netlink;
 use super::nft::Script;
 use super::orphan::Orphans;
 use super::plan::Plan;
-use super::{Error, Network, Running, bridge, external_tunnels, firewall};
-use super::{start_dnsmasq, take_down, traffic, tunnel};
+use super::{Error, Network, Running, bridge, external_tunnels, rules};
+use super::{start_dnsmasq, take_down, tunnel};
 
 /// Number of dnsmasq processes that start concurrently. Each lists all interfaces of the host.
 const SERVICES_AT_ONCE: usize = 8;
@@ -21,6 +21,9 @@ const SERVICES_AT_ONCE: usize = 8;
 /// Starts networks like [`super::start`]. Failed networks are left out, so that the caller starts them separately and
 /// learns the reason.
 pub(super) async fn start(networks: &[&Network]) -> Result<Vec<Running>, Error> {
+    if networks.is_empty() {
+        return Ok(Vec::new());
+    }
     let netlink = Netlink::open()?;
     let links = netlink.links().await?;
     let existing = |plan: &Plan| links.iter().find(|link| link.name == plan.name);
@@ -30,7 +33,7 @@ pub(super) async fn start(networks: &[&Network]) -> Result<Vec<Running>, Error> 
         return Ok(Vec::new());
     }
     // The rules exist before the first packet.
-    apply_rules(&plans).await?;
+    rules::apply_all(&Vec::from_iter(&plans)).await?;
     bridge::enable_forwarding(&plans)?;
     let orphans = Orphans::find()?;
     let (mut connected, mut failed) = (Vec::new(), Vec::new());
@@ -57,11 +60,40 @@ pub(super) async fn start(networks: &[&Network]) -> Result<Vec<Running>, Error> 
     failed.retain(|plan| existing(plan).is_none());
     for plan in &failed {
         // The separate start repeats the failure and this removal.
-        let _ = take_down(&netlink, plan).await;
+        let _ = take_down(&netlink, plan, None).await;
     }
-    // Otherwise a long start would continue with a check of each network's rules.
-    running.iter_mut().for_each(|network| network.checked = std::time::Instant::now());
     Ok(running)
+}
+
+/// Admits the present members to the tunnels of running networks, in one transaction. [`super::update`] has to follow for
+/// each, and then finds its rules unchanged.
+pub(super) async fn follow_members(
+    running: &mut BTreeMap<String, Running>,
+    networks: &[Network],
+) -> Result<(), Error> {
+    let changed = |network: &Network| {
+        let former = &running.get(network.name.as_str())?.plan;
+        // Other changes have to take effect together with their members, such as the switch to encryption.
+        let plan = Plan::on_link(network, former.link_mtu).ok()?;
+        let plan = Plan { offline: former.offline.clone(), ..plan };
+        (plan != *former && plan == former.with_peers(network.tunnel.as_ref())).then_some(plan)
+    };
+    let plans = Vec::from_iter(networks.iter().filter_map(changed));
+    let script = Script::lines(plans.iter().map(tunnel::script));
+    script.run().await?;
+    for plan in plans {
+        if let Some(network) = running.get_mut(&plan.name) {
+            (network.plan, network.verified) = (plan, None);
+        }
+    }
+    Ok(())
+}
+
+/// Restores the firewall rules of all networks that have lost them.
+pub(super) async fn restore_rules(running: &BTreeMap<String, Running>) -> Result<(), Error> {
+    let mut plans = Vec::from_iter(running.values().map(|network| &network.plan));
+    plans.retain(|plan| !rules::exist(plan));
+    rules::apply_all(&plans).await
 }
 
 async fn serve(plan: &Plan, orphans: &Orphans) -> Result<Running, Error> {
@@ -81,15 +113,4 @@ async fn plans(netlink: &Netlink, networks: &[&Network]) -> Result<Vec<Plan>, Er
         plans.extend(Plan::on_link(network, local.and_then(|local| mtus[&local])));
     }
     Ok(plans)
-}
-
-async fn apply_rules(plans: &[Plan]) -> Result<(), Error> {
-    // The chains come first, because nft is faster while the tables are missing.
-    Script::lines(plans.iter().map(firewall::script)).run().await?;
-    let mut script = Script::default();
-    for plan in plans {
-        script += tunnel::script(plan);
-        script += traffic::script(plan);
-    }
-    script.run().await
 }

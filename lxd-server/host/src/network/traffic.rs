@@ -6,8 +6,9 @@ use std::net::IpAddr;
 use shared_api::load_balancers::NetworkLoadBalancer;
 use shared_api::networks::{NetworkAcl, NetworkForward};
 
-use super::nft::{Script, delete_table, has_table, nft};
+use super::nft::{Script, delete_table, nft};
 use super::plan::Plan;
+use super::ruleset::{Family, lacks_table};
 use super::{acls, forwards};
 
 /// Forwards, load balancers and ACLs that administrators define for a network.
@@ -27,7 +28,7 @@ pub struct Traffic {
 /// Returns commands that replace the rules of a network, or remove them if the plan has none.
 pub(super) fn script(plan: &Plan) -> Script {
     let table = table(&plan.name);
-    let mut script = delete_table("inet", &table);
+    let mut script = delete_table(Family::Inet, &table);
     if needs_table(plan) {
         let (forwards, acls) = (forwards::chains(plan), acls::chains(plan));
         script += nft!("table inet {table} {{\n{forwards}{acls}}}\n", table, forwards, acls);
@@ -36,8 +37,8 @@ pub(super) fn script(plan: &Plan) -> Script {
 }
 
 /// Returns whether the rules exist, or the plan has none.
-pub(super) async fn has_rules(plan: &Plan) -> bool {
-    !needs_table(plan) || has_table("inet", &table(&plan.name)).await
+pub(super) fn has_rules(plan: &Plan) -> bool {
+    !needs_table(plan) || !lacks_table(Family::Inet, &table(&plan.name))
 }
 
 fn needs_table(plan: &Plan) -> bool {

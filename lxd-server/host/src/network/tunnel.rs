@@ -11,8 +11,9 @@ use sha2::{Digest, Sha256};
 use shared_api::config::{Effective, Map, device, encryption};
 
 use super::netlink::{Entry, Link, Netlink};
-use super::nft::{Script, bits, delete_table, has_table, nft};
+use super::nft::{Script, bits, delete_table, nft};
 use super::plan::{Dhcp6, MTU, Plan};
+use super::ruleset::{Family, lacks_table};
 use super::{Encryption, Error, PublicKey, wireguard};
 
 /// The first letters of the names of all ports.
@@ -95,22 +96,23 @@ pub(super) async fn link_mtu(netlink: &Netlink, address: IpAddr) -> Result<Optio
     let Some(entry) = addresses.iter().find(|entry| entry.net.addr() == address) else {
         return Ok(None);
     };
-    Ok(netlink.links().await?.iter().find(|link| link.index == entry.index).map(|link| link.mtu))
+    Ok(netlink.link_at(entry.index).await?.map(|link| link.mtu))
 }
 
 /// Checks that the host has the address that a configuration selects for the tunnel.
 pub(super) async fn check_address(config: &Map) -> Result<(), Error> {
     let Some(address) = Tunnel::chosen_address(config) else { return Ok(()) };
-    let exists =
-        Netlink::open()?.addresses().await?.iter().any(|entry| entry.net.addr() == address);
+    let netlink = Netlink::open()?;
+    // The lookup of the route saves a list of all addresses for each network.
+    let exists = (!address.is_loopback() && netlink.is_local(address).await)
+        || netlink.addresses().await?.iter().any(|entry| entry.net.addr() == address);
     exists.then_some(()).ok_or(Error::NoAddress(address))
 }
 
 /// Creates or changes the tunnel of a bridge, or removes it. Corrects missing and outdated entries.
 pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     let Some(bridge) = remove_former(netlink, plan).await? else {
-        remove_orphans(netlink, plan).await?;
-        return wireguard::remove(netlink, &plan.name).await;
+        return remove(netlink, plan, None).await;
     };
     let carrier = wireguard::apply(netlink, plan).await?;
     let Some(tunnel) = &plan.tunnel else { return Ok(()) };
@@ -131,6 +133,21 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
         netlink.set_controller(&port, bridge.index).await?;
     }
     Ok(())
+}
+
+/// Removes the tunnel of a network. `ports` are those of its bridge, or `None` if the bridge is missing.
+pub(super) async fn remove(
+    netlink: &Netlink,
+    plan: &Plan,
+    ports: Option<&[Link]>,
+) -> Result<(), Error> {
+    if ports.is_none() {
+        remove_orphans(netlink, plan).await?;
+    }
+    for port in ports.into_iter().flatten().filter(|link| is_port(link)) {
+        netlink.delete(port).await?;
+    }
+    wireguard::remove(netlink, &plan.name).await
 }
 
 /// Deletes the ports of a bridge that have other settings than the plan. Returns the bridge, if it exists.
@@ -217,19 +234,24 @@ async fn remove_orphans(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     Ok(())
 }
 
-/// Lets the tunnels learn again which member has a hardware address.
-pub async fn forget_location(hwaddr: [u8; 6]) -> Result<(), Error> {
+/// Lets the tunnels learn again which members have these hardware addresses.
+pub async fn forget_locations(hwaddrs: &[[u8; 6]]) -> Result<(), Error> {
+    if hwaddrs.is_empty() {
+        return Ok(());
+    }
     let netlink = Netlink::open()?;
     for port in netlink.links().await?.iter().filter(|link| is_port(link)) {
-        // This fails for each tunnel that does not know the address.
-        let _ = netlink.remove_learned_entry(port, hwaddr).await;
+        for hwaddr in hwaddrs {
+            // This fails for each tunnel that does not know the address.
+            let _ = netlink.remove_learned_entry(port, *hwaddr).await;
+        }
     }
     Ok(())
 }
 
 /// Returns whether the rules of the tunnel exist, or the plan has no tunnel.
-pub(super) async fn has_rules(plan: &Plan) -> bool {
-    plan.tunnel.is_none() || has_table("bridge", &table(plan)).await
+pub(super) fn has_rules(plan: &Plan) -> bool {
+    plan.tunnel.is_none() || !lacks_table(Family::Bridge, &table(plan))
 }
 
 fn table(plan: &Plan) -> String {
@@ -239,8 +261,8 @@ fn table(plan: &Plan) -> String {
 /// Returns a transaction that replaces the rules of the tunnel, or removes them if the plan has none.
 pub(super) fn script(plan: &Plan) -> Script {
     let table = table(plan);
-    let mut script = delete_table("inet", &table);
-    script += delete_table("bridge", &table);
+    let mut script = delete_table(Family::Inet, &table);
+    script += delete_table(Family::Bridge, &table);
     let Some(tunnel) = &plan.tunnel else { return script };
     script += nft!(
         "table bridge {table} {{

@@ -12,6 +12,7 @@ mod lease;
 mod network;
 mod northbound;
 mod refresh;
+mod repair;
 mod replicas;
 mod restart;
 mod restic;

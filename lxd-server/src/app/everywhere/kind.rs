@@ -25,7 +25,7 @@ pub trait ObjectKind: Send + Sync + 'static {
     const DELETE: &'static str;
     /// The name of the action that completes an interrupted creation. It must never change.
     const END_CREATION: &'static str;
-    /// Whether hosts compare running objects with their keys again and again. Otherwise they only apply changes.
+    /// Whether hosts start running objects again after any change. Otherwise they only apply changed keys.
     const REPAIRS: bool;
     /// Whether the parts of different members can share resources. One member then deletes its part after the others.
     const SHARES: bool;
@@ -35,6 +35,8 @@ pub trait ObjectKind: Send + Sync + 'static {
     type Request;
     /// An object as clients see it.
     type Shown: Send + 'static;
+    /// The results of queries that the starts of several objects share. Each start fills in those that it needs.
+    type Lookups: Default + Send + Sync;
 
     /// Validates a request, except for its configuration keys.
     fn validate(request: Self::Request) -> Result<Requested>;
@@ -46,9 +48,19 @@ pub trait ObjectKind: Send + Sync + 'static {
     fn create(ctx: &Context, object: &HostObject) -> impl Future<Output = Result<()>> + Send;
 
     /// Starts an existing object, or applies its keys if it is running.
-    fn start(ctx: &Context, object: &HostObject) -> impl Future<Output = Result<()>> + Send;
+    fn start(
+        ctx: &Context,
+        object: &HostObject,
+        lookups: &Self::Lookups,
+    ) -> impl Future<Output = Result<()>> + Send;
 
-    /// Starts objects in common steps when the daemon starts. [`Self::start`] follows for each, and reports failures.
+    /// Returns a number that changes whenever objects need another start for a reason outside of the database.
+    fn disturbances(_: &Context) -> impl Future<Output = u64> + Send {
+        ready(0)
+    }
+
+    /// Starts objects in common steps when the daemon starts or the members change. [`Self::start`] follows for each, and
+    /// reports failures.
     fn start_together(_: &Context) -> impl Future<Output = ()> + Send {
         ready(())
     }

@@ -4,6 +4,7 @@ use super::delete::{Delete, delete_missed, missed, resume};
 use super::kind::{HostObject, ObjectKind, exists_on};
 use crate::app::model::problems;
 use crate::context::Context;
+use crate::db::Revision;
 use crate::db::tables::members;
 use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
@@ -32,7 +33,7 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
         let object = ctx.db.read(|tx| rules.find(tx, name)).await?;
         let mut here = HostObject::of(&object, node);
         if exists_on(&object, node) {
-            return K::start(ctx, &here).await;
+            return K::start(ctx, &here, &K::Lookups::default()).await;
         }
         rules.require_not_deleting(&object)?;
         // Only the request that creates a pool may wipe devices. Later, they can have other contents.
@@ -84,14 +85,19 @@ pub async fn start_all<K: ObjectKind>(ctx: &Context) {
     K::start_together(ctx).await;
     let mut objects = stored::<K>(ctx).await;
     objects.retain(|object| exists_on(object, ctx.node.id()));
-    let starts = stream::iter(objects).map(|object| start_first::<K>(ctx, object));
+    let lookups = &K::Lookups::default();
+    let starts = stream::iter(objects).map(|object| start_first::<K>(ctx, object, lookups));
     let problems: Vec<_> = starts.buffer_unordered(STARTS_AT_ONCE).collect().await;
     problems::of(ctx).set_objects(K::RULES.url, problems.into_iter().flatten().collect());
 }
 
 /// Starts an object and removes its incomplete data. Returns its URL and the reason if the start fails.
-async fn start_first<K: ObjectKind>(ctx: &Context, object: Object) -> Option<(String, String)> {
-    match start::<K>(ctx, &object).await {
+async fn start_first<K: ObjectKind>(
+    ctx: &Context,
+    object: Object,
+    lookups: &K::Lookups,
+) -> Option<(String, String)> {
+    match start_with::<K>(ctx, &object, lookups).await {
         Ok(()) => K::clean(ctx, &HostObject::of(&object, ctx.node.id())).await,
         // The object is started because its deletion may need its devices, but it can be incomplete.
         Err(_) if object.state == State::Deleting => {}
@@ -106,7 +112,7 @@ async fn start_first<K: ObjectKind>(ctx: &Context, object: Object) -> Option<(St
 
 /// The task that deletes and creates the objects that were deleted and created while this member was unreachable, and
 /// repeats creations and starts that failed. Changed keys are also applied, and deletions that began before the start of the
-/// daemon are completed. Failures of objects are reported as warnings.
+/// daemon are completed. Failures of objects are reported as warnings. Without failures and changes, a run reads nothing.
 pub struct Reconciliation<K> {
     /// The keys and the outcome of the last attempt for each object, by its id.
     outcomes: BTreeMap<i64, (Map, Result<(), String>)>,
@@ -114,41 +120,48 @@ pub struct Reconciliation<K> {
     interrupted: Option<Vec<Object>>,
     /// The addresses of the members at the last run.
     addresses: BTreeMap<u64, String>,
+    /// The inputs of the last run, if it has left nothing to do.
+    settled: Option<Inputs>,
     kind: PhantomData<fn() -> K>,
+}
+
+/// Everything that can give the reconciliation new work.
+#[derive(Clone, Copy, PartialEq)]
+struct Inputs {
+    /// The node id, which changes when a server joins a cluster.
+    node: u64,
+    database: Revision,
+    disturbances: u64,
 }
 
 impl<K> Default for Reconciliation<K> {
     fn default() -> Self {
         let (outcomes, addresses) = (BTreeMap::new(), BTreeMap::new());
-        Self { outcomes, interrupted: None, addresses, kind: PhantomData }
+        Self { outcomes, interrupted: None, addresses, settled: None, kind: PhantomData }
     }
 }
 
-impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
-    const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
-
-    async fn run(&mut self, ctx: &Context) -> Result<()> {
-        if self.interrupted.is_none() {
-            let mut interrupted = stored::<K>(ctx).await;
-            interrupted.retain(|object| object.state == State::Deleting);
-            self.interrupted = Some(interrupted);
-        }
-        let interrupted = self.interrupted.as_deref().unwrap_or_default();
-        self.addresses = ctx.db.replica().status().addresses;
+impl<K: ObjectKind> Reconciliation<K> {
+    /// Applies the stored objects to this host, and reports the failures.
+    async fn apply(&mut self, ctx: &Context, objects: &[Object]) {
+        let deleting =
+            || objects.iter().filter(|one| one.state == State::Deleting).cloned().collect();
+        let interrupted = self.interrupted.get_or_insert_with(deleting);
+        let lookups = &K::Lookups::default();
         let mut problems = Vec::new();
         if let Err(error) = delete_recorded::<K>(ctx).await {
             problems.push((K::RULES.url.to_owned(), error.chain()));
         }
-        for object in stored::<K>(ctx).await {
-            complete_recovered::<K>(ctx, &object).await;
+        for object in objects {
+            complete_recovered::<K>(ctx, object).await;
             let config = object.config_on(ctx.node.id());
             let former = self.outcomes.get(&object.id);
             let is_interrupted = object.state == State::Deleting
                 && interrupted.iter().any(|one| one.id == object.id);
-            let applied = match exists_on(&object, ctx.node.id()) {
-                _ if is_interrupted => resume::<K>(ctx, &object).await,
+            let applied = match exists_on(object, ctx.node.id()) {
+                _ if is_interrupted => resume::<K>(ctx, object).await,
                 true if !K::REPAIRS && former == Some(&(config.clone(), Ok(()))) => continue,
-                true => start::<K>(ctx, &object).await,
+                true => start_with::<K>(ctx, object, lookups).await,
                 false if object.state.is_pending() || object.state == State::Deleting => continue,
                 false => apply_to_host::<K>(ctx, &object.name).await,
             };
@@ -165,6 +178,28 @@ impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
             self.outcomes.insert(object.id, (config, outcome));
         }
         problems::of(ctx).set_objects(K::RULES.url, problems);
+    }
+}
+
+impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let former = std::mem::replace(&mut self.addresses, ctx.db.replica().status().addresses);
+        let (node, database) = (ctx.node.id(), ctx.db.revision());
+        let inputs = Inputs { node, database, disturbances: K::disturbances(ctx).await };
+        let has_failures =
+            problems::of(ctx).objects().get(K::RULES.url).is_some_and(|all| !all.is_empty());
+        if self.settled == Some(inputs) && !has_failures {
+            return Ok(());
+        }
+        if !former.is_empty() && former != self.addresses {
+            K::start_together(ctx).await;
+        }
+        self.settled = None;
+        let Some(objects) = read::<K>(ctx).await else { return Ok(()) };
+        self.apply(ctx, &objects).await;
+        self.settled = (!objects.iter().any(has_recovered)).then_some(inputs);
         Ok(())
     }
 
@@ -210,24 +245,36 @@ async fn delete_recorded<K: ObjectKind>(ctx: &Context) -> Result<()> {
 /// Reads the objects from this member's database replica, which needs no quorum. Returns none if this server is a witness
 /// or was removed from its cluster.
 pub(in crate::app) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> {
-    let node = ctx.node.id();
+    read::<K>(ctx).await.unwrap_or_default()
+}
+
+/// Like [`stored`], but returns `None` after a failure.
+async fn read<K: ObjectKind>(ctx: &Context) -> Option<Vec<Object>> {
+    let (node, noun) = (ctx.node.id(), K::RULES.noun);
     let read = ctx.db.read_local(|tx| match members::get(tx, node)? {
         Some(own) if !own.witness => K::RULES.tables.list(tx),
         _ => Ok(Vec::new()),
     });
-    read.await.unwrap_or_else(|error| {
-        tracing::warn!("Could not read the {}s: {}", K::RULES.noun, error.chain());
-        Vec::new()
-    })
+    read.await
+        .inspect_err(|error| tracing::warn!("Could not read the {noun}s: {}", error.chain()))
+        .ok()
 }
 
 /// Applies the keys in this member's database replica to an object that exists on this host.
 pub(in crate::app) async fn start<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
+    start_with::<K>(ctx, object, &K::Lookups::default()).await
+}
+
+async fn start_with<K: ObjectKind>(
+    ctx: &Context,
+    object: &Object,
+    lookups: &K::Lookups,
+) -> Result<()> {
     let _locked = ctx.jobs.lock([K::RULES.lock(&object.name)]).await;
     // The object may have been deleted in the meantime.
     let current = ctx.db.read_local(|tx| K::RULES.tables.by_name(tx, &object.name)).await?;
     match current.filter(|current| current.id == object.id && exists_on(current, ctx.node.id())) {
-        Some(current) => K::start(ctx, &HostObject::of(&current, ctx.node.id())).await,
+        Some(current) => K::start(ctx, &HostObject::of(&current, ctx.node.id()), lookups).await,
         None => Ok(()),
     }
 }

@@ -8,6 +8,7 @@ use crate::db::tables::objects::{NETWORKS, Object, State};
 use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use base::id::InstanceId;
+use host::network::overlap;
 use ipnet::IpNet;
 use shared_api::config::ovn::external_routes;
 use shared_api::config::{Devices, Map, device, effect, instance, usable};
@@ -77,8 +78,7 @@ fn check_logical(
 ) -> Result<()> {
     acls::check_names(tx, scope, nic)?;
     let own = external_routes(nic);
-    let overlaps =
-        |one: &&IpNet| taken.iter().any(|other| one.contains(other) || other.contains(*one));
+    let overlaps = |one: &&IpNet| taken.iter().any(|other| overlap(one, other));
     if let Some(subnet) = own.iter().find(overlaps) {
         let text = format!("External subnet \"{subnet}\" overlaps with another NIC");
         return Err(Error::invalid(text));

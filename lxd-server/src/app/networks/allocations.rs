@@ -1,6 +1,7 @@
 //! The addresses in use on all networks.
 
-use super::{leases, scoped};
+use super::leases;
+use super::scoped::{self, ByNetwork};
 use crate::access::Caller;
 use crate::app::model::names::instance_url;
 use crate::app::model::policy::Policy;
@@ -37,6 +38,7 @@ pub async fn list(
             let policy = Policy::of(tx, who, project)?;
             let (scope, rows) = (Scope::of(tx, project)?, instances::list(tx, Some(project))?);
             let instances = expand::expand_all(tx, rows)?;
+            let instances = ByNetwork::new(&instances);
             for network in
                 networks.iter().filter(|network| policy.shows_network(name_of(&network.name)))
             {
@@ -87,10 +89,10 @@ fn of_network(tx: &mut Tx<'_>, network: &Object) -> Result<Vec<NetworkAllocation
 
 fn of_instances(
     project: &str,
-    instances: &[expand::Expanded],
+    instances: &ByNetwork<'_>,
     network: &Object,
 ) -> Vec<NetworkAllocation> {
-    let leases = leases::of_instances(instances, network).into_iter();
+    let leases = leases::of_instances(instances.on(network), network).into_iter();
     let allocations = leases.filter_map(|lease| {
         let (address, url) = (single(&lease.address)?, instance_url(project, &lease.hostname));
         Some(NetworkAllocation {

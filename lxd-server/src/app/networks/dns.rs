@@ -1,12 +1,12 @@
 //! Names and locations of the instances of all members, which the networks of every member need.
 
-use super::scoped;
+use super::scoped::{self, ByNetwork};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::{member, projects};
 use crate::context::Context;
+use crate::db::Changes;
 use crate::db::tables::instances;
 use crate::db::tables::objects::{NETWORKS, Object};
-use crate::db::{Changes, Tx};
 use crate::error::{ErrorContext, Result};
 use crate::tasks::{LastRun, Task};
 use base::id::InstanceId;
@@ -52,50 +52,47 @@ async fn publish(ctx: &Context, owners: &mut HashMap<InstanceId, u64>) -> Result
         return Ok(());
     }
     let read = ctx.db.read_local(|tx| {
-        let all = instances::list(tx, None)?;
-        Ok((expand::expand_all(tx, all)?, NETWORKS.list(tx)?))
+        let mut networks = NETWORKS.list(tx)?;
+        // Other networks have neither a DNS server nor a tunnel on this host.
+        networks.retain(|one| network::capabilities(&one.kind).has_interface);
+        let all = if networks.is_empty() { Vec::new() } else { instances::list(tx, None)? };
+        Ok((expand::expand_all(tx, all)?, networks))
     });
     let (instances, networks) = read.await?;
-    // OVN answers for the names on logical networks.
-    for network in networks.iter().filter(|one| !network::capabilities(&one.kind).is_logical) {
+    let groups = ByNetwork::new(&instances);
+    for network in &networks {
         let name = network.name.parse().context("read the name of a network")?;
-        let hosts = names(network, &instances, ctx.node.id());
+        let hosts = names(network, &groups, ctx.node.id());
         network::set_names(&ctx.dir, &name, &network.config, &hosts)
             .context(format_args!("write the names of network {}", network.name))?;
     }
     let present = instances.iter().map(|one| (one.row.id, one.row.node)).collect();
     let former = std::mem::replace(owners, present);
+    let mut moved = Vec::new();
     for Expanded { row, devices, .. } in &instances {
         if former.get(&row.id).is_none_or(|node| *node == row.node) {
             continue;
         }
-        // A member that has missed the first packets from the new owner would still send to the former one.
         let hwaddrs =
             devices.iter().filter_map(|(name, nic)| value(&row.config, name, nic, "hwaddr"));
-        for hwaddr in Vec::from_iter(hwaddrs.filter_map(parse_hwaddr)) {
-            network::forget_location(hwaddr).await.context("follow a moved instance")?;
-        }
+        moved.extend(hwaddrs.filter_map(parse_hwaddr));
     }
-    Ok(())
+    // A member that has missed the first packets from the new owner would still send to the former one.
+    network::forget_locations(&moved).await.context("follow moved instances")
 }
 
 /// Returns the names and addresses for the DNS server of the member `node`. Instances are left out if the name of their
 /// project cannot be part of a domain.
-fn names(network: &Object, instances: &[Expanded], node: u64) -> Vec<(Word, IpAddr)> {
+fn names(network: &Object, instances: &ByNetwork<'_>, node: u64) -> Vec<(Word, IpAddr)> {
     // dnsmasq ignores the name that a client sends if its address already has one.
     let is_dynamic = network::has_dynamic_names(&network.config);
-    let instances = instances.iter().filter(|one| !is_dynamic || one.row.node != node);
+    let instances = instances.on(network).filter(|one| !is_dynamic || one.row.node != node);
     let parse = |(host, address): (String, String)| host.parse().ok().zip(address.parse().ok());
-    hosts_of(network, instances).into_iter().filter_map(parse).collect()
+    hosts(network, instances).into_iter().filter_map(parse).collect()
 }
 
-/// Returns the names of the instances on a network, each with one of its addresses.
-pub fn hosts(tx: &mut Tx<'_>, network: &Object) -> Result<Vec<(String, String)>> {
-    let all = instances::list(tx, None)?;
-    Ok(hosts_of(network, &expand::expand_all(tx, all)?))
-}
-
-fn hosts_of<'a>(
+/// Returns the names of these instances on a network, each with one of its addresses.
+pub(super) fn hosts<'a>(
     network: &Object,
     instances: impl IntoIterator<Item = &'a Expanded>,
 ) -> Vec<(String, String)> {

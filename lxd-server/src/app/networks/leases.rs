@@ -6,8 +6,7 @@ use crate::access::Caller;
 use crate::app::everywhere::ObjectKind;
 use crate::app::model::expand::{self, Expanded};
 use crate::context::Context;
-use crate::db::Tx;
-use crate::db::tables::instances::{self, State};
+use crate::db::tables::instances;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::scope::{Scope, name_of};
 use crate::error::Result;
@@ -79,26 +78,16 @@ pub(super) fn router_addresses(network: &Object) -> impl Iterator<Item = &str> {
     FAMILIES.into_iter().filter_map(|family| get(&network.config, &router_key(family)))
 }
 
-/// Returns the addresses of the instances of a member on a network.
-pub(super) fn addresses_on(
-    tx: &mut Tx<'_>,
-    node: u64,
-    network: &Object,
-) -> Result<HashSet<IpAddr>> {
-    let mut rows = instances::on_member(tx, node)?;
-    rows.retain(|row| row.state == State::Ready);
-    let mut found = HashSet::new();
-    for instance in expand::expand_all(tx, rows)? {
-        for (name, nic) in scoped::interfaces_on(&instance, network) {
-            let addresses = dns::addresses(&network.config, &instance.row.config, name, nic);
-            found.extend(addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok()));
-        }
-    }
-    Ok(found)
+/// Like [`of_instances`], but only returns the IP addresses.
+pub(super) fn addresses_on(instances: &[Expanded], network: &Object) -> HashSet<IpAddr> {
+    of_instances(instances, network).iter().filter_map(|lease| lease.address.parse().ok()).collect()
 }
 
 /// Returns the addresses that these instances have on a network.
-pub(super) fn of_instances(instances: &[Expanded], network: &Object) -> Vec<NetworkLease> {
+pub(super) fn of_instances<'a>(
+    instances: impl IntoIterator<Item = &'a Expanded>,
+    network: &Object,
+) -> Vec<NetworkLease> {
     let mut leases = Vec::new();
     for instance @ Expanded { row, .. } in instances {
         for (name, nic) in scoped::interfaces_on(instance, network) {

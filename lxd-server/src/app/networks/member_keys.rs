@@ -1,6 +1,6 @@
 //! The keys of a network on one member: those that describe its host, and those that the driver derives from them.
 
-use super::driver;
+use super::{driver, repeat};
 use crate::app::everywhere::kind::HostObject;
 use crate::app::model::errors::host_error;
 use crate::context::Context;
@@ -40,6 +40,7 @@ pub(super) async fn publish(ctx: &Context, network: &HostObject) -> Result<HostO
     if let Err(error) = written.await {
         let (network, reason) = (&network.name, error.chain());
         tracing::warn!(network, "Could not store the keys of this member: {reason}");
+        repeat::request(ctx);
     }
     Ok(located)
 }

@@ -12,10 +12,12 @@ pub mod forwards;
 pub mod leases;
 mod listeners;
 pub mod load_balancers;
+mod lookups;
 pub mod member_keys;
 pub mod ovn;
 pub mod peers;
 pub mod rename;
+mod repeat;
 pub mod scoped;
 pub mod state;
 mod traffic;
@@ -39,6 +41,7 @@ use crate::error::{Error, Kind, Result};
 use crate::jobs::{Job, Undo};
 use base::failpoint::reached;
 use host::network::{self, Interface, NetworkDriver, Traffic, Tunnel, Vlan};
+use lookups::Lookups;
 use serde::{Deserialize, Serialize};
 use shared_api::config::network::LXD_TYPES;
 use shared_api::config::{self, Map, device};
@@ -73,6 +76,7 @@ impl ObjectKind for Networks {
     const SHARES: bool = false;
     type Request = NetworksPost;
     type Shown = Network;
+    type Lookups = Lookups;
 
     fn validate(request: NetworksPost) -> Result<Requested> {
         let NetworksPost { mut config, description, name, kind } = request;
@@ -192,21 +196,25 @@ impl ObjectKind for Networks {
     }
 
     async fn create(ctx: &Context, network: &HostObject) -> Result<()> {
-        let (driver, planned) = (driver(&network.kind)?, on_host(ctx, network).await?);
-        let created = driver.create(&ctx.networks, &planned).await;
+        let planned = on_host(ctx, network, &Lookups::default()).await?;
+        let created = driver(&network.kind)?.create(&ctx.networks, &planned).await;
         reached("network: created");
         created.map_err(|error| host_error(&error))?;
         ovn::connect(ctx, network, ovn::Reuse::Success).await
     }
 
-    async fn start(ctx: &Context, network: &HostObject) -> Result<()> {
-        let (driver, planned) = (driver(&network.kind)?, on_host(ctx, network).await?);
+    async fn start(ctx: &Context, network: &HostObject, lookups: &Lookups) -> Result<()> {
+        let (driver, planned) = (driver(&network.kind)?, on_host(ctx, network, lookups).await?);
         let started = driver.start(&ctx.networks, &planned).await;
         if started.map_err(|error| host_error(&error))? {
             changed::add(ctx, &network.name);
         }
         ovn::connect(ctx, network, ovn::Reuse::AlsoRecentFailure).await?;
         driver.check_connection(&planned).await.map_err(|error| host_error(&error))
+    }
+
+    async fn disturbances(ctx: &Context) -> u64 {
+        ctx.networks.changes().await + repeat::count(ctx)
     }
 
     async fn start_together(ctx: &Context) {
@@ -217,9 +225,10 @@ impl ObjectKind for Networks {
         let mut objects = stored::<Self>(ctx).await;
         objects.retain(|one| exists_on(one, node) && before.iter().any(|old| old.name == one.name));
         let objects: Vec<_> = objects.iter().map(|one| HostObject::of(one, node)).collect();
+        let lookups = &Lookups::default();
         for driver in network::DRIVERS {
             let own = objects.iter().filter(|one| one.kind == driver.name());
-            let planned: Vec<_> = own.map(|one| on_host(ctx, one)).collect();
+            let planned: Vec<_> = own.map(|one| on_host(ctx, one, lookups)).collect();
             let planned = futures::future::join_all(planned).await;
             let networks: Vec<_> = planned.into_iter().flatten().collect();
             if let Err(error) = driver.start_together(&ctx.networks, &networks).await {
@@ -246,7 +255,7 @@ impl ObjectKind for Networks {
         new: &HostObject,
     ) -> Result<()> {
         job.undo(&RestoreNetwork(existing)).await?;
-        let started = Self::start(ctx, new).await;
+        let started = Self::start(ctx, new, &Lookups::default()).await;
         started.map_err(|error| Self::RULES.not_created(&new.name, error))
     }
 }
@@ -259,7 +268,7 @@ impl Undo for RestoreNetwork {
     const NAME: &'static str = "restore network";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        Networks::start(ctx, &self.0).await
+        Networks::start(ctx, &self.0, &Lookups::default()).await
     }
 }
 
@@ -307,11 +316,16 @@ fn check_exclusive_parent(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
 }
 
 /// Returns a network as this host has it.
-async fn on_host(ctx: &Context, network: &HostObject) -> Result<network::Network> {
+async fn on_host(
+    ctx: &Context,
+    network: &HostObject,
+    lookups: &Lookups,
+) -> Result<network::Network> {
     let network = &member_keys::publish(ctx, network).await?;
     let separate = separate(ctx, network)?;
-    let tunnel = tunnel::tunnel(ctx, network, Tunnel::chosen_address(&separate.config)).await?;
-    let traffic = traffic::traffic(ctx, network, tunnel.as_ref()).await?;
+    let tunnel =
+        tunnel::tunnel(ctx, network, Tunnel::chosen_address(&separate.config), lookups).await?;
+    let traffic = traffic::traffic(ctx, network, tunnel.as_ref(), lookups).await?;
     Ok(network::Network { tunnel, traffic, ..separate })
 }
 

@@ -13,7 +13,7 @@ use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::scope::{Scope, name_of};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
-use host::network::ovn;
+use host::network::{overlap, ovn};
 use ipnet::IpNet;
 use shared_api::config::acl::Selector;
 use shared_api::config::network::subnet;
@@ -206,7 +206,7 @@ fn overlaps(one: &Object, other: &Object) -> bool {
     ["ipv4", "ipv6"].into_iter().any(|family| {
         let parsed = |network: &Object| subnet(&network.config, family)?.parse::<IpNet>().ok();
         let subnets = parsed(one).zip(parsed(other));
-        subnets.is_some_and(|(one, other)| one.contains(&other) || other.contains(&one))
+        subnets.is_some_and(|(one, other)| overlap(&one, &other))
     })
 }
 

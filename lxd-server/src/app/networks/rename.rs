@@ -1,5 +1,6 @@
 //! Renaming of networks, which in a cluster is only possible for logical ones.
 
+use super::lookups::Lookups;
 use super::{Networks, separate};
 use crate::app::everywhere::kind::{HostObject, ObjectKind};
 use crate::app::model::errors::host_error;
@@ -97,6 +98,6 @@ impl Undo for RenameNetwork {
             networks.iter().any(|network| network.id == self.id && network.name == self.new.name);
         let (stale, current) = if is_renamed { (self.old, self.new) } else { (self.new, self.old) };
         Networks::delete(ctx, &stale).await?;
-        Networks::start(ctx, &current).await
+        Networks::start(ctx, &current, &Lookups::default()).await
     }
 }

@@ -95,6 +95,31 @@ pub(in crate::app) fn interfaces(tx: &mut Tx<'_>) -> Result<Vec<Attached>> {
     Ok(all)
 }
 
+/// Instances, grouped by the networks that their devices name.
+pub(in crate::app) struct ByNetwork<'a>(HashMap<String, Vec<&'a Expanded>>);
+
+impl<'a> ByNetwork<'a> {
+    pub(in crate::app) fn new(instances: &'a [Expanded]) -> Self {
+        let mut groups = HashMap::<_, Vec<&Expanded>>::new();
+        for instance in instances {
+            for network in
+                instance.devices.values().filter_map(|nic| instance.scope.network_of(nic))
+            {
+                let group = groups.entry(network).or_default();
+                if group.last().is_none_or(|last| last.row.id != instance.row.id) {
+                    group.push(instance);
+                }
+            }
+        }
+        Self(groups)
+    }
+
+    /// Returns the instances that name a network, in their original order.
+    pub(in crate::app) fn on(&self, network: &Object) -> impl Iterator<Item = &'a Expanded> {
+        self.0.get(&network.name).into_iter().flatten().copied()
+    }
+}
+
 /// Returns the names and keys of the interfaces that an instance has on a network.
 pub(in crate::app) fn interfaces_on<'a>(
     instance: &'a Expanded,

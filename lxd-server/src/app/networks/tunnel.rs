@@ -1,50 +1,52 @@
 //! The connection of a network to the same network on the other members.
 
 use super::addresses::choose;
-use super::encryption;
+use super::lookups::{Lookups, MemberHost};
 use super::member_keys::effective;
+use super::{encryption, repeat};
 use crate::app::everywhere::kind::HostObject;
 use crate::app::model::member;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::addresses::{self, MEMBER_KEY, Owner};
-use crate::db::tables::members::{self, Member};
+use crate::db::tables::members;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::error::{Error, Result};
 use host::network::{Tunnel, driver};
 use shared_api::address::Address;
+use shared_api::config::Map;
 use shared_api::config::encryption::port as wireguard_port;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Mutex, PoisonError};
 
 /// Returns the connection of a network on this member, or `None` if it is separate from that of the others.
 /// `chosen` is the address that its keys select for the tunnel.
-pub(in crate::app) async fn tunnel(
+pub(super) async fn tunnel(
     ctx: &Context,
     network: &HostObject,
     chosen: Option<IpAddr>,
+    lookups: &Lookups,
 ) -> Result<Option<Tunnel>> {
     let segment = driver(&network.kind).and_then(|one| one.segment(&network.name, &network.config));
     let Some(segment) = segment.filter(|_| member::is_clustered(ctx)) else { return Ok(None) };
-    let read = ctx.db.read_local(|tx| {
-        Ok((members::without_witnesses(tx)?, NETWORKS.by_name(tx, &network.name)?))
-    });
-    let (members, stored) = read.await?;
+    let stored = ctx.db.read_local(|tx| NETWORKS.by_name(tx, &network.name)).await?;
     let (own, others): (Vec<_>, Vec<_>) =
-        members.iter().partition(|member| member.id == ctx.node.id());
+        lookups.members(ctx).await?.iter().partition(|host| host.member.id == ctx.node.id());
     let Some(own) = own.first() else { return Ok(None) };
-    let Some(local) = endpoint(chosen, own).await else { return Ok(None) };
+    let Some(local) = endpoint(ctx, chosen, own).await else { return Ok(None) };
     let chosen_by = &|node| Tunnel::chosen_address(&effective(stored.as_ref()?, node));
-    let hosts = others.iter().map(|member| async move {
-        Some((member.id, endpoint(chosen_by(member.id), member).await?))
+    let hosts = others.iter().map(|host| async move {
+        Some((host.member.id, endpoint(ctx, chosen_by(host.member.id), host).await?))
     });
     let mut hosts =
         BTreeMap::from_iter(futures::future::join_all(hosts).await.into_iter().flatten());
     // A tunnel uses one version of IP.
     hosts.retain(|_, host| host.is_ipv4() == local.is_ipv4());
     let encryption = encryption::settings(ctx, network, stored.as_ref(), &hosts).await?;
-    let address = own_address(ctx, network).await;
+    let address = own_address(ctx, network, stored.as_ref(), lookups).await;
+    // Without a majority, the next attempt follows soon.
+    let address = address.inspect_err(|_| repeat::request(ctx)).ok().flatten();
     Ok(Some(Tunnel { segment, local, peers: hosts.into_values().collect(), address, encryption }))
 }
 
@@ -74,9 +76,9 @@ pub(in crate::app) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result
 }
 
 /// Returns the address at which a member receives the packets of a network.
-async fn endpoint(chosen: Option<IpAddr>, member: &Member) -> Option<IpAddr> {
+async fn endpoint(ctx: &Context, chosen: Option<IpAddr>, host: &MemberHost) -> Option<IpAddr> {
     match chosen {
-        None => resolve(&member.address).await,
+        None => *host.address.get_or_init(|| resolve(ctx, &host.member.address)).await,
         chosen => chosen,
     }
 }
@@ -85,11 +87,13 @@ async fn endpoint(chosen: Option<IpAddr>, member: &Member) -> Option<IpAddr> {
 static RESOLVED: Mutex<BTreeMap<String, IpAddr>> = Mutex::new(BTreeMap::new());
 
 /// Resolves the address of a member. If the name server does not respond, the network stays as it is.
-async fn resolve(address: &str) -> Option<IpAddr> {
+async fn resolve(ctx: &Context, address: &str) -> Option<IpAddr> {
     let Address { host, port } = address.parse().ok()?;
     if let Ok(address) = host.parse() {
         return Some(address);
     }
+    // The answer of the name server can change at any time.
+    repeat::request(ctx);
     let found = tokio::net::lookup_host((host.as_str(), port)).await;
     let found = found.inspect_err(|error| tracing::warn!(host, %error, "Cannot resolve a member"));
     let mut known = RESOLVED.lock().unwrap_or_else(PoisonError::into_inner);
@@ -100,45 +104,40 @@ async fn resolve(address: &str) -> Option<IpAddr> {
 }
 
 /// Returns the address of this member in a network, which is chosen when it is needed first.
-async fn own_address(ctx: &Context, network: &HostObject) -> Option<Ipv4Addr> {
+async fn own_address(
+    ctx: &Context,
+    network: &HostObject,
+    stored: Option<&Object>,
+    lookups: &Lookups,
+) -> Result<Option<Ipv4Addr>> {
     let (name, node) = (&network.name, ctx.node.id());
     let present = network.config.get(MEMBER_KEY).map(String::as_str);
-    let valid = ctx.db.read_local(|tx| own_choice(tx, node, name, present)).await.ok()?;
+    let choice = |config: &Map, used: &HashSet<IpAddr>| match choose(
+        config,
+        "ipv4",
+        used,
+        &format!("member {node} {name}"),
+        present,
+    ) {
+        Some(IpAddr::V4(address)) => Some(address),
+        _ => None,
+    };
+    let used = lookups.used_addresses(ctx).await?;
+    let valid = stored.and_then(|stored| choice(&stored.config, used));
     if valid.map(|address| address.to_string()).as_deref() == present {
-        return valid;
+        return Ok(valid);
     }
     let chosen = ctx.db.write_idempotent(|tx| {
-        let chosen = own_choice(tx, node, name, present)?;
         let Some(object) = NETWORKS.by_name(tx, name)? else { return Ok(None) };
-        NETWORKS.set_key(
-            tx,
-            object.id,
-            node,
-            MEMBER_KEY,
-            chosen.map(|chosen| chosen.to_string()),
-        )?;
+        // Clustering may have been disabled since the caller looked.
+        let is_clustered =
+            members::get(tx, node)?.is_some_and(|own| own.name != member::STANDALONE);
+        let used = addresses::used(tx, "ipv4", Owner::Member(node))?;
+        let chosen = choice(&object.config, &used).filter(|_| is_clustered);
+        NETWORKS.set_key(tx, object.id, node, MEMBER_KEY, chosen.map(|one| one.to_string()))?;
         Ok(chosen)
     });
-    // Without a majority, the next attempt follows soon.
-    chosen.await.ok().flatten()
-}
-
-fn own_choice(
-    tx: &mut Tx<'_>,
-    node: u64,
-    network: &str,
-    present: Option<&str>,
-) -> Result<Option<Ipv4Addr>> {
-    // Clustering may have been disabled since the caller looked.
-    if members::get(tx, node)?.is_none_or(|own| own.name == member::STANDALONE) {
-        return Ok(None);
-    }
-    let used = addresses::used(tx, "ipv4", Owner::Member(node))?;
-    let config = NETWORKS.by_name(tx, network)?.map(|found| found.config).unwrap_or_default();
-    match choose(&config, "ipv4", &used, &format!("member {node} {network}"), present) {
-        Some(IpAddr::V4(address)) => Ok(Some(address)),
-        _ => Ok(None),
-    }
+    chosen.await
 }
 
 #[cfg(test)]

@@ -107,18 +107,18 @@ pub fn is_used(tx: &mut Tx<'_>, instance: InstanceId, address: &str, bridge: &st
     Ok(found.context("look for an address")?.is_some())
 }
 
-/// Returns whether a device of an instance or a profile chooses VLANs on a bridge or network with this name.
-pub fn has_vlans(tx: &mut Tx<'_>, bridge: &str) -> Result<bool> {
+/// Returns whether a device of an instance or a profile chooses VLANs on a managed network.
+pub fn has_vlans(tx: &mut Tx<'_>) -> Result<bool> {
     let [instances, profiles] = ["instance", "profile"].map(|kind| {
         format!(
             "SELECT 1 FROM {kind}s_devices_config AS own
                 WHERE key IN ('vlan', 'vlan.tagged') AND EXISTS (SELECT 1 FROM {kind}s_devices_config
                     WHERE {kind}_device_id = own.{kind}_device_id
-                        AND key IN ('network', 'parent') AND value = ?1)"
+                        AND key IN ('network', 'parent') AND value IN (SELECT name FROM networks))"
         )
     });
     let select = sqlx::query(AssertSqlSafe(format!("{instances} UNION ALL {profiles} LIMIT 1")));
-    Ok(tx.fetch_optional(select.bind(bridge)).context("look for VLANs")?.is_some())
+    Ok(tx.fetch_optional(select).context("look for VLANs")?.is_some())
 }
 
 /// Returns the ids of the other instances that have an identity in a volatile key, in a device or in a profile.

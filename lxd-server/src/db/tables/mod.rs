@@ -19,6 +19,7 @@ pub mod instances;
 pub mod key_rotation;
 pub mod key_users;
 pub mod load_balancers;
+pub mod logical_networks;
 pub mod members;
 pub mod moves;
 pub mod network_acls;

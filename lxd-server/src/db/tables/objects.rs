@@ -170,7 +170,13 @@ impl Tables {
 
     /// Returns all objects, sorted by name.
     pub fn list(&self, tx: &mut Tx<'_>) -> Result<Vec<Object>> {
-        let query = sqlx::query(AssertSqlSafe(format!("{} ORDER BY 2", self.select())));
+        self.list_where(tx, "TRUE")
+    }
+
+    /// Returns the objects that meet an SQL condition, sorted by name.
+    pub(super) fn list_where(&self, tx: &mut Tx<'_>, condition: &str) -> Result<Vec<Object>> {
+        let query = format!("{} WHERE {condition} ORDER BY 2", self.select());
+        let query = sqlx::query(AssertSqlSafe(query));
         tx.fetch_all(query)
             .context(format_args!("read {}", self.name))?
             .iter()

@@ -64,7 +64,8 @@ pub trait NetworkDriver: Sync {
     /// may have to change.
     async fn start(&self, host: &Networks, network: &Network) -> Result<bool, Error>;
 
-    /// Starts networks in common steps when the daemon starts. [`Self::start`] follows for each, and reports failures.
+    /// Starts networks in common steps when the daemon starts or the members change. [`Self::start`] follows for each, and
+    /// reports failures.
     async fn start_together(&self, _host: &Networks, _networks: &[Network]) -> Result<(), Error> {
         Ok(())
     }

@@ -19,6 +19,7 @@ use std::net::{IpAddr, SocketAddr};
 use shared_api::health;
 
 use super::plan::Plan;
+use super::ruleset;
 use needs::{Need, Purpose};
 use remedy::Owner;
 use rules::Table;
@@ -43,6 +44,7 @@ impl fmt::Display for Obstacle {
 
 /// Returns the obstacles for these networks, and for connections of other members to the addresses `member` and `geneve`.
 pub(super) async fn find(
+    firewalls: &mut Firewalls,
     plans: &[Plan],
     member: Option<SocketAddr>,
     geneve: Option<IpAddr>,
@@ -53,7 +55,7 @@ pub(super) async fn find(
         return Vec::new();
     }
     let mut found = Vec::from_iter(plans.iter().filter_map(directory::check));
-    let tables = tables().await;
+    let tables = firewalls.tables().await;
     if !tables.is_empty() {
         found.extend(blocked(&tables, &needs::all(plans, member, geneve).await));
     }
@@ -65,18 +67,34 @@ pub(super) fn is_locked_out(plan: &Plan) -> bool {
     directory::check(plan).is_some()
 }
 
-/// Returns the filters of other programs. Unreadable tables are left out.
-async fn tables() -> Vec<Table> {
-    let mut tables = iptables::legacy().await;
-    for name in nftables::foreign_tables().await {
-        // nft does not show the extensions of iptables.
-        let table = match iptables::behind(&name).await {
-            Some(table) => Some(table),
-            None => nftables::read(&name).await,
-        };
-        tables.extend(table);
+/// The tables that other programs have in nftables. Reading them starts programs, so they are kept until they change.
+#[derive(Default)]
+pub(super) struct Firewalls {
+    /// The generation of the ruleset before the tables were read, unless one was unreadable.
+    generation: Option<u32>,
+    tables: Vec<Table>,
+}
+
+impl Firewalls {
+    /// Returns the filters of other programs. Unreadable tables are left out.
+    async fn tables(&mut self) -> Vec<Table> {
+        let generation = ruleset::generation();
+        if generation.is_none() || generation != self.generation {
+            let (names, mut tables) = (nftables::foreign_tables(), Vec::new());
+            for name in names.iter().flatten() {
+                // nft does not show the extensions of iptables.
+                tables.extend(match iptables::behind(name).await {
+                    Some(table) => Some(table),
+                    None => nftables::read(name).await,
+                });
+            }
+            let is_complete = names.is_some_and(|names| names.len() == tables.len());
+            *self = Self { generation: generation.filter(|_| is_complete), tables };
+        }
+        let mut all = iptables::legacy().await;
+        all.extend_from_slice(&self.tables);
+        all
     }
-    tables
 }
 
 /// The traffic that one firewall drops.

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::rules::{Chain, Comparison, Condition, Family, Field, Hook, Rule, Table, Tool, Verdict};
 use crate::network::nft::list_json;
+use crate::network::ruleset;
 
 /// The statements that neither select nor decide packets.
 const PASSIVE: [&str; 3] = ["counter", "log", "mangle"];
@@ -18,15 +19,12 @@ pub(super) struct Name {
 }
 
 /// Returns the tables of other programs that filter incoming or forwarded IP packets.
-pub(super) async fn foreign_tables() -> BTreeSet<Name> {
-    let listing = list_json(&["chains"]).await.unwrap_or_default();
-    let name = |chain: &Value| {
-        let (family, table) = (chain["family"].as_str()?, chain["table"].as_str()?);
+pub(super) fn foreign_tables() -> Option<BTreeSet<Name>> {
+    let name = |ruleset::Chain { family, table, is_filter, .. }| {
         let is_own = table == "lxd" || table.starts_with("lxd_");
-        let filters = hook(chain).is_some() && ["ip", "ip6", "inet"].contains(&family);
-        (filters && !is_own).then(|| Name { family: family.to_owned(), table: table.to_owned() })
+        (is_filter && !is_own).then(|| Name { family: family.name().to_owned(), table })
     };
-    objects(&listing, "chain").filter_map(name).collect()
+    Some(ruleset::chains().ok()?.into_iter().filter_map(name).collect())
 }
 
 pub(super) async fn read(name: &Name) -> Option<Table> {

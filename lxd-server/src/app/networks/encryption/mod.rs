@@ -4,6 +4,7 @@ mod rotation;
 
 pub use rotation::{TunnelKeys, expire_keys, require_replaced};
 
+use super::repeat;
 use crate::app::everywhere::kind::HostObject;
 use crate::app::model::errors::host_error;
 use crate::context::Context;
@@ -87,6 +88,8 @@ pub(super) async fn settings(
         peers.extend(published(&part.config).into_iter().map(|key| (key, *host)));
     }
     ctx.tasks.wake(tasks::TUNNEL_KEYS);
+    // Keys expire, and their files can get lost.
+    repeat::request(ctx);
     Ok(Some(Encryption { port, key, peers }))
 }
 

@@ -9,6 +9,7 @@ use crate::db::tables::objects::Object;
 use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use base::id::InstanceId;
+use host::network::overlap;
 use ipnet::IpNet;
 use shared_api::config::ovn::{FAMILIES, addresses, external_routes, family, is_anycast, subnets};
 use shared_api::config::{Effective, Map};
@@ -176,7 +177,6 @@ impl Claim {
     }
 
     fn conflicts(&self, other: &Self) -> bool {
-        let overlaps = self.subnet.contains(&other.subnet) || other.subnet.contains(&self.subnet);
         let is_own = match (&self.user, &other.user) {
             // The interface of a profile is also that of its instances.
             (
@@ -191,7 +191,7 @@ impl Claim {
             // One router handles all of these.
             _ => self.network == other.network,
         };
-        overlaps && !is_own
+        overlap(&self.subnet, &other.subnet) && !is_own
     }
 }
 

@@ -1,16 +1,16 @@
 //! This host as a chassis: its name in OVN, and its connections to the uplinks of all logical networks.
 
-use super::super::changed;
+use super::super::{changed, repeat};
 use super::{is_logical, ovn_error, uplinks};
 use crate::app::everywhere::kind::HostObject;
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::{chassis as names, config, members};
+use crate::db::tables::{chassis as names, config, logical_networks, members};
 use crate::error::{Error, Result};
 use host::network::ovn::chassis::{self, Chassis, UplinkInterface};
 use shared_api::config::Effective;
-use shared_api::config::ovn::{INTEGRATION_BRIDGE, uplink};
-use std::collections::{BTreeMap, BTreeSet};
+use shared_api::config::ovn::{INTEGRATION_BRIDGE, NO_UPLINK, uplink};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 /// Time for which starts of networks share a failure.
 const RETRY: Duration = Duration::from_secs(4);
 
-/// The last attempt. Networks are started every few seconds, which must not cost a program each.
+/// The last attempt. Networks are started after every change, which must not cost a program each.
 #[derive(Default)]
 struct Connected(Mutex<Option<Attempt>>);
 
@@ -122,6 +122,9 @@ async fn update(
         Some(attempt) => attempt,
         None => attempt(ctx, &chassis, wanted).await,
     };
+    if !attempt.is_complete {
+        repeat::request(ctx);
+    }
     last.insert(attempt).outcome.clone().map_err(Error::invalid)
 }
 
@@ -144,11 +147,12 @@ async fn attempt(ctx: &Context, chassis: &Chassis, wanted: Wanted) -> Attempt {
 }
 
 fn wanted(tx: &mut Tx<'_>, node: u64, except: Option<&str>) -> Result<Wanted> {
-    let mut networks = super::networks(tx)?;
-    let has_host = members::get(tx, node)?.is_some_and(|own| !own.witness);
-    networks.retain(|network| has_host && Some(network.name.as_str()) != except);
-    let mut wanted = Wanted { node, has_networks: !networks.is_empty(), uplinks: BTreeMap::new() };
-    for name in networks.iter().filter_map(|one| uplink(&one.config)).collect::<BTreeSet<_>>() {
+    let mut names = logical_networks::uplinks(tx, except)?;
+    if !names.is_empty() && members::get(tx, node)?.is_none_or(|own| own.witness) {
+        names.clear();
+    }
+    let mut wanted = Wanted { node, has_networks: !names.is_empty(), uplinks: BTreeMap::new() };
+    for name in names.iter().flatten().filter(|name| *name != NO_UPLINK) {
         let found = uplinks::by_name(tx, name)?;
         wanted.uplinks.extend(found.map(|found| (name.to_owned(), found.interface_on(node))));
     }

@@ -21,9 +21,7 @@ pub use uplinks::require_no_uplink;
 
 use crate::app::model::errors::host_error;
 use crate::context::Context;
-use crate::db::Tx;
-use crate::db::tables::objects::{NETWORKS, Object, State};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind};
 use host::network::{capabilities, ovn};
 
 /// Returns whether OVN implements the networks of a type.
@@ -43,13 +41,4 @@ pub fn ovn_error(error: &ovn::Error) -> Error {
         ovn::Error::Unreachable { .. } | ovn::Error::Conflict => Error::new(Kind::Internal, error),
         error => host_error(error),
     }
-}
-
-/// Returns the logical networks whose creation has begun, and whose deletion has not.
-fn networks(tx: &mut Tx<'_>) -> Result<Vec<Object>> {
-    let mut all = NETWORKS.list(tx)?;
-    all.retain(|one| {
-        is_logical(&one.kind) && ![State::Pending, State::Deleting].contains(&one.state)
-    });
-    Ok(all)
 }

@@ -6,6 +6,7 @@
 use super::{ovn_error, topology};
 use crate::app::model::member;
 use crate::context::Context;
+use crate::db::Revision;
 use crate::db::tables::config;
 use crate::error::{Error, Kind, Result};
 use host::network::ovn::{self, Northbound, Tls, Topology};
@@ -100,12 +101,11 @@ async fn write(ctx: &Context) -> Result<Option<Topology>> {
     let (database, mut written) = (database(ctx).await?, None);
     for _ in 0..ATTEMPTS_MAX {
         let present = database.read().await.map_err(|error| ovn_error(&error))?;
+        let revision = ctx.db.revision();
         let Some(wanted) = wanted(ctx).await? else { return Ok(None) };
         match database.write(&present, &wanted).await {
             Ok(false) => return Ok(Some(wanted)),
-            Ok(true) if self::wanted(ctx).await?.is_none_or(|now| now == wanted) => {
-                return Ok(Some(wanted));
-            }
+            Ok(true) if is_current(ctx, &wanted, revision).await? => return Ok(Some(wanted)),
             Ok(true) => written = Some(wanted),
             Err(ovn::Error::Conflict) => {}
             Err(error) => return Err(ovn_error(&error)),
@@ -113,6 +113,16 @@ async fn write(ctx: &Context) -> Result<Option<Topology>> {
     }
     // Later changes have their own writers.
     written.map(Some).ok_or_else(|| ovn_error(&ovn::Error::Conflict))
+}
+
+/// Returns whether a topology that was read after `revision` is still the wanted one, or there is no quorum to decide that.
+async fn is_current(ctx: &Context, topology: &Topology, revision: Revision) -> Result<bool> {
+    // The empty read waits for all committed changes.
+    match ctx.db.read(|_| Ok(())).await {
+        Err(error) if error.kind == Kind::Unavailable => Ok(true),
+        Ok(()) if ctx.db.revision() == revision => Ok(true),
+        _ => Ok(wanted(ctx).await?.is_none_or(|now| now == *topology)),
+    }
 }
 
 async fn wanted(ctx: &Context) -> Result<Option<Topology>> {

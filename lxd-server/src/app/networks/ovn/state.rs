@@ -4,6 +4,7 @@ use super::northbound;
 use crate::context::Context;
 use crate::db::tables::objects::Object;
 use crate::error::Result;
+use host::network::hwaddr_text;
 use host::network::ovn::router_hwaddr;
 use ipnet::IpNet;
 use shared_api::config::Effective;
@@ -24,7 +25,7 @@ pub(in crate::app::networks) async fn state(
     let gateways = FAMILIES.iter().flat_map(|family| subnets(config, &format!("{family}.address")));
     Ok(NetworkState {
         addresses: gateways.map(address).collect(),
-        hwaddr: router_hwaddr(network.id, config).map(|byte| format!("{byte:02x}")).join(":"),
+        hwaddr: hwaddr_text(router_hwaddr(network.id, config)),
         mtu: Effective::network(config).parsed(MTU),
         state: "up".to_owned(),
         kind: "broadcast".to_owned(),

@@ -4,6 +4,7 @@ use super::{apply, host_side, northbound, problem, topology};
 use crate::app::model::member;
 use crate::context::Context;
 use crate::db::Changes;
+use crate::db::tables::logical_networks;
 use crate::error::Result;
 use crate::tasks::{LastRun, Task};
 use std::time::Duration;
@@ -52,7 +53,7 @@ impl Task<Context> for Repair {
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         // The networks of this host report such a failure, because they start again.
         let _ = host_side::repair(ctx).await;
-        if ctx.db.read_local(super::networks).await?.is_empty() {
+        if ctx.db.read_local(|tx| logical_networks::uplinks(tx, None)).await?.is_empty() {
             if leads(ctx) && northbound::has_networks(ctx) {
                 update(ctx).await;
             }

@@ -7,7 +7,7 @@ use crate::db::Tx;
 use crate::db::tables::members::{self, Member};
 use crate::db::tables::objects::{Object, State};
 use crate::db::tables::scope::{Scope, name_of};
-use crate::db::tables::{chassis, load_balancers, network_acls};
+use crate::db::tables::{chassis, load_balancers, logical_networks, network_acls};
 use crate::error::Result;
 use host::network::ovn::{Acl, Logical, Port, Topology};
 use shared_api::config::device;
@@ -20,7 +20,7 @@ type Names = BTreeMap<u64, String>;
 /// Returns the topology. `cluster` is the id of this cluster.
 pub(super) fn read(tx: &mut Tx<'_>, cluster: &str) -> Result<Topology> {
     let mut topology = Topology { cluster: cluster.to_owned(), ..Topology::default() };
-    let mut networks = super::networks(tx)?;
+    let mut networks = logical_networks::list(tx)?;
     // A creation that fails on its first host removes the network without a deletion.
     networks.retain(|one| {
         one.state != State::Creating || one.parts.iter().any(|part| part.state == State::Created)

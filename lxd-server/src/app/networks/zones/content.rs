@@ -1,12 +1,14 @@
 //! The content of DNS zones: the addresses of instances and gateways, and custom records.
 
 use super::{FORWARD, REVERSE, is_zone};
+use crate::app::model::expand;
+use crate::app::networks::scoped::ByNetwork;
 use crate::app::networks::{dns, leases};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::scope::Scope;
-use crate::db::tables::zones;
+use crate::db::tables::{instances, zones};
 use crate::error::Result;
 use host::dns::{Entry, Zone, reverse_name};
 use shared_api::config::{Effective, Map, device};
@@ -32,8 +34,11 @@ fn is_peer(zone: &Map, client: IpAddr) -> bool {
 
 fn content(tx: &mut Tx<'_>, zone: NetworkZone) -> Result<Zone> {
     let mut entries = Vec::new();
-    for network in NETWORKS.list(tx)? {
-        entries.extend(network_entries(tx, &zone, &network)?);
+    let (networks, rows) = (NETWORKS.list(tx)?, instances::list(tx, None)?);
+    let instances = expand::expand_all(tx, rows)?;
+    let groups = ByNetwork::new(&instances);
+    for network in &networks {
+        entries.extend(network_entries(&zone, network, &networks, &groups));
     }
     for record in zones::records(tx, &zone.name)? {
         let name = record.name;
@@ -51,12 +56,17 @@ fn content(tx: &mut Tx<'_>, zone: NetworkZone) -> Result<Zone> {
 }
 
 /// Returns the entries for the gateways, routers and instances of a network.
-fn network_entries(tx: &mut Tx<'_>, zone: &NetworkZone, network: &Object) -> Result<Vec<Entry>> {
+fn network_entries(
+    zone: &NetworkZone,
+    network: &Object,
+    networks: &[Object],
+    instances: &ByNetwork<'_>,
+) -> Vec<Entry> {
     let is_forward = is_zone(network, FORWARD, &zone.name);
     let is_reverse = REVERSE.map(|key| is_zone(network, key, &zone.name));
     let mut entries = Vec::new();
     if !is_forward && is_reverse == [false; 2] {
-        return Ok(entries);
+        return entries;
     }
     let includes_nat = Effective::zone(&zone.config).is_on("network.nat");
     let has_nat =
@@ -66,9 +76,10 @@ fn network_entries(tx: &mut Tx<'_>, zone: &NetworkZone, network: &Object) -> Res
     let suffix = if scope.is_default() { String::new() } else { format!(".{}", scope.project()) };
     let gateways =
         leases::gateways(network).into_iter().map(|one| (one.hostname + &suffix, one.address));
-    let routers = leases::routers(&NETWORKS.list(tx)?, network).into_iter();
+    let routers = leases::routers(networks, network).into_iter();
     let routers = routers.map(|one| (one.hostname, one.address));
-    for (host, address) in gateways.chain(routers).chain(dns::hosts(tx, network)?) {
+    for (host, address) in gateways.chain(routers).chain(dns::hosts(network, instances.on(network)))
+    {
         let Ok(ip) = address.parse::<IpAddr>() else { continue };
         let family = usize::from(ip.is_ipv6());
         if has_nat[family] && !includes_nat {
@@ -85,5 +96,5 @@ fn network_entries(tx: &mut Tx<'_>, zone: &NetworkZone, network: &Object) -> Res
             entries.push(Entry::new(name, "PTR", &format!("{host}.{forward}.")));
         }
     }
-    Ok(entries)
+    entries
 }

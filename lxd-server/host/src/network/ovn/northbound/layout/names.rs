@@ -48,10 +48,6 @@ pub(super) fn hwaddr_set(group: &str) -> String {
     format!("{group}_macs")
 }
 
-pub(super) fn hwaddr_text(hwaddr: [u8; 6]) -> String {
-    hwaddr.map(|byte| format!("{byte:02x}")).join(":")
-}
-
 /// A side of a router.
 #[derive(Clone, Copy)]
 pub(super) enum Side {

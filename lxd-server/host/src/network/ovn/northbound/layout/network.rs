@@ -9,7 +9,8 @@ use shared_api::config::{Effective, Map, device};
 
 use super::super::row::{Id, List};
 use super::super::table::Table;
-use super::names::{Names, Side, hwaddr_text, port_name, router_hwaddr};
+use super::names::{Names, Side, port_name, router_hwaddr};
+use crate::network::hwaddr_text;
 use crate::network::ovn::{Acl, Logical, Port, Topology};
 use crate::network::{autoconfigured, parse_hwaddr};
 

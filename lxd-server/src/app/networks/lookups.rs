@@ -1,0 +1,94 @@
+//! The queries about the whole cluster that the start of a network needs. The starts of many networks share them.
+
+use super::scoped;
+use crate::app::model::expand::{self, Expanded};
+use crate::context::Context;
+use crate::db::Tx;
+use crate::db::tables::addresses::{self, Owner};
+use crate::db::tables::instances::{self, State};
+use crate::db::tables::members::{self, Member};
+use crate::error::Result;
+use shared_api::config::nic;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::net::IpAddr;
+use tokio::sync::OnceCell;
+
+/// The results of the queries. Each is read from this member's replica when it is needed first.
+#[derive(Default)]
+pub struct Lookups {
+    members: OnceCell<Vec<MemberHost>>,
+    used_addresses: OnceCell<HashSet<IpAddr>>,
+    own_instances: OnceCell<Vec<Expanded>>,
+    vlans: OnceCell<Vlans>,
+}
+
+/// A member that has networks.
+pub(super) struct MemberHost {
+    pub member: Member,
+    /// The IP address of the member, once it is resolved.
+    pub address: OnceCell<Option<IpAddr>>,
+}
+
+/// The VLANs that instances choose, by the keys of their networks.
+type Vlans = HashMap<String, BTreeSet<u16>>;
+
+impl Lookups {
+    /// Returns the members, except witnesses.
+    pub(super) async fn members(&self, ctx: &Context) -> Result<&Vec<MemberHost>> {
+        let read = |tx: &mut Tx<'_>, _| {
+            let all = members::without_witnesses(tx)?.into_iter();
+            Ok(all.map(|member| MemberHost { member, address: OnceCell::new() }).collect())
+        };
+        once(ctx, &self.members, read).await
+    }
+
+    /// Returns the IPv4 addresses on bridges, except those of this member.
+    pub(super) async fn used_addresses(&self, ctx: &Context) -> Result<&HashSet<IpAddr>> {
+        once(ctx, &self.used_addresses, |tx, node| addresses::used(tx, "ipv4", Owner::Member(node)))
+            .await
+    }
+
+    /// Returns the ready instances of this member.
+    pub(super) async fn own_instances(&self, ctx: &Context) -> Result<&Vec<Expanded>> {
+        let read = |tx: &mut Tx<'_>, node| {
+            let mut rows = instances::on_member(tx, node)?;
+            rows.retain(|row| row.state == State::Ready);
+            expand::expand_all(tx, rows)
+        };
+        once(ctx, &self.own_instances, read).await
+    }
+
+    /// Returns the VLANs of the instances on a network, or `None` if none of them chooses its VLANs.
+    pub(super) async fn vlans(
+        &self,
+        ctx: &Context,
+        network: &str,
+    ) -> Result<Option<BTreeSet<u16>>> {
+        Ok(once(ctx, &self.vlans, |tx, _| vlans(tx)).await?.get(network).cloned())
+    }
+}
+
+/// Fills a cell unless it has a value. `read` receives the node id.
+async fn once<'a, T: Send + Sync + 'static>(
+    ctx: &Context,
+    cell: &'a OnceCell<T>,
+    read: fn(&mut Tx<'_>, u64) -> Result<T>,
+) -> Result<&'a T> {
+    let node = ctx.node.id();
+    cell.get_or_try_init(|| ctx.db.read_local(move |tx| read(tx, node))).await
+}
+
+fn vlans(tx: &mut Tx<'_>) -> Result<Vlans> {
+    let mut all = Vlans::new();
+    // Expanding all instances costs much more.
+    if !addresses::has_vlans(tx)? {
+        return Ok(all);
+    }
+    for attached in scoped::interfaces(tx)? {
+        let nic = &attached.instance.devices[&attached.device];
+        if nic::has_vlans(nic) {
+            all.entry(attached.network).or_default().extend(nic::all_vlans(nic));
+        }
+    }
+    Ok(all)
+}
