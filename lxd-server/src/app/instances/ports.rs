@@ -30,12 +30,18 @@ pub(super) async fn connect(ctx: &Context, instance: &Instance, changed: &[Strin
         return Ok(());
     }
     let connected = async {
-        ovn::apply(ctx).await?;
-        if !ctx.runtime.is_running(instance.id) {
+        if ctx.runtime.is_running(instance.id) {
+            ovn::apply(ctx).await?;
+            return set(ctx, instance.id, &ports).await;
+        }
+        let local = async {
             // A container that was killed while the daemon was down has left the ports of its deleted interfaces.
             set(ctx, instance.id, &[]).await?;
-        }
-        set(ctx, instance.id, &ports).await
+            set(ctx, instance.id, &ports).await
+        };
+        // The interfaces do not exist yet, so the order does not matter. A failed start removes the ports.
+        let (shared, local) = tokio::join!(ovn::apply(ctx), local);
+        shared.and(local)
     };
     connected.await.inspect_err(|_| {
         failed(ctx).insert(instance.id);
