@@ -63,9 +63,9 @@ pub(super) async fn join(
         joined.map_err(|error| error.prefix("Failed to join cluster"))
     });
     joined.await?;
-    control_loop::wait_until_stable(ctx, SETTLE).await;
-    // This connects the networks to those of the other members.
-    everywhere::start_all::<Networks>(ctx).await;
+    // The start connects the networks to those of the other members.
+    let connected = everywhere::start_all::<Networks>(ctx);
+    tokio::join!(control_loop::wait_until_stable(ctx, SETTLE), connected);
     Ok(())
 }
 
