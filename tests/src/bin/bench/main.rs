@@ -48,7 +48,7 @@ const FAILURE: u8 = 2;
 #[derive(Parser)]
 struct Arguments {
     /// Number of rounds, each with a new cluster; the tables show medians
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// Skip rows that take seconds: writes and changes of the leader
     #[arg(long)]

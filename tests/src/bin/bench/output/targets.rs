@@ -23,9 +23,10 @@ pub(super) fn table(figures: &[Figure<'_>]) -> Table<7> {
     let has_lxd = figures.iter().any(|figure| figure.samples(Source::Debian).is_some());
     let tools: BTreeSet<_> = figures.iter().filter_map(|figure| tool(*figure)).collect();
     let shared = tools.first().copied().filter(|_| tools.len() == 1);
-    let plain = shared.unwrap_or("Compared with");
+    let mut plain = shared.unwrap_or("compared with").to_owned();
+    plain.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
     let mut table =
-        Table::new(["Measurement", "LXD", "This daemon", "Factor", plain, "Target", "Met"]);
+        Table::new(["Measurement", "LXD", "This daemon", "Factor", &plain, "Target", "Met"]);
     for figure in figures.iter().copied() {
         let plain = tool(figure).map(|tool| match shared {
             Some(_) => figure.cell(Source::Plain),
@@ -74,11 +75,12 @@ fn verdict(figure: Figure<'_>) -> Option<Verdict> {
             let is_met = judge(factor, lxd).or(wins);
             Verdict { target: format!("≥ {factor}× LXD"), is_met, ratio: gain(figure, lxd) }
         }
-        Target::Plain(factor) => at_most(factor, figure.median(Source::Plain), "its peer"),
+        Target::Plain(factor) => at_most(factor, figure.median(Source::Plain), line.plain?),
         Target::Growth(factor) => {
             let sizes = rows::all().filter(|(other, _)| other.row == line.row);
             let size = sizes.map(|(_, size)| size).min().filter(|size| *size < figure.size)?;
-            at_most(factor, Figure { size, ..figure }.median(Source::Ours), "the smallest size")
+            let name = format!("the value for {}", number(size.into()));
+            at_most(factor, Figure { size, ..figure }.median(Source::Ours), &name)
         }
         Target::Limit(limit) => {
             Verdict { target: line.unit.show(limit), is_met: judge(1.0, Some(limit)), ratio: None }

@@ -31,7 +31,7 @@ pub(super) const LINES: &[Line] = &[
         "`lxc list` with {} instances on ten members, one of them unreachable",
     )
     .sizes(&[INSTANCES])
-    .plain("All reachable")
+    .plain("the list with all reachable")
     .within(1.7),
     line(Row::InstanceMonitor, Long, Mebibytes, "memory of a container's monitor (PSS)").limit(0.6),
     line(Row::InstanceDaemon, Long, Mebibytes, "memory of the daemon with 51 containers (PSS)")

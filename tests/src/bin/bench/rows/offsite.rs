@@ -10,14 +10,14 @@ use super::{
 pub(super) const LINES: &[Line] = &[
     line(Row::OffsiteFirst, Growth, Seconds, "first backup of {} files (LXD: `lxc export`)")
         .sizes(FILES)
-        .plain("Plain restic")
+        .plain("plain restic")
         .within(1.15),
     line(Row::OffsiteChanged, Growth, Seconds, "backup with 1 % of the files changed")
         .sizes(FILES)
-        .plain("Plain restic"),
+        .plain("plain restic"),
     line(Row::OffsiteBytes, Growth, Megabytes, "data that this backup stores")
         .sizes(FILES)
-        .plain("Plain restic")
+        .plain("plain restic")
         .limit(15.0),
     line(Row::OffsiteFile, Growth, Seconds, "restore of one file").sizes(FILES),
     line(Row::OffsiteMemory, Growth, Mebibytes, "growth of the daemon's peak memory (RSS)")
