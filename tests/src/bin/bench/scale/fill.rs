@@ -13,8 +13,8 @@ use tests::{
     wait::wait_until,
 };
 
-/// One in this many networks has addresses, NAT, DHCP and DNS. Otherwise 25 members would run 5,000 dnsmasq processes,
-/// which exceeds the kernel's limit of inotify instances.
+/// One in this many networks has addresses, NAT, DHCP, DNS and a tunnel between all members. The others are bare bridges,
+/// because one kernel has too few inotify instances for 5,000 dnsmasq processes, and needs minutes for as many tunnels.
 const SERVED_EVERY: u32 = 10;
 /// Number of daemons that start at once. The first three are the voters.
 const STARTS_AT_ONCE: usize = 3;
@@ -134,7 +134,7 @@ fn instances(member: &str, numbers: &[u32]) -> String {
     )
 }
 
-/// Returns SQL that adds created bridges, each with a tunnel between all members.
+/// Returns SQL that adds created bridges.
 fn networks(count: u32) -> String {
     let all = format!("json_each('{:?}')", Vec::from_iter(1..=count));
     let served = format!("{all} WHERE value % {SERVED_EVERY} = 0");
@@ -146,6 +146,7 @@ fn networks(count: u32) -> String {
         INSERT INTO networks_config
             SELECT value, 0, 'ipv4.address', 'none' FROM {plain}
             UNION ALL SELECT value, 0, 'ipv6.address', 'none' FROM {plain}
+            UNION ALL SELECT value, 0, 'tunnel.cluster.protocol', 'none' FROM {plain}
             UNION ALL SELECT value, 0, 'ipv4.address', printf('10.1.%d.1/24', value) FROM {served}
             UNION ALL SELECT value, 0, 'ipv4.nat', 'true' FROM {served}
             UNION ALL SELECT value, 0, 'ipv6.address', printf('fd42:%d::1/64', value) FROM {served}
