@@ -69,11 +69,12 @@ impl Peer {
     }
 
     /// Sends appends over a long-lived stream, instead of waiting for each response.
-    async fn stream<S>(&self, mut input: S, option: RPCOption) -> Result<Responses, CallError>
+    async fn stream<S>(&self, input: S, option: RPCOption) -> Result<Responses, CallError>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         // openraft pauses after a failure by delaying the input, so the state of the link only counts afterwards.
+        let mut input = input.fuse();
         let input = stream::iter(input.next().await).chain(input);
         let connection = timeout(self.links.pace().extend(option.hard_ttl()), self.link.up()).await;
         let ticket = connection.unwrap_or(Err(Lost::Silent)).map_err(failed)?.ticket();
