@@ -213,6 +213,7 @@ async fn copy_through(
         return Err(Error::internal(format_args!("The copy of the image on {name} is damaged")));
     }
     new.rootfs = new.rootfs.filter(|path| path.exists());
+    flush(&new).await?;
     keep(ctx, &new, fingerprint)
 }
 
@@ -231,12 +232,23 @@ pub(super) fn discard(new: &Files) {
     }
 }
 
-/// Moves complete files into place.
+/// Writes the files from [`new_files`] to disk. A power failure must not leave damaged files under a fingerprint.
+pub(super) async fn flush(new: &Files) -> Result<()> {
+    for path in std::iter::once(&new.metadata).chain(&new.rootfs) {
+        let file = tokio::fs::File::open(path).await.context("store the image")?;
+        file.sync_all().await.context("store the image")?;
+    }
+    Ok(())
+}
+
+/// Moves complete files into place, after they were written to disk.
 pub(super) fn keep(ctx: &Context, new: &Files, fingerprint: &str) -> Result<()> {
     let rootfs = directory(ctx).entry(&format!("{fingerprint}.rootfs"));
     if let Some(path) = &new.rootfs {
         fs::rename(path, rootfs).context("store the image")?;
     }
     let metadata = files(ctx, fingerprint).metadata;
-    fs::rename(&new.metadata, metadata).context("store the image")
+    fs::rename(&new.metadata, &metadata).context("store the image")?;
+    let folder = metadata.parent().context("find the directory of images")?;
+    fs::File::open(folder).and_then(|folder| folder.sync_all()).context("store the image")
 }

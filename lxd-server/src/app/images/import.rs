@@ -99,6 +99,7 @@ pub(super) async fn add(ctx: &Context, project: &str, new: Upload) -> Result<(St
     let members = members.await?;
     // The same bytes can be split differently into two files, which would damage the image of another project.
     if members.get(&node) != Some(&true) || !super::files(ctx, &fingerprint).metadata.exists() {
+        fetch::flush(&new.files).await?;
         fetch::keep(ctx, &new.files, &fingerprint)?;
     }
     let added = ctx.db.write_idempotent(|tx| {
