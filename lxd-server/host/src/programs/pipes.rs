@@ -64,7 +64,11 @@ impl Output {
                 return Err(errno.into());
             }
             // The runtime only watches an empty pipe, because each write to a watched one wakes a thread.
-            Receiver::from_owned_fd_unchecked(self.pipe.try_clone()?)?.readable().await?;
+            match self.pipe.try_clone().and_then(Receiver::from_owned_fd_unchecked) {
+                Ok(watched) => watched.readable().await?,
+                // A lack of descriptors must not cut off the output.
+                Err(_) => sleep_until(Instant::now() + PAUSE).await,
+            }
         }
         self.bytes = self.bytes.saturating_add(chunk.len());
         let is_worth_waiting = self.bytes > PROMPT_BYTES && chunk.len() < SMALL_BYTES;
