@@ -50,7 +50,9 @@ impl Networks {
         }
         let current = running.get_mut(network.name.as_str()).expect("the networks are locked");
         let updated = super::update(current, network).await;
-        current.verified = updated.is_ok().then(|| (network.clone(), changes));
+        // The failure of an external tunnel is only logged, and its cause can end without a notification.
+        let is_certain = updated.is_ok() && current.plan.external_tunnels.is_empty();
+        current.verified = is_certain.then(|| (network.clone(), changes));
         updated
     }
 

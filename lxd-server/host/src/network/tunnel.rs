@@ -251,7 +251,8 @@ pub async fn forget_locations(hwaddrs: &[[u8; 6]]) -> Result<(), Error> {
 
 /// Returns whether the rules of the tunnel exist, or the plan has no tunnel.
 pub(super) fn has_rules(plan: &Plan) -> bool {
-    plan.tunnel.is_none() || !lacks_table(Family::Bridge, &table(plan))
+    let exists = |family| !lacks_table(family, &table(plan));
+    plan.tunnel.is_none() || exists(Family::Bridge) && exists(Family::Inet)
 }
 
 fn table(plan: &Plan) -> String {

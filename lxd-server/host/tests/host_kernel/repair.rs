@@ -51,12 +51,22 @@ fn damage_is_noticed_and_repaired() {
     inside("repair::damage_is_noticed_and_repaired", |sandbox| async move {
         let host = Networks::default();
         let [first, _] = two_networks(&sandbox, &host).await;
-        let rules = || sh("nft list table inet lxd") + &sh("nft list table bridge lxd_tunnel_br2");
+        let rules = || {
+            let parts = [
+                "chain inet lxd out.br1",
+                "chain inet lxd pstrt.br2",
+                "table inet lxd_tunnel_br1",
+                "table bridge lxd_tunnel_br2",
+            ];
+            parts.map(|part| sh(&format!("nft list {part}")))
+        };
         let state =
             || (rules(), sh("ip -4 -oneline address"), sh("bridge fdb show").contains("192.0.2.2"));
         let intact = state();
         for damage in [
             "nft flush ruleset".to_owned(),
+            "nft delete table inet lxd_tunnel_br1".to_owned(),
+            "nft flush chain inet lxd out.br1 && nft delete chain inet lxd out.br1".to_owned(),
             "ip address delete 10.85.1.1/24 dev br1".to_owned(),
             format!("bridge fdb delete 00:00:00:00:00:00 dev {}", port("br1")),
         ] {

@@ -16,6 +16,7 @@ use shared_api::config::pool::WIPE;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::marker::PhantomData;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 /// Number of objects that a starting daemon starts concurrently.
@@ -85,7 +86,7 @@ pub async fn start_all<K: ObjectKind>(ctx: &Context) {
     K::start_together(ctx).await;
     let mut objects = stored::<K>(ctx).await;
     objects.retain(|object| exists_on(object, ctx.node.id()));
-    let lookups = &K::Lookups::default();
+    let lookups = &SharedLookups::default();
     let starts = stream::iter(objects).map(|object| start_first::<K>(ctx, object, lookups));
     let problems: Vec<_> = starts.buffer_unordered(STARTS_AT_ONCE).collect().await;
     problems::of(ctx).set_objects(K::RULES.url, problems.into_iter().flatten().collect());
@@ -95,7 +96,7 @@ pub async fn start_all<K: ObjectKind>(ctx: &Context) {
 async fn start_first<K: ObjectKind>(
     ctx: &Context,
     object: Object,
-    lookups: &K::Lookups,
+    lookups: &SharedLookups<K::Lookups>,
 ) -> Option<(String, String)> {
     match start_with::<K>(ctx, &object, lookups).await {
         Ok(()) => K::clean(ctx, &HostObject::of(&object, ctx.node.id())).await,
@@ -142,12 +143,12 @@ impl<K> Default for Reconciliation<K> {
 }
 
 impl<K: ObjectKind> Reconciliation<K> {
-    /// Applies the stored objects to this host, and reports the failures.
-    async fn apply(&mut self, ctx: &Context, objects: &[Object]) {
+    /// Applies the stored objects to this host, and reports the failures. Returns whether there were none.
+    async fn apply(&mut self, ctx: &Context, objects: &[Object]) -> bool {
         let deleting =
             || objects.iter().filter(|one| one.state == State::Deleting).cloned().collect();
         let interrupted = self.interrupted.get_or_insert_with(deleting);
-        let lookups = &K::Lookups::default();
+        let lookups = &SharedLookups::default();
         let mut problems = Vec::new();
         if let Err(error) = delete_recorded::<K>(ctx).await {
             problems.push((K::RULES.url.to_owned(), error.chain()));
@@ -177,7 +178,9 @@ impl<K: ObjectKind> Reconciliation<K> {
             }
             self.outcomes.insert(object.id, (config, outcome));
         }
+        let is_complete = problems.is_empty();
         problems::of(ctx).set_objects(K::RULES.url, problems);
+        is_complete
     }
 }
 
@@ -198,8 +201,8 @@ impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
         }
         self.settled = None;
         let Some(objects) = read::<K>(ctx).await else { return Ok(()) };
-        self.apply(ctx, &objects).await;
-        self.settled = (!objects.iter().any(has_recovered)).then_some(inputs);
+        let is_complete = self.apply(ctx, &objects).await;
+        self.settled = (is_complete && !objects.iter().any(has_recovered)).then_some(inputs);
         Ok(())
     }
 
@@ -262,19 +265,36 @@ async fn read<K: ObjectKind>(ctx: &Context) -> Option<Vec<Object>> {
 
 /// Applies the keys in this member's database replica to an object that exists on this host.
 pub(in crate::app) async fn start<K: ObjectKind>(ctx: &Context, object: &Object) -> Result<()> {
-    start_with::<K>(ctx, object, &K::Lookups::default()).await
+    start_with::<K>(ctx, object, &SharedLookups::default()).await
+}
+
+/// The lookups of several starts. A change of the database replaces them, so that no start undoes a later request.
+#[derive(Default)]
+struct SharedLookups<L>(std::sync::Mutex<(Option<Revision>, Arc<L>)>);
+
+impl<L: Default> SharedLookups<L> {
+    fn current(&self, ctx: &Context) -> Arc<L> {
+        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let revision = Some(ctx.db.revision());
+        if shared.0 != revision {
+            *shared = (revision, Arc::default());
+        }
+        shared.1.clone()
+    }
 }
 
 async fn start_with<K: ObjectKind>(
     ctx: &Context,
     object: &Object,
-    lookups: &K::Lookups,
+    lookups: &SharedLookups<K::Lookups>,
 ) -> Result<()> {
     let _locked = ctx.jobs.lock([K::RULES.lock(&object.name)]).await;
     // The object may have been deleted in the meantime.
     let current = ctx.db.read_local(|tx| K::RULES.tables.by_name(tx, &object.name)).await?;
     match current.filter(|current| current.id == object.id && exists_on(current, ctx.node.id())) {
-        Some(current) => K::start(ctx, &HostObject::of(&current, ctx.node.id()), lookups).await,
+        Some(current) => {
+            K::start(ctx, &HostObject::of(&current, ctx.node.id()), &lookups.current(ctx)).await
+        }
         None => Ok(()),
     }
 }

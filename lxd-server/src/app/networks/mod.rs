@@ -326,6 +326,10 @@ async fn on_host(
     let tunnel =
         tunnel::tunnel(ctx, network, Tunnel::chosen_address(&separate.config), lookups).await?;
     let traffic = traffic::traffic(ctx, network, tunnel.as_ref(), lookups).await?;
+    if !config::tunnel::names(&separate.config).is_empty() {
+        // The failure of an external tunnel is only logged.
+        repeat::request(ctx);
+    }
     Ok(network::Network { tunnel, traffic, ..separate })
 }
 
