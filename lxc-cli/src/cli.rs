@@ -113,8 +113,9 @@ pub(crate) fn parse(line: &[OsString]) -> Result<Cli, clap::Error> {
 fn only_named_command(line: &[OsString]) -> Option<clap::Command> {
     let word = line.get(options::before_command(line))?;
     let (name, define) = DEFINITIONS.iter().find(|(name, _)| word == name)?;
-    let root = clap::Command::new("lxc").version(env!("CARGO_PKG_VERSION")).propagate_version(true);
-    Some(Global::augment_args(root).subcommand(with_help(define(clap::Command::new(*name)))))
+    let named = |name: &'static str| clap::Command::default().name(name);
+    let root = named("lxc").version(env!("CARGO_PKG_VERSION")).propagate_version(true);
+    Some(Global::augment_args(root).subcommand(with_help(define(named(name)))))
 }
 
 /// Returns the definition of all commands.

@@ -79,8 +79,8 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
             Some(witness) => start_witness(&dir, group, events, witness).await?,
             None => {
                 let runtime = Arc::new(Liblxc::new(&dir));
-                tokio::spawn(environment::examine_host(runtime.clone()));
-                start(&dir, group, events, runtime).await?
+                let started = Box::pin(start(&dir, group, events, runtime.clone()));
+                environment::examine_host_during(&*runtime, started).await?
             }
         };
         let reason = wait_for_stop(&ctx).await?;

@@ -15,7 +15,7 @@ use shared_api::server::{Environment, StorageDriver};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 /// The extensions whose fields an owner of the second release ignores. It would report success for a push that it has
 /// not sent, and the client of a move would then delete the original.
@@ -41,9 +41,18 @@ pub async fn resources() -> Result<Resources> {
     read.await.context("read the hardware of the host")
 }
 
-/// Runs the programs whose results are cached for [`environment`], so that the first request does not wait for them.
-pub async fn examine_host(runtime: Arc<dyn Runtime>) {
-    tokio::join!(storage::supported(), runtime.library());
+/// Runs the programs whose results are cached for [`environment`] beside other work, so that the first request does not
+/// wait for them. That request repeats the programs that have not ended with the work.
+pub async fn examine_host_during<T>(runtime: &dyn Runtime, work: impl Future<Output = T>) -> T {
+    let examination = async {
+        tokio::join!(storage::supported(), runtime.library());
+        std::future::pending().await
+    };
+    tokio::select! {
+        biased;
+        never = examination => never,
+        done = work => done,
+    }
 }
 
 /// Returns the current environment for a client that uses this project.

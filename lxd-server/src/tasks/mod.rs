@@ -83,7 +83,13 @@ impl Tasks {
     /// Creates an empty set. No run begins after `stop` is cancelled.
     pub fn new(stop: CancellationToken) -> Self {
         let stage = watch::Sender::new(Stage::Open);
-        Self { slots: Mutex::default(), drivers: Mutex::default(), stage, stop, created: Instant::now() }
+        Self {
+            slots: Mutex::default(),
+            drivers: Mutex::default(),
+            stage,
+            stop,
+            created: Instant::now(),
+        }
     }
 
     /// Adds a task. `new` creates its state when `stage` is reached, and again after each panic.

@@ -28,6 +28,7 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
             "lxd-server/src/commands/mod.rs",
             "lxd-server/src/logging.rs",
             // Helpers write to the daemon.
+            "lxd-server/host/src/gzip.rs",
             "lxd-server/host/src/instance/render.rs",
             "lxd-server/containers/",
         ],

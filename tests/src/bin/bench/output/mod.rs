@@ -70,7 +70,7 @@ impl<'a> Figure<'a> {
         self.samples(source)?.median(self.line.unit.better())
     }
 
-    /// Returns the median with its unit, or the reason why there is none.
+    /// Returns the median with its unit, or the reason why it is missing.
     fn cell(self, source: Source) -> String {
         match self.median(source) {
             Some(value) => self.line.unit.show(value),
