@@ -1,7 +1,7 @@
 //! Transfer of the leadership when this member's disk is slow and another voter's is not.
 //!
-//! Only relative slowness counts. Another voter must have confirmed the entries before this disk has written them. If
-//! all disks are slow, no voter is ahead, and the leadership does not move.
+//! Only relative slowness counts. Another voter must have confirmed the entries before this disk has written them, and
+//! must not respond late itself. If all disks are slow, a voter is only ahead by chance.
 
 use crate::group::parts::Parts;
 use crate::log::Extent;
@@ -27,6 +27,7 @@ pub(crate) async fn watch(member: Parts) {
         }
         last = write.last();
         let faster = faster_voter(&member.raft.metrics().borrow_watched(), &write);
+        let faster = faster.filter(|voter| member.links.delay(*voter) == Some(Duration::ZERO));
         slow = if faster.is_some() { slow + 1 } else { 0 };
         let Some(successor) = faster.filter(|_| slow >= WRITES) else { continue };
         slow = 0;

@@ -62,6 +62,8 @@ impl World {
         (self.plan.voters, self.plan.spares, self.plan.duplicate_rate) = (3, 0, 0.0);
         (self.plan.drift, self.plan.options) = (0.0, crate::Options::default());
         (self.plan.clients, self.plan.think) = (3, 300);
+        // More clients would repeat their requests faster than slow disks can commit them.
+        self.clients.resize_with(3, Default::default);
         self.create_group()?;
         slow_down(self);
         // The silence of the leader forces an election, and the resets force new streams.
