@@ -66,7 +66,7 @@ fn damage_is_noticed_and_repaired() {
         for damage in [
             "nft flush ruleset".to_owned(),
             "nft delete table inet lxd_tunnel_br1".to_owned(),
-            "nft flush chain inet lxd out.br1 && nft delete chain inet lxd out.br1".to_owned(),
+            "nft flush chain inet lxd out.br1 ; delete chain inet lxd out.br1".to_owned(),
             "ip address delete 10.85.1.1/24 dev br1".to_owned(),
             format!("bridge fdb delete 00:00:00:00:00:00 dev {}", port("br1")),
         ] {

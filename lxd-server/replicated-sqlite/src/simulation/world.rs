@@ -143,7 +143,9 @@ impl World {
         self.hosts.get_mut(&2).ok_or("it is missing")?.die(Death::Kill, &mut self.rng);
         self.checks.forget(2);
         let (address, leader) = (self.hosts[&2].address(), self.hosts[&1].db().ok_or("closed")?);
-        self.call(1, |db| async move { db.add_learner(2, &address).await }.boxed())?;
+        let db = leader.clone();
+        let work = async move { db.add_learner(2, &address).await };
+        self.start_command(1, "add 2".to_owned(), None, work.boxed());
         let refused = self.now + 50;
         self.until("several attempts", |world| world.now >= refused)?;
         self.hosts.entry(2).and_modify(Host::start);

@@ -49,11 +49,11 @@ async fn a_new_group_gets_all_steps_in_one_entry() {
     let db = cluster.bootstrap().await;
     let steps = [
         crate::cluster::SCHEMA,
-        "ALTER TABLE pets ADD COLUMN age INTEGER -- without a semicolon",
-        "ALTER TABLE pets ADD COLUMN size INTEGER;",
+        "ALTER TABLE pets ADD COLUMN age INTEGER",
+        "ALTER TABLE pets ADD COLUMN size INTEGER; -- a comment",
         "ALTER TABLE pets ADD COLUMN weight INTEGER",
     ];
-    let before = db.status().applied;
+    let before = db.read(|_| Ok::<_, Error>(db.last_applied())).await.unwrap();
     db.create_schema(&steps[..3]).await.unwrap();
     assert_eq!((db.status().schema, db.status().applied), (3, before + 1));
     assert!(rejection(db.create_schema(&steps).await).contains("already has a schema"));
