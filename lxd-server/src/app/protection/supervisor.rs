@@ -12,7 +12,6 @@ use crate::error::Result;
 use crate::tasks::{LastRun, Task};
 use base::limits::FENCE_AFTER;
 use futures::FutureExt;
-use replicated_sqlite::Status;
 use replicated_sqlite::leases::{Fence, LEASE, MARGIN};
 use shared_api::config::Effective;
 use shared_api::config::server::HEALING_THRESHOLD;
@@ -50,7 +49,8 @@ impl Task<Context> for Supervisor {
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let members = cache::list(ctx, |tx, _| reports::guarded_members(tx)).await?;
         let status = (!members.is_empty()).then(|| ctx.db.replica().status());
-        let Some(status) = status.filter(Status::leads) else {
+        let Some(status) = status.filter(|status| status.leads() && !status.peers.is_empty())
+        else {
             self.0.clear();
             return Ok(());
         };
