@@ -74,17 +74,20 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
     runtime.enable_all().build().context("start the runtime")?.block_on(async {
         let dir = args::directory();
         let _reserved = data_directory::reserve(&dir)?;
-        let group = global.group.as_deref();
-        let ctx = match witness {
-            Some(witness) => start_witness(&dir, group, events, witness).await?,
-            None => {
-                let runtime = Arc::new(Liblxc::new(&dir));
-                let started = Box::pin(start(&dir, group, events, runtime.clone()));
-                environment::examine_host_during(&*runtime, started).await?
-            }
-        };
-        let reason = wait_for_stop(&ctx).await?;
-        stop(&ctx, reason).await;
+        let (group, runtime) = (global.group.as_deref(), Arc::new(Liblxc::new(&dir)));
+        let life = Box::pin(async {
+            let ctx = match witness {
+                Some(witness) => start_witness(&dir, group, events, witness).await?,
+                None => start(&dir, group, events, runtime.clone()).await?,
+            };
+            let reason = wait_for_stop(&ctx).await?;
+            stop(&ctx, reason).await;
+            Ok::<_, Error>(())
+        });
+        match witness {
+            Some(_) => life.await?,
+            None => environment::examine_host_during(&*runtime, life).await?,
+        }
         if owns_socket {
             // Scripts take the file for a running daemon. If it stays, the next start replaces it.
             let _ = std::fs::remove_file(dir.join("unix.socket"));

@@ -42,7 +42,7 @@ pub async fn resources() -> Result<Resources> {
 }
 
 /// Runs the programs whose results are cached for [`environment`] beside other work, so that the first request does not
-/// wait for them. That request repeats the programs that have not ended with the work.
+/// wait for them.
 pub async fn examine_host_during<T>(runtime: &dyn Runtime, work: impl Future<Output = T>) -> T {
     let examination = async {
         tokio::join!(storage::supported(), runtime.library());
