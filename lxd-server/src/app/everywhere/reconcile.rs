@@ -129,8 +129,6 @@ pub struct Reconciliation<K> {
 /// Everything that can give the reconciliation new work.
 #[derive(Clone, Copy, PartialEq)]
 struct Inputs {
-    /// The node id, which changes when a server joins a cluster.
-    node: u64,
     database: Revision,
     disturbances: u64,
 }
@@ -189,8 +187,8 @@ impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let former = std::mem::replace(&mut self.addresses, ctx.db.replica().status().addresses);
-        let (node, database) = (ctx.node.id(), ctx.db.revision());
-        let inputs = Inputs { node, database, disturbances: K::disturbances(ctx).await };
+        let inputs =
+            Inputs { database: ctx.db.revision(), disturbances: K::disturbances(ctx).await };
         let has_failures =
             problems::of(ctx).objects().get(K::RULES.url).is_some_and(|all| !all.is_empty());
         if self.settled == Some(inputs) && !has_failures {
