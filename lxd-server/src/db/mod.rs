@@ -53,7 +53,12 @@ pub struct Changes {
 impl Changes {
     /// Waits until something has changed since the last call.
     pub async fn next(&mut self) {
-        let replica = self.replicas.borrow_and_update().clone();
+        let replica = {
+            let current = self.replicas.borrow_and_update();
+            // The indexes of different replicas are unrelated.
+            self.applied = if current.has_changed() { 0 } else { self.applied };
+            current.clone()
+        };
         tokio::select! {
             applied = replica.applied_after(self.applied) => self.applied = applied,
             _ = self.replicas.changed() => self.applied = 0,
@@ -296,5 +301,21 @@ impl From<replicated_sqlite::Error> for Error {
             _ => Kind::Internal,
         };
         Self::new(kind, "The cluster's database could not be used").caused_by(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::testing::{database, with_schema};
+    use futures::FutureExt;
+
+    #[tokio::test]
+    async fn changes_follow_a_replica_that_was_exchanged_between_two_calls() {
+        let (old, young) = (database().await, with_schema(&[]).await);
+        let mut changes = old.changes();
+        changes.next().await;
+        old.exchange(young.replica());
+        assert!(changes.next().now_or_never().is_some());
+        assert!(changes.next().now_or_never().is_none());
     }
 }
