@@ -21,6 +21,17 @@ fn plan(client: &Client, member: &str, mode: &str) -> Outcome<Vec<String>> {
 }
 
 #[test]
+fn an_ephemeral_instance_survives_an_evacuation_if_it_ends_at_the_time_limit() -> Outcome {
+    let [one, two] = cluster()?;
+    one.on("node2").launch("web", json!({"ephemeral": true}))?;
+    two.containers.set_fault(Some(Fault::LateHalt));
+    change(&one, "node2", "evacuate", "stop")?;
+    change(&one, "node2", "restore", "")?;
+    assert_eq!(one.places(), "web Running node2");
+    Ok(())
+}
+
+#[test]
 fn instances_leave_an_evacuated_member_and_return() -> Outcome {
     let [one, mut two, _three] = cluster()?;
     one.on("node2").launch("web", json!({}))?;

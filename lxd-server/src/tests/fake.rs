@@ -77,6 +77,8 @@ pub(super) enum Fault {
     Change(&'static str),
     /// Containers ignore the request to shut down.
     Halt,
+    /// Containers shut down, but the request fails, as if they had ended at its time limit.
+    LateHalt,
 }
 
 impl Hosts {
@@ -177,7 +179,8 @@ impl Fake {
             return Ok(());
         }
         fs::write(instance.volume.join("rootfs/halted"), "yes")?;
-        self.finish(instance.id, Target::Stop)
+        self.finish(instance.id, Target::Stop)?;
+        if self.local().fault == Some(Fault::LateHalt) { Err(not_running()) } else { Ok(()) }
     }
 }
 
@@ -313,7 +316,7 @@ impl Runtime for Fake {
         let found = self.with(id, |one| (one.instance.clone(), one.is_frozen));
         match (action, found) {
             (Control::Kill, _) => self.finish(id, Target::Stop),
-            (_, None) => Err(not_running()),
+            (_, None) => Ok(()),
             (Control::Halt, Some((instance, false))) => self.halt(&instance),
             (Control::Halt | Control::Freeze, Some((instance, true))) => {
                 Err(io::Error::other(self.violation(&instance, "is frozen and cannot react")))

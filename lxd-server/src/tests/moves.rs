@@ -1,6 +1,7 @@
 //! Instances that move to other members and pools, or are copied there.
 
 use super::*;
+use host::instance::Target;
 
 const WEB: &str = "/1.0/instances/web";
 
@@ -103,6 +104,21 @@ fn a_running_instance_restarts_at_its_new_place_with_its_last_changes() -> Outco
     check(&members, "web", "node2", "other");
     assert_eq!(one.places(), "web Running node2");
     assert!(!one.containers.has_reservations());
+    Ok(())
+}
+
+#[test]
+fn an_instance_starts_again_if_the_daemon_restarts_during_its_shutdown() -> Outcome {
+    let [mut one] = cluster()?;
+    one.launch("web", json!({}))?;
+    one.containers.set_fault(Some(Fault::Halt));
+    one.containers.take_calls();
+    one.begin("POST", WEB, json!({"migration": true, "pool": "other"}))?;
+    wait_until_eq(|| one.containers.take_calls(), ["halt web"]);
+    one.restart();
+    wait_until_eq(|| one.containers.take_calls(), ["halt web"]);
+    one.containers.exit("web", Target::Stop);
+    wait_until_eq(|| one.containers.take_calls(), ["start web"]);
     Ok(())
 }
 

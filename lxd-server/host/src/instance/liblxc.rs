@@ -145,11 +145,13 @@ impl Runtime for Liblxc {
 
     async fn control(&self, id: InstanceId, action: Control) -> io::Result<()> {
         let container = self.container(id);
-        let act = move || match action {
-            Control::Halt => container.halt(),
-            Control::Kill => container.unless_ended(container.kill()),
-            Control::Freeze => container.freeze(),
-            Control::Unfreeze => container.unfreeze(),
+        let act = move || {
+            container.unless_ended(match action {
+                Control::Halt => container.halt(),
+                Control::Kill => container.kill(),
+                Control::Freeze => container.freeze(),
+                Control::Unfreeze => container.unfreeze(),
+            })
         };
         // Freezing waits for the kernel.
         spawn_blocking(act).await?

@@ -61,7 +61,7 @@ pub trait Runtime: Send + Sync {
     /// Applies the limits and devices of a running instance. If a device fails, the container keeps its former ones.
     async fn change(&self, instance: &Instance) -> Result<(), Error>;
 
-    /// Acts on the processes of a running instance. Does not wait for their end.
+    /// Acts on the processes of an instance, unless they have ended. Does not wait for their end.
     async fn control(&self, id: InstanceId, action: Control) -> io::Result<()>;
 
     /// Returns a future for the end of the container that runs at the time of the call. Without one, it is ready.

@@ -292,9 +292,7 @@ async fn stop_one(ctx: &Context, one: &Expanded) -> Result<()> {
     }
     fs::write(instance::records(&ctx.dir, id).join(SHUTDOWN), "")
         .context("record the shutdown of the host")?;
-    if state::halt(ctx, id, Stop::Clean(Some(timeout))).await.is_err() {
-        state::halt(ctx, id, Stop::Forced).await?;
-    }
+    state::halt_in_time(ctx, id, timeout).await?;
     apply::remove_rules(ctx, id).await?;
     delete_records(ctx, id)
 }

@@ -260,8 +260,17 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
 /// Stops an instance that the caller has locked, and waits until all its processes have ended.
 pub(super) async fn stop(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
     require_running(ctx, id, "The instance is already stopped")?;
+    record_stop(ctx, id, halt(ctx, id, how)).await
+}
+
+/// Records that an instance is stopped on request, and then ends its container.
+async fn record_stop(
+    ctx: &Context,
+    id: InstanceId,
+    end: impl Future<Output = Result<()>>,
+) -> Result<()> {
     ctx.local.set_running(id, false).await?;
-    if let Err(error) = halt(ctx, id, how).await {
+    if let Err(error) = end.await {
         ctx.local.set_running(id, true).await?;
         return Err(error);
     }
@@ -271,10 +280,18 @@ pub(super) async fn stop(ctx: &Context, id: InstanceId, how: Stop) -> Result<()>
 
 /// Stops an instance that the caller has locked, if it runs, because it has to leave this host. It is killed if it does not stop in time.
 pub(in crate::app) async fn stop_in_time(ctx: &Context, id: InstanceId) -> Result<()> {
-    if stop(ctx, id, Stop::Clean(Some(STOP_TIMEOUT))).await.is_ok() {
+    if !ctx.runtime.is_running(id) {
         return Ok(());
     }
-    if ctx.runtime.is_running(id) { stop(ctx, id, Stop::Forced).await } else { Ok(()) }
+    record_stop(ctx, id, halt_in_time(ctx, id, STOP_TIMEOUT)).await
+}
+
+/// Shuts a container down, and kills it after a time limit.
+pub(super) async fn halt_in_time(ctx: &Context, id: InstanceId, limit: Duration) -> Result<()> {
+    match halt(ctx, id, Stop::Clean(Some(limit))).await {
+        Err(_) => halt(ctx, id, Stop::Forced).await,
+        ended => ended,
+    }
 }
 
 /// Ends a container.

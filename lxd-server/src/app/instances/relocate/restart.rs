@@ -50,6 +50,10 @@ pub(super) async fn start_moved(ctx: &Context, id: InstanceId) -> Result<()> {
     let started = ctx.jobs.run(ctx, "Starting instance", [place_lock(id)], async |_| {
         let Some(row) = ctx.db.read(|tx| instances::by_id(tx, id)).await? else { return Ok(()) };
         if row.node == ctx.node.id() {
+            // A container that an interrupted move has asked to shut down would end later, and stay stopped.
+            if !ctx.local.is_running(id).await? {
+                state::stop_in_time(ctx, id).await?;
+            }
             let is_running = ctx.runtime.is_running(id);
             return if is_running { Ok(()) } else { state::start(ctx, id).await };
         }
