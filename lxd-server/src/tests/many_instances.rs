@@ -66,6 +66,29 @@ fn new_interface_of_a_profile_gives_each_instance_another_address() -> Outcome {
 }
 
 #[test]
+fn new_interface_of_a_profile_leaves_the_addresses_of_further_instances_to_their_start() -> Outcome
+{
+    let [one] = without_tasks()?;
+    add(&one, "br0", "bridge", "ipv4.address=10.1.0.1/16");
+    one.init("web", json!({}))?;
+    let sql = |text: &str| one.block_on(one.ctx().db.execute(text)).unwrap();
+    sql("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 600)
+        INSERT INTO instances (id, project_id, name, node_id, type, architecture, ephemeral, description,
+            creation_date, state)
+        SELECT i, project_id, 'c' || i, node_id, type, architecture, 0, '', creation_date, state FROM n, instances;
+        INSERT INTO instances_profiles SELECT id, apply_order, profile_id FROM instances, instances_profiles
+            WHERE name <> 'web';
+        INSERT INTO storage_volumes (id, storage_pool_id, node_id, project_id, type, name)
+        SELECT new.id, storage_pool_id, old.node_id, old.project_id, old.type, new.name
+            FROM instances AS new, storage_volumes AS old WHERE old.name = 'web' AND new.name <> 'web'");
+    one.patch(PROFILE, nic("network=br0"))?;
+    let chosen =
+        sql("SELECT DISTINCT value FROM instances_config WHERE key = 'volatile.eth0.ipv4.address'");
+    assert_eq!(chosen[0].rows.len(), 500);
+    Ok(())
+}
+
+#[test]
 fn choice_of_an_address_does_not_read_those_of_other_subnets() -> Outcome {
     let [one] = without_tasks()?;
     add(&one, "br0", "bridge", "ipv4.address=10.1.2.1/24");

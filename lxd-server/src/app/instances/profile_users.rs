@@ -21,6 +21,10 @@ use shared_api::config::usable::{self, Changes};
 use shared_api::paths;
 use std::collections::HashMap;
 
+/// The most instances that get the addresses of new bridged interfaces with the change of their profile. More would exceed
+/// the time of a transaction. The others get them at their start, or when their member applies the change.
+const ADDRESSED_MAX: usize = 500;
+
 /// Checks the instances that use a changed profile of the project `home`, and chooses addresses for their new network
 /// interfaces. Their devices are only checked again if those of the profile have changed.
 pub fn check_profile(
@@ -41,7 +45,7 @@ pub fn check_profile(
             project.iter_mut().try_for_each(|one| renew_addresses(tx, &mut sources, one))?;
         }
     }
-    let has_other_devices = former.devices != new.devices;
+    let (has_other_devices, mut incomplete) = (former.devices != new.devices, Vec::new());
     for project in all.chunk_by(is_neighbour) {
         // The sums include all instances of the project, whichever one is checked.
         create::check_sums(tx, &project[0]).map_err(|error| blame(error, &project[0]))?;
@@ -52,11 +56,12 @@ pub fn check_profile(
             }
             check_config(&policy, one, &changed).map_err(|error| blame(error, one))?;
             if has_other_devices && !addresses::are_complete(&one.row.config, &one.devices) {
-                complete_addresses(tx, &mut sources, one)?;
+                incomplete.push(one);
             }
         }
     }
-    Ok(())
+    incomplete.truncate(ADDRESSED_MAX);
+    incomplete.into_iter().try_for_each(|one| complete_addresses(tx, &mut sources, one))
 }
 
 /// Applies the changes of a profile to the running instances of all members that use it.
