@@ -7,6 +7,7 @@ use crate::group::parts::Parts;
 use crate::log::Extent;
 use crate::types::{NodeId, RaftMetrics};
 use openraft::async_runtime::watch::WatchReceiver;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Minimum duration of a write to the log that counts as slow.
@@ -26,8 +27,9 @@ pub(crate) async fn watch(member: Parts) {
             continue;
         }
         last = write.last();
-        let faster = faster_voter(&member.raft.metrics().borrow_watched(), &write);
-        let faster = faster.filter(|voter| member.links.delay(*voter) == Some(Duration::ZERO));
+        let faster = faster_voters(&member.raft.metrics().borrow_watched(), &write);
+        let faster =
+            faster.into_iter().find(|voter| member.links.delay(*voter) == Some(Duration::ZERO));
         slow = if faster.is_some() { slow + 1 } else { 0 };
         let Some(successor) = faster.filter(|_| slow >= WRITES) else { continue };
         slow = 0;
@@ -38,17 +40,18 @@ pub(crate) async fn watch(member: Parts) {
     }
 }
 
-/// Returns a voter that had the entries earlier, if this member leads and was slow to write them.
-fn faster_voter(metrics: &RaftMetrics, write: &Extent) -> Option<NodeId> {
+/// Returns the voters that had the entries earlier, if this member leads and was slow to write them. Voters with more
+/// entries come first.
+fn faster_voters(metrics: &RaftMetrics, write: &Extent) -> Vec<NodeId> {
     if write.took < SLOW || !metrics.state.is_leader() {
-        return None;
+        return Vec::new();
     }
-    let others = metrics.replication.as_ref()?.iter();
+    let others = metrics.replication.iter().flatten();
     let matched = others.filter_map(|(id, matched)| Some((matched.as_ref()?.index, *id)));
     let voters = matched.filter(|(index, id)| {
         *index >= write.last()
             && *id != metrics.id
             && metrics.membership_config.voter_ids().any(|voter| voter == *id)
     });
-    voters.max().map(|(_, id)| id)
+    BTreeSet::from_iter(voters).into_iter().rev().map(|(_, id)| id).collect()
 }
