@@ -2,18 +2,18 @@
 
 use shared_api::backups::Compression;
 
-use crate::gzip;
 use crate::image::{self, Error};
 use crate::programs::Program;
+use crate::{facts, gzip};
 
-/// The options with which xz uses all processors, or as many as fit into this memory.
-const XZ_THREADS: [&str; 2] = ["--threads=0", "--memlimit=2GiB"];
+/// The most memory that xz may use, in bytes.
+const XZ_MEMORY_MAX: u64 = 2 << 30;
 
 /// Returns the program that compresses its standard input. A setting with options is run as it is.
 pub(super) fn compressor(compression: &Compression) -> Program {
     match compression.program().unwrap_or("cat") {
         "gzip" => gzip::compressor(),
-        "xz" => Program::worker("xz").args(XZ_THREADS),
+        "xz" => xz(),
         "zstd" => Program::worker("zstd").arg("--threads=0"),
         line => {
             let mut words = line.split_ascii_whitespace();
@@ -27,7 +27,18 @@ pub(super) fn decompressor(head: &[u8]) -> Result<Program, Error> {
     Ok(match image::compressor_of(head)? {
         None => Program::worker("cat"),
         Some("gzip") => gzip::decompressor(),
-        Some("xz") => Program::worker("xz").arg("-dc").args(XZ_THREADS),
+        Some("xz") => xz().arg("-dc"),
         Some(name) => Program::worker(name).arg("-dc"),
     })
+}
+
+/// Returns xz with all processors, or with as many as fit into its share of the memory.
+fn xz() -> Program {
+    let limit = xz_memory(facts::system().total_ram);
+    Program::worker("xz").arg("--threads=0").arg(format!("--memlimit={limit}"))
+}
+
+/// Returns the memory for xz on a host, in bytes. Without a limit, xz would also use a quarter.
+fn xz_memory(total: u64) -> u64 {
+    (total / 4).min(XZ_MEMORY_MAX)
 }
