@@ -49,6 +49,20 @@ fn streams_and_exit_code_are_those_of_the_command() {
 }
 
 #[test]
+fn truncated_output_of_a_successful_command_is_an_error() {
+    let stub = prepare(PIPES, 0);
+    let arguments = ["exec", "c1", "-n", "tar"].map(str::to_owned);
+    let child = program::lxc(&stub.socket(), &arguments).spawn().unwrap();
+    let [_stdin, mut stdout, mut stderr, _control] = stub.sockets(["in", "out", "err", "control"]);
+    stdout.send(Message::binary("half")).unwrap();
+    stderr.send(Message::text("")).unwrap();
+    drop(stdout);
+    let output = child.wait_with_output().unwrap();
+    assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b"half"[..]));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("output is incomplete"));
+}
+
+#[test]
 fn ctrl_c_reaches_the_command() {
     let stub = prepare(PIPES, 130);
     let arguments = ["exec", "c1", "-n", "sleep", "9"].map(str::to_owned);

@@ -110,7 +110,7 @@ async fn attach(
     let (sink, output) = futures::StreamExt::split(data);
     let end = async {
         tokio::select! {
-            copied = streams::copy_output(output, std::io::stdout()) => copied?,
+            copied = streams::copy_output(output, std::io::stdout()) => copied.map(drop)?,
             () = send_keys(sink) => {}
         }
         client.end(&operation).await

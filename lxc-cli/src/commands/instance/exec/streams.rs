@@ -60,7 +60,7 @@ pub(super) async fn with_terminal(
     };
     let end = async {
         tokio::select! {
-            copied = copy_output(output, io::stdout()) => copied?,
+            copied = copy_output(output, io::stdout()) => copied.map(drop)?,
             never = input => match never {},
         }
         // The operation ends when both ends of the terminal are closed, as they are now.
@@ -85,8 +85,16 @@ pub(super) async fn with_pipes(
     let (_unused_stdout, stdout) = stdout.split();
     let (_unused_stderr, stderr) = stderr.split();
     let end = async {
-        tokio::try_join!(copy_output(stdout, io::stdout()), copy_output(stderr, io::stderr()))?;
-        client.end(operation).await
+        let ends =
+            tokio::try_join!(copy_output(stdout, io::stdout()), copy_output(stderr, io::stderr()))?;
+        let end = client.end(operation).await?;
+        // A failed command has its own exit code and error.
+        let code = end.metadata.as_ref().and_then(|metadata| metadata.get("return"));
+        anyhow::ensure!(
+            ends == (OutputEnd::Announced, OutputEnd::Announced) || code != Some(&json!(0)),
+            "The connection to the server was lost, so the command's output is incomplete"
+        );
+        Ok(end)
     };
     let (mut sink, received) = stdin.split();
     let input = async move {
@@ -146,15 +154,28 @@ async fn copy_input(mut sink: Sink) -> Sink {
     sink
 }
 
-/// Writes what a WebSocket receives until the server ends it with a text. The connection may also just be closed.
+/// The way in which a stream of output has ended.
+#[derive(Clone, Copy, PartialEq)]
+pub(in crate::commands::instance) enum OutputEnd {
+    /// The server has sent a text or a close frame.
+    Announced,
+    /// The connection has ended, possibly before the output.
+    Cut,
+}
+
+/// Writes the output that a WebSocket receives until its end.
 pub(in crate::commands::instance) async fn copy_output(
     stream: SplitStream<WebSocket>,
     output: impl AsFd,
-) -> io::Result<()> {
+) -> io::Result<OutputEnd> {
     // Unlike `Stdout`, a file does not split its writes at line ends.
     let mut output = File::from_std(output.as_fd().try_clone_to_owned()?.into());
+    let mut end = OutputEnd::Cut;
     let is_open = |message: &Result<Message, _>| {
-        ready(!matches!(message, Ok(Message::Text(_) | Message::Close(_)) | Err(_)))
+        if matches!(message, Ok(Message::Text(_) | Message::Close(_))) {
+            end = OutputEnd::Announced;
+        }
+        ready(message.is_ok() && end == OutputEnd::Cut)
     };
     // Each write waits for another thread, so it includes all messages that have arrived.
     let mut batches = stream.take_while(is_open).ready_chunks(OUTPUT_MESSAGES_MAX);
@@ -166,7 +187,7 @@ pub(in crate::commands::instance) async fn copy_output(
         output.write_all(&Vec::from_iter(data).concat()).await?;
         output.flush().await?;
     }
-    Ok(())
+    Ok(end)
 }
 
 /// Reads a WebSocket on which only pings are expected. Reading responds to them.
