@@ -6,46 +6,39 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use tempfile::TempDir;
-
-/// The environment variable that is set in the process with the new namespaces.
+/// The environment variable with the temporary directory, which only the process in the new namespaces has.
 const INSIDE: &str = "HOST_TEST_INSIDE";
 
 /// Temporary directories of a test.
 pub(crate) struct Sandbox {
-    root: TempDir,
+    root: PathBuf,
 }
 
 impl Sandbox {
     /// Returns the daemon's directory, which is empty at first.
     pub(crate) fn root(&self) -> PathBuf {
-        let root = self.root.path().join("lxd");
+        let root = self.root.join("lxd");
         fs::create_dir_all(&root).unwrap();
         root
     }
 
     /// Returns a directory for other files.
     pub(crate) fn scratch(&self) -> &Path {
-        self.root.path()
+        &self.root
     }
 }
 
 /// Runs `body` in new namespaces. `name` is the full name of the calling test, with which it starts itself again.
 pub(crate) fn inside<F: Future<Output = ()>>(name: &str, body: impl FnOnce(Sandbox) -> F) {
-    if std::env::var_os(INSIDE).is_none() {
-        return run_in_namespaces(name);
-    }
+    let Some(root) = std::env::var_os(INSIDE) else { return run_in_namespaces(name) };
     run("mount", &["-t", "sysfs", "sysfs", "/sys"]);
     run("mount", &["-t", "tmpfs", "tmpfs", "/run"]);
     run("ip", &["link", "set", "lo", "up"]);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
-    let root = tempfile::tempdir().unwrap();
-    // dnsmasq runs as the user nobody and reads files below this directory.
-    fs::set_permissions(root.path(), fs::Permissions::from_mode(0o711)).unwrap();
-    runtime.block_on(body(Sandbox { root }));
+    runtime.block_on(body(Sandbox { root: root.into() }));
 }
 
-/// Waits until a condition holds; the test fails if it does not within ten seconds.
+/// Waits until a condition holds; the test fails if it does not within a minute.
 pub(crate) async fn wait_until(expected: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
@@ -77,13 +70,17 @@ pub(crate) fn run(program: &str, args: &[&str]) -> String {
 }
 
 fn run_in_namespaces(name: &str) {
+    // The files of the test can only be deleted here, after its mounts have ended with the namespaces.
+    let root = tempfile::tempdir().unwrap();
+    // dnsmasq runs as the user nobody and reads files below this directory.
+    fs::set_permissions(root.path(), fs::Permissions::from_mode(0o711)).unwrap();
     let output = Command::new("unshare")
         .args(["--net", "--mount", "--propagation", "private"])
         // The kernel ends all processes that the test leaves running.
         .args(["--pid", "--fork", "--kill-child", "--mount-proc", "--"])
         .arg(std::env::current_exe().unwrap())
         .args([name, "--exact", "--nocapture", "--test-threads=1"])
-        .env(INSIDE, "1")
+        .env(INSIDE, root.path())
         .output()
         .expect("unshare starts");
     let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
