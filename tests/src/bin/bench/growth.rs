@@ -56,15 +56,16 @@ pub(crate) fn profiles(flavour: Flavour, report: &mut Report) -> Result<()> {
         let rate = load::one_by_one(&api, count - timed..count, TIMEOUT).ok();
         report.add_at(flavour, Row::ProfilesCreate, size, rate);
         existing = count;
-        let mut works = lists(&api, flavour, size, report);
+        // The join comes first, because a daemon can still be busy with a list that has timed out.
+        let mut works = true;
         if report.includes(&[Row::ProfilesJoin]) {
             let host = rack.add(flavour)?;
             daemons.push(Daemon::start_ready(host)?);
             let took = join(&rack.hosts[leader], &rack.hosts[rack.hosts.len() - 1], TIMEOUT)?;
             report.add_at(flavour, Row::ProfilesJoin, size, took);
-            works &= took.is_some();
+            works = took.is_some();
         }
-        if !works {
+        if !(lists(&api, flavour, size, report) && works) {
             break;
         }
     }

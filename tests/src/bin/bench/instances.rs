@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tests::{
     api::Api,
     cluster,
@@ -48,7 +48,8 @@ const MANY: u32 = 50;
 const EXEC_SECONDS_MAX: u32 = 15;
 const LAUNCH_SECONDS_MAX: u32 = 120;
 /// Prints the mean memory of the containers' monitors in KiB.
-const MONITORS: &str = "for id in $(pgrep -f 'lxc monitor'); do cat /proc/$id/smaps_rollup; done |
+const MONITORS: &str =
+    "for id in $(pgrep -f '[l]xc monitor'); do cat /proc/$id/smaps_rollup; done |
     awk '/^Pss:/ {sum += $2; count++} END {print sum / count}'";
 
 /// Measures commands for single containers, and for 50 containers at once.
@@ -135,6 +136,8 @@ fn measure_many(host: &Host, report: &mut Report) -> Result<()> {
     let launch =
         format!("seq {} | xargs -P0 -I{{}} lxc launch busybox many{{}}", report.scaled(MANY));
     shell(host, report, Row::InstanceLaunch50, &launch, LAUNCH_SECONDS_MAX)?;
+    let running = host.lxc(&["list", "--format=csv", "--columns=s"])?.matches("RUNNING").count();
+    ensure!(running > report.scaled(MANY) as usize, "only {running} containers are running");
     for _ in 0..report.scaled(TIMES) {
         time(host, report, Row::InstanceList, &["list"])?;
         time(host, report, Row::InstanceFast, &["list", "--fast"])?;

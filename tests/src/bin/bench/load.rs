@@ -100,12 +100,12 @@ pub(crate) fn rate(api: &Api, clients: u32, method: &Method, sample: u32) -> Res
     })
 }
 
-/// Runs `fault` and returns the time from its end until a new write has succeeded. The writes update the
+/// Runs `fault` and returns the time from its beginning until a new write has succeeded. The writes update the
 /// profile `name`.
 pub(crate) fn gap(api: &Api, name: &str, fault: impl FnOnce() -> Result<()>) -> Result<Gap> {
     block_on(write(api, Method::POST, name.to_owned()))?;
-    fault()?;
     let (begin, mut errors) = (Instant::now(), 0);
+    fault()?;
     loop {
         let written = block_on(write(api, Method::PUT, name.to_owned()));
         if written.is_ok() {
@@ -214,13 +214,16 @@ fn clients_name(kind: &str, client: u32, number: u32) -> String {
 
 /// Creates a profile with POST, or replaces all its fields with PUT.
 pub(crate) async fn write(api: &Api, method: Method, name: String) -> Result<()> {
+    // Each update changes a value, because members have nothing to apply otherwise.
+    static WRITES: AtomicU32 = AtomicU32::new(0);
+    let written = format!("grown-{}", WRITES.fetch_add(1, Ordering::Relaxed));
     let path = match method {
         Method::POST => "/1.0/profiles".to_owned(),
         _ => format!("/1.0/profiles/{name}"),
     };
     let body = json!({
         "name": name, "description": "a profile of the benchmark",
-        "config": {"limits.memory": "1GiB", "user.written": name}, "devices": {},
+        "config": {"limits.memory": "1GiB", "user.written": written}, "devices": {},
     });
     api.send(method, &path, Some(&body)).await?.metadata().map(drop)
 }

@@ -90,13 +90,15 @@ fn ping(places: &[Place<'_>]) -> Result<f64> {
 /// Returns the speed from the first place to the second one, in MB per ms.
 fn speed(places: &[Place<'_>], megabytes: u32) -> Result<f64> {
     let [from, Place { host, enter, address }] = places else { bail!("two places are needed") };
-    host.sh(&format!("{enter}busybox nc -l -p {PORT} >/dev/null 2>&1 </dev/null &"))?;
+    // The programs use the socket directly. A plain `nc` copies slowly, and ends as soon as its peer has no input.
+    let receive = "dd of=/dev/null bs=1M";
+    host.sh(&format!("{enter}busybox nc -l -p {PORT} -e {receive} >/dev/null 2>&1 </dev/null &"))?;
     wait_until("nc listens", LIMIT, || {
         host.sh(&format!("{enter}ss -Hltn sport = :{PORT} | grep -q .")).ok()
     })?;
     let Place { host, enter, .. } = from;
-    let send =
-        format!("dd if=/dev/zero bs=1M count={megabytes} | {enter}busybox nc {address} {PORT}");
+    let send = format!("dd if=/dev/zero bs=1MB count={megabytes} >/dev/tcp/{address}/{PORT}");
+    let send = format!("{enter}bash -c '{send}'");
     let took = time_command(host, host.command("/bin/sh")?.args(["-c", &send]), "")?;
     Ok(f64::from(megabytes) / took)
 }

@@ -120,6 +120,8 @@ impl Subject {
         let (owner, is_selected) = (self.site.host(0), report.includes(&rows.all()));
         let seconds = report.scaled(WRITER_SECONDS);
         if is_selected {
+            // The files of the plain tools would otherwise reach the disk during this measurement.
+            owner.sh("sync")?;
             self.add_plain(report, &rows.values(&self.latencies(seconds)?));
         }
         owner.lxc(&["config", "set", "web", "replicas.count=1", "replicas.interval=10s"])?;

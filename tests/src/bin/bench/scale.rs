@@ -2,11 +2,11 @@
 
 mod fill;
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result};
 use serde_json::Value;
-use tests::{cluster, daemon::Daemon, flavour::Flavour, host::Host, rack::Rack, wait::wait_until};
+use tests::{cluster, daemon::Daemon, flavour::Flavour, host::Host, rack::Rack};
 
 use crate::{
     meter,
@@ -35,6 +35,8 @@ const IDLE: [[Row; 2]; 2] = [
     [Row::ScaleLeaderCpu, Row::ScaleLeaderTraffic],
     [Row::ScaleMemberCpu, Row::ScaleMemberTraffic],
 ];
+/// Seconds in which the daemons complete the work of their start.
+const SETTLING: u32 = 30;
 /// Seconds for which the idle cluster is observed. This includes a run of every frequent task.
 const WINDOW: u32 = 30;
 /// Number of runs of each list and launch.
@@ -90,9 +92,9 @@ impl Site<'_> {
         let hosts = [self.leader, self.member];
         let usage =
             |host| anyhow::Ok([100.0 * meter::cpu_of_host(host)?, meter::network(host)? / 1000.0]);
-        let window = Duration::from_secs(self.report.scaled(WINDOW).into());
+        meter::pause(self.report.scaled(SETTLING))?;
         let (begin, before) = (Instant::now(), hosts.map(usage));
-        wait_until("the window ends", 2 * window, || (begin.elapsed() >= window).then_some(()))?;
+        meter::pause(self.report.scaled(WINDOW))?;
         let (seconds, after) = (begin.elapsed().as_secs_f64(), hosts.map(usage));
         for (rows, (before, after)) in IDLE.into_iter().zip(before.into_iter().zip(after)) {
             for (row, (before, after)) in rows.into_iter().zip(before?.into_iter().zip(after?)) {

@@ -1,4 +1,4 @@
-//! The plain tools that set the limits of the commands. Like the daemon, they flush their results.
+//! The plain tools that set the limits of the commands. They flush the same results as the commands.
 
 use std::path::Path;
 
@@ -38,7 +38,7 @@ pub(super) fn pack(subject: &Subject, archive: &Path) -> Result<f64> {
     let (host, archive) = (subject.evict()?, archive.display());
     host.sh(&format!("rm -f {archive}"))?;
     let tar = format!("tar --create --directory {} .", volume("web"));
-    subject.stage.seconds(host, &format!("{tar} | zstd -T0 >{archive}; sync {archive}"))
+    subject.stage.seconds(host, &format!("{tar} | zstd -T0 >{archive}"))
 }
 
 /// Measures `tar -xz` of an export into a new subvolume.
