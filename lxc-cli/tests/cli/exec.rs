@@ -48,18 +48,30 @@ fn streams_and_exit_code_are_those_of_the_command() {
     assert_eq!(output.status.code(), Some(7));
 }
 
-#[test]
-fn truncated_output_of_a_successful_command_is_an_error() {
+/// Runs a successful command on a server of this release, whose connection for stdout ends without an announcement.
+fn with_cut_output(release: &str) -> std::process::Output {
     let stub = prepare(PIPES, 0);
+    let server = format!(r#"{{"environment":{{"server_release":"{release}"}}}}"#);
+    stub.response("GET /1.0?target=none", "200", &stub::success(&server));
     let arguments = ["exec", "c1", "-n", "tar"].map(str::to_owned);
     let child = program::lxc(&stub.socket(), &arguments).spawn().unwrap();
     let [_stdin, mut stdout, mut stderr, _control] = stub.sockets(["in", "out", "err", "control"]);
     stdout.send(Message::binary("half")).unwrap();
     stderr.send(Message::text("")).unwrap();
     drop(stdout);
-    let output = child.wait_with_output().unwrap();
+    child.wait_with_output().unwrap()
+}
+
+#[test]
+fn truncated_output_of_a_successful_command_is_an_error() {
+    let output = with_cut_output("0.1.0");
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b"half"[..]));
     assert!(String::from_utf8_lossy(&output.stderr).contains("output is incomplete"));
+}
+
+#[test]
+fn earlier_releases_may_close_the_output_without_an_announcement() {
+    assert_eq!(with_cut_output("").status.code(), Some(0));
 }
 
 #[test]

@@ -12,6 +12,7 @@ use futures::{SinkExt, Stream, StreamExt};
 use serde_json::{Value, json};
 use shared_api::operations::Operation;
 use shared_api::paths;
+use shared_api::server::Server;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::signal::unix::{SignalKind, signal};
@@ -90,10 +91,12 @@ pub(super) async fn with_pipes(
         let end = client.end(operation).await?;
         // A failed command has its own exit code and error.
         let code = end.metadata.as_ref().and_then(|metadata| metadata.get("return"));
-        anyhow::ensure!(
-            ends == (OutputEnd::Announced, OutputEnd::Announced) || code != Some(&json!(0)),
-            "The connection to the server was lost, so the command's output is incomplete"
-        );
+        let is_cut = ends != (OutputEnd::Announced, OutputEnd::Announced);
+        if is_cut && code == Some(&json!(0)) && announces_ends(client, &end.location).await {
+            anyhow::bail!(
+                "The connection to the server was lost, so the command's output is incomplete"
+            );
+        }
         Ok(end)
     };
     let (mut sink, received) = stdin.split();
@@ -112,6 +115,13 @@ pub(super) async fn with_pipes(
         }
     };
     run(ctx, Box::pin(end), control).await
+}
+
+/// Returns whether a member is known to announce the end of all output. Releases that do not report themselves just close
+/// the connection if a process in the background keeps a pipe open.
+async fn announces_ends(client: &Client, member: &str) -> bool {
+    let server = client.get::<Server>(&paths::with_query(paths::API, &[("target", member)])).await;
+    server.is_ok_and(|server| !server.environment.server_release.is_empty())
 }
 
 /// Forwards signals until the command has ended.
