@@ -123,6 +123,24 @@ fn an_instance_starts_again_if_the_daemon_restarts_during_its_shutdown() -> Outc
 }
 
 #[test]
+fn a_failed_move_does_not_restart_an_instance_that_has_ignored_an_interrupted_stop() -> Outcome {
+    let [mut one] = cluster()?;
+    one.launch("web", json!({}))?;
+    one.containers.set_fault(Some(Fault::Halt));
+    one.containers.take_calls();
+    one.begin("PUT", &format!("{WEB}/state"), json!({"action": "stop"}))?;
+    wait_until_eq(|| one.containers.take_calls(), ["halt web"]);
+    one.restart();
+    one.containers.set_fault(None);
+    // The database does not list this directory.
+    std::fs::create_dir_all(one.path("other/containers/web")).unwrap();
+    one.write("other/containers/web", "unknown");
+    rejected(one.relocate("web", json!({"pool": "other"})), "lxd recover");
+    assert_eq!((one.containers.take_calls(), one.places()), (vec![], "web Running node1".into()));
+    Ok(())
+}
+
+#[test]
 fn an_instance_that_does_not_start_at_its_new_place_returns() -> Outcome {
     let members = cluster::<2>()?;
     let [one, two] = &members;

@@ -341,7 +341,7 @@ fn source(tx: &mut Tx<'_>, holder: &Holder, family: &str, nic: &Map) -> Result<O
 /// Returns an instance whose interfaces have valid addresses. Without a majority, it keeps those that it has.
 ///
 /// # Errors
-/// Another instance has one of its fixed addresses.
+/// Another instance has one of its fixed addresses, or the first MAC address of an interface cannot be stored.
 pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> {
     let id = found.row.id;
     let (is_outdated, conflict) = ctx
@@ -365,6 +365,14 @@ pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> 
         change::store(tx, device, &now.row)
     });
     if let Err(error) = written.await {
+        let lacks_hwaddr = |(name, nic): (&String, &Map)| {
+            device::get(nic, "hwaddr").is_none()
+                && !found.row.config.contains_key(&format!("volatile.{name}.hwaddr"))
+        };
+        // The filters and leases of an interface need its MAC address.
+        if nics(&found.devices).any(lacks_hwaddr) {
+            return Err(error);
+        }
         tracing::warn!(
             instance = found.row.name,
             "Could not update the addresses of an instance: {}",

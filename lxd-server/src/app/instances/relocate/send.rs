@@ -57,6 +57,10 @@ impl Relocation<'_> {
                 schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE)?;
             }
             let stopped = CancellationToken::new();
+            if ctx.runtime.is_running(id) && !ctx.local.is_running(id).await? {
+                // The record is left from an interrupted stop. The undo would take it for a stop by this move.
+                ctx.local.set_running(id, true).await?;
+            }
             if new.is_active {
                 job.undo(&StartMoved(id)).await?;
             }
