@@ -72,7 +72,7 @@ fn new_interface_of_a_profile_leaves_the_addresses_of_further_instances_to_their
     add(&one, "br0", "bridge", "ipv4.address=10.1.0.1/16");
     one.init("web", json!({}))?;
     let sql = |text: &str| one.block_on(one.ctx().db.execute(text)).unwrap();
-    sql("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 600)
+    sql("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 105)
         INSERT INTO instances (id, project_id, name, node_id, type, architecture, ephemeral, description,
             creation_date, state)
         SELECT i, project_id, 'c' || i, node_id, type, architecture, 0, '', creation_date, state FROM n, instances;
@@ -84,7 +84,7 @@ fn new_interface_of_a_profile_leaves_the_addresses_of_further_instances_to_their
     one.patch(PROFILE, nic("network=br0"))?;
     let chosen =
         sql("SELECT DISTINCT value FROM instances_config WHERE key = 'volatile.eth0.ipv4.address'");
-    assert_eq!(chosen[0].rows.len(), 500);
+    assert_eq!(chosen[0].rows.len(), 100);
     Ok(())
 }
 

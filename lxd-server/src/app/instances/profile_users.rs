@@ -21,9 +21,9 @@ use shared_api::config::usable::{self, Changes};
 use shared_api::paths;
 use std::collections::HashMap;
 
-/// The most instances that get the addresses of new bridged interfaces with the change of their profile. More would exceed
-/// the time of a transaction. The others get them at their start, or when their member applies the change.
-const ADDRESSED_MAX: usize = 500;
+/// The most instances that get the addresses of new bridged interfaces with the change of their profile. Thousands would
+/// exceed the time of a transaction. The others get them at their start, or when their member applies the change.
+const ADDRESSED_MAX: usize = 100;
 
 /// Checks the instances that use a changed profile of the project `home`, and chooses addresses for their new network
 /// interfaces. Their devices are only checked again if those of the profile have changed.
