@@ -54,12 +54,12 @@ fn with_cut_output(release: &str) -> std::process::Output {
     let server = format!(r#"{{"environment":{{"server_release":"{release}"}}}}"#);
     stub.response("GET /1.0?target=none", "200", &stub::success(&server));
     let arguments = ["exec", "c1", "-n", "tar"].map(str::to_owned);
-    let child = program::lxc(&stub.socket(), &arguments).spawn().unwrap();
+    let child = program::lxc(&stub.socket(), &arguments).spawn().expect("lxc starts");
     let [_stdin, mut stdout, mut stderr, _control] = stub.sockets(["in", "out", "err", "control"]);
-    stdout.send(Message::binary("half")).unwrap();
-    stderr.send(Message::text("")).unwrap();
+    stdout.send(Message::binary("half")).expect("lxc is connected");
+    stderr.send(Message::text("")).expect("lxc is connected");
     drop(stdout);
-    child.wait_with_output().unwrap()
+    child.wait_with_output().expect("lxc ends")
 }
 
 #[test]
