@@ -46,7 +46,7 @@ pub enum Reason {
     /// This member does not reach a majority of the voters.
     #[error("the majority of the members does not respond")]
     NoMajority,
-    /// A majority responds, but no leader could be reached before the deadline.
+    /// A majority responds, but this member knows no leader at the deadline.
     #[error("no leader was elected in time")]
     NoLeader,
     /// This member has not joined a group yet.

@@ -87,7 +87,7 @@ impl Db {
             return unavailable(Reason::NoMajority);
         }
         if Instant::now() >= deadline {
-            return unavailable(Reason::NoLeader);
+            return unavailable(metrics.current_leader.map_or(Reason::NoLeader, |_| Reason::Late));
         }
         Ok(())
     }

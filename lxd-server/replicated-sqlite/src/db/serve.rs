@@ -8,7 +8,7 @@ use crate::transaction::queue::{Task, Transaction, WriterRequest};
 use crate::transport::wire::{
     Append, Appended, Hello, Purpose, Request, Response, SnapshotHead, SnapshotResult, Welcome,
 };
-use crate::transport::{Duplex, frame};
+use crate::transport::{Duplex, compression, frame};
 use crate::types::{LogId, NodeId, Submission, Types, Verdict, Vote};
 use futures::future::BoxFuture;
 use futures::stream;
@@ -131,6 +131,8 @@ impl Server {
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     ) -> io::Result<()> {
         let (reader, mut writer) = tokio::io::split(stream);
+        frame::write(&mut writer, &compression::OFFER).await?;
+
         let (responses, mut queue) = mpsc::channel(QUEUE);
         tokio::select! {
             ended = frame::pump(&mut writer, &mut queue) => ended,
@@ -191,7 +193,7 @@ impl Server {
     async fn respond(&self, from: NodeId, request: Request) -> io::Result<Response> {
         use crate::error::io;
         let raft = &self.member.raft;
-        Ok(match request {
+        Ok(match compression::unpack(request)? {
             Request::Append(append) => {
                 self.note_commitment(&append);
                 let appended = raft.append_entries(append.try_into()?).await.map_err(io)?;
@@ -209,6 +211,7 @@ impl Server {
                 let linearizer = raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
                 Response::Index(linearizer.ok().map(|linearizer| linearizer.read_log_id().index()))
             }
+            Request::Compressed(_) => Response::Failed("a request is compressed twice".to_owned()),
             Request::Ping | Request::Stream(_) | Request::StreamEnd => Response::Pong,
         })
     }

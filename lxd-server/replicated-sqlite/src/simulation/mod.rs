@@ -5,6 +5,7 @@
 //! (`entropy`), so it replays exactly.
 
 mod admin;
+mod bad_link;
 mod checker_tests;
 mod checks;
 mod clients;

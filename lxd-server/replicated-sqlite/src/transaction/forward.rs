@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 /// Largest size of the transcripts in a request to the leader, in bytes, unless a single one is larger.
 const REQUEST_BYTES: usize = 4 << 20;
-/// Longest time for a request to the leader, and for waiting until its result is applied here.
+/// Longest time for waiting until the result of a request is applied here.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The state of a transaction before the leader has responded.
@@ -45,10 +45,11 @@ impl Writer {
         let mut verdicts = Vec::new().into_iter();
         if !submissions.is_empty() {
             tokio::select! {
-                response = self.member.links.submit(leader, submissions, TIMEOUT) => {
+                response = self.member.links.submit(leader, submissions) => {
                     verdicts = response.unwrap_or_default().into_iter();
                 }
                 _ = self.member.view.other_than(Some(leader)) => {}
+                () = self.member.quorum.lost() => {}
             }
         }
         let verdicts = all.into_iter().map(|progress| match progress {

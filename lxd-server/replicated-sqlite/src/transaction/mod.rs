@@ -4,5 +4,6 @@ mod batch;
 mod forward;
 mod lease;
 pub(crate) mod outstanding;
+mod preference;
 pub(crate) mod queue;
 pub(crate) mod writer;

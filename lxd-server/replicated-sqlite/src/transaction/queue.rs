@@ -1,7 +1,7 @@
 //! The requests that wait for a member's writer.
 
 use crate::transaction::lease::ConnectionLease;
-use crate::types::{NodeId, Submission, TxId, Verdict};
+use crate::types::{Submission, TxId, Verdict};
 use tokio::sync::oneshot;
 
 /// A request to the writer.
@@ -65,15 +65,6 @@ impl Task {
         match self {
             Self::Replay(submission) => submission.oldest,
             Self::Closure(call) => call.oldest,
-        }
-    }
-
-    /// Returns the member that submitted the transaction, if it has had so many conflicts that its next attempt
-    /// should go first.
-    pub(crate) fn member_to_prefer(&self) -> Option<NodeId> {
-        match self {
-            Self::Replay(submission) if submission.conflicts >= 2 => Some(submission.id.node),
-            _ => None,
         }
     }
 }

@@ -8,21 +8,19 @@ use crate::group::parts::Parts;
 use crate::sqlite::changeset;
 use crate::state::{migration, schema};
 use crate::transaction::batch::{Outcome, run_transaction, settle, try_changeset};
+use crate::transaction::preference::Preference;
 use crate::transaction::queue::{SchemaStep, Task, Transaction, WriterRequest};
-use crate::types::{Applied, Command, NodeId, Term, Verdict};
+use crate::types::{Applied, Command, Term, Verdict};
 use openraft::ReadPolicy;
 use openraft::impls::ProgressResponder;
 use std::collections::VecDeque;
-use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 
 /// Largest number of transactions in a log entry. It bounds the entry and the time for which the write lock is held.
 const BATCH: usize = 128;
 /// Factor by which the log may exceed its bound while it is being cut. Beyond that, writes wait.
 const LOG_EXCESS: u64 = 4;
-/// Longest time for which the leader waits for the next attempt of a member with repeated conflicts.
-const PREFERENCE: Duration = Duration::from_millis(20);
 
 pub(crate) struct Writer {
     pub(super) member: Parts,
@@ -32,8 +30,8 @@ pub(crate) struct Writer {
     ready: Option<Term>,
     /// Number of transactions that will run individually.
     run_alone: usize,
-    /// The member whose next transaction goes first.
-    preferred: Option<NodeId>,
+    /// The transactions that go first in the next batch.
+    preferred: Option<Preference>,
     /// The data version of the last comparison of all tables.
     compared: u64,
 }
@@ -73,10 +71,7 @@ impl Writer {
                 transactions.map(|transaction| (transaction.task, transaction.reply)).unzip();
             let verdicts = self.commit(&mut batch).await;
             let verdicts = verdicts.unwrap_or_else(|error| vec![self.retry(&error); count]);
-            self.preferred = batch.iter().zip(&verdicts).find_map(|(task, verdict)| {
-                let conflict = matches!(verdict, Verdict::Conflict { .. });
-                conflict.then(|| task.member_to_prefer()).flatten()
-            });
+            self.preferred = Preference::after(&batch, &verdicts);
             for (reply, verdict) in replies.into_iter().zip(verdicts) {
                 // The caller may have given up.
                 let _ = reply.send(verdict);
@@ -100,6 +95,7 @@ impl Writer {
 
     /// Waits for requests and queues all that are there. Returns `false` if no more can come.
     async fn gather(&mut self, requests: &mut mpsc::Receiver<WriterRequest>) -> bool {
+        let since = Instant::now();
         if self.queue.is_empty() {
             let Some(first) = requests.recv().await else { return false };
             self.enqueue(first);
@@ -109,16 +105,16 @@ impl Writer {
         {
             self.enqueue(more);
         }
-        if let Some(node) = self.preferred.take() {
-            let preferred = |transaction: &Transaction| transaction.task.id().node == node;
+        if let Some(preference) = self.preferred.take() {
+            let preferred = |transaction: &Transaction| preference.covers(&transaction.task);
             let arrives = async {
-                while !self.queue.iter().any(preferred) {
+                while self.queue.iter().filter(|one| preferred(one)).count() < preference.count() {
                     let Some(more) = requests.recv().await else { return };
                     self.enqueue(more);
                 }
             };
-            // If it does not come in time, the others continue.
-            let _ = timeout(PREFERENCE, arrives).await;
+            // If they do not come in time, the others continue.
+            let _ = timeout_at(since + preference.wait(), arrives).await;
             self.queue.make_contiguous().sort_by_key(|transaction| !preferred(transaction));
         }
         true

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 
 /// Largest size of a frame, in bytes. The largest log entry must fit.
-const MAX: usize = 64 << 20;
+pub(super) const MAX: usize = 64 << 20;
 /// Largest number of frames that share a write.
 const GATHER: usize = 64;
 

@@ -158,9 +158,13 @@ impl Links {
         &self,
         leader: NodeId,
         batch: Vec<Submission>,
-        ttl: Duration,
     ) -> Result<Vec<Verdict>, Lost> {
-        match self.call(leader, Request::Submit(batch), ttl).await? {
+        // The wait for a stream is short, so that no transaction is sent long after its caller has given up.
+        let link = self.existing(leader)?;
+        timeout(self.0.pace.silence(), link.up()).await.unwrap_or(Err(Lost::Silent))?;
+
+        // The wait for the response is long: a stream delivers the request or ends, and a copy would only queue behind it.
+        match link.call(Request::Submit(batch), self.0.options.deadline).await? {
             Response::Verdicts(verdicts) => Ok(verdicts),
             _ => Err(Lost::Silent),
         }
@@ -192,8 +196,11 @@ impl Links {
         request: Request,
         ttl: Duration,
     ) -> Result<Response, Lost> {
-        let link = lock(&self.0.links).get(&target).map(|(link, _)| link.clone());
-        link.ok_or(Lost::Silent)?.call(request, ttl).await
+        self.existing(target)?.call(request, ttl).await
+    }
+
+    fn existing(&self, target: NodeId) -> Result<Arc<Link>, Lost> {
+        lock(&self.0.links).get(&target).map(|(link, _)| link.clone()).ok_or(Lost::Silent)
     }
 }
 

@@ -3,6 +3,7 @@
 //! Each member keeps a long-lived stream to every other member for calls. Snapshots use separate streams.
 //! Every stream begins with a greeting, and streams that are meant for another member are rejected.
 
+pub(crate) mod compression;
 pub(crate) mod frame;
 mod link;
 pub(crate) mod links;

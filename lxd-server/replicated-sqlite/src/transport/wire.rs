@@ -55,6 +55,8 @@ pub(crate) enum Request {
     /// Transactions that ran on top of each other, in this order.
     Submit(Vec<Submission>),
     ReadIndex,
+    /// Another request, encoded and then compressed with Deflate.
+    Compressed(Vec<u8>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]

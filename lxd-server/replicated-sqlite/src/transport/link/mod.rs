@@ -2,11 +2,11 @@
 
 use crate::transport::pace::{Delays, MEMORY, Pace};
 use crate::transport::wire::{Request, Response};
-use crate::transport::{Duplex, Lost, frame};
+use crate::transport::{Duplex, Lost, compression, frame};
 use crate::types::NodeId;
 use std::collections::HashMap;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncRead;
@@ -131,10 +131,17 @@ impl Link {
     pub(crate) async fn call(&self, request: Request, ttl: Duration) -> Result<Response, Lost> {
         let exchange = async {
             let mut ticket = self.up().await?.ticket();
+            let answers = &ticket.connection.answers;
             // The duration of the other requests depends on their size, or on further members.
             if matches!(request, Request::Append(_) | Request::Vote(_) | Request::PreVote(_)) {
-                ticket.connection.answers.measure(ticket.number);
+                answers.measure(ticket.number);
+                answers.replaces_ping.store(true, Ordering::Relaxed);
             }
+
+            let request = match answers.reads_compressed.load(Ordering::Relaxed) {
+                true => compression::pack(request),
+                false => request,
+            };
             ticket.sender().send(request).await.map_err(|()| self.loss())?;
             ticket.next().await.ok_or_else(|| self.loss())
         };
@@ -197,8 +204,7 @@ impl Link {
     pub(super) async fn converse(&self, stream: Box<dyn Duplex>) -> Lost {
         let (frames, mut queue) = mpsc::channel(QUEUE);
         let open = Mutex::new(Some(HashMap::new()));
-        let answers =
-            Arc::new(Answers { last: AtomicU64::new(0), open, measured: Mutex::default() });
+        let answers = Arc::new(Answers { open, ..Answers::default() });
         let connection = Connection { frames, answers };
         self.answered();
         // The peer's report from the last rejected stream no longer applies.
@@ -236,6 +242,10 @@ impl Link {
                     self.set_report(Report { problem, removed: false });
                     continue;
                 }
+                Response::Pong if number == compression::OFFER.0 => {
+                    answers.reads_compressed.store(true, Ordering::Relaxed);
+                    continue;
+                }
                 response => response,
             };
             let caller = lock(&answers.open).as_ref().and_then(|open| open.get(&number).cloned());
@@ -246,25 +256,25 @@ impl Link {
         }
     }
 
-    /// Sends pings unless other calls are answered. Returns after several silence periods: on a lossy network a
-    /// stalled stream recovers sooner than another one opens.
+    /// Sends pings unless other calls measure the round trip. Returns after several silence periods: on a lossy network
+    /// a stalled stream recovers sooner than another one opens.
     async fn probe(&self, connection: &Connection) {
-        let mut seen = 0;
         loop {
             sleep_until(self.pace.next_ping()).await;
             let silence = lock(&self.answered).unwrap_or_else(Instant::now).elapsed();
             if silence >= SILENCES * self.pace.silence() {
                 return;
             }
-            let latest = connection.answers.last.load(Ordering::Relaxed);
-            if std::mem::replace(&mut seen, latest) != latest && silence < self.pace.ping_interval()
-            {
+
+            let is_replaced = connection.answers.replaces_ping.swap(false, Ordering::Relaxed);
+            if is_replaced && silence < self.pace.ping_interval() {
                 continue;
             }
-            seen = connection.answers.next_number();
-            connection.answers.measure(seen);
+
+            let number = connection.answers.next_number();
+            connection.answers.measure(number);
             // With a full queue the ping is not needed, and the silence is measured all the same.
-            let _ = connection.frames.try_send((seen, Request::Ping));
+            let _ = connection.frames.try_send((number, Request::Ping));
         }
     }
 }
@@ -276,6 +286,7 @@ pub(crate) struct Connection {
     answers: Arc<Answers>,
 }
 
+#[derive(Default)]
 struct Answers {
     /// The last number that was given to a call.
     last: AtomicU64,
@@ -283,6 +294,10 @@ struct Answers {
     open: Mutex<Option<HashMap<u64, mpsc::Sender<Response>>>>,
     /// The number of the call whose round trip is being measured, and the time at which it was sent.
     measured: Mutex<Option<(u64, Instant)>>,
+    /// Whether a call that measures the round trip has been sent since the last time for a ping.
+    replaces_ping: AtomicBool,
+    /// Whether the other member has offered to read compressed requests.
+    reads_compressed: AtomicBool,
 }
 
 impl Answers {
@@ -356,3 +371,6 @@ impl TicketSender {
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+#[cfg(test)]
+mod tests;
