@@ -164,7 +164,7 @@ async fn handshake(stream: TcpStream, port: &Port) -> io::Result<Established> {
     rustix::net::sockopt::set_tcp_user_timeout(&stream, timeout_millis())?;
     rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
     rustix::net::sockopt::set_tcp_keepidle(&stream, limits::PING_INTERVAL)?;
-    // Required for connections from replicas, see `Transport`. The kind of connection is not known yet.
+    // Keeps lost packets from stalling the handshake of a replica. The kind of connection is not known yet.
     rustix::net::sockopt::set_tcp_thin_linear_timeouts(&stream, true)?;
     let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
     let replica = is_for_replica(&hello.client_hello());

@@ -11,6 +11,7 @@ pub mod reconnect;
 mod remote;
 mod remotes;
 mod replica;
+mod retransmission;
 mod revocable;
 mod stopped;
 pub mod streams;
@@ -121,6 +122,7 @@ impl ReplicaHandler for Node {
             let Some(replica) = replica else { return };
             match transport::sender(&peer, &replica.membership) {
                 Ok(from) => {
+                    retransmission::retransmit_quickly(stream.get_ref().0);
                     let stream = Revocable::new(stream, peer, replica.keys.subscribe());
                     replica.db.serve(from, stream).await;
                 }

@@ -1,12 +1,12 @@
 //! Connections between replicas. They use mutual TLS on the API port and are distinguished from HTTP by ALPN.
 
 use super::MovedMembers;
+use super::retransmission::retransmit_quickly;
 use super::revocable::Revocable;
 use crate::error::{ErrorContext, Result};
 use crate::tls::{Membership, ReplicaKeys};
 use base::limits;
 use replicated_sqlite::{Network, NodeId};
-use rustix::net::sockopt::set_tcp_thin_linear_timeouts;
 use rustls::pki_types::ServerName;
 use std::io;
 use std::sync::Arc;
@@ -44,9 +44,7 @@ impl Network for Transport {
         let connect = async {
             let stream = TcpStream::connect(self.moved.address(target, address)).await?;
             stream.set_nodelay(true)?;
-            // Lost packets are retransmitted at a constant rate. With exponential backoff, a bad network would silence
-            // a member for longer than the others wait.
-            set_tcp_thin_linear_timeouts(&stream, true)?;
+            retransmit_quickly(&stream);
             let connector = TlsConnector::from(self.keys.borrow().connector.clone());
             let stream = connector.connect(name, stream).await?;
             let peer = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
