@@ -192,7 +192,8 @@ pub(super) fn contents(
     let described = config.volume_snapshots.into_iter();
     for mut taken in described.filter(|taken| index.snapshots.contains(&taken.name)) {
         snapshot_names::check(&taken.name)?;
-        let owners = forget_storage(&mut taken.config);
+        let owners = owners_of(&taken.config)?;
+        forget_storage(&mut taken.config);
         parts.push(Part { snapshot: Some(taken.name.clone()), owners, block_bytes });
         snapshots.push(Snapshot {
             id: SnapshotId::random(),
@@ -203,20 +204,28 @@ pub(super) fn contents(
             saved: SavedVolume::new(taken.description, taken.config),
         });
     }
-    let owners = forget_storage(&mut config.volume.unwrap_or_default().config);
+    let owners = owners_of(&config.volume.unwrap_or_default().config)?;
     parts.push(Part { snapshot: None, owners, block_bytes });
     Ok((parts, snapshots))
 }
 
-/// Removes the keys that describe how the original volume was stored, and returns the owners of its files.
-pub(super) fn forget_storage(config: &mut Map) -> HostIds {
-    let owners = config.get(OWNERS).map(|text| HostIds::parse(text)).unwrap_or_default();
+/// Returns the ids that the files of a volume have in its backup.
+fn owners_of(config: &Map) -> Result<HostIds> {
+    let text = config.get(OWNERS).filter(|text| !text.is_empty());
+    let Some(text) = text else { return Ok(HostIds::default()) };
+
+    HostIds::parse(text).map_err(|error| {
+        Error::invalid(format!("Invalid value for {OWNERS:?} in the backup: {error}"))
+    })
+}
+
+/// Removes the keys that describe how the original volume was stored.
+pub(super) fn forget_storage(config: &mut Map) {
     config.retain(|key, _| !key.starts_with("volatile.") && !key.starts_with("block."));
-    owners
 }
 
 /// Removes the keys that only LXD and Incus have from a volume and its snapshots, and returns them. The owners of files
-/// remain for [`forget_storage`].
+/// remain for [`owners_of`].
 fn remove_foreign_keys(described: &mut Config) -> BTreeSet<String> {
     let own = described.volume.iter_mut().map(|volume| &mut volume.config);
     let saved = described.volume_snapshots.iter_mut().map(|taken| &mut taken.config);

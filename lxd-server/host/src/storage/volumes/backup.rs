@@ -44,12 +44,12 @@ struct IdRange {
 }
 
 impl HostIds {
-    /// Parses the value of LXD's `volatile.idmap.last`. Other texts leave the owners unchanged.
-    pub fn parse(text: &str) -> Self {
-        let entries: Vec<IdRange> = serde_json::from_str(text).unwrap_or_default();
+    /// Parses the value of LXD's `volatile.idmap.last`.
+    pub fn parse(text: &str) -> serde_json::Result<Self> {
+        let entries: Option<Vec<IdRange>> = serde_json::from_str(text)?;
 
         let mut ranges = Vec::new();
-        for entry in entries.iter().take(ID_RANGES_MAX) {
+        for entry in entries.iter().flatten().take(ID_RANGES_MAX) {
             let range = |kind| SharedIds {
                 kind,
                 inside: entry.nsid,
@@ -59,7 +59,7 @@ impl HostIds {
             ranges.extend(entry.isuid.then(|| range(IdKind::User)));
             ranges.extend(entry.isgid.then(|| range(IdKind::Group)));
         }
-        Self(ranges)
+        Ok(Self(ranges))
     }
 }
 
@@ -125,4 +125,28 @@ async fn extract(
         close(&root)
     })
     .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_ranges_of_an_id_map_are_read() {
+        let text = r#"[{"Isuid":true,"Isgid":true,"Hostid":100000,"Nsid":0,"Maprange":1000},
+                       {"Isuid":true,"Isgid":false,"Hostid":1500,"Nsid":1000,"Maprange":1}]"#;
+        let expected = vec![
+            SharedIds { kind: IdKind::User, inside: 0, host: 100_000, count: 1000 },
+            SharedIds { kind: IdKind::Group, inside: 0, host: 100_000, count: 1000 },
+            SharedIds { kind: IdKind::User, inside: 1000, host: 1500, count: 1 },
+        ];
+        assert_eq!(HostIds::parse(text).unwrap(), HostIds(expected));
+    }
+
+    #[test]
+    fn a_damaged_id_map_differs_from_an_empty_one() {
+        assert_eq!(HostIds::parse("[]").unwrap(), HostIds::default());
+        assert_eq!(HostIds::parse("null").unwrap(), HostIds::default());
+        assert!(HostIds::parse(r#"[{"Isuid":true,"Hostid":10"#).is_err());
+    }
 }
