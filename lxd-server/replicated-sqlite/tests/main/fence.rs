@@ -24,9 +24,10 @@ async fn an_error_after_an_unanswered_attempt_is_final() {
         });
         (write.await, *runs.borrow())
     });
+    within(counted.wait_for(|runs| *runs > 0)).await.unwrap();
+    within(cluster.db(third).write(|tx| run(tx, ANN))).await.unwrap();
     // Once it runs again, the first attempt has been given up.
     within(counted.wait_for(|runs| *runs > 1)).await.unwrap();
-    within(cluster.db(third).write(|tx| run(tx, ANN))).await.unwrap();
     cluster.wire.restore_links();
     let (result, runs) = within(write).await.unwrap();
     assert!(matches!(&result, Err(Error::Sql(error)) if unique(error)), "{result:?}");
