@@ -40,6 +40,8 @@ fn the_former_authority_is_rejected_and_clients_are_not_interrupted() -> Result<
         cluster::token(one, "node4")?;
         ensure!(member.lxc(&ROTATE)?.contains("Change the trust password"));
         for mut stream in open {
+            // The member has sent its offer of compression before the rotation.
+            stream.read_exact(&mut [0; 7])?;
             let end = stream.read(&mut [0]).map_err(|error| error.kind());
             ensure!(end == Err(ErrorKind::UnexpectedEof), "the intruder is connected: {end:?}");
         }
