@@ -25,7 +25,8 @@ pub(crate) struct Context {
 
 impl Context {
     pub(crate) fn new(global: &Global, environment: Environment, ui: Ui) -> Self {
-        let (project, force_local) = (global.project.clone(), global.force_local);
+        let project = global.project.clone();
+        let force_local = global.force_local;
         Self {
             ui,
             project,

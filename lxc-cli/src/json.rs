@@ -22,7 +22,9 @@ pub(crate) fn line<T: Serialize>(value: &T) -> anyhow::Result<String> {
 /// Indents JSON with tabs. The order of keys is preserved, and empty collections stay on one line.
 pub(crate) fn indent(json: &str) -> String {
     let mut out = String::with_capacity(json.len() * 2);
-    let (mut depth, mut in_text, mut is_escaped) = (0, false, false);
+    let mut depth = 0;
+    let mut in_text = false;
+    let mut is_escaped = false;
     let mut chars = json.trim().chars().filter(|char| *char >= ' ').peekable();
     while let Some(char) = chars.next() {
         if in_text {

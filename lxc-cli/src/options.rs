@@ -17,7 +17,8 @@ pub(crate) const END: &str = "--";
 pub(crate) fn arrange(root: &Command, line: Vec<OsString>) -> Vec<OsString> {
     let Some((command, mut arranged, rest)) = find_command(root, &line) else { return line };
     let known = Options { root, command };
-    let (mut words, mut arguments) = (rest.into_iter(), Vec::new());
+    let mut words = rest.into_iter();
+    let mut arguments = Vec::new();
     while let Some(word) = words.next() {
         if word == END {
             arguments.extend(words.by_ref());
@@ -60,7 +61,9 @@ pub(crate) fn find_command<'a>(
     line: &[OsString],
 ) -> Option<(&'a Command, Vec<OsString>, Vec<OsString>)> {
     let mut words = line.iter().cloned().peekable();
-    let (mut command, mut names, mut rest) = (root, vec![words.next()?], Vec::new());
+    let mut command = root;
+    let mut names = vec![words.next()?];
+    let mut rest = Vec::new();
     while command.has_subcommands() {
         let word = words.next().filter(|word| word != END)?;
         if !is_option(&word) {

@@ -205,7 +205,9 @@ impl Progress {
 
     /// Returns a function to call with the number of bytes of each part that was transferred. `total` is 0 if unknown.
     pub(crate) fn counter(&self, total: u64) -> impl Fn(usize) + Send + Sync + 'static {
-        let (bar, label, done) = (self.0.clone(), self.0.message(), AtomicU64::new(0));
+        let bar = self.0.clone();
+        let label = self.0.message();
+        let done = AtomicU64::new(0);
         move |count| {
             let count = count as u64;
             let done = done.fetch_add(count, Ordering::Relaxed) + count;

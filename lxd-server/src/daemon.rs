@@ -74,7 +74,8 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
     runtime.enable_all().build().context("start the runtime")?.block_on(async {
         let dir = args::directory();
         let _reserved = data_directory::reserve(&dir)?;
-        let (group, runtime) = (global.group.as_deref(), Arc::new(Liblxc::new(&dir)));
+        let group = global.group.as_deref();
+        let runtime = Arc::new(Liblxc::new(&dir));
         let life = Box::pin(async {
             let ctx = match witness {
                 Some(witness) => start_witness(&dir, group, events, witness).await?,
@@ -208,7 +209,8 @@ fn add_tasks(ctx: &Context) {
 
 /// Opens all parts of the daemon, before anything is served.
 async fn open(dir: &Path, events: Events, runtime: Arc<dyn Runtime>) -> Result<Context> {
-    let (host, database) = (facts::name(), dir.join("database"));
+    let host = facts::name();
+    let database = dir.join("database");
     data_directory::create(dir)?;
     let path = database.join("local.db");
     if !path.exists() {
@@ -254,7 +256,8 @@ async fn open(dir: &Path, events: Events, runtime: Arc<dyn Runtime>) -> Result<C
 /// Opens the certificates in a blocking task. At the first start they are written to disk, while the local database is
 /// created concurrently.
 async fn open_tls(dir: &Path, host: &str) -> Result<tls::Store> {
-    let (dir, host) = (dir.to_owned(), host.to_owned());
+    let dir = dir.to_owned();
+    let host = host.to_owned();
     let opened = tokio::task::spawn_blocking(move || tls::Store::open(&dir, &host)).await;
     opened.context("open the certificates")?
 }

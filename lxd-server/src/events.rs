@@ -119,9 +119,13 @@ impl Events {
         caller: &Caller,
         context: Option<Map<String, Value>>,
     ) {
-        let (action, source, location) = (action.to_owned(), source.into(), self.location());
+        let action = action.to_owned();
+        let source = source.into();
+        let location = self.location();
         if location != "none" && history::is_recorded(&action) {
-            let (action, source, requestor) = (action.clone(), source.clone(), caller.requestor());
+            let action = action.clone();
+            let source = source.clone();
+            let requestor = caller.requestor();
             self.0.history.add(Change {
                 timestamp: clock::now(),
                 location,
@@ -257,7 +261,8 @@ mod tests {
     #[tokio::test]
     async fn other_members_receive_no_relayed_events() {
         let events = Events::default();
-        let (mut listener, mut member) = (events.subscribe(all(None)), events.subscribe_member());
+        let mut listener = events.subscribe(all(None));
+        let mut member = events.subscribe_member();
         let event = |location: &str| Event {
             kind: Kind::Lifecycle,
             timestamp: clock::now(),
@@ -275,7 +280,8 @@ mod tests {
     #[tokio::test]
     async fn a_slow_listener_is_cut_off() {
         let events = Events::default();
-        let (mut slow, root) = (events.subscribe(all(None)), Caller::Socket { uid: 0 });
+        let mut slow = events.subscribe(all(None));
+        let root = Caller::Socket { uid: 0 };
         for _ in 0..=limits::EVENT_BACKLOG {
             events.lifecycle("config-updated", "/1.0", &root, None);
         }

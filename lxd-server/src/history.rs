@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn the_latest_changes_survive_an_incomplete_line_and_the_limit() {
-        let (dir, history) = (tempfile::tempdir().unwrap(), History::default());
+        let dir = tempfile::tempdir().unwrap();
+        let history = History::default();
         let path = dir.path().join("history");
         let change = |second| Change {
             timestamp: Timestamp::from_second(second).unwrap(),

@@ -73,7 +73,8 @@ impl Size {
         let Some((name, factor)) = unit.clone().find(|(_, factor)| self.0 >= *factor) else {
             return format!("{}B", self.0);
         };
-        let (scale, width) = (10_u128.pow(decimals), decimals as usize);
+        let scale = 10_u128.pow(decimals);
+        let width = decimals as usize;
         let parts = (u128::from(self.0) * scale + u128::from(*factor) / 2) / u128::from(*factor);
         format!("{}.{:0width$}{name}", parts / scale, parts % scale)
     }

@@ -13,7 +13,8 @@ pub(crate) fn check(program: &clap::Command) {
         let unknown = [ErrorKind::UnknownArgument, ErrorKind::InvalidSubcommand];
         parsed.is_err_and(|error| unknown.contains(&error.kind()))
     };
-    let (mut items, mut missing) = (Vec::new(), Vec::new());
+    let mut items = Vec::new();
+    let mut missing = Vec::new();
     for (command, words) in differences::list("commands.txt") {
         let is_part = |parent: &String| command.starts_with(&format!("{parent} "));
         if !command.starts_with(&name) || missing.iter().any(is_part) {

@@ -63,7 +63,8 @@ impl Api {
             let builder = reqwest::Client::builder().identity(identity.clone());
             builder.tls_danger_accept_invalid_certs(true).timeout(LIMIT).no_proxy()
         };
-        let (client, upgrades) = (builder().build()?, builder().http1_only().build()?);
+        let client = builder().build()?;
+        let upgrades = builder().http1_only().build()?;
         Ok(Self { client, upgrades, base: format!("https://{}", host.endpoint()) })
     }
 

@@ -227,7 +227,8 @@ impl State {
 
     /// Creates the namespaces of a host, records them and connects them to the switch.
     fn boot(&mut self, folder: &Path, switch: &Namespace, number: u8) -> Result<Host> {
-        let (name, address) = (format!("node{number}"), Ipv4Addr::new(10, 0, 0, number));
+        let name = format!("node{number}");
+        let address = Ipv4Addr::new(10, 0, 0, number);
         let host = Host::create(&name, address, self.flavour, folder.join(&name), Life::Detached)?;
         self.add(folder, &name, address, host.namespace())?;
         rack::plug(switch, number, &host)?;

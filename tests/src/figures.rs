@@ -40,7 +40,8 @@ impl Samples {
     /// Returns the median, or `None` if at least half of the attempts have failed. Failures count as the worst values.
     #[must_use]
     pub fn median(&self, better: Better) -> Option<f64> {
-        let (sorted, count) = (self.best_first(better), self.0.len());
+        let sorted = self.best_first(better);
+        let count = self.0.len();
         let upper = *sorted.get(count / 2)?;
         Some(f64::midpoint(sorted[(count - 1) / 2], upper))
     }
@@ -60,8 +61,10 @@ impl Samples {
         if self.median(better).is_none() {
             return true;
         }
-        let (new, old) = (self.best_first(better), old.best_first(better));
-        let (best, worst) = (new[(new.len() - 1) / 4], old[old.len() - 1 - (old.len() - 1) / 4]);
+        let new = self.best_first(better);
+        let old = old.best_first(better);
+        let best = new[(new.len() - 1) / 4];
+        let worst = old[old.len() - 1 - (old.len() - 1) / 4];
         !better.reaches(best, (1.0 + tolerance).recip(), worst)
     }
 
@@ -143,7 +146,8 @@ mod tests {
 
     #[test]
     fn new_errors_and_failures_are_regressions() {
-        let (zero, failed) = (of(&[0.0]), Samples(vec![None]));
+        let zero = of(&[0.0]);
+        let failed = Samples(vec![None]);
         assert!(of(&[1.0]).is_worse_than(&zero, Lower, 0.1));
         assert!(!zero.is_worse_than(&zero, Lower, 0.1));
         assert!(failed.is_worse_than(&zero, Lower, 0.1));

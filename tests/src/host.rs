@@ -91,7 +91,8 @@ impl Host {
         }
         let data = folder.join("data").display().to_string();
         let namespace = Namespace::create(life, SETUP, &[&data, name])?;
-        let (name, environment) = (name.to_owned(), Vec::new());
+        let name = name.to_owned();
+        let environment = Vec::new();
         let host =
             Self { name, address, flavour, folder, environment, namespace, cgroups: Vec::new() };
 
@@ -109,7 +110,8 @@ impl Host {
         init: u32,
     ) -> Self {
         let namespace = Namespace::existing(init);
-        let (name, environment) = (name.to_owned(), Vec::new());
+        let name = name.to_owned();
+        let environment = Vec::new();
         Self { name, address, flavour, folder, environment, namespace, cgroups: Vec::new() }
     }
 

@@ -68,7 +68,8 @@ aliases: {}
 
 /// Starts a server in this process, in the network of a switch.
 pub fn start(switch: &Namespace, folder: &Path) -> Result<()> {
-    let (switch, own_folder) = (Namespace::existing(switch.init()), folder.to_owned());
+    let switch = Namespace::existing(switch.init());
+    let own_folder = folder.to_owned();
     let server = thread::spawn(move || switch.enter_network(|| run(&own_folder)));
     wait_until("the image server listens", LIMIT, || {
         (server.is_finished() || folder.join(AUTHORITY).exists()).then_some(())
@@ -107,7 +108,8 @@ pub fn run(folder: &Path) -> Result<()> {
         write(&folder.join(AUTHORITY), &authority)?;
         loop {
             let (stream, _) = listener.accept().await.context("accept a connection")?;
-            let (tls, site) = (tls.clone(), site.clone());
+            let tls = tls.clone();
+            let site = site.clone();
             tokio::spawn(async move {
                 let stream = tls.accept(stream).await?;
                 let service = service_fn(async |request: Request<Incoming>| {
@@ -123,9 +125,11 @@ pub fn run(folder: &Path) -> Result<()> {
 
 /// Adds an image to the server with this folder, which may be running. Its aliases are `NAME` and `NAME/RELEASE`.
 pub fn offer(folder: &Path, image: &Image) -> Result<()> {
-    let (site, Image { name, release, .. }) = (site(folder), image);
+    let site = site(folder);
+    let Image { name, release, .. } = image;
     let read = |path: &Path| fs::read(path).with_context(|| format!("read {}", path.display()));
-    let (metadata, rootfs) = (read(&image.metadata())?, read(&image.rootfs())?);
+    let metadata = read(&image.metadata())?;
+    let rootfs = read(&image.rootfs())?;
     let hash = |parts: &[&[u8]]| {
         let mut hash = Sha256::new();
         parts.iter().for_each(|part| hash.update(part));
@@ -198,7 +202,8 @@ pub fn offer_newer(folder: &Path, padding: usize) -> Result<()> {
 
 /// Offers an image `NAME` with any text as its fingerprint, whose files contain only that name.
 pub fn offer_false(folder: &Path, name: &str, fingerprint: &str) -> Result<()> {
-    let (site, path) = (site(folder), format!("images/{name}.false"));
+    let site = site(folder);
+    let path = format!("images/{name}.false");
     write(&site.join(&path), name)?;
     let items = json!({
         "lxd.tar.xz": {"ftype": "lxd.tar.xz", "path": path, "combined_squashfs_sha256": fingerprint},
@@ -210,9 +215,11 @@ pub fn offer_false(folder: &Path, name: &str, fingerprint: &str) -> Result<()> {
 /// Offers a unified image with the alias `NAME`.
 pub fn offer_unified(folder: &Path, name: &str, file: &Path) -> Result<()> {
     let image = fs::read(file).with_context(|| format!("read {}", file.display()))?;
-    let (site, path) = (site(folder), format!("images/{name}.tar.gz"));
+    let site = site(folder);
+    let path = format!("images/{name}.tar.gz");
     write(&site.join(&path), &image)?;
-    let (kind, hash) = ("lxd_combined.tar.gz", format!("{:x}", Sha256::digest(&image)));
+    let kind = "lxd_combined.tar.gz";
+    let hash = format!("{:x}", Sha256::digest(&image));
     let item = json!({"ftype": kind, "path": path, "size": image.len(), "sha256": hash});
     offer_items(&site, name, &json!({kind: item}))
 }
@@ -259,7 +266,8 @@ fn site(folder: &Path) -> PathBuf {
 
 /// Writes a file atomically, so that the server never reads a partial one.
 fn write(path: &Path, data: impl AsRef<[u8]>) -> Result<()> {
-    let (new, folder) = (path.with_extension("new"), path.parent().unwrap_or(path));
+    let new = path.with_extension("new");
+    let folder = path.parent().unwrap_or(path);
     let written = fs::create_dir_all(folder)
         .and_then(|()| fs::write(&new, data))
         .and_then(|()| fs::rename(&new, path));

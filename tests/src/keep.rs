@@ -19,7 +19,8 @@ pub fn create() -> Result<PathBuf> {
     static NEXT: AtomicU32 = AtomicU32::new(1);
     remove_stale();
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
-    let (id, start) = (process::id(), started(process::id()).context("read own start time")?);
+    let id = process::id();
+    let start = started(process::id()).context("read own start time")?;
     let path = env::temp_dir().join(format!("{PREFIX}{id}-{start}-{number}"));
     fs::create_dir_all(&path).with_context(|| format!("create {}", path.display()))?;
     Ok(path)

@@ -45,7 +45,8 @@ pub struct Blob {
 impl Blob {
     /// Inverts one byte, which damages an intact blob and repairs a damaged one.
     pub fn flip(&self) -> Result<()> {
-        let (pack, mut byte) = (File::options().read(true).write(true).open(&self.pack)?, [0]);
+        let pack = File::options().read(true).write(true).open(&self.pack)?;
+        let mut byte = [0];
         pack.read_exact_at(&mut byte, self.offset)?;
         Ok(pack.write_all_at(&[!byte[0]], self.offset)?)
     }

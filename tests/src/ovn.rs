@@ -45,7 +45,8 @@ pub fn prepare_switch(switch: &Namespace, folder: &Path) -> Result<()> {
 
 /// Connects a new or rebooted host to the switch, and starts its services.
 pub fn start_host(switch: &Namespace, host: &Host) -> Result<()> {
-    let (number, init) = (host.address.octets()[3].to_string(), host.namespace().init());
+    let number = host.address.octets()[3].to_string();
+    let init = host.namespace().init();
     // The host's process id is only valid outside of the switch's process namespace.
     switch.enter_network(|| step(&["cables", &number, &init.to_string()]))?;
     let folder = host.folder.join("ovn").display().to_string();
@@ -54,7 +55,8 @@ pub fn start_host(switch: &Namespace, host: &Host) -> Result<()> {
 
 /// Connects the cluster of these hosts to the northbound database, and creates the network [`UPLINK`].
 pub fn create_uplink(members: &[Host], parent: Parent) -> Result<()> {
-    let (first, create) = (&members[0], format!("lxc network create {UPLINK} --type=physical"));
+    let first = &members[0];
+    let create = format!("lxc network create {UPLINK} --type=physical");
     first.lxc(&["config", "set", "network.ovn.northbound_connection", NORTHBOUND])?;
     for host in members {
         let parent = match parent {

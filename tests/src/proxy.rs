@@ -37,7 +37,8 @@ impl Proxy {
     /// Starts the proxy in this process.
     pub fn start(switch: &Namespace) -> Result<Arc<Self>> {
         let proxy = Arc::new(Self { targets: Mutex::default(), limit: u64::MAX.into() });
-        let (switch, own) = (Namespace::existing(switch.init()), proxy.clone());
+        let switch = Namespace::existing(switch.init());
+        let own = proxy.clone();
         let (ready, listens) = mpsc::channel();
         thread::spawn(move || {
             switch.enter_network(move || {

@@ -45,7 +45,8 @@ impl Rack {
     pub fn of(name: &str, flavours: &[Flavour]) -> Result<Self> {
         let folder = keep::create()?;
         let switch = Namespace::create(Life::Creator, SWITCH, &[SWITCH_ADDRESS])?;
-        let (name, hosts) = (name.to_owned(), Vec::new());
+        let name = name.to_owned();
+        let hosts = Vec::new();
         let mut rack = Self { name, folder, switch, hosts, expected_errors: Vec::new() };
         for flavour in flavours {
             rack.add(*flavour)?;
@@ -103,7 +104,8 @@ impl Rack {
 
     /// Drops all packets from one host to another.
     pub fn cut_one_way(&self, from: usize, to: usize) -> Result<()> {
-        let (from, to) = (from + 1, to + 1);
+        let from = from + 1;
+        let to = to + 1;
         self.nft(&format!("add rule bridge cuts forward iifname p{from} oifname p{to} drop"))
     }
 
@@ -191,7 +193,9 @@ impl Drop for Rack {
 
 /// Connects a host to port `number` of the switch.
 pub fn plug(switch: &Namespace, number: u8, host: &Host) -> Result<()> {
-    let (port, init, address) = (format!("p{number}"), host.namespace().init(), host.address);
+    let port = format!("p{number}");
+    let init = host.namespace().init();
+    let address = host.address;
     // The port of a host that has just ended may still exist.
     let line = format!(
         "ip link delete {port} 2>/dev/null; \

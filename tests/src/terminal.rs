@@ -39,7 +39,8 @@ impl Terminal {
     /// Starts a program on a host.
     pub fn start(host: &Host, program: &Command) -> Result<Self> {
         let pair = openpty(None, None).context("open a terminal")?;
-        let (master, line) = (File::from(pair.master), File::from(pair.slave));
+        let master = File::from(pair.master);
+        let line = File::from(pair.slave);
         // As the controlling terminal it turns Ctrl-C into a signal.
         let mut command = host.command("/usr/bin/setsid")?;
         command.arg("--ctty").arg(program.get_program()).args(program.get_args());

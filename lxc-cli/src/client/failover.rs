@@ -168,7 +168,8 @@ impl Failover {
     /// Stores the member that responds as the first one for the next command. The user is notified when another member
     /// takes over from the remote's own one, but not again by each of the following commands.
     fn remember(&self, address: &Address) -> anyhow::Result<()> {
-        let (mut known, current) = (self.members.known.clone(), address.to_string());
+        let mut known = self.members.known.clone();
+        let current = address.to_string();
         let is_other = |member: &String| *member != current;
         if self.is_compared.replace(true) || known.members.is_sorted_by_key(is_other) {
             return Ok(());

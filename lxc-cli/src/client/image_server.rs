@@ -67,7 +67,8 @@ impl ImageServer {
         file: &'a File,
     ) -> anyhow::Result<impl Stream<Item = io::Result<Bytes>> + 'a> {
         let response = self.get(&file.url).await?;
-        let (state, hash) = (Resumption::default(), Sha256::new());
+        let state = Resumption::default();
+        let hash = Sha256::new();
         let download = Download { server: self, file, response, state, hash };
         Ok(stream::try_unfold(download, |mut download| async move {
             download.next().await.map(|chunk| chunk.map(|chunk| (chunk, download)))
@@ -92,7 +93,8 @@ impl ImageServer {
     fn failed(&self, url: &str, error: &reqwest::Error) -> anyhow::Error {
         let proxy = self.proxy.as_ref().filter(|_| error.is_connect());
         let proxy = proxy.map(|proxy| format!(" (the configured proxy is {proxy})"));
-        let (url, proxy) = (without_credentials(url), proxy.unwrap_or_default());
+        let url = without_credentials(url);
+        let proxy = proxy.unwrap_or_default();
         anyhow!("Failed to fetch {url}: {}{proxy}", reason(error))
     }
 }

@@ -93,7 +93,8 @@ pub(crate) async fn fetch_certificate(
     let network = Network::new(&tls::config(accept, None, seen.clone())?, proxies)?;
     let (_, address) = network.exchange(addresses, &Request::get(paths::ROOT), None).await?;
     let der = seen.replace(None).context("The server presents no certificate")?;
-    let (certificate, fingerprint) = (pem(&der), Fingerprint::of(&der));
+    let certificate = pem(&der);
+    let fingerprint = Fingerprint::of(&der);
     Ok(ServerCertificate { address: address.clone(), certificate, fingerprint })
 }
 

@@ -94,7 +94,8 @@ impl Raw {
     /// Reads the whole response.
     pub(super) async fn read(response: reqwest::Response) -> reqwest::Result<Self> {
         let url = response.url().to_string();
-        let (status, headers) = (response.status(), response.headers().clone());
+        let status = response.status();
+        let headers = response.headers().clone();
         Ok(Self { status, headers, body: response.bytes().await?.into(), url })
     }
 

@@ -86,7 +86,8 @@ impl Target {
     /// Returns the replacement of a regular file.
     fn replacing(path: &Path) -> io::Result<Self> {
         let path = path.canonicalize()?;
-        let (former, new) = (fs::metadata(&path)?, beside(&path, 0o600)?);
+        let former = fs::metadata(&path)?;
+        let new = beside(&path, 0o600)?;
         // The file may have other names, or be a mount point.
         if former.nlink() > 1 || former.dev() != new.as_file().metadata()?.dev() {
             return Err(ErrorKind::Unsupported.into());

@@ -94,8 +94,10 @@ impl Backup<'_> {
     ) -> anyhow::Result<()> {
         // The server deletes the backup then if this program is interrupted.
         let expires_at = clock::now().checked_add(24.hours()).ok();
-        let (only, optimized_storage) = (!self.has_snapshots, self.format.optimized_storage);
-        let (name, compression_algorithm) = (String::new(), self.format.compression.clone());
+        let only = !self.has_snapshots;
+        let optimized_storage = self.format.optimized_storage;
+        let name = String::new();
+        let compression_algorithm = self.format.compression.clone();
         let (backups, mut request) = match self.subject {
             Subject::Instance(instance) => {
                 let request = InstanceBackupsPost {

@@ -110,7 +110,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 
 /// Returns the line for an event, or `None` for a log message below this level.
 fn pretty(event: Event, lowest: Option<Level>) -> anyhow::Result<Option<String>> {
-    let (mut level, mut details) = ("info".to_owned(), String::new());
+    let mut level = "info".to_owned();
+    let mut details = String::new();
     let message = match event.kind {
         Kind::Logging => {
             let log: Logging = serde_json::from_value(event.metadata)?;
@@ -128,7 +129,9 @@ fn pretty(event: Event, lowest: Option<Level>) -> anyhow::Result<Option<String>>
             let change: Lifecycle = serde_json::from_value(event.metadata)?;
             let mut message = format!("Action: {}, Source: {}", change.action, change.source);
             if let Some(by) = change.requestor {
-                let (protocol, name, address) = (by.protocol, by.username, by.address);
+                let protocol = by.protocol;
+                let name = by.username;
+                let address = by.address;
                 write!(message, ", Requestor: {protocol}/{name} ({address})")?;
             }
             message

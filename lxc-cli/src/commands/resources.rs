@@ -132,7 +132,8 @@ fn port(port: &Port) -> Lines {
     let mut lines = fields(&[("ID", &port.id), ("Address", &port.address)]);
     lines.push(format!("Link detected: {}", port.link_detected));
     if port.link_speed > 0 {
-        let (speed, duplex) = (port.link_speed, &port.link_duplex);
+        let speed = port.link_speed;
+        let duplex = &port.link_duplex;
         lines.push(format!("Link speed: {speed}Mbit/s ({duplex} duplex)"));
     }
     item(format_args!("Port {} ({})", port.port, port.protocol), lines)

@@ -281,7 +281,8 @@ tomorrow: [1, 2]
 ";
         fs::write(folder.path().join("config.yml"), text).unwrap();
         let mut file = Remotes::load(folder.path()).unwrap().unwrap();
-        let (address, project) = ("https://10.0.0.2:8443".to_owned(), String::new());
+        let address = "https://10.0.0.2:8443".to_owned();
+        let project = String::new();
         let remote = Remote { address, project, ..file.list()["a"].clone() };
         file.set("a", &remote);
         file.rename("a", "b");

@@ -40,7 +40,8 @@ impl Identity {
                 Err(error) => Err(error).context(format!("Failed to read {}", path.display())),
             }
         };
-        let (certificate, key) = (read("client.crt")?, read("client.key")?);
+        let certificate = read("client.crt")?;
+        let key = read("client.key")?;
         Ok(certificate.zip(key).map(|(certificate, key)| Self { certificate, key }))
     }
 

@@ -48,7 +48,8 @@ impl Settings {
 
     /// Returns settings with only the built-in remotes.
     pub(crate) fn local() -> Self {
-        let (remotes, global_remotes) = (Remotes::initial(), Remotes::default());
+        let remotes = Remotes::initial();
+        let global_remotes = Remotes::default();
         Self { directory: None, global: PathBuf::new(), remotes, global_remotes }
     }
 

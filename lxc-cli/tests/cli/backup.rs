@@ -123,7 +123,8 @@ fn a_file_gets_its_mode_and_is_placed_in_a_directory() {
 #[test]
 fn a_directory_is_unpacked_without_its_prefix_and_special_files() {
     let stub = prepare();
-    let (mut tarball, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_ustar());
+    let mut tarball = tar::Builder::new(Vec::new());
+    let mut header = tar::Header::new_ustar();
     header.set_size(4);
     header.set_mode(0o644);
     tarball.append_data(&mut header, "instance/rootfs/my files/a", &b"data"[..]).unwrap();

@@ -55,8 +55,9 @@ impl Stub {
         let shared = Arc::clone(&responses);
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (responses, sender, opened) =
-                    (Arc::clone(&shared), sender.clone(), opened.clone());
+                let responses = Arc::clone(&shared);
+                let sender = sender.clone();
+                let opened = opened.clone();
                 thread::spawn(move || {
                     if let Some(socket) = serve(&stream, &responses, &sender) {
                         let _ = opened.send(socket);
@@ -172,7 +173,10 @@ pub(crate) fn failure(status: &str, text: &str) -> String {
 }
 
 fn read(reader: &mut BufReader<&UnixStream>) -> io::Result<Option<Request>> {
-    let (mut line, mut etag, mut stale, mut length) = (String::new(), String::new(), false, 0);
+    let mut line = String::new();
+    let mut etag = String::new();
+    let mut stale = false;
+    let mut length = 0;
     let mut header = String::new();
     while reader.read_line(&mut header)? > 0 {
         let text = header.trim_end();

@@ -41,7 +41,8 @@ fn pipes_receive_exact_data_and_harmless_tables() {
     assert_eq!(run("profile get web user.a"), format!("{TEXT}\n"));
     assert_eq!(run("config template show web a"), TEXT);
     assert!(run("profile list --format csv").contains(&format!("web,\"{TEXT}\",")));
-    let (json, yaml) = (run("profile list --format json"), run("profile list --format yaml"));
+    let json = run("profile list --format json");
+    let yaml = run("profile list --format yaml");
     assert_eq!(serde_json::from_str::<Value>(&json).unwrap()[0]["description"], TEXT);
     assert_eq!(shared_api::yaml::from_str::<Value>(&yaml).unwrap()[0]["description"], TEXT);
     let names = run("__complete lxc profile show w");

@@ -105,7 +105,10 @@ fn run(stub: &Stub, command: &str) -> String {
 
 /// Splits a command line at spaces outside single quotes.
 fn split(command: &str) -> Vec<String> {
-    let (mut words, mut word, mut quoted, mut started) = (vec![], String::new(), false, false);
+    let mut words = vec![];
+    let mut word = String::new();
+    let mut quoted = false;
+    let mut started = false;
     for char in command.chars() {
         match char {
             '\'' => (quoted, started) = (!quoted, true),

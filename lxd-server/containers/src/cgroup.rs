@@ -221,7 +221,8 @@ impl Cgroups {
 
     /// Stops all processes and returns when they have stopped.
     pub(crate) fn freeze(&self) -> Result<()> {
-        let (mut requested, mut thawed_at) = (Ok(()), Instant::now());
+        let mut requested = Ok(());
+        let mut thawed_at = Instant::now();
         let has_ended = wait_until(|| {
             // In v1, a request misses a process that is about to wait for its child in vfork, so it is repeated. A
             // process that waits for its frozen threads in execve only continues after a thaw.

@@ -65,7 +65,8 @@ pub(crate) fn mount(directory: &Path, running: &Running, disk: &Disk) -> Result<
 /// Volumes from backups can contain such files for any device. Disks that name a device file or a part of `/dev` are
 /// exempt, because devices are their purpose.
 fn confine(mount: &OwnedFd, directory: &Path, disk: &Disk) -> Result<OwnedFd> {
-    let (source, is_file_system) = (fs::canonicalize(&disk.source)?, disk.file_system.is_some());
+    let source = fs::canonicalize(&disk.source)?;
+    let is_file_system = disk.file_system.is_some();
     if !source.is_dir() && !is_file_system {
         return mounts::lock(mount, &source);
     }

@@ -175,7 +175,8 @@ impl Target {
             ioctl_tiocsctty(stdin())?;
         }
         let [user, group] = [exec.user, exec.group];
-        let (uid, gid) = (Uid::from_raw(user), Gid::from_raw(group));
+        let uid = Uid::from_raw(user);
+        let gid = Gid::from_raw(group);
         set_thread_groups(&[])?;
         set_thread_res_gid(gid, gid, gid)?;
         set_thread_res_uid(uid, uid, uid)?;

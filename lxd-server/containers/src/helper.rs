@@ -165,7 +165,9 @@ fn supervise(container: &Container, running: &Running) -> std::io::Result<()> {
     if !running.syscalls.intercepts() {
         return Ok(());
     }
-    let (id, directory, config) = (container.id(), container.directory(), container.config());
+    let id = container.id();
+    let directory = container.directory();
+    let config = container.config();
     // The monitor only answers after this hook. Until then, intercepted calls wait.
     intercept::supervise(running, || {
         lxc::listener(id, directory, &config).map_err(Error::other).inspect_err(|_| {
@@ -200,7 +202,8 @@ fn reset_process() {
     // SAFETY: the process has just been started, so it has no handlers, and no open files but the standard streams.
     unsafe {
         // An ignored SIGCHLD would make liblxc fail. signal(2) cannot reset the two that posix_spawn(3) ignores.
-        let (default, former) = ([0_u64; 4], std::ptr::null_mut::<u64>());
+        let default = [0_u64; 4];
+        let former = std::ptr::null_mut::<u64>();
         for signal in 1..=libc::SIGRTMAX() {
             libc::syscall(
                 libc::SYS_rt_sigaction,

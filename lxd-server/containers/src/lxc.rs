@@ -72,7 +72,9 @@ pub(crate) fn accepts(config: &Path) -> Result<bool, String> {
 /// it, and a descriptor with which that remains so until it is closed.
 pub(crate) fn open_console(id: &str, directory: &Path) -> Result<[OwnedFd; 2], String> {
     open(id, directory, |container| {
-        let (mut number, mut near, mut lease) = (0, -1, -1);
+        let mut number = 0;
+        let mut near = -1;
+        let mut lease = -1;
         // The monitor may not have noticed yet that its last user has closed it.
         let is_open = wait_until(|| {
             // SAFETY: the numbers live until the call returns.

@@ -243,7 +243,9 @@ mod tests {
 
     fn disks(paths: &[(&str, &str, bool)]) -> Devices {
         let disk = |(name, path, readonly): &(&str, &str, bool)| {
-            let (source, path, readonly) = ("/srv".into(), path.into(), *readonly);
+            let source = "/srv".into();
+            let path = path.into();
+            let readonly = *readonly;
             let disk = Disk { source, path, readonly, ..Disk::default() };
             ((*name).to_owned(), Device::Disk(disk))
         };

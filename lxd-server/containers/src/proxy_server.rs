@@ -80,7 +80,8 @@ fn prepare() -> Result<(OwnedFd, Proxy, Listeners)> {
         let failed = |error| Error::other(format!("Failed to listen on {from}: {error}"));
         listeners.push((listener.map_err(failed)?, to));
     }
-    let (uid, gid) = (Uid::from_raw(proxy.user.0), Gid::from_raw(proxy.user.1));
+    let uid = Uid::from_raw(proxy.user.0);
+    let gid = Gid::from_raw(proxy.user.1);
     if proxy.listens_on == Side::Host {
         let mut namespaces = Namespaces::MOUNT | Namespaces::NETWORK;
         namespaces.set(Namespaces::USER, running.has_user_namespace()?);
@@ -218,7 +219,8 @@ async fn accept_unix(listener: net::UnixListener, target: Address, has_header: b
 
 /// Describes a connection in version 1 of the PROXY protocol.
 fn header(from: SocketAddr, to: SocketAddr) -> String {
-    let (client, server) = (from.ip().to_canonical(), to.ip().to_canonical());
+    let client = from.ip().to_canonical();
+    let server = to.ip().to_canonical();
     let family = if client.is_ipv4() { "TCP4" } else { "TCP6" };
     format!("PROXY {family} {client} {server} {} {}\r\n", from.port(), to.port())
 }

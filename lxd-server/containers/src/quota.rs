@@ -121,7 +121,8 @@ impl ProjectQuota {
     /// # Safety
     /// `data` must be plain numbers, and at least as large as the structure of the command.
     unsafe fn control<T>(&self, command: u32, project: u32, data: &mut T) -> Result<()> {
-        let (command, data) = ((command << 8) | PRJQUOTA, std::ptr::from_mut(data));
+        let command = (command << 8) | PRJQUOTA;
+        let data = std::ptr::from_mut(data);
         // SAFETY: the kernel only uses the structure, and only during the call.
         let result = unsafe {
             libc::syscall(libc::SYS_quotactl_fd, self.0.as_raw_fd(), command, project, data)

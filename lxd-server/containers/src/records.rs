@@ -89,7 +89,9 @@ impl Running {
         let found = text.lines().find_map(|line| {
             let mut numbers = line.split_whitespace().map(str::parse::<u32>);
             let mut next = || numbers.next()?.ok();
-            let (inside, outside, count) = (next()?, next()?, next()?);
+            let inside = next()?;
+            let outside = next()?;
+            let count = next()?;
             let offset = id.checked_sub(inside).filter(|offset| *offset < count)?;
             outside.checked_add(offset)
         });
@@ -138,7 +140,8 @@ mod tests {
     #[test]
     fn records_of_older_versions_are_read() {
         let record = r#"{"monitor":12,"monitor_since":"b 3456","init":13,"later":1}"#;
-        let (monitor_since, syscalls) = ("b 3456".to_owned(), Syscalls::default());
+        let monitor_since = "b 3456".to_owned();
+        let syscalls = Syscalls::default();
         let running = Running { monitor: 12, monitor_since, init: 13, syscalls };
         assert_eq!(serde_json::from_str::<Running>(record).unwrap(), running);
         let ended = serde_json::from_str::<Ended>(r#"{"target":"reboot"}"#).unwrap();

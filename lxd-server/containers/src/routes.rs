@@ -137,7 +137,8 @@ pub(crate) fn remove_host_routes(
 
 /// Makes the host answer for an address at an interface. `mode` is the subject of the error if it does not forward.
 pub(crate) fn answer(netlink: &Netlink, parent: &str, address: IpAddr, mode: &str) -> Result<()> {
-    let (link, family) = (index(netlink, parent)?, family_name(address));
+    let link = index(netlink, parent)?;
+    let family = family_name(address);
     if vlans::is_own(parent) {
         set(family, parent, "forwarding", "1")?;
         if address.is_ipv6() {

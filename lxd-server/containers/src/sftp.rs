@@ -141,7 +141,8 @@ impl Session {
             }
             // OpenSSH and its clients send the target first, unlike the specification.
             Packet::Symlink(new) => {
-                let (target, path) = (&new.linkpath, &new.targetpath);
+                let target = &new.linkpath;
+                let path = &new.targetpath;
                 let link = new_file(&FileAttributes::empty(), 0o777);
                 self.files.create_link(path, target, link).map(|()| done)?
             }
@@ -228,8 +229,8 @@ impl Session {
         if names.is_empty() {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        let (path, names) =
-            (path.clone(), names.split_off(names.len().saturating_sub(ENTRIES_MAX)));
+        let path = path.clone();
+        let names = names.split_off(names.len().saturating_sub(ENTRIES_MAX));
         let entry = |name: String| {
             let flags = OFlags::PATH | OFlags::NOFOLLOW;
             // The entry may have been deleted in the meantime.
@@ -262,7 +263,8 @@ impl Session {
         if let Some(size) = new.size {
             self.files.reopen(&file, OFlags::WRONLY)?.set_len(size)?;
         }
-        let (proc, path) = (&self.files.proc, format!("self/fd/{}", file.as_raw_fd()));
+        let proc = &self.files.proc;
+        let path = format!("self/fd/{}", file.as_raw_fd());
         if let (Some(uid), Some(gid)) = (new.uid, new.gid) {
             // sshfs sends -1 for the id that stays.
             let outside = |id: u32| {
@@ -291,7 +293,8 @@ impl Session {
     }
 
     fn rename(&self, old: &str, new: &str, flags: RenameFlags) -> Result<()> {
-        let (old, new) = (self.files.parent(old)?, self.files.parent(new)?);
+        let old = self.files.parent(old)?;
+        let new = self.files.parent(new)?;
         renameat_with(&old.0, old.1, &new.0, new.1, flags)?;
         flush::names(new.0)
     }

@@ -79,7 +79,8 @@ impl Spec {
         };
         let mut shared: Vec<_> = self.shared_ids.iter().filter(|ids| ids.kind == kind).collect();
         shared.sort_by_key(|ids| ids.inside);
-        let (mut map, mut next) = (Vec::new(), 0);
+        let mut map = Vec::new();
+        let mut next = 0;
         for ids in shared {
             if ids.inside > next {
                 map.push((next, base.saturating_add(next), ids.inside - next));

@@ -60,7 +60,8 @@ impl Cgroups {
         let read = |key| self.read(key).unwrap_or_default();
         let number = |key| self.number(key).ok();
         if self.version() == Version::V2 {
-            let (cpu, events) = (fields(&read("cpu.stat")), fields(&read("memory.events")));
+            let cpu = fields(&read("cpu.stat"));
+            let events = fields(&read("memory.events"));
             let time = |key| Duration::from_micros(cpu.get(key).copied().unwrap_or(0));
             return Statistics {
                 cpu_user: time("user_usec"),
@@ -105,7 +106,8 @@ impl Running {
         let mut fields =
             root.and_then(|line| line.split_once(" - ")).map_or("", |(_, rest)| rest).split(' ');
         let mut next = || fields.next().unwrap_or_default().to_owned();
-        let (kind, device) = (next(), next());
+        let kind = next();
+        let device = next();
         let found = statvfs(format!("/proc/{}/root", self.init))?;
         Ok(FileSystem {
             device,

@@ -239,7 +239,8 @@ mod tests {
     #[test]
     fn the_record_ends_with_its_last_interface() {
         let folder = tempfile::tempdir().unwrap();
-        let (directory, syscalls) = (folder.path(), Syscalls::default());
+        let directory = folder.path();
+        let syscalls = Syscalls::default();
         let running = Running { monitor: 0, monitor_since: String::new(), init: 0, syscalls };
         let parents = ["eth0", "eth1"].map(|name| (name.to_owned(), "lan.5".to_owned())).into();
         records::write(directory, RECORD, &Used { running, parents }).unwrap();

@@ -167,7 +167,8 @@ impl Parts {
         write: impl FnOnce(ChildStdout) -> F,
     ) -> Result<(), E> {
         let mut tar = tar::print().spawn(Stdio::piped(), Stdio::piped()).map_err(Error::from)?;
-        let (input, output) = (tar.stdin(), tar.stdout());
+        let input = tar.stdin();
+        let output = tar.stdout();
         let Self { reader, current, .. } = self;
         // Zeros need no space, so the writer counts the bytes.
         let mut rooms = [Room::new("a block volume", u64::MAX).with_files(1)];

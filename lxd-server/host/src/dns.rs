@@ -92,7 +92,8 @@ impl Server {
         }
         close(running.take()).await;
         let Some(address) = address else { return Ok(()) };
-        let (tcp, udp) = (TcpListener::bind(address).await?, UdpSocket::bind(address).await?);
+        let tcp = TcpListener::bind(address).await?;
+        let udp = UdpSocket::bind(address).await?;
         let task = tokio::spawn(async move {
             tokio::join!(serve_tcp(tcp, find.clone()), serve_udp(udp, find));
         });
@@ -259,7 +260,8 @@ fn records(zone: &Zone, is_whole: bool) -> Result<Vec<Record>, String> {
 
 /// Distributes records over as many messages as necessary.
 fn messages(request: &Message, records: Vec<Record>) -> Vec<Vec<u8>> {
-    let (mut messages, mut size) = (vec![response(request)], 0);
+    let mut messages = vec![response(request)];
+    let mut size = 0;
     for record in records {
         size += record.to_bytes().map_or(0, |bytes| bytes.len());
         if size > MESSAGE_BYTES {

@@ -76,7 +76,8 @@ pub(crate) fn decompressor() -> Program {
 /// Writes a single member, because readers of streams, such as Python's tarfile, ignore further ones.
 fn compress(from: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
     let processors = thread::available_parallelism().map_or(1, NonZero::get);
-    let (mut threads, mut crc) = (VecDeque::new(), Crc::new());
+    let mut threads = VecDeque::new();
+    let mut crc = Crc::new();
     to.write_all(&HEADER)?;
     loop {
         let mut block = Vec::with_capacity(BLOCK_BYTES);
@@ -162,7 +163,8 @@ mod tests {
     #[tokio::test]
     async fn blocks_form_one_member_that_gnu_gzip_accepts() {
         for bytes in [0, 1, BLOCK_BYTES, BLOCK_BYTES + 1, 5 * BLOCK_BYTES - 1] {
-            let (data, mut first_member) = (sample(bytes), Vec::new());
+            let data = sample(bytes);
+            let mut first_member = Vec::new();
             let file = compressed(&data);
             assert!(file.len() < bytes * 6 / 10 + 40, "{bytes}");
             GzDecoder::new(&file[..]).read_to_end(&mut first_member).unwrap();
@@ -173,7 +175,8 @@ mod tests {
 
     #[test]
     fn further_members_and_zeros_may_follow() {
-        let (one, two) = (compressed(b"one"), compressed(b"two"));
+        let one = compressed(b"one");
+        let two = compressed(b"two");
         assert_eq!(decompressed(&[&one[..], &two].concat()).unwrap(), b"onetwo");
         assert_eq!(decompressed(&[&one[..], &[0; 1000]].concat()).unwrap(), b"one");
         assert_eq!(decompressed(&[&one[..], &[0], &two].concat()).unwrap_err(), "trailing garbage");
@@ -198,7 +201,8 @@ mod tests {
 
     #[test]
     fn data_before_a_truncation_is_passed_on() {
-        let (data, mut passed) = (sample(10_000), Vec::new());
+        let data = sample(10_000);
+        let mut passed = Vec::new();
         let file = compressed(&data);
         decompress(&mut &file[..file.len() / 2], &mut passed).unwrap_err();
         assert!(passed.len() > 5_000 && data.starts_with(&passed));

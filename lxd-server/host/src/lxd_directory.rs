@@ -36,7 +36,8 @@ impl LxdDirectory {
                 ));
             }
         }
-        let (scratch, none) = (own.join("backups"), None::<&str>);
+        let scratch = own.join("backups");
+        let none = None::<&str>;
         unshare(CloneFlags::CLONE_NEWNS)?;
         mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none)?;
         mount(Some("tmpfs"), &scratch, Some("tmpfs"), MsFlags::empty(), Some("mode=700"))?;

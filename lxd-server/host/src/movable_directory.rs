@@ -94,8 +94,10 @@ fn copy_missing(from: &Path, to: &Path) -> Result<()> {
     };
     for entry in entries {
         let entry = entry?;
-        let (name, kind) = (entry.file_name(), entry.file_type()?);
-        let (copy, partial) = (to.join(&name), to.join(PARTIAL));
+        let name = entry.file_name();
+        let kind = entry.file_type()?;
+        let copy = to.join(&name);
+        let partial = to.join(PARTIAL);
         if name == UNFINISHED || name == PARTIAL {
             continue;
         }

@@ -95,7 +95,8 @@ impl Program {
 
     fn at(name: OsString) -> Self {
         let (args, env, foreign, isolation, stdin, is_worker, is_brief) = Default::default();
-        let (limit, stdout_max) = (TIME_MAX, STDOUT_BYTES_MAX);
+        let limit = TIME_MAX;
+        let stdout_max = STDOUT_BYTES_MAX;
         Self { name, args, env, foreign, isolation, stdin, limit, stdout_max, is_worker, is_brief }
     }
 
@@ -233,7 +234,8 @@ impl Program {
     {
         let input = std::mem::take(&mut self.stdin);
         let mut running = self.spawn(Stdio::piped(), Stdio::piped())?;
-        let (mut stdin, stdout) = (running.stdin(), running.stdout());
+        let mut stdin = running.stdin();
+        let stdout = running.stdout();
         let write = async move { stdin.write_all(&input).await };
         running.finish(async { tokio::try_join!(write, read(stdout)).map(drop) }).await
     }

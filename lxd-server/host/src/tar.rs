@@ -147,7 +147,8 @@ fn tar(action: &str) -> Program {
 
 /// Returns the option that replaces the path of a file or directory, also in the names of those in it.
 fn rename(path: &str, name: &str) -> String {
-    let (pattern, name) = (escape(path, "\\.*[]^$,"), escape(name, "\\&,"));
+    let pattern = escape(path, "\\.*[]^$,");
+    let name = escape(name, "\\&,");
     // Targets of symbolic links stay as they are.
     format!("--transform=s,^{pattern}\\(/\\|$\\),{name}\\1,S")
 }

@@ -182,7 +182,8 @@ fn keys_and_names_of_devices_stay_text() {
     };
     let bridged = filtered(Map::new()).devices["eth0"].clone();
     for (kind, key) in keys("device ") {
-        let (listen, connect) = ("tcp:192.0.2.1:80", "tcp:10.0.0.5:80");
+        let listen = "tcp:192.0.2.1:80";
+        let connect = "tcp:10.0.0.5:80";
         let device: Map = match kind.as_str() {
             "bridged" => bridged.clone(),
             "p2p" | "routed" => {
@@ -215,7 +216,8 @@ fn subnets() -> Map {
 }
 
 fn written(config: Map, traffic: Traffic) -> Result<String, String> {
-    let (name, root) = ("br0".parse().unwrap(), "/lxd".into());
+    let name = "br0".parse().unwrap();
+    let root = "/lxd".into();
     let network = Network { name, config, root, tunnel: None, traffic };
     network::all_text(&network).map_err(|error| error.to_string())
 }
@@ -233,7 +235,8 @@ fn keys_of_networks_stay_text() {
 
 #[test]
 fn acls_forwards_and_load_balancers_stay_text() {
-    let (listen, target) = ("192.0.2.1".parse().unwrap(), "10.0.0.5");
+    let listen = "192.0.2.1".parse().unwrap();
+    let target = "10.0.0.5";
     let objects = json!({
         "acl": {"ingress": [
             {"action": "allow", "state": "logged", "protocol": "tcp", "source": target,
@@ -265,8 +268,9 @@ fn acls_forwards_and_load_balancers_stay_text() {
         if is_accepted {
             (acl, accepted) = (json!(normalized), accepted + 1);
         }
-        let (acls, forwards, load_balancers) =
-            (vec![parse(acl)], vec![parse(forward)], vec![parse(balancer)]);
+        let acls = vec![parse(acl)];
+        let forwards = vec![parse(forward)];
+        let load_balancers = vec![parse(balancer)];
         let traffic = Traffic { acls, forwards, load_balancers, ..Traffic::default() };
         check((field, text), is_accepted, written(subnets(), traffic));
     }

@@ -48,7 +48,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     .await?;
     made?;
     println!("longest write without a snapshot: {calm:?}");
-    let (before, start) = (memory()?, Instant::now());
+    let before = memory()?;
+    let start = Instant::now();
     let ((busy, count), made) = longest(&db, db.snapshot()).await?;
     made?;
     println!("snapshot: {:?}; {count} writes meanwhile, the longest: {busy:?}", start.elapsed());
@@ -73,7 +74,8 @@ fn schema(size: u64) -> String {
 /// Writes until the work is done. Returns the longest write, the number of writes, and the result of the work.
 async fn longest<T>(db: &Db, work: impl Future<Output = T>) -> Result<((Duration, u64), T), Error> {
     let mut work = std::pin::pin!(work);
-    let (mut longest, mut count) = (Duration::ZERO, 0);
+    let mut longest = Duration::ZERO;
+    let mut count = 0;
     let mut done = None;
     while done.is_none() {
         let start = Instant::now();

@@ -89,7 +89,9 @@ async fn rate(db: &Db, clients: usize) -> Result<f64, Box<dyn std::error::Error>
     for client in 0..clients {
         let db = db.clone();
         tasks.spawn(async move {
-            let (name, begun, mut count) = (format!("client {client}"), Instant::now(), 0);
+            let name = format!("client {client}");
+            let begun = Instant::now();
+            let mut count = 0;
             while begun.elapsed() < SPAN {
                 db.write(|tx| add(tx, &name)).await?;
                 count += 1;

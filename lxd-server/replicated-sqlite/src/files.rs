@@ -85,7 +85,8 @@ pub async fn create(path: &Path, schema: &str) -> Result<()> {
 
 /// Renames a complete file to its final name, durably.
 pub(crate) async fn rename_durably(from: &Path, to: &Path) -> Result<()> {
-    let (source, target) = (from.to_owned(), to.to_owned());
+    let source = from.to_owned();
+    let target = to.to_owned();
     blocking(move || {
         std::fs::File::open(&source)?.sync_all()?;
         std::fs::rename(source, target)

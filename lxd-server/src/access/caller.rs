@@ -117,7 +117,8 @@ impl Caller {
                 Some(Audience::Members { notifies: *notifies })
             }
             Self::Client(ClientCaller { projects: Some(projects), fingerprint, .. }) => {
-                let (fingerprint, projects) = (fingerprint.clone(), projects.clone());
+                let fingerprint = fingerprint.clone();
+                let projects = projects.clone();
                 Some(Audience::Client { fingerprint, projects })
             }
             Self::Joiner { .. } | Self::Metrics { .. } | Self::Untrusted { .. } => None,

@@ -29,7 +29,8 @@ fn client(fingerprint: &str, projects: Option<&[&str]>) -> Caller {
 }
 
 fn member() -> MemberCaller {
-    let (name, fingerprint) = ("n2".to_owned(), "m".to_owned());
+    let name = "n2".to_owned();
+    let fingerprint = "m".to_owned();
     MemberCaller { name, fingerprint, address: address(), notifies: false, sender: None }
 }
 
@@ -41,7 +42,9 @@ fn rights(who: &Caller, entity: Entity<'_>) -> String {
 
 #[test]
 fn each_kind_of_caller_has_only_its_rights() {
-    let (socket, address, fingerprint) = (Caller::Socket { uid: 0 }, address(), "f".to_owned());
+    let socket = Caller::Socket { uid: 0 };
+    let address = address();
+    let fingerprint = "f".to_owned();
     let forwarding = MemberCaller { sender: Some(socket.requestor()), ..member() };
     let joiner = Caller::Joiner { fingerprint: fingerprint.clone(), name: String::new(), address };
     for (who, expected) in [

@@ -78,7 +78,8 @@ async fn redeem(
         let text = "No client certificate was presented; import one and restart the browser";
         return Err(Error::invalid(text));
     }
-    let (kind, password) = ("client".to_owned(), request.trust_token);
+    let kind = "client".to_owned();
+    let password = request.trust_token;
     let request = CertificatesPost { kind, password, ..CertificatesPost::default() };
     create(caller, ctx, peer, Body(request)).await
 }

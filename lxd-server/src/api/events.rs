@@ -40,7 +40,8 @@ async fn listen(
     let Ok(upgrade) = upgrade else { return Ok(no_upgrade()) };
     let upgrade = upgrade.max_message_size(MESSAGE_BYTES_MAX).max_frame_size(MESSAGE_BYTES_MAX);
     // Subscribe before responding, so that the client does not miss the events of its next request.
-    let (events, stop) = (events::listen(&ctx, filter).await, ctx.stop.clone());
+    let events = events::listen(&ctx, filter).await;
+    let stop = ctx.stop.clone();
     Ok(upgrade.on_upgrade(|socket| serve(socket, caller, events, stop)))
 }
 

@@ -184,7 +184,8 @@ async fn patch(
 /// Chooses the owner of the instance, unless the request moves the instance without it.
 fn choose_owner(request: &mut Arrival) -> Choice<'_> {
     Box::pin(async move {
-        let (name, body) = (request.name().await?, request.peek().await?);
+        let name = request.name().await?;
+        let body = request.peek().await?;
         let Arrival { ctx, query, .. } = request;
         match stranded(ctx, query, &name, &body).await? {
             Some(_) => Ok(None),

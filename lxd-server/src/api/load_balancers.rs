@@ -86,7 +86,8 @@ async fn replace(
     condition: IfMatch,
     Body(request): Body<NetworkLoadBalancerPut>,
 ) -> Result<Empty> {
-    let (key, path) = (changer.key(&network), paths::network_load_balancer(&network, &address));
+    let key = changer.key(&network);
+    let path = paths::network_load_balancer(&network, &address);
     let unchanged = |balancer: &NetworkLoadBalancer| condition.check(&tag(balancer));
     load_balancers::replace(&ctx, (&key, &address), unchanged, request).await?;
     changer.publish(&ctx, "network-load-balancer-updated", path, None);
@@ -100,7 +101,8 @@ async fn patch(
     condition: IfMatch,
     Body(request): Body<Patch>,
 ) -> Result<Empty> {
-    let (key, path) = (changer.key(&network), paths::network_load_balancer(&network, &address));
+    let key = changer.key(&network);
+    let path = paths::network_load_balancer(&network, &address);
     let unchanged = |balancer: &NetworkLoadBalancer| condition.check(&tag(balancer));
     load_balancers::patch(&ctx, (&key, &address), unchanged, request).await?;
     changer.publish(&ctx, "network-load-balancer-updated", path, None);
@@ -112,7 +114,8 @@ async fn delete(
     State(ctx): State<Context>,
     Path((network, address)): Path<(String, String)>,
 ) -> Result<Empty> {
-    let (key, path) = (changer.key(&network), paths::network_load_balancer(&network, &address));
+    let key = changer.key(&network);
+    let path = paths::network_load_balancer(&network, &address);
     load_balancers::delete(&ctx, &key, &address).await?;
     changer.publish(&ctx, "network-load-balancer-deleted", path, None);
     Ok(Empty)

@@ -74,7 +74,8 @@ async fn replace(
     condition: IfMatch,
     Body(request): Body<NetworkForwardPut>,
 ) -> Result<Empty> {
-    let (key, path) = (changer.key(&network), paths::network_forward(&network, &address));
+    let key = changer.key(&network);
+    let path = paths::network_forward(&network, &address);
     let unchanged = |forward: &NetworkForward| condition.check(&tag(forward));
     forwards::replace(&ctx, place(&key, &address, &query), unchanged, request).await?;
     changer.publish(&ctx, "network-forward-updated", path, None);
@@ -89,7 +90,8 @@ async fn patch(
     condition: IfMatch,
     Body(request): Body<Patch>,
 ) -> Result<Empty> {
-    let (key, path) = (changer.key(&network), paths::network_forward(&network, &address));
+    let key = changer.key(&network);
+    let path = paths::network_forward(&network, &address);
     let unchanged = |forward: &NetworkForward| condition.check(&tag(forward));
     forwards::patch(&ctx, place(&key, &address, &query), unchanged, request).await?;
     changer.publish(&ctx, "network-forward-updated", path, None);
@@ -102,7 +104,8 @@ async fn delete(
     Path((network, address)): Path<(String, String)>,
     query: Query,
 ) -> Result<Empty> {
-    let (key, path) = (changer.key(&network), paths::network_forward(&network, &address));
+    let key = changer.key(&network);
+    let path = paths::network_forward(&network, &address);
     forwards::delete(&ctx, place(&key, &address, &query)).await?;
     changer.publish(&ctx, "network-forward-deleted", path, None);
     Ok(Empty)

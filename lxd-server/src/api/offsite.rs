@@ -39,7 +39,8 @@ pub(super) fn routes() -> Router {
         .route(paths::TARGET_PLAN, get(plan).needs(Action::Administer))
         .route(paths::TARGET_CHECK, post(check_data).needs(Action::Administer).at(Owner::Target))
         .route(paths::TARGET_PRUNE, post(prune).needs(Action::Administer).at(Owner::Target));
-    let (owner, destination) = (Owner::ChosenBy(owner), Owner::ChosenBy(destination));
+    let owner = Owner::ChosenBy(owner);
+    let destination = Owner::ChosenBy(destination);
     Router::new(Scope::Project)
         .hosted()
         .route(paths::TARGET_BACKUPS, get(list_backups).needs(Action::View).spans_projects())

@@ -32,7 +32,8 @@ async fn show(caller: Caller, State(ctx): State<Context>, query: Query) -> Resul
     }
     let config = server_config::current(&ctx).await?;
     let tag = ETag::of(&config);
-    let (public, user) = (untrusted(&ctx, &caller), caller.requestor());
+    let public = untrusted(&ctx, &caller);
+    let user = caller.requestor();
     let server = Server {
         config: caller.is_admin().then_some(config),
         api_extensions: public.api_extensions,

@@ -66,8 +66,10 @@ impl FromRequestParts<Context> for Target {
         let project = Query::of(&parts.uri).project().to_owned();
         let names = Path::<Vec<(String, String)>>::from_request_parts(parts, ctx).await?.0;
         let mut names = names.into_iter().map(|(_, name)| name);
-        let (pool, kind) = (names.next().unwrap_or_default(), names.next());
-        let (volume, part) = (names.next().unwrap_or_default(), names.next().unwrap_or_default());
+        let pool = names.next().unwrap_or_default();
+        let kind = names.next();
+        let volume = names.next().unwrap_or_default();
+        let part = names.next().unwrap_or_default();
         Ok(Self { who, project, pool, kind, volume, part })
     }
 }

@@ -79,7 +79,8 @@ const SOCKET: Peer = Peer::Unix { uid: 0 };
 
 fn remote(certificate: Option<&KeyPair>) -> Peer {
     let certificate = certificate.map(|key_pair| {
-        let (der, fingerprint) = (key_pair.der().clone(), key_pair.fingerprint.clone());
+        let der = key_pair.der().clone();
+        let fingerprint = key_pair.fingerprint.clone();
         Arc::new(Certificate { der, fingerprint })
     });
     Peer::Tls { address: SocketAddr::from(([10, 0, 0, 9], 4321)), certificate }

@@ -95,7 +95,8 @@ pub async fn cancel(ctx: &Context, id: Uuid, caller: &Caller) -> Result<()> {
 }
 
 async fn revoke(ctx: &Context, token: Operation) -> Result<()> {
-    let (id, now) = (token.id, clock::now());
+    let id = token.id;
+    let now = clock::now();
     // Only tokens for new members have resources.
     let is_invitation = token.resources.is_some();
     let end = ctx.db.finish_request(Ok(()), |tx| {

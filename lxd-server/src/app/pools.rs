@@ -233,7 +233,8 @@ pub fn require_instance_support(tx: &mut Tx<'_>, name: &str) -> Result<()> {
 
 /// Returns all pools of this host.
 pub async fn all_on_host(ctx: &Context) -> Result<Vec<storage::Pool>> {
-    let (all, node) = (stored::<Pools>(ctx).await, ctx.node.id());
+    let all = stored::<Pools>(ctx).await;
+    let node = ctx.node.id();
     let here = all.iter().filter(|object| exists_on(object, node));
     here.map(|object| on_host(ctx, &HostObject::of(object, node))).collect()
 }

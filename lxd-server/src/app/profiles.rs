@@ -254,7 +254,8 @@ async fn change(
         let home = place.home(tx)?;
         let profile = present(tx, home.id)?;
         unchanged(&show(profile.clone()))?;
-        let (old, profile) = (profile.clone(), changed(profile));
+        let old = profile.clone();
+        let profile = changed(profile);
         validate(tx, &home.name, &profile)?;
         grants::check(tx, place.who, &home.name, None, &profile.devices)?;
         let keys = usable::changed(&old.config, &profile.config);

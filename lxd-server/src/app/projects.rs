@@ -216,7 +216,8 @@ fn switch_features(
     profile: i64,
 ) -> Result<()> {
     for feature in FEATURES {
-        let (had, has) = (has(old, feature), has(&new.config, feature));
+        let had = has(old, feature);
+        let has = has(&new.config, feature);
         if had && !has && !is_empty(tx, new)? {
             return Err(cannot_disable(feature));
         }

@@ -109,7 +109,8 @@ impl Task<Context> for Recorder {
     const RUNS_AT_START: bool = false;
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let (node, leads) = (ctx.node.id(), ctx.db.replica().status().leads());
+        let node = ctx.node.id();
+        let leads = ctx.db.replica().status().leads();
         if !leads {
             self.clocks.clear();
         } else if self.runs.is_multiple_of(CLOCK_RUNS) {

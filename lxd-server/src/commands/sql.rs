@@ -65,7 +65,8 @@ fn block(outcome: &Outcome) -> String {
     let Outcome { kind, columns, rows, rows_affected } = outcome;
     match kind {
         Kind::Select => {
-            let (columns, rows) = (columns.as_deref(), rows.as_deref());
+            let columns = columns.as_deref();
+            let rows = rows.as_deref();
             table(FRAMED, columns.unwrap_or_default(), rows.unwrap_or_default())
         }
         Kind::Exec => format!("Rows affected: {rows_affected}\n"),

@@ -67,7 +67,8 @@ impl Local {
 
     /// Sets the replica in use, and the addresses of its cluster's members.
     pub async fn use_replica(&self, directory: &str, members: &[String]) -> Result<()> {
-        let (directory, members) = (directory.to_owned(), members.to_owned());
+        let directory = directory.to_owned();
+        let members = members.to_owned();
         let replace = move |tx: &mut Tx<'_>| {
             write_replica(tx, directory)?;
             write_members(tx, &members)

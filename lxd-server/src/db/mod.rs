@@ -95,7 +95,8 @@ impl Database {
     /// The replica keeps its vote, because replication does not depend on the meaning of the tables.
     pub fn check_schema(&self) {
         let replica = self.replica();
-        let (present, supported) = (replica.status().schema, release::schema_version());
+        let present = replica.status().schema;
+        let supported = release::schema_version();
         let problem = (u64::from(present) > supported).then(|| format!(
             "waiting for an upgrade, because the database has schema {present} and lxd {} only supports {supported}",
             release::version()
@@ -311,7 +312,8 @@ mod tests {
 
     #[tokio::test]
     async fn changes_follow_a_replica_that_was_exchanged_between_two_calls() {
-        let (old, young) = (database().await, with_schema(&[]).await);
+        let old = database().await;
+        let young = with_schema(&[]).await;
         let mut changes = old.changes();
         changes.next().await;
         old.exchange(young.replica());

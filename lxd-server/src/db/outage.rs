@@ -30,7 +30,8 @@ pub(super) async fn explain(db: &Db, error: Error, action: Action) -> Error {
     let text = match cause(&error) {
         Some(Cause::Unavailable { .. }) if status.is_removed() => removed(status),
         Some(Cause::Unavailable { reason, may_take_effect }) => {
-            let (reason, unconfirmed) = (*reason, *may_take_effect);
+            let reason = *reason;
+            let unconfirmed = *may_take_effect;
             let text = unavailable(db, reason, action).await;
             if unconfirmed && action == Action::Write {
                 format!("{text} {UNCONFIRMED}")

@@ -43,7 +43,8 @@ impl IntoResponse for Error {
 ///
 /// Only internal errors with a cause are logged at level ERROR, because rejected requests are part of normal operation.
 pub async fn report(request: Request, next: Next) -> Response {
-    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    let method = request.method().clone();
+    let path = request.uri().path().to_owned();
     let on_socket = matches!(request.extensions().get(), Some(Peer::Unix { .. }));
     let result = AssertUnwindSafe(next.run(request)).catch_unwind().await;
     // The panic message is on standard error. The client gets a response anyway.
@@ -51,7 +52,8 @@ pub async fn report(request: Request, next: Next) -> Response {
         .unwrap_or_else(|_| Error::internal("The request's handler panicked").into_response());
     let status = response.status();
     let Some(error) = response.extensions().get::<Arc<Error>>().cloned() else { return response };
-    let (chain, fault) = (error.chain(), std::error::Error::source(&*error).is_some());
+    let chain = error.chain();
+    let fault = std::error::Error::source(&*error).is_some();
     match error.kind {
         Kind::Internal if fault => {
             let request = Uuid::new_v4();

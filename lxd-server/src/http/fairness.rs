@@ -186,7 +186,8 @@ mod tests {
     }
 
     async fn get(router: Router, client: &str, path: &str) -> Response {
-        let (fingerprint, address) = (client.to_owned(), ([127, 0, 0, 1], 1).into());
+        let fingerprint = client.to_owned();
+        let address = ([127, 0, 0, 1], 1).into();
         let caller = ClientCaller { fingerprint, address, projects: None, forwarded: false };
         let request = Request::builder().uri(path).extension(Caller::Client(caller));
         router.oneshot(request.body(Body::empty()).unwrap()).await.unwrap()
@@ -195,10 +196,13 @@ mod tests {
     #[tokio::test]
     async fn the_queue_of_a_client_does_not_delay_others() {
         let shares = Arc::new(Shares::new());
-        let (busy, served) = (shares.of("busy"), Arc::new(AtomicUsize::new(0)));
+        let busy = shares.of("busy");
+        let served = Arc::new(AtomicUsize::new(0));
         let running = turn(&busy.turns).await;
         let request = || {
-            let (shares, busy, served) = (shares.clone(), busy.clone(), served.clone());
+            let shares = shares.clone();
+            let busy = busy.clone();
+            let served = served.clone();
             let work = async move { served.fetch_add(1, Ordering::Relaxed) };
             tokio::spawn(async move { shares.in_turns(&busy, work).await })
         };

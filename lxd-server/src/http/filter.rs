@@ -74,7 +74,9 @@ fn parse(filter: &str) -> Result<Vec<Clause>> {
 
 /// Splits a filter at blanks that are not in quotes.
 fn words(filter: &str) -> Vec<String> {
-    let (mut words, mut word, mut is_quoted) = (Vec::new(), None::<String>, false);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut is_quoted = false;
     for letter in filter.chars() {
         match letter {
             '"' => {

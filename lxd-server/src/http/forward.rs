@@ -107,7 +107,8 @@ fn end_to_end(mut headers: HeaderMap) -> HeaderMap {
 async fn copy(client: OnUpgrade, member: OnUpgrade, _slot: OwnedSemaphorePermit) {
     // Fails if one of them has disconnected in the meantime.
     let Ok((client, member)) = tokio::try_join!(client, member) else { return };
-    let (mut client, mut member) = (TokioIo::new(client), TokioIo::new(member));
+    let mut client = TokioIo::new(client);
+    let mut member = TokioIo::new(member);
     // A lost connection is a normal end.
     let _ = copy_bidirectional_with_sizes(&mut client, &mut member, COPY_BYTES, COPY_BYTES).await;
 }

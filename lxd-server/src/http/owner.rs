@@ -192,7 +192,9 @@ impl Arrival {
             [_, _, _] if is_change => self.peek::<VolumePost>().await?,
             _ => VolumePost::default(),
         };
-        let (ctx, who, query) = (&self.ctx, &self.who, &self.query);
+        let ctx = &self.ctx;
+        let who = &self.who;
+        let query = &self.query;
         let location = Some(moving.source.location).filter(|location| !location.is_empty());
         match (location.as_deref().or(query.target()), &names[..]) {
             // Clients send the location of the source, which is this on a standalone server.

@@ -10,7 +10,8 @@ use crate::context::Context;
 
 /// Middleware: records the outcome and duration of every request.
 pub(crate) async fn count(State(ctx): State<Context>, request: Request, next: Next) -> Response {
-    let (begun, method) = (Instant::now(), request.method().clone());
+    let begun = Instant::now();
+    let method = request.method().clone();
     let route = request.extensions().get::<MatchedPath>().cloned();
     let response = next.run(request).await;
     let route = route.as_ref().map_or("", MatchedPath::as_str);

@@ -163,7 +163,8 @@ mod tests {
 
     #[tokio::test]
     async fn requests_only_share_responses_that_are_read_after_their_arrival() {
-        let (lists, key) = (SharedLists::default(), &profiles());
+        let lists = SharedLists::default();
+        let key = &profiles();
         let _requests = [(); 3].map(|()| Counted::new(&lists, key));
         let Role::Reads(_, shared) = lists.join(key) else { panic!("the first one reads") };
         let Role::Waits(mut waiting) = lists.join(key) else { panic!("the second one waits") };
@@ -176,7 +177,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_waiting_request_reads_the_list_if_the_reader_disconnects() {
-        let (lists, key) = (SharedLists::default(), &profiles());
+        let lists = SharedLists::default();
+        let key = &profiles();
         let _requests = [(); 2].map(|()| Counted::new(&lists, key));
         let reads = lists.join(key);
         let Role::Waits(mut waiting) = lists.join(key) else { panic!("the second one waits") };

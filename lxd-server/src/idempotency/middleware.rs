@@ -72,7 +72,8 @@ async fn run(
     next: Next,
 ) -> Result<Response> {
     let (parts, body) = request.into_parts();
-    let (caller, key) = (sender(&parts)?, key(&parts.headers)?);
+    let caller = sender(&parts)?;
+    let key = key(&parts.headers)?;
     let body = extract::bytes(Request::from_parts(parts.clone(), body)).await?;
     let mut run = match runs::begin(ctx, running, &identify(&caller, &key, &parts, &body)).await? {
         Start::Completed(recorded) => return replay(ctx, recorded, &caller).await,
@@ -128,7 +129,8 @@ fn key(headers: &HeaderMap) -> Result<String> {
 
 /// Decodes a quoted string (RFC 8941) whose first quote was removed.
 fn unquote(text: &str) -> Option<String> {
-    let (mut plain, mut letters) = (String::new(), text.chars());
+    let mut plain = String::new();
+    let mut letters = text.chars();
     loop {
         match letters.next()? {
             '"' => return letters.next().is_none().then_some(plain),
@@ -141,7 +143,8 @@ fn unquote(text: &str) -> Option<String> {
 fn identify(caller: &Caller, key: &str, parts: &Parts, body: &Bytes) -> runs::Request {
     let sender = caller.requestor();
     let caller = format!("{} {}", sender.protocol, sender.username);
-    let (method, uri) = (parts.method.as_str(), &parts.uri);
+    let method = parts.method.as_str();
+    let uri = &parts.uri;
     let request = [key, method, uri.path(), uri.query().unwrap_or_default()].map(str::as_bytes);
     runs::Request {
         id: hash(&[caller.as_bytes(), key.as_bytes()]),

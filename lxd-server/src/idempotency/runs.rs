@@ -81,7 +81,8 @@ pub async fn begin(ctx: &Context, running: &RunningRequests, request: &Request) 
     schema::require_step(&ctx.db, schema::REQUESTS)?;
     let deadline = Instant::now() + limits::JOIN_REQUEST_TIMEOUT;
     let guard = running.register(request, deadline).await?;
-    let (own, mut failed) = (Runner { node: ctx.node.id(), run: running.run }, None);
+    let own = Runner { node: ctx.node.id(), run: running.run };
+    let mut failed = None;
     loop {
         match claim(ctx, request, &own, failed.as_ref()).await? {
             Claim::Completed(recorded) => {
@@ -116,7 +117,8 @@ impl Run {
         recorded: RecordedResponse,
     ) -> Result<Option<RecordedResponse>> {
         let text = serde_json::to_string(&recorded).context("record the response")?;
-        let (scope, text) = (&self.scope, &text);
+        let scope = &self.scope;
+        let text = &text;
         let write = ctx.db.write_idempotent(|tx| scope.record_response(tx, text));
         if let Some(first) = write.await? {
             return serde_json::from_str(&first).context("read the recorded response").map(Some);

@@ -92,7 +92,9 @@ impl Job {
 
     pub(super) fn new(jobs: Jobs, ctx: Context, record: Record, locked: Locked) -> Self {
         let id = Uuid::new_v4();
-        let (is_stored, attempts, progress) = (false, 0, None);
+        let is_stored = false;
+        let attempts = 0;
+        let progress = None;
         Self { jobs, ctx, id, record, is_stored, attempts, progress, _locked: locked }
     }
 
@@ -103,7 +105,8 @@ impl Job {
         (id, record, attempts): (Uuid, Record, u32),
         locked: Locked,
     ) -> Self {
-        let (is_stored, progress) = (true, None);
+        let is_stored = true;
+        let progress = None;
         Self { jobs, ctx, id, record, is_stored, attempts, progress, _locked: locked }
     }
 

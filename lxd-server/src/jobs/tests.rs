@@ -85,7 +85,8 @@ impl Fixture {
 
     /// Starts a job that creates a file and then waits forever. Returns when the file exists.
     async fn start_blocked_job(&self, name: &'static str, finishes: bool) {
-        let (ctx, jobs) = (self.ctx.clone(), self.jobs.clone());
+        let ctx = self.ctx.clone();
+        let jobs = self.jobs.clone();
         let (reached, started) = oneshot::channel();
         tokio::spawn(async move {
             let job = jobs.run(&ctx, "Creating files", [file(name)], async |job| {
@@ -138,7 +139,9 @@ async fn jobs_on_different_objects_run_concurrently() {
     let fixture = Fixture::new().await;
     let all = Arc::new(Barrier::new(50));
     let jobs = (0..50).map(|number| {
-        let (ctx, jobs, all) = (fixture.ctx.clone(), fixture.jobs.clone(), all.clone());
+        let ctx = fixture.ctx.clone();
+        let jobs = fixture.jobs.clone();
+        let all = all.clone();
         tokio::spawn(async move {
             let name = number.to_string();
             let job = jobs.run(&ctx, "Creating files", [file(&name)], async |job| {
@@ -164,9 +167,12 @@ async fn jobs_on_the_same_object_run_sequentially() {
     let fixture = Fixture::new().await;
     let running = Arc::new(AtomicUsize::new(0));
     let jobs = (0..50).map(|number| {
-        let (ctx, jobs, running) = (fixture.ctx.clone(), fixture.jobs.clone(), running.clone());
+        let ctx = fixture.ctx.clone();
+        let jobs = fixture.jobs.clone();
+        let running = running.clone();
         // Pairs of objects that overlap, in both orders.
-        let (one, other) = (file("shared"), file(&(number % 3).to_string()));
+        let one = file("shared");
+        let other = file(&(number % 3).to_string());
         let objects = if number % 2 == 0 { [one, other] } else { [other, one] };
         tokio::spawn(async move {
             let job = jobs.run(&ctx, "Counting", objects, async |_| {
@@ -261,7 +267,8 @@ async fn a_failed_undo_is_retried_without_another_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_whose_task_panics_is_rolled_back() {
     let fixture = Fixture::new().await;
-    let (ctx, jobs) = (fixture.ctx.clone(), fixture.jobs.clone());
+    let ctx = fixture.ctx.clone();
+    let jobs = fixture.jobs.clone();
     let panicked: JoinHandle<Result<()>> = tokio::spawn(async move {
         let job = jobs.run(&ctx, "Creating files", [file("a")], async |job| {
             job.undo(&DeleteFile("a".to_owned())).await?;
@@ -279,7 +286,8 @@ async fn a_job_whose_task_panics_is_rolled_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn cancelling_takes_effect_between_steps_and_rolls_back() {
     let fixture = Fixture::new().await;
-    let (ctx, jobs) = (fixture.ctx.clone(), fixture.jobs.clone());
+    let ctx = fixture.ctx.clone();
+    let jobs = fixture.jobs.clone();
     let (started_sender, started) = oneshot::channel();
     let task = NewOperation { may_cancel: true, ..NewOperation::default() };
     let operation = fixture.ctx.operations.spawn(task, |progress| async move {

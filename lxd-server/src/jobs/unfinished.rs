@@ -80,7 +80,8 @@ impl Jobs {
         self.0.unfinished.jobs().insert(id, (record, attempts));
         // There is no runtime while the process is exiting.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
-        let (jobs, ctx) = (self.clone(), ctx.clone());
+        let jobs = self.clone();
+        let ctx = ctx.clone();
         runtime.spawn(async move {
             let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(attempts)).min(PAUSE_MAX);
             tokio::select! {

@@ -77,7 +77,8 @@ impl Capacity {
     ) -> Option<Arc<Admission>> {
         connections.close_idlest(limits::TLS_CONNECTIONS_MAX, |_| true)?;
         connections.last_id += 1;
-        let (id, close) = (connections.last_id, CancellationToken::new());
+        let id = connections.last_id;
+        let close = CancellationToken::new();
         let connection = Connection {
             source,
             is_trusted: matches!(trust, Trust::Trusted),
@@ -218,8 +219,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn idle_untrusted_connections_expire() {
         let capacity = Capacity::default();
-        let (untrusted, client) =
-            (capacity.admit(from(1)).unwrap(), capacity.admit(from(2)).unwrap());
+        let untrusted = capacity.admit(from(1)).unwrap();
+        let client = capacity.admit(from(2)).unwrap();
         client.trust();
         let start = Instant::now();
         untrusted.expired().await;

@@ -104,7 +104,8 @@ impl Listeners {
     /// Serves the API on a unix socket, until [`Self::shutdown`].
     pub fn serve_unix(&self, socket: UnixListener) {
         let Some(services) = self.services().clone() else { return };
-        let (stop, connections) = (self.0.stop.clone(), self.0.connections.clone());
+        let stop = self.0.stop.clone();
+        let connections = self.0.connections.clone();
         let slots = Arc::new(Semaphore::new(limits::UNIX_CONNECTIONS_MAX));
         let router = services.router;
         tokio::spawn(unix::accept(socket, unix::user, router, slots, connections, stop));
@@ -118,7 +119,8 @@ impl Listeners {
         router: Router,
         identify: impl Fn(&UnixStream) -> Option<P> + Send + 'static,
     ) {
-        let (stop, connections) = (self.0.stop.clone(), self.0.connections.clone());
+        let stop = self.0.stop.clone();
+        let connections = self.0.connections.clone();
         let slots = Arc::new(Semaphore::new(limits::UNIX_CONNECTIONS_MAX));
         tokio::spawn(unix::accept(socket, identify, router, slots, connections, stop));
     }

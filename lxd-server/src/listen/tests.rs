@@ -128,7 +128,9 @@ async fn only_unlisted_certificates_count_towards_the_limit_of_an_address() {
     let address = server.listen().await;
     let stranger = KeyPair::generate("stranger", &[]).unwrap();
     let stranger = tls::pinned_client(&server.key_pair.fingerprint, &stranger).unwrap();
-    let (mut trusted, mut untrusted, client) = (Vec::new(), Vec::new(), server.client());
+    let mut trusted = Vec::new();
+    let mut untrusted = Vec::new();
+    let client = server.client();
     for _ in 0..limits::UNTRUSTED_CONNECTIONS_PER_ADDRESS + 10 {
         trusted.push(open(address, client.clone(), "lxd").await.unwrap());
         untrusted.push(open(address, stranger.clone(), "lxd").await.unwrap());

@@ -97,7 +97,8 @@ pub(super) async fn accept<P: Clone + Send + Sync + 'static>(
             }
         };
         let Some(peer) = identify(&stream) else { continue };
-        let (router, stop) = (router.clone(), stop.clone());
+        let router = router.clone();
+        let stop = stop.clone();
         connections.spawn(async move {
             connection::serve(stream, Protocol::Http1, (peer, None), router, stop).await;
             drop(slot);

@@ -96,7 +96,8 @@ impl Family<'_> {
 
 /// Formats a bound in seconds in the canonical form of OpenMetrics ("1.0", not "1").
 fn seconds(micros: u64) -> impl Display {
-    let (whole, rest) = (micros / 1_000_000, format!("{:06}", micros % 1_000_000));
+    let whole = micros / 1_000_000;
+    let rest = format!("{:06}", micros % 1_000_000);
     let rest = rest.trim_end_matches('0');
     format!("{whole}.{}", if rest.is_empty() { "0" } else { rest })
 }

@@ -57,7 +57,8 @@ impl Requests {
                 let classes = classes.map(|(count, class)| (class, count.load(Ordering::Relaxed)));
                 let classes: Vec<_> = classes.filter(|(_, count)| *count > 0).collect();
                 if !classes.is_empty() {
-                    let (route, times) = (route.clone(), series.times.distribution());
+                    let route = route.clone();
+                    let times = series.times.distribution();
                     all.push(RouteStatistics { method, route, times, classes });
                 }
             }

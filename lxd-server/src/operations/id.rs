@@ -24,7 +24,8 @@ mod tests {
 
     #[test]
     fn ids_contain_the_node_id() {
-        let (one, other) = (new(7), new(7));
+        let one = new(7);
+        let other = new(7);
         assert_ne!(one, other);
         assert_eq!((node(one), node(other)), (Some(7), Some(7)));
         assert!(one.to_string().starts_with("00000007-"));

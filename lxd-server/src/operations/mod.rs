@@ -109,7 +109,8 @@ impl Operations {
         progress.set_status(StatusCode::Running);
         let running = entry.state.borrow().clone();
         let work = cancellable(entry.cancel.clone(), work(progress.clone()));
-        let (registry, id) = (self.clone(), running.id);
+        let registry = self.clone();
+        let id = running.id;
         tokio::spawn(async move {
             work::run(work, &progress).await;
             registry.0.running.send_modify(|running| *running -= 1);

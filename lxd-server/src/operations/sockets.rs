@@ -38,7 +38,9 @@ pub struct Sockets(Vec<oneshot::Receiver<Socket>>);
 impl Expected {
     /// Expects `count` sockets and returns their secrets.
     pub(super) fn new(count: usize) -> (Self, Sockets, Vec<String>) {
-        let (mut expected, mut sockets, mut secrets) = (HashMap::new(), Vec::new(), Vec::new());
+        let mut expected = HashMap::new();
+        let mut sockets = Vec::new();
+        let mut secrets = Vec::new();
         for _ in 0..count {
             let secret: String =
                 rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();

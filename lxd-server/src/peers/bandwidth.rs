@@ -21,7 +21,8 @@ pub type Data = Box<dyn AsyncRead + Send + Unpin>;
 /// Compresses a stream with LZ4, which is faster than most networks.
 pub fn compress(data: Data) -> Data {
     let frames = ReaderStream::with_capacity(data, CHUNK_BYTES).map(|chunk| {
-        let (block, mut frame) = (lz4_flex::compress_prepend_size(&chunk?), BytesMut::new());
+        let block = lz4_flex::compress_prepend_size(&chunk?);
+        let mut frame = BytesMut::new();
         LengthDelimitedCodec::new().encode(Bytes::from(block), &mut frame).map(|()| frame)
     });
     Box::new(StreamReader::new(frames))
@@ -80,7 +81,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn streams_share_a_budget() {
-        let (budget, started) = (Budget::default(), Instant::now());
+        let budget = Budget::default();
+        let started = Instant::now();
         let drain = async || {
             let rate = 1_000_000.try_into().unwrap();
             copy(&mut budget.limit(Box::new(repeat(1).take(5_250_000)), rate), &mut sink()).await

@@ -79,7 +79,8 @@ impl Dialer {
         let response =
             response.map_err(|_| self.unreachable(ConnectError::Late))?.map_err(failed)?;
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            let (address, status) = (&self.address, response.status());
+            let address = &self.address;
+            let status = response.status();
             return Err(Error::invalid(format_args!(
                 "The server at {address} has rejected the connection to its operation: {status}"
             )));
@@ -90,7 +91,8 @@ impl Dialer {
 
     /// Returns the error after which clients try the next address. LXD's client recognises its beginning.
     fn unreachable(&self, cause: ConnectError) -> Error {
-        let (address, advice) = (&self.address, Reason::NeedsRelay);
+        let address = &self.address;
+        let advice = Reason::NeedsRelay;
         let text = format_args!("Unable to connect to: {address} ({cause}). {advice}");
         Error::new(Kind::Unreachable, text)
     }

@@ -217,7 +217,8 @@ async fn remove(database: &Path, is_old: impl Fn(&str) -> bool + Send + 'static)
 /// replica, so it was lost. Starting anyway would delete the replicas as leftovers of an interrupted first start.
 pub fn reject_orphaned_replicas(database: &Path) -> Result<()> {
     let Some(replica) = directories(database)?.into_iter().next() else { return Ok(()) };
-    let (local, all) = (database.join("local.db"), database.display());
+    let local = database.join("local.db");
+    let all = database.display();
     Err(Error::internal(format_args!(
         "{} is missing, so it is unknown whether {} is in use. Restore it from a backup, or start with an \
          empty database after running: \

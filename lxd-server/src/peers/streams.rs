@@ -71,7 +71,8 @@ pub fn offer(
     ctx.state::<Streams>().lock().insert(id, sender);
     let ctx = ctx.clone();
     tokio::spawn(async move {
-        let (mut window, mut connection) = (Window::new(data, TRANSFER_WINDOW_BYTES), None);
+        let mut window = Window::new(data, TRANSFER_WINDOW_BYTES);
+        let mut connection = None;
         loop {
             let abandoned = async {
                 if let Some(connection) = connection.take()
@@ -100,7 +101,9 @@ pub fn receive(
     sender: &OtherMember,
     id: TemporaryId,
 ) -> impl AsyncRead + Send + Unpin + use<> {
-    let (ctx, sender, path) = (ctx.clone(), sender.clone(), paths::internal_stream(id.get()));
+    let ctx = ctx.clone();
+    let sender = sender.clone();
+    let path = paths::internal_stream(id.get());
     let receiver = Receiver { ctx, sender, path, offset: 0, connection: None };
     let chunks = stream::try_unfold(receiver, |mut receiver| async {
         let chunk = receiver.next().await.map_err(|error| io::Error::other(error.message))?;
@@ -162,7 +165,8 @@ struct Receiver {
 impl Receiver {
     /// Returns the next bytes, or none at the end.
     async fn next(&mut self) -> Result<BytesMut> {
-        let (ctx, sender) = (&self.ctx, &self.sender);
+        let ctx = &self.ctx;
+        let sender = &self.sender;
         let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
         loop {
             if let Some(connection) = &mut self.connection {
@@ -175,12 +179,14 @@ impl Receiver {
                     self.offset += count as u64;
                     return Ok(chunk);
                 }
-                let (member, offset) = (&sender.name, self.offset);
+                let member = &sender.name;
+                let offset = self.offset;
                 tracing::warn!(member, offset, "A transfer was interrupted; waiting to resume it");
                 self.connection = None;
                 reconnect::wait(ctx, sender).await?;
             }
-            let (path, position) = (&self.path, Position { offset: self.offset });
+            let path = &self.path;
+            let position = Position { offset: self.offset };
             let connect = || sender.remote.receive(path, &position);
             self.connection = Some(Box::new(reconnect::retry(ctx, sender, connect).await?));
         }
@@ -189,7 +195,8 @@ impl Receiver {
 
 impl Drop for Receiver {
     fn drop(&mut self) {
-        let (remote, path) = (self.sender.remote.clone(), self.path.clone());
+        let remote = self.sender.remote.clone();
+        let path = self.path.clone();
         // If this fails, the sender closes the stream later.
         tokio::spawn(async move { timeout(limits::PEER_TIMEOUT, remote.delete(&path)).await });
     }
@@ -215,7 +222,8 @@ mod tests {
             let (from, mut to) = tokio::io::duplex(11);
             let sent = data.clone();
             tokio::spawn(async move { to.write_all(&sent).await });
-            let (mut window, mut received) = (Window::new(from, 32), Vec::new());
+            let mut window = Window::new(from, 32);
+            let mut received = Vec::new();
             for _ in 0..256u64.div_ceil(count) {
                 received.extend(read(&mut window, received.len(), count).await);
             }

@@ -107,7 +107,8 @@ impl Tasks {
         let slot = Arc::new(Slot::new(name, self.stop.clone(), self.created));
         let former = lock(&self.slots).insert(name, slot.clone());
         assert!(former.is_none(), "two tasks are called {name}");
-        let (ctx, mut reached) = (ctx.clone(), self.stage.subscribe());
+        let ctx = ctx.clone();
+        let mut reached = self.stage.subscribe();
         let drive = async move {
             if reached.wait_for(|reached| *reached >= stage).await.is_ok() {
                 slot.drive(&ctx, new).await;

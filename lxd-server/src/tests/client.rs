@@ -57,7 +57,8 @@ impl Client {
     /// Returns root at the Unix socket of a daemon.
     pub(super) fn new(ctx: &Context, threads: &Handle) -> Self {
         let _inside = threads.enter();
-        let (router, peer) = (api::router(ctx.clone()), Peer::Unix { uid: 0 });
+        let router = api::router(ctx.clone());
+        let peer = Peer::Unix { uid: 0 };
         Self { threads: threads.clone(), router, peer, query: String::new() }
     }
 
@@ -74,7 +75,8 @@ impl Client {
     /// Returns a new client that is restricted to a project.
     pub(super) fn tenant(&self, project: &str) -> Outcome<Self> {
         let key_pair = KeyPair::generate("tenant", &[]).unwrap();
-        let (der, fingerprint) = (key_pair.der().clone(), key_pair.fingerprint.clone());
+        let der = key_pair.der().clone();
+        let fingerprint = key_pair.fingerprint.clone();
         let entry = json!({
             "type": "client", "restricted": true, "projects": [project], "certificate": STANDARD.encode(&der),
         });

@@ -26,7 +26,8 @@ fn copies_inherit_keys_devices_and_profiles_under_those_of_the_request() -> Outc
         let key = |name| instance["config"][format!("user.{name}")].as_str().unwrap_or("-");
         ["a", "b", "c", "later"].map(key).concat()
     };
-    let (web, plain) = (one.get(WEB)?, copy("plain", "web", json!({}))?);
+    let web = one.get(WEB)?;
+    let plain = copy("plain", "web", json!({}))?;
     assert_eq!((keys(&plain), &plain["profiles"]), ("1111".to_owned(), &json!(["extra"])));
     assert_eq!(plain["devices"], web["devices"]);
     assert_ne!(plain["config"]["volatile.uuid"], web["config"]["volatile.uuid"]);

@@ -16,7 +16,8 @@ fn a_failed_move_to_another_pool_leaves_no_data_there() -> Outcome {
     one.snapshot("/1.0/instances/web", "first")?;
     let before = one.stored();
     // The snapshot arrives, and then the volume cannot be read.
-    let (volume, hidden) = (one.path("local/containers/web"), one.path("local/hidden"));
+    let volume = one.path("local/containers/web");
+    let hidden = one.path("local/hidden");
     fs::rename(&volume, &hidden).unwrap();
     assert!(one.relocate("web", json!({"pool": "other"})).is_err());
     fs::rename(&hidden, &volume).unwrap();

@@ -267,7 +267,8 @@ impl Runtime for Fake {
     }
 
     async fn start(&self, instance: &Instance) -> Result<(), Error> {
-        let (id, rootfs) = (instance.id, instance.volume.join("rootfs"));
+        let id = instance.id;
+        let rootfs = instance.volume.join("rootfs");
         let is_prepared = self.local().prepared.remove(&id);
         if !is_prepared || !self.local().reserved.contains(&id) {
             return Err(self.violation(instance, "starts without preparation"));
@@ -287,8 +288,10 @@ impl Runtime for Fake {
             return Err(Error::Start("the host has a fault".to_owned()));
         }
         let call = format!("start {}", instance.name);
-        let (host, ended) = (self.root.clone(), CancellationToken::new());
-        let (instance, _running) = (instance.clone(), ended.clone().drop_guard());
+        let host = self.root.clone();
+        let ended = CancellationToken::new();
+        let instance = instance.clone();
+        let _running = ended.clone().drop_guard();
         let container = Container {
             host,
             instance,
@@ -399,7 +402,8 @@ async fn prepared(host: &Fake) -> Instance {
 
 #[tokio::test]
 async fn dangerous_calls_are_violations() {
-    let (hosts, dir) = (Hosts::default(), tempfile::tempdir().unwrap());
+    let hosts = Hosts::default();
+    let dir = tempfile::tempdir().unwrap();
     let [one, two] = ["one", "two"].map(|name| hosts.add(&dir.path().join(name)));
     let web = prepared(&one).await;
     one.start(&web).await.unwrap();

@@ -39,7 +39,8 @@ fn no_two_instances_get_the_same_identity() -> Outcome {
 #[test]
 fn cloud_init_only_gets_a_new_id_when_it_has_to_run_again() -> Outcome {
     let [one] = cluster()?;
-    let (id, profile) = ("96358984-0eb2-495c-983b-b7e7b1689375", "/1.0/profiles/default");
+    let id = "96358984-0eb2-495c-983b-b7e7b1689375";
+    let profile = "/1.0/profiles/default";
     one.init("web", config(CLOUD_INIT_ID, id))?;
     one.snapshot(WEB, "")?;
     let mut last = one.key("web", CLOUD_INIT_ID)?;

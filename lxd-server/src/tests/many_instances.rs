@@ -99,7 +99,8 @@ fn choice_of_an_address_does_not_read_those_of_other_subnets() -> Outcome {
     let rows_of_choice = |filler: &Map| {
         let written = one.ctx().db.write_idempotent(|tx| {
             let mut id = |name| instances::by_name(tx, "default", name).map(|row| row.unwrap().id);
-            let (web, other) = (id("web")?, id("filler")?);
+            let web = id("web")?;
+            let other = id("filler")?;
             instances::delete_key(tx, web, "volatile.eth0.ipv4.address")?;
             instances::add_keys(tx, other, filler)
         });

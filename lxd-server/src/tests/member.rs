@@ -154,7 +154,8 @@ impl Member {
 
     /// Returns the directories of all volumes, snapshots and unfinished data in the pools, separated by spaces.
     pub(super) fn stored(&self) -> String {
-        let (pools, mut all) = (self.path(""), Vec::new());
+        let pools = self.path("");
+        let mut all = Vec::new();
         for pool in entries(&pools) {
             let inside = |folder: &str| entries(&pool.join(folder));
             all.extend([".new", "containers", "custom"].into_iter().flat_map(inside));
@@ -168,7 +169,8 @@ impl Member {
 
     /// Returns the number of files with a name below a folder of the daemon's directory.
     pub(super) fn count_files(&self, folder: &str, name: &str) -> usize {
-        let (mut left, mut count) = (vec![self.dir.path().join(folder)], 0);
+        let mut left = vec![self.dir.path().join(folder)];
+        let mut count = 0;
         while let Some(path) = left.pop() {
             count += usize::from(path.is_file() && path.ends_with(name));
             left.extend(entries(&path));
@@ -194,8 +196,8 @@ impl Member {
         fs::create_dir(self.path(&volume).join("rootfs")).unwrap();
         let metadata = format!("architecture: {}\ncreation_date: 1\n", std::env::consts::ARCH);
         fs::write(self.path(&volume).join("metadata.yaml"), metadata).unwrap();
-        let (source, aliases) =
-            (json!({"type": "instance", "name": IMAGE}), [json!({"name": IMAGE})]);
+        let source = json!({"type": "instance", "name": IMAGE});
+        let aliases = [json!({"name": IMAGE})];
         self.post("/1.0/images", json!({"source": source, "aliases": aliases}))?;
         self.delete(&format!("/1.0/instances/{IMAGE}")).map(drop)
     }

@@ -18,8 +18,8 @@ fn create_web(owner: &Member) -> Outcome {
 /// Checks that the instance from [`create_web`] is complete at a place, and that no other place has any data.
 #[track_caller]
 fn check(members: &[Member], name: &str, node: &str, pool: &str) {
-    let (volume, snapshot) =
-        (format!("{pool}/containers/{name}"), format!("{pool}/containers-snapshots/{name}/first"));
+    let volume = format!("{pool}/containers/{name}");
+    let snapshot = format!("{pool}/containers-snapshots/{name}/first");
     for member in members {
         let shown = member.get(&format!("/1.0/instances/{name}?recursion=1")).unwrap();
         assert_eq!(shown["location"], node);
@@ -184,7 +184,8 @@ fn instances_and_snapshots_are_copied_to_other_members_and_pools() -> Outcome {
 #[test]
 fn backups_move_with_their_instance_or_volume() -> Outcome {
     let [one, two] = cluster()?;
-    let (local, other) = (&format!("{LOCAL}/data"), &format!("{OTHER}/data"));
+    let local = &format!("{LOCAL}/data");
+    let other = &format!("{OTHER}/data");
     one.on("node1").launch("web", json!({}))?;
     one.post(LOCAL, json!({"name": "data"}))?;
     for url in [WEB, local] {
@@ -198,7 +199,8 @@ fn backups_move_with_their_instance_or_volume() -> Outcome {
             .send(one.request("GET", &format!("{url}/backups/a%20b/export")), Default::default());
         (one.get(&format!("{url}/backups?recursion=1")).unwrap(), file.unwrap())
     };
-    let (instance, volume) = (describe(WEB), describe(local));
+    let instance = describe(WEB);
+    let volume = describe(local);
     one.on("node2").relocate("web", json!({}))?;
     assert_eq!(describe(WEB), instance);
     one.act("web", "kill")?;

@@ -82,7 +82,8 @@ fn copy_of_web() -> Value {
 #[test]
 fn waiting_requests_do_not_follow_an_instance_to_another_project() -> Outcome {
     let [one] = cluster()?;
-    let (shop, tenant) = (one.create_project("shop", json!({}))?, one.tenant("shop")?);
+    let shop = one.create_project("shop", json!({}))?;
+    let tenant = one.tenant("shop")?;
     shop.launch("web", json!({}))?;
     one.containers.take_calls();
     one.containers.set_fault(Some(Fault::Halt));

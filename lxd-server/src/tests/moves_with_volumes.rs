@@ -66,7 +66,8 @@ fn all_volumes_stay_if_one_cannot_move() -> Outcome {
     one.delete("/1.0/instances/reader")?;
 
     // The second volume finds unknown data at its new place.
-    let (before, unknown) = (one.stored(), two.path("other/custom/default_logs"));
+    let before = one.stored();
+    let unknown = two.path("other/custom/default_logs");
     std::fs::create_dir_all(&unknown).unwrap();
     rejected(one.on("node2").relocate("web", json!({})), "default_logs");
     assert_eq!([one.stored(), two.stored()], [before.as_str(), "other/custom/default_logs"]);

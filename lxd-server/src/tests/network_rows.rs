@@ -28,7 +28,8 @@ pub(super) fn add_in_state(
     keys: &str,
     state: State,
 ) -> i64 {
-    let (new, config) = (&New { id: new_id(), name: key, description: "", kind }, &map(keys));
+    let new = &New { id: new_id(), name: key, description: "", kind };
+    let config = &map(keys);
     let written = member.ctx().db.write_idempotent(|tx| {
         NETWORKS.insert(tx, new)?;
         NETWORKS.set_config(tx, new.id, 0, config)?;

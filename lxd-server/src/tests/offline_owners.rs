@@ -44,7 +44,8 @@ fn a_deletion_in_a_restored_database_spares_a_later_instance_with_the_name() -> 
     wait_until_eq(|| one.path("local/containers/web/backup.yaml").exists(), true);
     let former = json!({"id": 1000, "pool": "local", "project": "default", "name": "web"});
     let record = json!({"action": "delete abandoned instance", "arguments": former}).to_string();
-    let (ctx, node) = (one.ctx(), one.ctx().node.id());
+    let ctx = one.ctx();
+    let node = one.ctx().node.id();
     let restore = ctx.db.write_idempotent(|tx| {
         let later = instances::list(tx, None)?.remove(0);
         instances::delete(tx, later.id)?;

@@ -156,7 +156,8 @@ fn members_without_the_pool_the_volume_or_the_memory_are_not_chosen() -> Outcome
         ..Condition::default()
     };
     one.block_on(one.ctx().tasks.run_once("warnings")).unwrap();
-    let (node, all) = (one.ctx().node.id(), [(uuid::Uuid::new_v4().to_string(), condition)]);
+    let node = one.ctx().node.id();
+    let all = [(uuid::Uuid::new_v4().to_string(), condition)];
     let now = base::clock::now().to_string();
     one.block_on(one.ctx().db.write_idempotent(|tx| warnings::replace(tx, node, &all, &now)))
         .unwrap();

@@ -48,7 +48,8 @@ fn invalid_policies_and_missing_names_are_rejected() -> Outcome {
 
     one.init("web", json!({}))?;
     one.post(LOCAL, json!({"name": "data"}))?;
-    let (mut missing, text) = (config("protect.policy", "new"), "policy \"new\" does not exist");
+    let mut missing = config("protect.policy", "new");
+    let text = "policy \"new\" does not exist";
     for url in [WEB, DATA, PROFILE, PROJECT] {
         rejected(one.patch(url, missing.clone()), text);
     }
@@ -66,12 +67,14 @@ fn a_policy_stays_while_it_is_used_and_hides_foreign_users() -> Outcome {
     create(&one, "standard", json!({}))?;
     let key = config("protect.policy", "standard");
     one.create_project("shop", json!({"restricted": "true", "protect.policy": "standard"}))?;
-    let (tenant, neighbour) = (one.tenant("shop")?, one.tenant("default")?);
+    let tenant = one.tenant("shop")?;
+    let neighbour = one.tenant("default")?;
     tenant.init("web", key.clone())?;
     one.post(LOCAL, json!({"name": "data"}))?;
     one.patch(DATA, key.clone())?;
     one.patch(PROFILE, key)?;
-    let (shop, web) = ("/1.0/projects/shop", "/1.0/instances/web?project=shop");
+    let shop = "/1.0/projects/shop";
+    let web = "/1.0/instances/web?project=shop";
     let data = format!("{DATA}?target=node1");
     assert_eq!(one.get(STANDARD)?["used_by"], json!([shop, PROFILE, data, web]));
     assert_eq!(tenant.get(STANDARD)?["used_by"], json!([shop, web]));

@@ -32,7 +32,8 @@ fn tenants() -> Outcome<(Member, Client, Client)> {
     let [one] = without_tasks()?;
     add(&one, "lan", "bridge", SMALL);
     add(&one, "up", "bridge", UPLINK);
-    let (red, blue) = (with_lan(&one, "red", 10)?, with_lan(&one, "blue", 11)?);
+    let red = with_lan(&one, "red", 10)?;
+    let blue = with_lan(&one, "blue", 11)?;
     Ok((one, red, blue))
 }
 
@@ -105,7 +106,8 @@ fn fixed_addresses_only_conflict_on_the_same_network() -> Outcome {
     rejected(red.patch("/1.0/instances/b", same_mac), "already defined on another instance");
     red.patch("/1.0/instances/b", fixed("10.0.0.3"))?;
 
-    let (ctx, id) = (one.ctx(), base::id::InstanceId::random());
+    let ctx = one.ctx();
+    let id = base::id::InstanceId::random();
     let is_used = |address, bridge| {
         one.block_on(ctx.db.read(|tx| addresses::is_used(tx, id, address, bridge))).unwrap()
     };
@@ -245,7 +247,8 @@ fn a_profile_with_another_network_renews_addresses_that_are_taken_there() -> Out
 #[test]
 fn a_project_with_networks_is_not_empty() -> Outcome {
     let [one, _two] = without_tasks()?;
-    let (red, url) = (with_lan(&one, "red", 10)?, "/1.0/projects/red");
+    let red = with_lan(&one, "red", 10)?;
+    let url = "/1.0/projects/red";
     let users = json!(["/1.0/profiles/default?project=red", "/1.0/networks/lan?project=red"]);
     assert_eq!(one.get(url)?["used_by"], users);
     assert_eq!(one.get(&format!("{url}/state"))?["resources"]["networks"]["Usage"], 1);

@@ -35,7 +35,8 @@ pub(super) fn add_target(member: &Member) {
 /// Stores a result for an instance, or for the target if there is no such instance.
 fn record(member: &Member, instance: &str, duty: Duty, record: Record) {
     // No task of the daemon finds anything due.
-    let (id, record) = (new_id(), Record { served: Some(clock::now() + 24.hours()), ..record });
+    let id = new_id();
+    let record = Record { served: Some(clock::now() + 24.hours()), ..record };
     let store = member.ctx().db.write_idempotent(|tx| {
         let volume = instances::by_name(tx, "default", instance)?.map(|row| row.id.volume());
         backup_records::store(tx, id, Key { target: TARGET, volume, duty }, &record)
@@ -132,7 +133,8 @@ fn failed_and_late_backups_reach_the_status_the_warnings_and_the_metrics() -> Ou
         |client: &Client| client.get("/1.0/protection").unwrap()[0]["backup_problems"].take();
     assert_eq!(problems(&one), json!(["The backup in target \"far\" is late"]));
     record(&one, "web", Duty::Backup, failed());
-    let (tenant, text) = (one.tenant("default")?, "The last backup in target \"far\" has failed");
+    let tenant = one.tenant("default")?;
+    let text = "The last backup in target \"far\" has failed";
     assert_eq!(problems(&one), json!([format!("{text}: host is down")]));
     assert_eq!(problems(&tenant), json!([text]));
     assert_eq!(warned(&one, health::BACKUPS), [WEB]);

@@ -65,7 +65,8 @@ fn every_restriction_blocks_something() -> Outcome {
         );
     }
     let [one] = cluster()?;
-    let (p, tenant) = (restricted(&one)?, one.tenant("p")?);
+    let p = restricted(&one)?;
+    let tenant = one.tenant("p")?;
     for (key, [block, allow], words) in OF_PROFILES {
         let pairs = words.split(' ').filter_map(|word| word.split_once('='));
         let pairs = Value::from_iter(pairs.map(|(key, value)| match key {
@@ -111,7 +112,8 @@ fn every_restriction_blocks_something() -> Outcome {
 #[test]
 fn restrictions_hold_on_every_way_in() -> Outcome {
     let [one] = cluster()?;
-    let (p, nesting) = (restricted(&one)?, |value: &str| config("security.nesting", value));
+    let p = restricted(&one)?;
+    let nesting = |value: &str| config("security.nesting", value);
     // The instance "nested" has the key, and "old" only has it in a snapshot.
     for name in ["nested", "old"] {
         one.init(name, nesting("true"))?;
@@ -176,7 +178,8 @@ fn no_schedule_remains_in_a_project_without_snapshots() -> Outcome {
 #[test]
 fn restricted_clients_only_set_harmless_volatile_keys() -> Outcome {
     let [one] = cluster()?;
-    let (p, tenant) = (restricted(&one)?, one.tenant("p")?);
+    let p = restricted(&one)?;
+    let tenant = one.tenant("p")?;
     p.init("c1", json!({}))?;
     for (verb, key) in [("Changing", "volatile.uuid"), ("Setting", "volatile.eth0.host_name")] {
         let text = format!("{verb} \"{key}\" on container \"c1\" in project \"p\" is forbidden");

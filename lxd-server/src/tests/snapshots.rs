@@ -77,7 +77,8 @@ fn only_put_removes_the_expiry_of_a_snapshot() -> Outcome {
     let [one] = cluster()?;
     one.init("web", json!({}))?;
     one.snapshot(WEB, "last")?;
-    let (last, never) = (&format!("{WEB}/snapshots/last"), "0001-01-01T00:00:00Z");
+    let last = &format!("{WEB}/snapshots/last");
+    let never = "0001-01-01T00:00:00Z";
     assert_eq!(one.get(last)?["expires_at"], never);
     let later = "2100-01-02T03:04:05Z";
     one.patch(last, json!({"expires_at": later}))?;

@@ -9,7 +9,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 #[test]
 fn a_receiver_connects_before_its_first_read() -> Outcome {
     let [one, two] = cluster()?;
-    let (sender, receiver, id) = (one.ctx(), two.ctx(), TemporaryId::random());
+    let sender = one.ctx();
+    let receiver = two.ctx();
+    let id = TemporaryId::random();
     let (data, mut source) = tokio::io::duplex(1);
     one.block_on(async {
         let member = lookup::existing(sender, receiver.node.id()).await.unwrap();

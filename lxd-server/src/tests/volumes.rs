@@ -98,7 +98,8 @@ fn volumes_are_renamed_and_moved_with_their_snapshots() -> Outcome {
     one.snapshot(DATA, "first")?;
     one.write(FILES, "two");
     two.post(&format!("{DATA}/snapshots/first"), json!({"name": "old"}))?;
-    let (files, moved) = (&format!("{LOCAL}/files"), &format!("{OTHER}/moved"));
+    let files = &format!("{LOCAL}/files");
+    let moved = &format!("{OTHER}/moved");
     two.post(DATA, json!({"name": "files"}))?;
     two.post(files, json!({"name": "moved", "pool": "other"}))?;
     assert_eq!(one.stored(), "other/custom/default_moved other/custom-snapshots/default_moved/old");
@@ -211,7 +212,8 @@ fn block_volumes_keep_their_data_and_never_shrink() -> Outcome {
 #[test]
 fn a_pool_with_unknown_volumes_is_not_deleted() -> Outcome {
     let [one, mut two, three] = cluster()?;
-    let (pool, unknown) = ("/1.0/storage-pools/other", "other/custom/default_a");
+    let pool = "/1.0/storage-pools/other";
+    let unknown = "other/custom/default_a";
     fs::create_dir(three.path(unknown)).unwrap();
     three.write(unknown, "a");
     for member in [&one, &three] {

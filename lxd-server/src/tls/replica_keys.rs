@@ -75,7 +75,8 @@ impl ReplicaKeys {
 
     /// Returns the last completed step towards the authority `new`.
     pub fn step_towards(&self, new: &Authority) -> RotationStep {
-        let (new, others) = (&new.key_pair().certificate, self.authority.also_trusted());
+        let new = &new.key_pair().certificate;
+        let others = self.authority.also_trusted();
         match self.authority.key_pair().certificate == *new {
             true if others.is_empty() => RotationStep::Finished,
             true => RotationStep::Presented,

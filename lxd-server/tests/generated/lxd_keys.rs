@@ -30,7 +30,8 @@ const REQUIRED: [(&str, &str); 18] = [
 
 #[test]
 fn the_manual_lists_the_missing_types_and_keys() {
-    let (mut types, mut keys) = (Vec::new(), Vec::new());
+    let mut types = Vec::new();
+    let mut keys = Vec::new();
     for (scope, names) in differences::list("keys.txt") {
         let required = REQUIRED.iter().filter(|(known, _)| *known == scope);
         let required = required.flat_map(|(_, pairs)| pairs.split(' '));

@@ -70,7 +70,9 @@ impl Page {
         roff.control("TH", [name, "7", "\"\"", version, "Manual of LXD"]);
         // Keys and commands are neither hyphenated nor stretched.
         roff.control("nh", []).control("ad", ["l"]);
-        let (text, headers, cells) = (Vec::new(), Vec::new(), Vec::new());
+        let text = Vec::new();
+        let headers = Vec::new();
+        let cells = Vec::new();
         Self { name, roff, text, font: roman, link: String::new(), number: None, headers, cells }
     }
 
@@ -165,7 +167,8 @@ impl Page {
         self.headers = std::mem::take(&mut self.cells);
         if let [first, second] = &self.headers[..] {
             let italic = |cell: &[Inline]| vec![italic(cell.iter().map(plain).collect::<String>())];
-            let (first, second) = (italic(first), italic(second));
+            let first = italic(first);
+            let second = italic(second);
             self.roff.control("TP", ["4"]).text(first).text(second);
         }
     }

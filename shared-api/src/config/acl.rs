@@ -74,7 +74,8 @@ pub fn validate(acl: &mut NetworkAclPut, is_acl: &dyn Fn(&str) -> bool) -> Resul
     for (direction, rules) in [("ingress", &mut acl.ingress), ("egress", &mut acl.egress)] {
         for number in 0..rules.len() {
             normalize(&mut rules[number]);
-            let (earlier, rule) = (&rules[..number], &rules[number]);
+            let earlier = &rules[..number];
+            let rule = &rules[number];
             check_rule(rule, direction, is_acl).map_err(|reason| {
                 Invalid::new(format_args!("Invalid {direction} rule {number}: {reason}"))
             })?;
@@ -213,7 +214,8 @@ fn families(list: &str, is_acl: &dyn Fn(&str) -> bool) -> Result<Families, Strin
             |found: &Selector<'_>| !matches!(found, Selector::Acl(name) if !is_acl(name));
         let range = || {
             let (from, to) = item.split_once('-')?;
-            let (from, to): (IpAddr, IpAddr) = (from.parse().ok()?, to.parse().ok()?);
+            let from: IpAddr = from.parse().ok()?;
+            let to: IpAddr = to.parse().ok()?;
             (from.is_ipv4() == to.is_ipv4() && from <= to).then_some(from.is_ipv4())
         };
         let subnet = || item.parse::<Cidr>().ok().map(|subnet| subnet.family() == "IPv4");

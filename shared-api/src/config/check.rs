@@ -201,7 +201,8 @@ pub(super) fn range(value: &str, family: &str) -> Result<(IpAddr, IpAddr), Strin
         Ok(address) if address.is_ipv4() == (family == "IPv4") => Ok(address),
         _ => Err(format!("Not an {family} address \"{}\"", text.trim())),
     };
-    let (start, end) = (parse(start)?, parse(end)?);
+    let start = parse(start)?;
+    let end = parse(end)?;
     if start > end {
         return Err("Start IP address must be less than or equal to the end".to_owned());
     }

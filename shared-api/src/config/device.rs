@@ -300,8 +300,10 @@ pub(super) fn independent(_: &Map) -> Result<(), String> {
 fn check_disk(config: &Map) -> Result<(), String> {
     let value = |key| get(config, key);
     let on = |key| Effective::disk(config).is_on(key);
-    let (path, source) = (value("path"), value("source").unwrap_or_default());
-    let (root, pool) = (path == Some("/"), value("pool").is_some());
+    let path = value("path");
+    let source = value("source").unwrap_or_default();
+    let root = path == Some("/");
+    let pool = value("pool").is_some();
     let remote = ["ceph:", "cephfs:"].iter().any(|start| source.starts_with(start));
     let special = remote || source == "cloud-init:config";
     let ceph = value("ceph.cluster_name").or(value("ceph.user_name")).is_some();

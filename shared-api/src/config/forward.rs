@@ -144,7 +144,10 @@ mod tests {
     fn port(words: &str) -> NetworkForwardPort {
         let mut words = words.split(' ').map(str::to_owned);
         let mut next = || words.next().unwrap_or_default();
-        let (protocol, listen_port, target_address, target_port) = (next(), next(), next(), next());
+        let protocol = next();
+        let listen_port = next();
+        let target_address = next();
+        let target_port = next();
         let description = String::new();
         NetworkForwardPort { description, protocol, listen_port, target_port, target_address }
     }

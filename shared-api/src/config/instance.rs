@@ -223,7 +223,8 @@ impl FromStr for SshKey {
 
     fn from_str(value: &str) -> Result<Self, String> {
         let (user, key) = value.split_once(':').unwrap_or_default();
-        let (user, key) = (user.trim(), key.trim());
+        let user = user.trim();
+        let key = key.trim();
         let is_name =
             !user.is_empty() && !user.contains(|char: char| char.is_whitespace() || char == ',');
         ensure(is_name && !key.is_empty() && !key.contains(['\n', '\r']), || {

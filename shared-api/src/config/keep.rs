@@ -91,7 +91,8 @@ impl FromStr for Rules {
             let (name, count) = rule
                 .split_once('=')
                 .ok_or("Keep rules must be of the form: last=3,daily=7,monthly=12")?;
-            let (name, count) = (name.trim(), count.trim());
+            let name = name.trim();
+            let count = count.trim();
             let (_, period) =
                 PERIODS.iter().find(|(known, _)| *known == name).ok_or_else(|| {
                     let known = PERIODS.map(|(name, _)| name).join(" ");

@@ -20,7 +20,8 @@ fn kept<'a>(rules: &str, times: &[&'a str]) -> Vec<&'a str> {
 
 /// Applies the definition of the rules to a whole history: the newest time of each of the last periods stays.
 fn expected(counts: [usize; 6], history: &[Timestamp]) -> Vec<Timestamp> {
-    let (mut all, zone) = (Vec::new(), berlin());
+    let mut all = Vec::new();
+    let zone = berlin();
     for (format, count) in FORMATS.into_iter().zip(counts) {
         let label = |time: &Timestamp| time.to_zoned(zone.clone()).strftime(format).to_string();
         let newest: BTreeMap<_, _> = history.iter().map(|time| (label(time), *time)).collect();
@@ -86,8 +87,10 @@ proptest! {
         prop_assume!(counts.iter().any(|count| *count > 0));
         let rules = PERIODS.iter().zip(counts).map(|((name, _), count)| format!("{name}={count}"));
         let rules: Rules = Vec::from_iter(rules).join(",").parse().unwrap();
-        let (start, zone) = ("2026-03-01T00:00Z".parse::<Timestamp>().unwrap(), berlin());
-        let (mut history, mut present) = (vec![start], vec![start]);
+        let start = "2026-03-01T00:00Z".parse::<Timestamp>().unwrap();
+        let zone = berlin();
+        let mut history = vec![start];
+        let mut present = vec![start];
         for (step, pause) in pauses.iter().cycle().enumerate() {
             let now = history[step] + SignedDuration::from_mins(*pause);
             history.push(now);

@@ -47,7 +47,8 @@ pub const TYPES: &[NetworkType] = &[
 
 /// The keys of all types. The unsupported ones come last, because another type may support them.
 pub const ALL: &[&[Key]] = &{
-    let (mut tables, mut row) = ([BRIDGE; 2 * TYPES.len()], 0);
+    let mut tables = [BRIDGE; 2 * TYPES.len()];
+    let mut row = 0;
     while row < TYPES.len() {
         tables[row] = TYPES[row].keys;
         tables[TYPES.len() + row] = TYPES[row].unsupported;

@@ -141,8 +141,10 @@ pub(super) fn check(name: &str, config: &Map) -> Result<(), Invalid> {
 pub(super) fn check_bridge(name: &str, config: &Map) -> Result<(), Invalid> {
     let keys = Effective::network(config);
     for (family, protocol) in [("ipv4", "DHCPv4"), ("ipv6", "stateful DHCPv6")] {
-        let (key, dhcp) = (format!("{family}.ovn.ranges"), format!("{family}.dhcp.ranges"));
-        let (own, offered) = (ranges(config, &key), ranges(config, &dhcp));
+        let key = format!("{family}.ovn.ranges");
+        let dhcp = format!("{family}.dhcp.ranges");
+        let own = ranges(config, &key);
+        let offered = ranges(config, &dhcp);
         if own.is_empty() {
             continue;
         }

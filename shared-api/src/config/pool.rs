@@ -141,7 +141,8 @@ pub const DRIVERS: &[Driver] = &[
 
 /// The keys of all drivers.
 pub const ALL: &[&[Key]] = &{
-    let (mut tables, mut row) = ([COMMON; DRIVERS.len() + 1], 0);
+    let mut tables = [COMMON; DRIVERS.len() + 1];
+    let mut row = 0;
     while row < DRIVERS.len() {
         tables[row + 1] = DRIVERS[row].keys;
         row += 1;

@@ -44,7 +44,8 @@ pub fn nat_target(devices: &Devices, connect: IpAddr) -> Option<IpAddr> {
 /// Checks the relations between the keys of a proxy, in LXD's order.
 pub(super) fn check(config: &Map) -> Result<(), String> {
     let endpoint = |key| parse(get(config, key).unwrap_or_default());
-    let (listen, connect) = (endpoint("listen")?, endpoint("connect")?);
+    let listen = endpoint("listen")?;
+    let connect = endpoint("connect")?;
     let nat = Effective::proxy(config).is_on("nat");
     let is_file = matches!(listen, Endpoint::Unix(path) if !path.starts_with('@'));
     let owned = ["uid", "gid", "mode"].iter().any(|key| get(config, key).is_some());
@@ -139,7 +140,8 @@ fn parse_ports(ports: &str) -> Result<Vec<u16>, String> {
     let mut all = Vec::new();
     for item in ports.split(',') {
         let (from, to) = item.split_once('-').unwrap_or((item, item));
-        let (from, to) = (port(from)?, port(to)?);
+        let from = port(from)?;
+        let to = port(to)?;
         ensure(from <= to, || format!("Invalid port range \"{item}\""))?;
         all.extend(from..=to);
     }

@@ -379,7 +379,8 @@ impl Restrictions<'_> {
 
     /// Checks a disk. Symbolic links below an allowed path can only be checked when it is mounted.
     fn check_disk(&self, disk: &Map) -> Result<(), Forbidden> {
-        let (pool, source) = (get(disk, "pool"), get(disk, "source").unwrap_or_default());
+        let pool = get(disk, "pool");
+        let source = get(disk, "source").unwrap_or_default();
         let is_root = get(disk, "path") == Some("/") && pool.is_some() && source.is_empty();
         if is_root {
             return Ok(());
@@ -452,7 +453,8 @@ fn forbid(condition: bool, restriction: &'static str, reason: &str) -> Result<()
 
 /// Returns whether a path is `folder` or below it. Paths with `..` never are.
 fn is_below(path: &str, folder: &str) -> bool {
-    let (path, folder) = (std::path::Path::new(path), std::path::Path::new(folder));
+    let path = std::path::Path::new(path);
+    let folder = std::path::Path::new(folder);
     path.starts_with(folder)
         && !path.components().any(|part| part == std::path::Component::ParentDir)
 }

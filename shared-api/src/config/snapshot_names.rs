@@ -57,7 +57,8 @@ pub fn next(pattern: Option<&str>, now: Timestamp, present: &[&str]) -> Result<S
 
 /// Replaces the expressions in double braces.
 fn render(pattern: &str, now: Timestamp) -> Result<String, Invalid> {
-    let (mut name, mut rest) = (String::new(), pattern);
+    let mut name = String::new();
+    let mut rest = pattern;
     while let Some((before, after)) = rest.split_once("{{") {
         let invalid = || Invalid::new(format_args!("Invalid snapshots.pattern: {pattern}"));
         let (expression, after) = after.split_once("}}").ok_or_else(invalid)?;

@@ -159,7 +159,8 @@ impl Version {
     }
 
     fn split(&self, kind: &'static str) -> Option<Format<'_>> {
-        let (metadata, rootfs) = (self.item("lxd.tar.xz")?, self.item(kind)?);
+        let metadata = self.item("lxd.tar.xz")?;
+        let rootfs = self.item(kind)?;
         let hash = match kind {
             "squashfs" => metadata.combined_squashfs_sha256.as_ref(),
             _ => metadata.combined_rootxz_sha256.as_ref().or(metadata.combined_sha256.as_ref()),

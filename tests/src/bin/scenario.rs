@@ -28,7 +28,9 @@ fn main() -> Result<()> {
     let image = Image::in_folder("debian", "12", Arguments::parse().image);
     let rack = Rack::new("scenario", Flavour::Ours, 3)?;
     let _daemons = rack.hosts.iter().map(Daemon::start_ready).collect::<Result<Vec<_>>>()?;
-    let (first, second, far) = (&rack.hosts[0], &rack.hosts[1], &rack.hosts[2]);
+    let first = &rack.hosts[0];
+    let second = &rack.hosts[1];
+    let far = &rack.hosts[2];
     rack.serve_images()?;
     image_server::offer(&rack.folder.join("images"), &image)?;
     let proxy = Proxy::start(rack.switch())?;

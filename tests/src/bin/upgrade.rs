@@ -26,7 +26,8 @@ fn main() -> Result<()> {
     let mut outcomes = Vec::new();
     for release in Release::all()? {
         for (name, scenario) in chosen {
-            let (name, start) = (format!("{release} {name}"), Instant::now());
+            let name = format!("{release} {name}");
+            let start = Instant::now();
             if !name.contains(&arguments.only) {
                 continue;
             }

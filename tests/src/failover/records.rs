@@ -134,7 +134,8 @@ pub fn ends(records: &BTreeSet<Record>) -> Vec<Record> {
 /// Checks that each run has ended before the next one started.
 pub fn check_one_writer(records: &BTreeSet<Record>) -> Result<()> {
     for pair in ends(records).windows(2) {
-        let (ended, started) = (pair[0].time, pair[1].run);
+        let ended = pair[0].time;
+        let started = pair[1].run;
         ensure!(ended < started, "two writers: one started at {started}, another wrote at {ended}");
     }
     Ok(())

@@ -91,11 +91,14 @@ impl Scene {
     pub(super) fn prepare(name: &str, driver: Driver, owner: Role, replicas: u8) -> Result<Self> {
         // A quorum remains if the owner and all holders but one fail.
         let site = Site::form(name, 2 * replicas + 1, driver)?;
-        let (count, leader) = (site.daemons.len(), cluster::leader(&site.rack, site.host(0))?);
+        let count = site.daemons.len();
+        let leader = cluster::leader(&site.rack, site.host(0))?;
         let owner = owner.index(leader, count);
-        let (host, recorder) = (site.host(owner), Recorder::start(&site.rack, 7000)?);
+        let host = site.host(owner);
+        let recorder = Recorder::start(&site.rack, 7000)?;
         site.create(owner, INSTANCE, &recorder.writer())?;
-        let (pool, member) = (driver.pool(), &host.name);
+        let pool = driver.pool();
+        let member = &host.name;
         host.sh(&format!(
             "set -e; lxc storage volume create {pool} data --target {member}
             lxc storage volume attach {pool} data {INSTANCE} {VOLUME}; lxc start {INSTANCE}
@@ -112,7 +115,8 @@ impl Scene {
     }
 
     pub(super) fn inject_faults(&mut self, step: Step) -> Result<()> {
-        let (rack, mut members) = (&self.site.rack, 0..self.site.daemons.len());
+        let rack = &self.site.rack;
+        let mut members = 0..self.site.daemons.len();
         match step {
             Step::PowerOff(part) => {
                 self.powered_off.insert(self.index(part));
@@ -178,7 +182,8 @@ impl Scene {
 
     /// Collects the records from the recorder, the instance and its snapshots.
     pub(super) fn evidence(&self) -> Result<Evidence> {
-        let (host, outside) = (self.observer(), self.recorder.records()?);
+        let host = self.observer();
+        let outside = self.recorder.records()?;
         let root = records::pull(host, &format!("{INSTANCE}{FILE}"))?;
         let volume = records::pull(host, &format!("{INSTANCE}{VOLUME}{FILE}"))?;
         let mut rescued = Vec::new();
@@ -207,7 +212,8 @@ impl Scene {
                 .index(name)
                 .is_ok_and(|at| at != self.owner && !self.powered_off.contains(&at))
         };
-        let (host, mut seen) = (self.observer(), Vec::new());
+        let host = self.observer();
+        let mut seen = Vec::new();
         let found = protection::wait(host, INSTANCE, "another member takes over", |found| {
             seen.push(found.clone());
             is_up(&found.location)

@@ -70,7 +70,8 @@ impl Site {
         }
         if driver == Driver::Btrfs {
             let sizes = rack.hosts.iter().map(|host| format!(" --member {}:size=8GiB", host.name));
-            let (pool, sizes) = (driver.pool(), sizes.collect::<String>());
+            let pool = driver.pool();
+            let sizes = sizes.collect::<String>();
             first.sh(&format!("lxc storage create {pool} btrfs{sizes}"))?;
             first.lxc(&["profile", "device", "set", "default", "root", "pool", pool])?;
         }
@@ -81,7 +82,8 @@ impl Site {
     /// Adds a host with a witness, and waits until it votes.
     pub fn add_witness(&mut self) -> Result<()> {
         let name = self.rack.add(Flavour::Ours)?.name.clone();
-        let (first, witness) = (self.host(0), self.host(self.daemons.len()));
+        let first = self.host(0);
+        let witness = self.host(self.daemons.len());
         let token = first.lxc(&["cluster", "add", &name, "--witness", "--quiet"])?;
         witness.sh(&format!("echo {} >/run/token", token.trim()))?;
         let daemon = Daemon::start_with(witness, &["witness", "--token-file", "/run/token"], None)?;

@@ -58,7 +58,8 @@ impl Evidence {
     }
 
     fn check_outcome(&self, outcome: Outcome) -> Result<()> {
-        let (runs, failovers) = (records::ends(&self.all()).len(), self.failovers.len());
+        let runs = records::ends(&self.all()).len();
+        let failovers = self.failovers.len();
         let is_met = match outcome {
             Outcome::Uninterrupted => runs == 1 && failovers == 0,
             Outcome::FailsOver => runs > 1 && failovers > 0,
@@ -76,7 +77,8 @@ impl Evidence {
         // The last run still writes.
         for end in ends.iter().rev().skip(1) {
             let count = |file: &[Record]| file.iter().filter(|one| one.run == end.run).count();
-            let (root, volume) = (count(&self.root), count(&self.volume));
+            let root = count(&self.root);
+            let volume = count(&self.volume);
             ensure!(
                 root == volume || root == volume + 1,
                 "the root volume has {root} records of a run, and the custom volume {volume}"
@@ -88,7 +90,8 @@ impl Evidence {
     fn check_kept(&self) -> Result<()> {
         let kept: BTreeSet<_> = self.root.iter().chain(&self.rescued).copied().collect();
         let missing = Vec::from_iter(self.outside.difference(&kept));
-        let (count, first) = (missing.len(), missing.first());
+        let count = missing.len();
+        let first = missing.first();
         ensure!(count == 0, "{count} records are in no instance and no snapshot, from {first:?}");
         Ok(())
     }

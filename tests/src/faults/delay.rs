@@ -94,7 +94,8 @@ fn open() -> Result<OwnedFd> {
 
 /// Releases each packet after `delay`, until `stop` is set and the queue is empty.
 fn release(queue: &OwnedFd, delay: Duration, stop: &AtomicBool) {
-    let (mut waiting, mut buffer) = (VecDeque::new(), vec![0; 64 << 10]);
+    let mut waiting = VecDeque::new();
+    let mut buffer = vec![0; 64 << 10];
     loop {
         match recv(queue.as_raw_fd(), &mut buffer, MsgFlags::empty()) {
             Ok(length) => {

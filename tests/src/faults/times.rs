@@ -68,7 +68,8 @@ fn missing_majority(faults: [Fault; 2], running: &[Role]) -> Result<()> {
 fn lost_member() -> Result<()> {
     let rack = Rack::new("time-member", Flavour::Ours, 3)?;
     let mut cluster = Cluster::form(&rack)?;
-    let (host, path) = (&rack.hosts[0], "/1.0?target=node3");
+    let host = &rack.hosts[0];
+    let path = "/1.0?target=node3";
     let api = Api::of(host);
     let reject = || {
         let reply = api.call(Method::GET, path, None)?;

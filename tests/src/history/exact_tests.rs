@@ -46,7 +46,8 @@ impl Generator {
     /// Returns the requests to a correct server and their answers, some of which are replaced or missing.
     fn history(&mut self) -> Vec<Event> {
         let failure = || Failure { status: None, text: String::new() };
-        let (count, mut state): (_, State) = (3 + self.random.below(6), None);
+        let count = 3 + self.random.below(6);
+        let mut state: State = None;
         let mut events = Vec::new();
         for at in 0..count {
             let action = self.action();
@@ -93,7 +94,8 @@ fn explained(remaining: &[&Event], state: State) -> bool {
 
 #[test]
 fn the_search_agrees_with_an_exhaustive_search() {
-    let (mut generator, mut linearizable) = (Generator { random: Random(1), values: 0 }, 0);
+    let mut generator = Generator { random: Random(1), values: 0 };
+    let mut linearizable = 0;
     for number in 0..HISTORIES {
         generator.values = if number % 2 == 0 { 3 } else { 12 };
         let events = generator.history();

@@ -100,7 +100,8 @@ impl Event {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { member, name, action, outcome, begin, end } = self;
-        let (begin, end) = (begin.as_secs_f64(), end.as_secs_f64());
+        let begin = begin.as_secs_f64();
+        let end = end.as_secs_f64();
         write!(f, "{begin:.3}–{end:.3} s, node{}, {name}: {action:?}: {outcome:?}", member + 1)
     }
 }

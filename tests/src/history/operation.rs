@@ -73,7 +73,8 @@ pub(super) fn resolve_unknown(parts: &mut [Operation<'_>]) {
             else {
                 continue;
             };
-            let (seen, writer) = (parts[index].end, &mut parts[*writer]);
+            let seen = parts[index].end;
+            let writer = &mut parts[*writer];
             if writer.answer.is_none() || writer.end > seen {
                 (writer.answer, writer.end) = (Some(Answer::Done), writer.end.min(seen));
                 done = false;

@@ -95,7 +95,8 @@ impl Generator {
     /// Schedules a request with a round trip of 200 ms. Requests to the paused member are answered after the pause.
     /// If the client gives up earlier, they take effect before, during or after the pause, or never.
     fn begin(&mut self, time: u64, member: usize, name: String, action: Action) {
-        let (usual, paused) = (time + 200 + self.random.below(800), member == 0);
+        let usual = time + 200 + self.random.below(800);
+        let paused = member == 0;
         let stuck = paused && usual > PAUSE.start && time < PAUSE.end;
         let end = if stuck { PAUSE.end + self.random.below(900) } else { usual };
         let unknown = stuck && self.random.below(3) == 0;
@@ -105,9 +106,11 @@ impl Generator {
             (_, 2) => Some(time + self.random.below(usual - time)),
             _ => Some(end.saturating_sub(1 + self.random.below(200)).max(time)),
         };
-        let (index, ms) = (self.events.len(), Duration::from_millis);
+        let index = self.events.len();
+        let ms = Duration::from_millis;
         let outcome = Outcome::Unknown(Failure { status: Some(503), text: String::new() });
-        let (begin, end_time) = (ms(time), ms(end));
+        let begin = ms(time);
+        let end_time = ms(end);
         self.events.push(Event { member, name, action, outcome, begin, end: end_time });
         self.unknown.push(unknown);
         self.update.push(false);

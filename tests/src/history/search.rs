@@ -75,8 +75,8 @@ impl<'a> Search<'a> {
         let sole = sole_writers(&parts);
         let (required, optional): (Vec<_>, Vec<_>) =
             parts.into_iter().partition(|part| part.answer.is_some());
-        let (mut observed, mut rejected) =
-            (HashMap::<_, Vec<_>>::new(), HashMap::<_, Vec<_>>::new());
+        let mut observed = HashMap::<_, Vec<_>>::new();
+        let mut rejected = HashMap::<_, Vec<_>>::new();
         for (index, part) in required.iter().enumerate() {
             if let Some(value) = part.observed_value().filter(|value| sole.contains_key(value)) {
                 observed.entry(value).or_default().push(index);
@@ -89,13 +89,15 @@ impl<'a> Search<'a> {
     }
 
     fn start(&self) -> Prefix {
-        let (required, optional) = (Bits::new(self.required.len()), Bits::new(self.optional.len()));
+        let required = Bits::new(self.required.len());
+        let optional = Bits::new(self.optional.len());
         Prefix { required, first: 0, count: 0, optional, state: None, before: None }
     }
 
     /// Searches for an order. If no order exists, returns an explanation of the longest prefix that was found.
     pub(super) fn run(&self) -> Result<(), String> {
-        let (mut tried, mut best) = (HashSet::new(), self.start());
+        let mut tried = HashSet::new();
+        let mut best = self.start();
         let mut open = vec![self.start()];
         while let Some(mut prefix) = open.pop() {
             self.append_reads(&mut prefix);

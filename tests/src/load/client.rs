@@ -115,7 +115,8 @@ impl Client {
             Ok(reply) => outcome(action, reply),
             Err(error) => unanswered(error),
         };
-        let (member, name) = (self.member, name.to_owned());
+        let member = self.member;
+        let name = name.to_owned();
         self.record.add(Event { member, name, action, outcome, begin, end });
         response.ok()
     }

@@ -136,7 +136,8 @@ pub fn longest_gap(events: &[Event], member: usize, from: Duration, to: Duration
 }
 
 async fn operate(client: Client, clients: usize) -> Result<()> {
-    let (client, permits) = (Arc::new(client), Arc::new(Semaphore::new(clients)));
+    let client = Arc::new(client);
+    let permits = Arc::new(Semaphore::new(clients));
     let mut pace = interval(PACE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut tasks = JoinSet::new();

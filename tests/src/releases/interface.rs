@@ -108,7 +108,8 @@ pub fn has_route(api: &Api, route: &str) -> Result<bool> {
 /// Adds the lines for a command and its subcommands. Flags of a command with subcommands are those before them.
 fn add_commands(flavour: Flavour, command: &str, lines: &mut BTreeSet<String>) -> Result<()> {
     let text = help(flavour, command)?;
-    let (mut long, mut short) = (command.to_owned(), command.to_owned());
+    let mut long = command.to_owned();
+    let mut short = command.to_owned();
     for flag in flags(&text) {
         let accepted =
             |value: &&str| help(flavour, &format!("{command} {}={value}", flag.long)).is_ok();

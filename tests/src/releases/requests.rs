@@ -109,7 +109,8 @@ pub fn use_instances(host: &Host, client: Flavour) -> Result<()> {
 
 /// Checks that a request takes effect once if it is repeated with its `Idempotency-Key` at every member.
 pub fn repeat_everywhere(hosts: &[Host], key: &str) -> Result<()> {
-    let (body, headers) = (json!({"name": key}), [("Idempotency-Key", key)]);
+    let body = json!({"name": key});
+    let headers = [("Idempotency-Key", key)];
     for host in hosts {
         let api = Api::of(host);
         let reply = block_on(api.send_with(Method::POST, "/1.0/profiles", Some(&body), &headers))?;

@@ -119,7 +119,8 @@ impl Filled {
 /// Replaces one daemon after another. Only the socket of the stopped daemon may be unavailable.
 fn one_by_one(release: Release) -> Result<()> {
     let mut filled = Filled::new("one-by-one", release)?;
-    let (all, is_first) = (BTreeSet::from([0, 1, 2]), Release::all()?[0] == release);
+    let all = BTreeSet::from([0, 1, 2]);
+    let is_first = Release::all()?[0] == release;
     // The leader is last, so that it replays the transactions of newer members.
     let leader = cluster::leader(&filled.rack, &filled.rack.hosts[0])?;
     for index in [1, 2, 3].map(|offset| (leader + offset) % 3) {
@@ -168,7 +169,8 @@ fn removals(release: Release) -> Result<()> {
     let mut daemons = Cluster::form(&rack)?.daemons;
     [2, 3].into_iter().try_for_each(|index| replace(&mut rack, &mut daemons, index))?;
     for (member, removed) in [(3, 1), (0, 2), (3, 0)] {
-        let (member, removed) = (&rack.hosts[member], &rack.hosts[removed]);
+        let member = &rack.hosts[member];
+        let removed = &rack.hosts[removed];
         member.lxc(&["cluster", "remove", &removed.name])?;
         wait_for_membership(removed, false)?;
     }

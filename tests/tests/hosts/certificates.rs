@@ -28,7 +28,8 @@ fn all_members_use_the_new_certificate() -> Result<()> {
     let before = certificate_of(first)?;
 
     // Invalid pairs change nothing.
-    let (one, other) = (pair(first, "one")?, pair(first, "other")?);
+    let one = pair(first, "one")?;
+    let other = pair(first, "other")?;
     for (certificate, key) in [(&one.0, &other.1), (&one.1, &one.0)] {
         let update = ["cluster", "update-certificate", certificate, key];
         ensure!(first.lxc(&update).is_err(), "accepted {certificate} with {key}");
@@ -41,8 +42,8 @@ fn all_members_use_the_new_certificate() -> Result<()> {
     for (flavour, (certificate, key)) in [(Flavour::Debian, &one), (Flavour::Ours, &other)] {
         let update = ["cluster", "update-certificate", certificate, key];
         let output = first.capture(&mut first.client(flavour, &update)?, "")?;
-        let (stdout, stderr) =
-            (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+        let stdout = String::from_utf8(output.stdout)?;
+        let stderr = String::from_utf8(output.stderr)?;
         ensure!(output.status.success(), "{stdout}{stderr}");
         println!("{flavour:?}: {stdout}{stderr}");
         let now = certificate_of(first)?;
@@ -112,7 +113,8 @@ fn all_members_use_the_new_certificate_if_the_replacing_member_is_killed() -> Re
 fn members_return_to_an_earlier_backup_when_the_certificate_is_replaced_again() -> Result<()> {
     let rack = Rack::new("certificate-restored", Flavour::Ours, 2)?;
     let mut daemons = Cluster::form(&rack)?.daemons;
-    let (first, second) = (&rack.hosts[0], &rack.hosts[1]);
+    let first = &rack.hosts[0];
+    let second = &rack.hosts[1];
     first.lxc(&["cluster", "backup", "/run/cluster.db"])?;
     let (certificate, key) = pair(first, "new")?;
     let update = || first.lxc(&["cluster", "update-certificate", &certificate, &key]);
@@ -139,7 +141,8 @@ fn certificate_of(host: &Host) -> Result<String> {
 /// Creates a certificate and its key in files that the host can read.
 fn pair(host: &Host, name: &str) -> Result<(String, String)> {
     let generated = rcgen::generate_simple_self_signed([name.to_owned()])?;
-    let (certificate, key) = (format!("/run/{name}.crt"), format!("/run/{name}.key"));
+    let certificate = format!("/run/{name}.crt");
+    let key = format!("/run/{name}.key");
     for (path, text) in
         [(&certificate, generated.cert.pem()), (&key, generated.signing_key.serialize_pem())]
     {

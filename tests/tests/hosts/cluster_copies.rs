@@ -149,7 +149,8 @@ fn data_of_another_cluster_passes_the_checks_of_an_import() -> Result<()> {
     let offer = Api::of(near)
         .call(reqwest::Method::POST, "/1.0/instances/web", Some(&json!({"migration": true})))?
         .metadata()?;
-    let (id, secret) = (text(&offer["id"])?, text(&offer["metadata"]["control"])?);
+    let id = text(&offer["id"])?;
+    let secret = text(&offer["metadata"]["control"])?;
     ensure!(!Api::of(near).get(&format!("/1.0/operations/{id}"))?.to_string().contains(secret));
     let source = json!({
         "type": "migration", "mode": "pull", "secrets": offer["metadata"],

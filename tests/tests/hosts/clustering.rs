@@ -16,7 +16,8 @@ use tests::{
 fn a_server_keeps_its_configuration_when_clustering_is_enabled_and_disabled() -> Result<()> {
     let rack = Rack::new("enable", Flavour::under_test(), 2)?;
     let [host, other] = &rack.hosts[..] else { anyhow::bail!("there are two") };
-    let (daemon, _other) = (Daemon::start_ready(host)?, Daemon::start_ready(other)?);
+    let daemon = Daemon::start_ready(host)?;
+    let _other = Daemon::start_ready(other)?;
     set_up(host)?;
     let before = configuration(host)?;
     let client_token = host.lxc(&["config", "trust", "add", "--name", "laptop"])?;
@@ -50,7 +51,8 @@ fn a_server_keeps_its_configuration_when_clustering_is_enabled_and_disabled() ->
 fn only_the_last_member_can_disable_clustering() -> Result<()> {
     let rack = Rack::new("disable", Flavour::under_test(), 2)?;
     let [first, second] = &rack.hosts[..] else { anyhow::bail!("there are two") };
-    let (_first, _second) = (Daemon::start_ready(first)?, Daemon::start_ready(second)?);
+    let _first = Daemon::start_ready(first)?;
+    let _second = Daemon::start_ready(second)?;
     set_up(first)?;
     let error = Api::of(first).put("/1.0/cluster", &json!({"enabled": false})).unwrap_err();
     ensure!(format!("{error:#}").contains("This server is not clustered"), "{error:#}");

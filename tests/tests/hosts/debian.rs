@@ -46,7 +46,8 @@ fn debian_boots_has_network_access_and_survives_an_upgrade() -> Result<()> {
     let rack = Rack::new("debian", Flavour::Ours, 2)?;
     let _outside = outside(&rack)?;
     let mut cluster = Cluster::form(&rack)?;
-    let (owner, other) = (&rack.hosts[0], &rack.hosts[1]);
+    let owner = &rack.hosts[0];
+    let other = &rack.hosts[1];
     let image = image::debian()?;
     let [metadata, rootfs] =
         [image.metadata(), image.rootfs()].map(|path| path.display().to_string());

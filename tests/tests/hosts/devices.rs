@@ -37,7 +37,10 @@ mount --bind /run/slow "$mkfs"
 fn members_can_join_with_their_own_device() -> Result<()> {
     let rack = Rack::new("devices", Flavour::under_test(), 3)?;
     let disk = |name| Disk::create(&rack.folder, name);
-    let (one, two, three, formatted) = (disk("one")?, disk("two")?, disk("three")?, disk("taken")?);
+    let one = disk("one")?;
+    let two = disk("two")?;
+    let three = disk("three")?;
+    let formatted = disk("taken")?;
     let [first, second, third] = &rack.hosts[..] else { anyhow::bail!("three hosts") };
     let _first = Daemon::start_ready(first)?;
     let mut preseed: Value =
@@ -81,7 +84,8 @@ fn members_can_join_with_their_own_device() -> Result<()> {
 
 /// Checks that a joiner's device is rejected together with all other conflicts, and that nothing is changed.
 fn check_conflicts(rack: &Rack, formatted: &Disk, busy: &Disk) -> Result<()> {
-    let (first, third) = (&rack.hosts[0], &rack.hosts[2]);
+    let first = &rack.hosts[0];
+    let third = &rack.hosts[2];
     let daemon = Daemon::start_ready(third)?;
     third.sh("ip link add lxdbr0 type bridge")?;
     let signatures = formatted.signatures()?;

@@ -32,9 +32,11 @@ fn a_leader_with_a_full_disk_is_replaced_and_recovers() -> Result<()> {
     }
     let _cluster = Cluster::form(&rack)?;
     let full = cluster::leader(&rack, &rack.hosts[0])?;
-    let (host, other) = (&rack.hosts[full], &rack.hosts[(full + 1) % 3]);
+    let host = &rack.hosts[full];
+    let other = &rack.hosts[(full + 1) % 3];
     host.sh("cat /dev/zero > /run/lxd/database/filler || true")?;
-    let (api, mut count) = (Api::of(other), 0);
+    let api = Api::of(other);
+    let mut count = 0;
     wait_until_with_interval("the member reports its full disk", LIMIT, Duration::ZERO, || {
         count += 1;
         let profile = json!({"name": format!("p{count}"), "description": "x".repeat(10_000)});
@@ -139,7 +141,8 @@ fn a_host_without_its_local_database_keeps_its_replica() -> Result<()> {
     let daemon = Daemon::start_ready(host)?;
     Api::of(host).post("/1.0/profiles", &json!({"name": "before"}))?;
     ensure!(daemon.stop()?.success());
-    let (local, copy) = (host.data().join("database/local.db"), rack.folder.join("local.db"));
+    let local = host.data().join("database/local.db");
+    let copy = rack.folder.join("local.db");
     fs::rename(&local, &copy)?;
     ensure!(!Daemon::start(host)?.wait_end()?.success(), "it started");
     let log = fs::read_to_string(host.folder.join("lxd.log"))?;
@@ -198,8 +201,10 @@ fn a_leader_with_a_slow_disk_transfers_the_leadership_without_failed_requests() 
     let cluster = Cluster::form(&rack)?;
     wait_until("all members vote", LIMIT, || votes(&rack.hosts[0]))?;
     let slow = cluster::leader(&rack, &rack.hosts[0])?;
-    let (other, third) = (&rack.hosts[(slow + 1) % 3], &rack.hosts[(slow + 2) % 3]);
-    let (api, mut count) = (Api::of(other), 0);
+    let other = &rack.hosts[(slow + 1) % 3];
+    let third = &rack.hosts[(slow + 2) % 3];
+    let api = Api::of(other);
+    let mut count = 0;
     let mut write = || {
         count += 1;
         api.post("/1.0/profiles", &json!({"name": format!("p{count}")}))

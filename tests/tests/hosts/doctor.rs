@@ -28,7 +28,8 @@ fn the_doctor_finds_every_problem_and_its_solution() -> Result<()> {
     let mut rack = Rack::new("doctor", Flavour::Ours, 4)?;
     rack.hosts[1].sh(SMALL)?;
     let mut daemons = Cluster::form(&rack)?.daemons;
-    let (first, second) = (&rack.hosts[0], &rack.hosts[1]);
+    let first = &rack.hosts[0];
+    let second = &rack.hosts[1];
     rack.serve_images()?;
     first.lxc(&[
         "config",

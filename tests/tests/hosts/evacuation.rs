@@ -22,7 +22,8 @@ fn both_clients_evacuate_a_member_whose_instances_keep_their_addresses() -> Resu
     let near = &rack.hosts[0];
     near.lxc(&["launch", "demo:busybox", "web", "--target", "node2"])?;
     near.lxc(&["init", "--empty", "pinned", "--target", "node2", "-c", "cluster.evacuate=stop"])?;
-    let (before, address) = (places(near)?, instances::address(near, "web")?);
+    let before = places(near)?;
+    let address = instances::address(near, "web")?;
     let plan = near.lxc(&["cluster", "evacuate", "node2", "--dry-run", "--format", "csv"])?;
     let expected = [
         ["pinned,default,STOP,,", "B,,\"The evacuation mode is \"\"stop\"\"\""],
@@ -55,7 +56,8 @@ fn an_evacuation_continues_after_a_kill_without_a_further_command() -> Result<()
     let rack = Rack::new("evacuation-killed", Flavour::Ours, 3)?;
     let mut cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (near, leaving) = (&rack.hosts[0], &rack.hosts[1]);
+    let near = &rack.hosts[0];
+    let leaving = &rack.hosts[1];
     for name in ["one", "two"] {
         near.lxc(&["launch", "demo:busybox", name, "--target", "node2"])?;
     }
@@ -106,7 +108,8 @@ fn maintenance_stops_at_a_problem_and_continues_there() -> Result<()> {
 #[test]
 fn maintenance_reboots_the_host_of_an_evacuated_member() -> Result<()> {
     let mut rack = Rack::new("maintenance-reboot", Flavour::Ours, 2)?;
-    let (requested, programs) = (rack.folder.join("requested"), rack.folder.join("programs"));
+    let requested = rack.folder.join("requested");
+    let programs = rack.folder.join("programs");
     fs::create_dir(&programs)?;
     let systemctl = programs.join("systemctl");
     fs::write(&systemctl, format!("#!/bin/sh\necho \"$@\" >{}\n", requested.display()))?;

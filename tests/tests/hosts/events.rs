@@ -107,7 +107,8 @@ fn listeners_receive_events_of_a_restarted_member() -> Result<()> {
 }
 
 async fn create(api: &Api, name: &str, project: &str) -> Result<()> {
-    let (path, body) = (format!("/1.0/profiles?project={project}"), json!({"name": name}));
+    let path = format!("/1.0/profiles?project={project}");
+    let body = json!({"name": name});
     api.send(Method::POST, &path, Some(&body)).await?.metadata().map(drop)
 }
 

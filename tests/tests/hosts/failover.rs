@@ -27,7 +27,8 @@ fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
         lxc storage volume attach fast data web /srv; lxc start web
         lxc exec web -- sh -c 'echo hello >/srv/index.html; echo old >/file'
         lxc snapshot web first; lxc storage volume snapshot fast data early")?;
-    let (web, client) = (address(site.host(0), "web")?, site.host(2));
+    let web = address(site.host(0), "web")?;
+    let client = site.host(2);
     client.sh(&format!(
         "set -e; ip address add {LISTEN}/32 dev lo
         lxc network forward create {BRIDGE} {LISTEN} target_address={web} --target node3
@@ -66,8 +67,10 @@ fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
 fn an_isolated_member_only_stops_its_protected_instances() -> Result<()> {
     let mut site = Site::form("failover-isolation", 2, Driver::Dir)?;
     site.add_witness()?;
-    let (owner, holder) = (site.host(0), site.host(1));
-    let (web, plain) = (Recorder::start(&site.rack, 7000)?, Recorder::start(&site.rack, 7001)?);
+    let owner = site.host(0);
+    let holder = site.host(1);
+    let web = Recorder::start(&site.rack, 7000)?;
+    let plain = Recorder::start(&site.rack, 7001)?;
     site.create(0, "web", &web.writer())?;
     site.create(0, "plain", &plain.writer())?;
     owner.sh("lxc start web plain")?;

@@ -62,7 +62,8 @@ fn lxd_fan_preseed_is_accepted() -> Result<()> {
 #[test]
 fn join_reports_member_outside_underlay() -> Result<()> {
     let rack = routed_rack("fan-join")?;
-    let (first, joiner) = (&rack.hosts[0], &rack.hosts[1]);
+    let first = &rack.hosts[0];
+    let joiner = &rack.hosts[1];
     let _daemons = [Daemon::start_ready(first)?, Daemon::start_ready(joiner)?];
     first.lxd(&["init", "--preseed"], PRESEED)?;
     let token = cluster::token(first, "node2")?;
@@ -102,7 +103,8 @@ fn fan_instances_reach_each_other_by_name_across_subnets() -> Result<()> {
     lxc("network create lxdfan0 bridge.mode=fan fan.underlay_subnet=10.0.0.0/16")?;
     lxc("launch busybox web --network lxdfan0 --target node1")?;
     lxc("launch busybox db --network lxdfan0 --target node2")?;
-    let (web, db) = (address(host, "web")?, address(host, "db")?);
+    let web = address(host, "web")?;
+    let db = address(host, "db")?;
     ensure!(web.starts_with("240.0.1.") && db.starts_with("240.2.13."), "{web} {db}");
     for (from, to) in [("web", "db.lxd"), ("db", "web.lxd"), ("web", OUTSIDE), ("db", OUTSIDE)] {
         // The packets have the full MTU.
@@ -122,7 +124,8 @@ fn fan_instances_reach_each_other_by_name_across_subnets() -> Result<()> {
 fn fan_leases_come_from_the_local_member() -> Result<()> {
     let rack = Rack::new("fan-leases", Flavour::Ours, 2)?;
     let _cluster = Cluster::form(&rack)?;
-    let (owner, other) = (&rack.hosts[0], &rack.hosts[1]);
+    let owner = &rack.hosts[0];
+    let other = &rack.hosts[1];
     image::busybox()?.import(owner)?;
     script(owner, CREATE)?;
     other.sh("nft 'table ip seen { chain in { type filter hook prerouting priority 0; \

@@ -35,7 +35,8 @@ fn a_member_that_the_others_cannot_reach_is_reported() -> Result<()> {
     let rack = Rack::new("blocked-port", Flavour::Ours, 3)?;
     let _cluster = Cluster::form(&rack)?;
     let leader_index = cluster::leader(&rack, &rack.hosts[0])?;
-    let (leader, blocked) = (&rack.hosts[leader_index], &rack.hosts[(leader_index + 1) % 3]);
+    let leader = &rack.hosts[leader_index];
+    let blocked = &rack.hosts[(leader_index + 1) % 3];
     rack.block_port((leader_index + 1) % 3)?;
     let wait_listed = |host: &Host, part: &str| {
         wait_until(&format!("{} lists {part:?}", host.name), LIMIT, || {
@@ -104,8 +105,10 @@ fn a_flapping_link_does_not_change_the_leader() -> Result<()> {
     let rack = Rack::new("flapping", Flavour::under_test(), 3)?;
     let _cluster = Cluster::form(&rack)?;
     let index = cluster::leader(&rack, &rack.hosts[0])?;
-    let (leader, follower) = (&rack.hosts[index], &rack.hosts[(index + 1) % 3]);
-    let (term, endpoint) = (gauge(leader, "lxd_database_term")?, leader.endpoint());
+    let leader = &rack.hosts[index];
+    let follower = &rack.hosts[(index + 1) % 3];
+    let term = gauge(leader, "lxd_database_term")?;
+    let endpoint = leader.endpoint();
     let address = endpoint.rsplit_once(':').context("an address and a port")?.0;
     let chain = "add chain inet flap out { type filter hook output priority 0 ; }";
     follower.sh(&format!("nft 'add table inet flap ; {chain}'"))?;

@@ -31,7 +31,8 @@ const NFTABLES: &str = "nft 'table inet own {
 #[test]
 fn the_command_for_docker_connects_instances() -> Result<()> {
     let rack = Rack::new("firewall-docker", Flavour::Ours, 1)?;
-    let (_cluster, host) = (Cluster::form(&rack)?, &rack.hosts[0]);
+    let _cluster = Cluster::form(&rack)?;
+    let host = &rack.hosts[0];
     rack.serve_images()?;
     host.lxc(&["network", "set", "lxdbr0", "ipv6.address=fd42::1/64"])?;
     host.sh("ip route add default via 10.0.0.250")?;
@@ -57,7 +58,8 @@ fn the_command_for_docker_connects_instances() -> Result<()> {
 #[test]
 fn the_commands_for_nftables_open_dhcp_and_the_tunnel() -> Result<()> {
     let rack = Rack::new("firewall-nftables", Flavour::Ours, 2)?;
-    let (_cluster, host) = (Cluster::form(&rack)?, &rack.hosts[1]);
+    let _cluster = Cluster::form(&rack)?;
+    let host = &rack.hosts[1];
     rack.serve_images()?;
     host.sh(NFTABLES)?;
     host.sh(
@@ -80,7 +82,8 @@ fn the_commands_for_nftables_open_dhcp_and_the_tunnel() -> Result<()> {
 #[test]
 fn init_reports_closed_ports_also_after_a_failed_join() -> Result<()> {
     let rack = Rack::new("firewall-init", Flavour::Ours, 2)?;
-    let (first, second) = (&rack.hosts[0], &rack.hosts[1]);
+    let first = &rack.hosts[0];
+    let second = &rack.hosts[1];
     let _daemons = [Daemon::start_ready(first)?, Daemon::start_ready(second)?];
     let init = |host: &Host, preseed: &str| {
         let output = host.capture(host.command("lxd")?.args(["init", "--preseed"]), preseed)?;
@@ -118,7 +121,8 @@ pub(crate) fn advice(host: &Host) -> Result<(String, String)> {
         // The doctor finds lost packets at once, but only some runs of the task check the firewalls.
         serde_json::from_str::<Vec<Value>>(&report).ok().filter(|_| report.contains(&prefix))
     })?;
-    let (mut problems, mut commands) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut commands = Vec::new();
     for finding in &findings {
         let problem = finding["problem"].as_str().unwrap_or_default();
         problems.push(problem);

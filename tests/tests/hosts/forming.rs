@@ -66,7 +66,8 @@ fn every_member_accepts_writes() -> Result<()> {
     let rack = Rack::new("writes", Flavour::under_test(), 3)?;
     let _cluster = Cluster::form(&rack)?;
     for (index, host) in rack.hosts.iter().enumerate() {
-        let (api, other) = (Api::of(host), Api::of(&rack.hosts[(index + 1) % 3]));
+        let api = Api::of(host);
+        let other = Api::of(&rack.hosts[(index + 1) % 3]);
         let path = format!("/1.0/profiles/p{index}");
         api.post("/1.0/profiles", &json!({"name": format!("p{index}"), "config": {}}))?;
         ensure!(other.get(&path)?["description"] == "");

@@ -46,7 +46,8 @@ async fn check_caller(client: &Api, is_admin: bool) -> Result<()> {
         let path = format!("/internal/test/caller?project=secret&target={target}");
         client.send(Method::GET, &path, None).await?.metadata()
     };
-    let (direct, forwarded) = (seen("node1").await?, seen("node2").await?);
+    let direct = seen("node1").await?;
+    let forwarded = seen("node2").await?;
     ensure!(direct["location"] == "node1" && forwarded["location"] == "node2", "{forwarded}");
     for caller in [&direct, &forwarded] {
         ensure!(caller["is_admin"] == is_admin && caller["may_use_project"] == is_admin);
@@ -127,7 +128,8 @@ fn an_offline_owner_is_reported_with_the_reason() -> Result<()> {
     let rack = Rack::new("forwarding-offline", Flavour::Ours, 3)?;
     let mut cluster = Cluster::form(&rack)?;
     let [first, second, _] = &rack.hosts[..] else { anyhow::bail!("there are three") };
-    let (path, api) = ("/1.0?target=node2", Api::of(first));
+    let path = "/1.0?target=node2";
+    let api = Api::of(first);
     let error = || -> Result<Option<String>> {
         let reply = api.call(Method::GET, path, None)?;
         Ok((reply.status == 503).then(|| reply.error().to_owned()))

@@ -50,7 +50,8 @@ fn programs_do_not_inherit_the_language_and_the_options_of_the_operator() -> Res
     priority::wrap(&mut rack.hosts[0], "tar", tar)?;
     let settings = [("LANGUAGE", "de"), ("TAR_OPTIONS", "--exclude=init")];
     rack.hosts[0].environment.extend(settings.map(|(name, value)| (name.into(), value.into())));
-    let (_cluster, host) = (Cluster::form(&rack)?, &rack.hosts[0]);
+    let _cluster = Cluster::form(&rack)?;
+    let host = &rack.hosts[0];
     rack.serve_images()?;
     host.sh("lxc init demo:busybox web && lxc export web /run/web.tar.gz")?;
     host.sh("tar -tf /run/web.tar.gz | grep sbin/init")?;

@@ -32,7 +32,8 @@ fn a_request_repeated_at_another_member_returns_the_first_response() -> Result<(
     first.post("/1.0/profiles", &json!({"name": "counter", "config": {"user.count": "0"}}))?;
     first.post("/1.0/profiles", &json!({"name": "old0"}))?;
     for round in 0..ROUNDS {
-        let (victim, other) = (round % 3, (round + 1) % 3);
+        let victim = round % 3;
+        let other = (round + 1) % 3;
         let requests = requests(&rack, other, round)?;
         let in_progress = requests.iter().map(|request| request.start(&rack.hosts[victim]));
         let in_progress: Vec<_> = in_progress.collect();
@@ -69,7 +70,8 @@ fn a_repeated_request_waits_for_a_working_member_but_not_for_a_paused_one() -> R
     let rack = Rack::new("repeats-join", Flavour::Ours, 3)?;
     let cluster = Cluster::form(&rack)?;
     let leader = cluster::leader(&rack, &rack.hosts[0])?;
-    let (second, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    let second = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
     let members = Members { rack: &rack, daemons: &cluster.daemons, leader, second, third };
     let mut names = vec!["net0".to_owned()];
     members.join(&names[0])?;
@@ -103,7 +105,8 @@ impl Members<'_> {
         let first = request.start(&self.rack.hosts[self.second]);
         wait_until("the second member processes it", LIMIT, || self.find_request(IN_PROGRESS))?;
         let repeat = request.start(self.leader());
-        let (first, repeat) = (block_on(first)??, block_on(repeat)??);
+        let first = block_on(first)??;
+        let repeat = block_on(repeat)??;
         self.daemons[self.third].resume()?;
         ensure!(first.status == 201 && same(&first, &repeat), "{first:?} and {repeat:?}");
         ensure!(
@@ -217,7 +220,8 @@ struct Request {
 
 impl Request {
     fn start(&self, host: &Host) -> JoinHandle<Result<Reply>> {
-        let (api, request) = (Api::of(host), self.clone());
+        let api = Api::of(host);
+        let request = self.clone();
         runtime().spawn(async move {
             let Self { method, path, body, key, etag, .. } = request;
             let headers = [("Idempotency-Key", &*key), ("If-Match", &*etag)];
@@ -329,7 +333,8 @@ struct Counter {
 
 impl Counter {
     fn start(api: &Api) -> Self {
-        let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let done = Arc::new(AtomicU32::new(0));
         let work = count_until(api.clone(), stop.clone(), done.clone());
         Self { stop, done, task: runtime().spawn(work) }
     }

@@ -31,7 +31,8 @@ fn both_clients_list_the_same_images_of_a_public_catalogue() -> Result<()> {
         images.sort_by_key(|image| image["fingerprint"].to_string());
         Ok(images.into_iter().map(comparable).collect())
     };
-    let (ours, debian) = (list(Flavour::Ours)?, list(Flavour::Debian)?);
+    let ours = list(Flavour::Ours)?;
+    let debian = list(Flavour::Debian)?;
     ensure!(ours.len() == 11 && debian.len() == 11, "{ours:#?} {debian:#?}");
     for (ours, debian) in ours.iter().zip(&debian) {
         ensure!(ours == debian, "{ours}\n{debian}");
@@ -45,7 +46,9 @@ fn images_are_downloaded_through_a_proxy_that_interrupts_connections() -> Result
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
     image_server::move_to_mirror(&rack.folder.join("images"), "images/busybox/rootfs.squashfs")?;
-    let (proxy, host, url) = (Proxy::start(rack.switch())?, &rack.hosts[0], Proxy::url());
+    let proxy = Proxy::start(rack.switch())?;
+    let host = &rack.hosts[0];
+    let url = Proxy::url();
     proxy.interrupt_after(200_000);
     let lxc = |line: &str| lxc(host, line);
     lxc(&format!("remote add far https://{NAME} --protocol simplestreams"))?;
@@ -88,8 +91,10 @@ fn directories_are_imported_with_their_architecture() -> Result<()> {
     let _cluster = Cluster::form(&rack)?;
     let host = &rack.hosts[0];
     let lxc = |line: &str| lxc(host, line);
-    let (folder, rootfs) = (host.folder.join("image"), image::busybox()?.rootfs());
-    let (folder, rootfs) = (folder.display(), rootfs.display());
+    let folder = host.folder.join("image");
+    let rootfs = image::busybox()?.rootfs();
+    let folder = folder.display();
+    let rootfs = rootfs.display();
     host.sh(&format!("mkdir {folder} && unsquashfs -q -n -d {folder}/rootfs {rootfs}"))?;
     let (small, shown) = if ARCH == "x86_64" { ("i386", "i686") } else { ("armhf", "armv8l") };
     let import = |name: &str| {
@@ -206,7 +211,8 @@ fn the_daemon_uses_the_proxy_for_http_and_that_of_its_environment() -> Result<()
     rack.hosts[0].environment.push(("https_proxy".to_owned(), Proxy::url()));
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (proxy, host) = (Proxy::start(rack.switch())?, &rack.hosts[0]);
+    let proxy = Proxy::start(rack.switch())?;
+    let host = &rack.hosts[0];
     // Only the proxy can resolve this name.
     lxc(host, &format!("remote add far https://{NAME} --protocol simplestreams"))?;
     lxc(host, "init far:busybox web")?;

@@ -129,7 +129,8 @@ fn images_are_copied_between_servers() -> Result<()> {
     rack.hosts[0].lxc(&["publish", "web", "--alias", "own"])?;
     // Each server gets the private image from the one before it.
     for (from, to) in [(0, 1), (1, 2), (2, 0)] {
-        let (from, to) = (&rack.hosts[from], &rack.hosts[to]);
+        let from = &rack.hosts[from];
+        let to = &rack.hosts[to];
         let client = |words: &[&str]| to.stdout(&mut to.client(to.flavour, words)?, "");
         let add = ["remote", "add", "other", &from.endpoint(), "--accept-certificate"];
         client(&[&add[..], &["--password", "sekret"]].concat())?;
@@ -148,7 +149,8 @@ fn a_fingerprint_gives_access_to_neither_images_nor_files() -> Result<()> {
     let rack = Rack::new("image-fingerprints", Flavour::Ours, 1)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (host, servers) = (&rack.hosts[0], rack.folder.join("images"));
+    let host = &rack.hosts[0];
+    let servers = rack.folder.join("images");
     let api = Api::of(host);
     let lxc = |line: &str| host.lxc(&line.split(' ').collect::<Vec<_>>());
     lxc("init demo:busybox web")?;
@@ -201,7 +203,8 @@ fn a_fingerprint_gives_access_to_neither_images_nor_files() -> Result<()> {
     ensure!(lxc("init demo:path c4 --project tenant").is_err());
     faults.extend((std::fs::read(&file)? != b"data").then(|| "a path".to_owned()));
     // Both files of an image in one have the same fingerprint.
-    let (stored, both) = (format!("$LXD_DIR/images/{}", public.trim()), host.folder.join("both"));
+    let stored = format!("$LXD_DIR/images/{}", public.trim());
+    let both = host.folder.join("both");
     let before =
         host.sh(&format!("cat {stored} {stored}.rootfs >{}; cksum {stored}", both.display()))?;
     let _ = lxc(&format!("image import {}", both.display()));

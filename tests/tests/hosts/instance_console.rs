@@ -25,7 +25,8 @@ fn a_console_does_not_open_after_its_instance_has_left_the_project() -> Result<(
     let rack = Rack::new("console-project", Flavour::Ours, 1)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (host, api) = (&rack.hosts[0], Api::of(&rack.hosts[0]));
+    let host = &rack.hosts[0];
+    let api = Api::of(&rack.hosts[0]);
     host.sh("lxc launch demo:busybox web && lxc project create shop -c features.profiles=false")?;
     let operation = api.post("/1.0/instances/web/console", &json!({}))?;
     host.lxc(&["move", "web", "--stateless", "--target-project", "shop"])?;
@@ -45,7 +46,8 @@ fn consoles_are_used_from_any_member_and_survive_restarts() -> Result<()> {
     let rack = Rack::new("instance-console", Flavour::Ours, 2)?;
     let mut cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (near, owner) = (&rack.hosts[0], &rack.hosts[1]);
+    let near = &rack.hosts[0];
+    let owner = &rack.hosts[1];
     near.lxc(&["launch", "demo:busybox", "web", "--target", &owner.name])?;
     near.lxc(&["exec", "web", "--", "sh", "-c", SHELL])?;
     for client in [Flavour::Ours, Flavour::Debian] {

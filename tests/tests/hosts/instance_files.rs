@@ -35,7 +35,8 @@ fn files_are_pushed_and_pulled_wherever_an_instance_runs() -> Result<()> {
         ("running", &["launch"]),
         ("privileged", &["launch", "--config", "security.privileged=true"]),
     ] {
-        let (first, rest) = (options[0], &options[1..]);
+        let first = options[0];
+        let rest = &options[1..];
         let words = [&[first, "demo:busybox", name, "--target", "node2"], rest].concat();
         debian(near, &words)?;
         check_files(near, name)?;

@@ -18,7 +18,8 @@ fn programs_in_instances_can_read_their_configuration() -> Result<()> {
     let rack = Rack::new("instance-guest", Flavour::Ours, 2)?;
     let mut cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (far, owner) = (&rack.hosts[0], &rack.hosts[1]);
+    let far = &rack.hosts[0];
+    let owner = &rack.hosts[1];
     for name in ["web", "other"] {
         launch(far, owner, name)?;
     }

@@ -33,8 +33,8 @@ fn instances_reach_each_other_on_all_members() -> Result<()> {
     let addresses = addresses.collect::<Result<Vec<_>>>()?;
     let leases = hosts[0].lxc(&["network", "list-leases", "lxdbr0", "--format", "csv"])?;
     for ((host, name), address) in hosts.iter().zip(["a", "b", "c"]).zip(&addresses) {
-        let (start, end) =
-            (format!("{name},00:16:3e:"), format!(",{address},DYNAMIC,{}", host.name));
+        let start = format!("{name},00:16:3e:");
+        let end = format!(",{address},DYNAMIC,{}", host.name);
         let is_listed = leases.lines().any(|line| line.starts_with(&start) && line.ends_with(&end));
         ensure!(is_listed, "{leases}");
     }

@@ -25,7 +25,8 @@ fn interfaces_are_filtered_limited_isolated_and_routed() -> Result<()> {
     host.lxc(&["network", "set", BRIDGE, "ipv4.dhcp.ranges=10.158.0.2-10.158.0.199"])?;
     host.lxc(&["launch", "demo:busybox", "web"])?;
     host.lxc(&["launch", "demo:busybox", "other"])?;
-    let (web, other) = (address(host, "web")?, address(host, "other")?);
+    let web = address(host, "web")?;
+    let other = address(host, "other")?;
     let reaches = |address: &str| in_web(host, &format!("ping -c 1 -W 1 {address}")).is_ok();
     ensure!(reaches(&other) && reaches("10.158.0.1"));
     let fixed = format!("ipv4.address={web}");
@@ -130,7 +131,9 @@ fn instances_start_and_stop_by_priority() -> Result<()> {
         let pid = state(host, name)?["pid"].to_string();
         Ok(host.sh(&format!("cut -d ' ' -f 22 /proc/{pid}/stat"))?.trim().parse()?)
     };
-    let (first, second, last) = (started("first")?, started("second")?, started("last")?);
+    let first = started("first")?;
+    let second = started("second")?;
+    let last = started("last")?;
     // The unit is a hundredth of a second.
     ensure!(second >= first + 100 && last >= second + 100, "{first} {second} {last}");
     wait_until("all run", LIMIT, || {

@@ -17,7 +17,8 @@ fn proxies_forward_connections_without_the_daemon() -> Result<()> {
     owner.lxc(&["launch", "demo:busybox", "web", "--target", &owner.name])?;
     address(owner, "web")?;
     let add = |name: &str, listen: &str, connect: &str, options: &[&str]| {
-        let (listen, connect) = (format!("listen={listen}"), format!("connect={connect}"));
+        let listen = format!("listen={listen}");
+        let connect = format!("connect={connect}");
         let words = ["config", "device", "add", "web", name, "proxy", &listen, &connect];
         outside.lxc(&[&words, options].concat())
     };

@@ -13,7 +13,8 @@ fn templates_are_applied_and_edited() -> Result<()> {
     let rack = Rack::new("instance-templates", Flavour::Ours, 2)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (near, owner) = (&rack.hosts[0], &rack.hosts[1]);
+    let near = &rack.hosts[0];
+    let owner = &rack.hosts[1];
     for client in [Flavour::Ours, Flavour::Debian] {
         let lxc = |line: &str, input: &str| lxc(near, client, line, input);
         let read = |name: &str, path: &str| lxc(&format!("file pull {name}{path} -"), "");

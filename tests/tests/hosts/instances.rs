@@ -25,7 +25,9 @@ fn instances_run_on_any_member_and_are_used_from_all() -> Result<()> {
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
     for (place, client) in [Flavour::Ours, Flavour::Debian].into_iter().enumerate() {
-        let (near, owner, far) = (&rack.hosts[0], &rack.hosts[place + 1], &rack.hosts[2 - place]);
+        let near = &rack.hosts[0];
+        let owner = &rack.hosts[place + 1];
+        let far = &rack.hosts[2 - place];
         let name = format!("web{place}");
         let lxc = |host: &Host, words: &[&str]| host.stdout(&mut host.client(client, words)?, "");
         lxc(near, &["launch", "demo:busybox", &name, "--target", &owner.name])?;
@@ -63,8 +65,8 @@ fn check_exec(host: &Host, client: Flavour, name: &str) -> Result<()> {
     let script = "cat; hostname; echo problem >&2; echo $WORD; exit 3";
     let words = ["exec", name, "--env", "WORD=a b", "--", "sh", "-c", script];
     let output = host.capture(&mut host.client(client, &words)?, "input\n")?;
-    let (stdout, stderr) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.code() == Some(3), "{output:?}");
     ensure!(stdout == format!("input\n{name}\na b\n") && stderr == "problem\n", "{output:?}");
     let missing = host.capture(&mut host.client(client, &["exec", name, "no-such"])?, "")?;
@@ -74,7 +76,8 @@ fn check_exec(host: &Host, client: Flavour, name: &str) -> Result<()> {
 
 /// Checks that the output of a program can be read after its end.
 fn check_recording(host: &Host, name: &str) -> Result<()> {
-    let (api, path) = (Api::of(host), format!("/1.0/instances/{name}"));
+    let api = Api::of(host);
+    let path = format!("/1.0/instances/{name}");
     let command = json!(["sh", "-c", "echo out; echo problem >&2"]);
     let request = json!({"command": command, "record-output": true});
     let operation = api.post(&format!("{path}/exec"), &request)?;
@@ -102,8 +105,8 @@ fn containers_do_not_notice_a_killed_daemon() -> Result<()> {
     }
     // The kernel drops signals until init has its handlers, which precede its DHCP client.
     address(host, "ends")?;
-    let (before, ends) =
-        (state(host, "stays")?["pid"].clone(), state(host, "ends")?["pid"].clone());
+    let before = state(host, "stays")?["pid"].clone();
+    let ends = state(host, "ends")?["pid"].clone();
     let monitor: u32 = host.sh(&format!("ps -o ppid= -p {ends}"))?.trim().parse()?;
     cluster.daemons.remove(0).kill()?;
     // The first process of `ends` ends while no daemon is running.

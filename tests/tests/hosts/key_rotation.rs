@@ -64,7 +64,8 @@ fn the_former_authority_is_rejected_and_clients_are_not_interrupted() -> Result<
     let rejected = format!("{:#}", one.lxc(&ROTATE).err().context("node3 is down")?);
     ensure!(rejected.contains("Start or remove node3 first"), "{rejected}");
     one.lxc(&["cluster", "remove", "--force", "--yes", "node3"])?;
-    let (stolen, backup) = (Stolen::from(three)?, "/run/cluster.db");
+    let stolen = Stolen::from(three)?;
+    let backup = "/run/cluster.db";
     one.lxc(&["cluster", "backup", backup])?;
     one.lxc(&ROTATE)?;
 
@@ -145,7 +146,8 @@ impl Stolen {
 
     /// Opens a stream to the replica with the id `node`, under the invented id 99.
     fn connect(&self, host: &Host, node: u8) -> Result<StreamOwned<ClientConnection, TcpStream>> {
-        let (cluster, key) = (&self.cluster, KeyPair::generate()?);
+        let cluster = &self.cluster;
+        let key = KeyPair::generate()?;
         let forged = CertificateParams::new([format!("node-99.incarnation-1.{cluster}")])?;
         let forged = forged.signed_by(&key, &self.issuer)?.der().clone();
         // The intruder accepts the member, so that only the member can reject the connection.

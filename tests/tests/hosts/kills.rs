@@ -46,7 +46,8 @@ fn kill_joiners(points: &[&str]) -> Result<()> {
     let _cluster = Cluster::form(&rack)?;
     for &point in points {
         rack.add(Flavour::under_test())?;
-        let (first, joiner) = (&rack.hosts[0], rack.hosts.last().context("one was added")?);
+        let first = &rack.hosts[0];
+        let joiner = rack.hosts.last().context("one was added")?;
         let mut daemon = Daemon::start_ready(joiner)?;
         let token = cluster::token(first, &joiner.name)?;
         let before = (at_member(first)?, at_joiner(joiner)?);
@@ -75,7 +76,8 @@ fn a_join_succeeds_although_the_accepting_member_is_killed() -> Result<()> {
     for point in ["member: admitted", "member: preflight", "member: accepted", "member: activated"]
     {
         rack.add(Flavour::under_test())?;
-        let (first, joiner) = (&rack.hosts[0], rack.hosts.last().context("one was added")?);
+        let first = &rack.hosts[0];
+        let joiner = rack.hosts.last().context("one was added")?;
         cluster.daemons.push(Daemon::start_ready(joiner)?);
         cluster.daemons.remove(0).stop()?;
         let mut failing = Daemon::start_failing(first, point)?;
@@ -97,7 +99,8 @@ fn a_join_can_be_repeated_after_a_kill_of_the_only_member() -> Result<()> {
     {
         let rack = Rack::new(&format!("killed-only-{index}"), Flavour::under_test(), 2)?;
         let [first, joiner] = &rack.hosts[..] else { anyhow::bail!("there are two") };
-        let (daemon, _joiner) = (Daemon::start_ready(first)?, Daemon::start_ready(joiner)?);
+        let daemon = Daemon::start_ready(first)?;
+        let _joiner = Daemon::start_ready(joiner)?;
         cluster::bootstrap(first)?;
         let token = cluster::token(first, &joiner.name)?;
         let before = at_joiner(joiner)?;
@@ -120,7 +123,8 @@ fn a_join_can_be_repeated_after_a_kill_of_the_only_member() -> Result<()> {
 fn a_cancelled_join_stays_cancelled_after_a_kill_of_the_only_member() -> Result<()> {
     let rack = Rack::new("killed-cancelling", Flavour::under_test(), 2)?;
     let [first, joiner] = &rack.hosts[..] else { anyhow::bail!("there are two") };
-    let (daemon, _joiner) = (Daemon::start_ready(first)?, Daemon::start_ready(joiner)?);
+    let daemon = Daemon::start_ready(first)?;
+    let _joiner = Daemon::start_ready(joiner)?;
     cluster::bootstrap(first)?;
     let token = cluster::token(first, &joiner.name)?;
     let before_join = pending(first)?;
@@ -144,7 +148,8 @@ fn a_cancelled_join_stays_cancelled_after_a_kill_of_the_only_member() -> Result<
 fn a_join_cancelled_by_its_client_changes_nothing() -> Result<()> {
     let rack = Rack::new("cancelled-join", Flavour::Ours, 2)?;
     let [first, joiner] = &rack.hosts[..] else { anyhow::bail!("there are two") };
-    let (member, _joiner) = (Daemon::start_ready(first)?, Daemon::start_ready(joiner)?);
+    let member = Daemon::start_ready(first)?;
+    let _joiner = Daemon::start_ready(joiner)?;
     cluster::bootstrap(first)?;
     let token = cluster::token(first, &joiner.name)?;
     let before = (at_member(first)?, at_joiner(joiner)?);

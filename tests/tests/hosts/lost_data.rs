@@ -120,8 +120,9 @@ fn pools_are_adopted_with_their_contents_after_the_loss_of_the_database() -> Res
             disk.path
         ),
     )?;
-    let (before, pid, signatures) =
-        (address(host, "web")?, state(host, "web")?["pid"].clone(), disk.signatures()?);
+    let before = address(host, "web")?;
+    let pid = state(host, "web")?["pid"].clone();
+    let signatures = disk.signatures()?;
     wait_for_description(host, "disk/.descriptions/default_data", "name: first")?;
     wait_for_description(host, "file/containers/web/backup.yaml", "name: one")?;
     wait_for_description(host, "plain/containers/shop_db/backup.yaml", "user.note")?;
@@ -168,7 +169,8 @@ fn data_of_an_instance_on_another_member_is_reported_and_kept() -> Result<()> {
     let rack = Rack::new("lost-moved", Flavour::Ours, 2)?;
     let mut daemons = Cluster::form(&rack)?.daemons;
     rack.serve_images()?;
-    let (one, two) = (&rack.hosts[0], &rack.hosts[1]);
+    let one = &rack.hosts[0];
+    let two = &rack.hosts[1];
     run(
         one,
         "lxc init demo:busybox web --target node1; lxc cluster backup $HOME/cluster.db

@@ -40,7 +40,8 @@ const PRESEEDS: [(&str, &str, &str); 3] = [
 fn the_manual_lists_the_missing_endpoints() -> Result<()> {
     let rack = Rack::new("missing-endpoints", Flavour::Ours, 1)?;
     Daemon::start_ready(&rack.hosts[0])?;
-    let (api, mut items) = (Api::of(&rack.hosts[0]), Vec::new());
+    let api = Api::of(&rack.hosts[0]);
+    let mut items = Vec::new();
     for (path, methods) in differences::list("endpoints.txt") {
         let mut own = Vec::new();
         for method in methods {

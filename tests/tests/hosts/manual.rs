@@ -26,7 +26,8 @@ const TIMEOUT: &str = "180";
 fn readme() -> Result<()> {
     let rack = Rack::new("manual-readme", Flavour::Ours, 1)?;
     // The script `tests/demo` would build the programs again.
-    let (folder, program) = (rack.hosts[0].folder.join("home/tests"), env!("CARGO_BIN_EXE_demo"));
+    let folder = rack.hosts[0].folder.join("home/tests");
+    let program = env!("CARGO_BIN_EXE_demo");
     fs::create_dir(&folder)?;
     let script = format!("#!/bin/sh\nexec {program} --folder ~/demo \"${{@:-up}}\"\n");
     fs::write(folder.join("demo"), script)?;

@@ -118,7 +118,8 @@ fn a_running_instance_stops_only_for_its_last_changes() -> Result<()> {
     let rack = Rack::new("moves-running", Flavour::Ours, 2)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (near, far) = (&rack.hosts[0], &rack.hosts[1]);
+    let near = &rack.hosts[0];
+    let far = &rack.hosts[1];
     let sizes = ["--member", "node1:size=200MiB", "--member", "node2:size=200MiB"];
     near.lxc(&[&["storage", "create", "fast", "btrfs"][..], &sizes].concat())?;
     let exec = |line: &str| near.lxc(&["exec", "web", "--", "sh", "-c", line]);
@@ -132,7 +133,8 @@ fn a_running_instance_stops_only_for_its_last_changes() -> Result<()> {
         let sum = exec("dd if=/dev/urandom of=/large bs=1M count=20 && md5sum /large")?;
         near.sh("lxc snapshot web second && lxc snapshot web third")?;
         near.lxc(&["restart", "--force", "web"])?;
-        let (words, before) = (["move", "web", "--stateless", "--target", "node2"], arrived()?);
+        let words = ["move", "web", "--stateless", "--target", "node2"];
+        let before = arrived()?;
         let mut moving = near.spawn(&mut near.client(Flavour::Ours, &words)?)?;
         let root = format!("/run/lxd/storage-pools/{pool}/containers/web/rootfs");
         wait_until("the instance stops", LIMIT, || near.sh(&format!("ls {root}/stopping")).ok())?;
@@ -170,13 +172,15 @@ fn a_running_instance_stops_only_for_its_last_changes() -> Result<()> {
 
 /// Checks where an instance is, that its files and its snapshot are complete, and that no other host has any.
 fn check(rack: &Rack, name: &str, place: &str, phase: &str) -> Result<()> {
-    let (near, (member, pool)) = (&rack.hosts[0], place.split_once(' ').context("a place")?);
+    let near = &rack.hosts[0];
+    let (member, pool) = place.split_once(' ').context("a place")?;
     let instance = Api::of(near).get(&format!("/1.0/instances/{name}"))?;
     let expanded = (&instance["location"], &instance["expanded_devices"]["root"]["pool"]);
     ensure!(expanded == (&Value::from(member), &Value::from(pool)), "{instance}");
     ensure!(near.lxc(&["file", "pull", &format!("{name}/mnt/phase"), "-"])?.trim() == phase);
     for host in &rack.hosts {
-        let (is_there, stored) = (host.name == member, stored(host)?);
+        let is_there = host.name == member;
+        let stored = stored(host)?;
         let found: Vec<_> = stored.lines().filter(|line| line.contains(name)).collect();
         let expected = [
             format!("{pool}/containers-snapshots/{name}/first"),

@@ -44,7 +44,8 @@ fn a_deleted_bridge_returns_with_its_instances_and_tunnels() -> Result<()> {
     let rack = Rack::new("tunnel-repair", Flavour::Ours, 2)?;
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (near, far) = (&rack.hosts[0], &rack.hosts[1]);
+    let near = &rack.hosts[0];
+    let far = &rack.hosts[1];
     near.sh("lxc network set lxdbr0 tunnel.t.protocol=vxlan tunnel.t.local=10.0.0.1 tunnel.t.remote=10.0.0.9")?;
     near.sh(
         "lxc profile device set default eth0 security.port_isolation=true ipv4.routes=192.0.2.0/24",

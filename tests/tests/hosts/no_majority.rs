@@ -212,7 +212,8 @@ fn check_stale_reads(host: &Host) -> Result<()> {
 fn check_stale_lists(host: &Host) -> Result<()> {
     let arguments = ["cluster", "list", "-f", "csv"];
     let listed = host.capture(&mut host.client(Flavour::Ours, &arguments)?, "")?;
-    let (table, note) = (String::from_utf8(listed.stdout)?, String::from_utf8(listed.stderr)?);
+    let table = String::from_utf8(listed.stdout)?;
+    let note = String::from_utf8(listed.stderr)?;
     ensure!(listed.status.success(), "{note}");
     let row = |name: &str| table.lines().find(|line| line.starts_with(name)).unwrap_or_default();
     ensure!(row("node1,").ends_with(",ONLINE,The cluster has no majority"), "{table}");
@@ -259,7 +260,8 @@ fn send(host: &Host, path: &str, cache_control: &str) -> Result<TestResponse> {
     let request = client.get(format!("http://lxd{path}")).header("Cache-Control", cache_control);
     block_on(async {
         let response = request.send().await?;
-        let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        let status = response.status().as_u16();
+        let headers = response.headers().clone();
         let body: serde_json::Value = response.json().await?;
         let error = body["error"].as_str().unwrap_or_default().to_owned();
         Ok(TestResponse { status, headers, error })

@@ -22,7 +22,8 @@ pub(crate) fn lines(text: &str) -> String {
 /// Returns the field names of YAML or JSON, except for those of feature lists.
 pub(crate) fn keys(text: &str) -> String {
     let text = text.replace(['{', '}', ','], "\n");
-    let (mut keys, mut features) = (BTreeSet::new(), None);
+    let mut keys = BTreeSet::new();
+    let mut features = None;
     for line in text.lines() {
         let Some((key, _)) = line.split_once(':') else { continue };
         let depth = line.len() - line.trim_start().len();
@@ -40,7 +41,8 @@ pub(crate) fn keys(text: &str) -> String {
 
 fn line_of_words(line: &str) -> String {
     let is_in_word = |letter: char| letter.is_ascii_alphanumeric() || "-:./+=_".contains(letter);
-    let (mut done, mut rest) = (String::new(), line);
+    let mut done = String::new();
+    let mut rest = line;
     while let Some(letter) = rest.chars().next() {
         let is_word = is_in_word(letter);
         let end = rest.find(|letter| is_in_word(letter) != is_word).unwrap_or(rest.len());

@@ -60,7 +60,8 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
     rack.hosts[..3].iter_mut().for_each(Host::end);
 
     let _daemons = form(&rack.hosts[3..])?;
-    let (host, other) = (&rack.hosts[3], &rack.hosts[4]);
+    let host = &rack.hosts[3];
+    let other = &rack.hosts[4];
     offsite::add_target(host, "offsite", &url, "")?;
     run(host, "lxc backup create offsite --database; lxc backup restore offsite --all")?;
 

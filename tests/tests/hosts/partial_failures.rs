@@ -48,7 +48,8 @@ fn a_restarted_member_completes_its_changes_on_all_members() -> Result<()> {
 fn a_failed_creation_can_be_retried_or_reverted() -> Result<()> {
     let rack = Rack::new("partial-creation", Flavour::Ours, 2)?;
     let _cluster = Cluster::form(&rack)?;
-    let (near, far) = (&rack.hosts[0], &rack.hosts[1]);
+    let near = &rack.hosts[0];
+    let far = &rack.hosts[1];
     near.sh("lxc storage create data dir --target node1")?;
     near.sh("lxc storage create data dir --target node2 source=/run/data")?;
     rejects(near, "storage retry data", "has the status Pending")?;
@@ -94,7 +95,8 @@ fn a_pool_is_unavailable_on_a_member_while_its_source_is_missing() -> Result<()>
     let mut rack = Rack::new("partial-unavailable", Flavour::Ours, 2)?;
     rack.expect_error("'/run/data' doesn't exist");
     let mut cluster = Cluster::form(&rack)?;
-    let (near, far) = (&rack.hosts[0], &rack.hosts[1]);
+    let near = &rack.hosts[0];
+    let far = &rack.hosts[1];
     let wait_for = |query: &str, status: &str| {
         wait_until(status, LIMIT, || {
             let pool = Api::of(near).get(&format!("/1.0/storage-pools/{query}")).ok()?;

@@ -126,8 +126,8 @@ fn apply_concurrently(host: &Host, preseed: &str) -> Result<()> {
 
 /// Returns a joiner's preseed with a source for its pool.
 fn with_source(preseed: &str, path: &str) -> Result<String> {
-    let (mut preseed, mut source): (Value, Value) =
-        (serde_json::from_str(preseed)?, cluster::source());
+    let mut preseed: Value = serde_json::from_str(preseed)?;
+    let mut source: Value = cluster::source();
     source["value"] = path.into();
     preseed["cluster"]["member_config"] = json!([source]);
     Ok(preseed.to_string())

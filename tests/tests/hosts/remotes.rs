@@ -200,7 +200,8 @@ fn a_remote_works_without_the_member_that_it_was_added_with() -> Result<()> {
 
 /// Returns the last stdout and the whole stderr of three successful runs of our client.
 fn run_three_times(host: &Host, arguments: &[&str]) -> Result<(String, String)> {
-    let (mut last, mut errors) = (String::new(), String::new());
+    let mut last = String::new();
+    let mut errors = String::new();
     for _ in 0..3 {
         let (code, stdout, stderr) = run(host, Flavour::Ours, arguments, "")?;
         ensure!(code == 0, "{arguments:?} ended with {code}: {stdout}{stderr}");

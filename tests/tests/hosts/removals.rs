@@ -27,7 +27,8 @@ fn a_removed_member_deletes_all_cluster_data_and_can_join_again() -> Result<()> 
         let leader = cluster::leader(&rack, &rack.hosts[0])?;
         let leaving = (leader + [1, 2, 0, 1][round]) % 3;
         let receiver = (leader + [0, 1, 0, 1][round]) % 3;
-        let (leaving, receiver) = (&rack.hosts[leaving], &rack.hosts[receiver]);
+        let leaving = &rack.hosts[leaving];
+        let receiver = &rack.hosts[receiver];
         let client = [Flavour::Ours, Flavour::Debian][round % 2];
         let output = receiver
             .stdout(&mut receiver.client(client, &["cluster", "remove", &leaving.name])?, "")
@@ -94,7 +95,8 @@ fn two_members_can_remove_each_other_at_the_same_time() -> Result<()> {
         let leader = cluster::leader(&rack, &rack.hosts[0])?;
         let at = |distance: usize| &rack.hosts[(leader + distance) % 4];
         // First the leader with another member, then two others.
-        let (one, other) = (at(shift / 2), at(1 + shift));
+        let one = at(shift / 2);
+        let other = at(1 + shift);
         let remaining: Vec<_> = rack
             .hosts
             .iter()

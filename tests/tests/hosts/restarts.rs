@@ -33,7 +33,8 @@ const INTERVAL: Duration = Duration::from_micros(50);
 #[test]
 fn a_first_start_can_be_killed_at_any_file() -> Result<()> {
     let rack = Rack::new("first-start", Flavour::under_test(), 1)?;
-    let (host, socket) = (&rack.hosts[0], rack.hosts[0].data().join("unix.socket"));
+    let host = &rack.hosts[0];
+    let socket = rack.hosts[0].data().join("unix.socket");
     for count in 0..FILES {
         let daemon = Daemon::start(host)?;
         let mut seen = BTreeSet::new();
@@ -207,7 +208,9 @@ fn containers_start_again_after_an_interrupted_shutdown() -> Result<()> {
         host.lxc(&["launch", "demo:busybox", name])?;
     }
     let pid = |name| anyhow::Ok(instances::state(host, name)?["pid"].to_string());
-    let (fast, slow, slowest) = (pid("fast")?, pid("slow")?, pid("slowest")?);
+    let fast = pid("fast")?;
+    let slow = pid("slow")?;
+    let slowest = pid("slowest")?;
     host.sh(&format!(
         "kill -STOP {slow} {slowest}; {} shutdown >/dev/null 2>&1 &",
         Flavour::Ours.program("lxd")?.display()

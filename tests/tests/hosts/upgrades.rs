@@ -51,7 +51,9 @@ fn two_releases_serve_one_cluster_until_all_members_are_upgraded() -> Result<()>
     wait_until("the schema changes", LIMIT, || rack.hosts[2].lxd(&NEW_COLUMN, "").ok())?;
 
     install(&mut rack, &mut daemons, 2, FORMER)?;
-    let (first, old, waits) = (&rack.hosts[0], &rack.hosts[2], "waiting for an upgrade");
+    let first = &rack.hosts[0];
+    let old = &rack.hosts[2];
+    let waits = "waiting for an upgrade";
     wait_for_status(first, "upgraded: node3\n")?;
     wait_until("the others report the reason", LIMIT, || {
         first.lxc(&["cluster", "list", "node3"]).ok().filter(|list| list.contains(waits))

@@ -173,7 +173,8 @@ fn a_killed_daemon_leaves_complete_volumes() -> Result<()> {
 fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
     let rack = Rack::new("volumes-interrupted", Flavour::Ours, 3)?;
     let _cluster = Cluster::form(&rack)?;
-    let (source, target) = (&rack.hosts[0], &rack.hosts[2]);
+    let source = &rack.hosts[0];
+    let target = &rack.hosts[2];
     let volume = |line: &str| volume(source, Flavour::Ours, line);
     volume("create local data --target node1")?;
     let file = "/run/lxd/storage-pools/local/custom/default_data/large";
@@ -203,7 +204,8 @@ fn a_transfer_resumes_after_the_network_was_interrupted() -> Result<()> {
     target.sh(&format!("truncate --size 20M {file}"))?;
     for mebibytes in [25, 3] {
         volume("snapshot local data")?;
-        let (sum, before) = (target.sh(&change)?, source.received_bytes()?);
+        let sum = target.sh(&change)?;
+        let before = source.received_bytes()?;
         volume("copy local/data local/copy --refresh --destination-target node1")?;
         ensure!(source.sh(&format!("md5sum <{}", file.replace("_data", "_copy")))? == sum);
         ensure!(source.received_bytes()? - before < mebibytes << 20);

@@ -136,7 +136,8 @@ fn allocations_list_all_addresses(host: &Host) -> Result<()> {
 
 fn all_projects_are_those_of_a_restricted_client(host: &Host) -> Result<()> {
     let entry = json!({"type": "client", "restricted": true, "projects": ["team"]});
-    let (tenant, admin) = (Api::trusted(host, host, entry)?, Api::of(host));
+    let tenant = Api::trusted(host, host, entry)?;
+    let admin = Api::of(host);
     let occupy = |path: &str| -> Result<String> {
         let operation = admin.post(path, &json!({"command": ["tail", "-f", "/dev/null"]}))?;
         Ok(operation["id"].as_str().context("no id")?.to_owned())
@@ -186,7 +187,8 @@ async fn sockets_end_with_a_close_frame(api: &Api) -> Result<()> {
             .map(|text| text.as_str().unwrap_or_default());
         api.websocket(&format!("/1.0/operations/{id}/websocket?secret={secret}")).await
     };
-    let (data, mut control) = (connect("0").await?, connect("control").await?);
+    let data = connect("0").await?;
+    let mut control = connect("control").await?;
     // The server ends the program, and then the other socket.
     control.close(None).await?;
     for socket in [data, control] {

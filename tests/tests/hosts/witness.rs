@@ -32,7 +32,8 @@ fn either_member_continues_with_the_witness() -> Result<()> {
     wait_for_vote(third)?;
     for (lost, other) in [(0, 1), (1, 0)] {
         daemons.remove(lost).kill()?;
-        let (host, survivor) = (&rack.hosts[lost], &rack.hosts[other]);
+        let host = &rack.hosts[lost];
+        let survivor = &rack.hosts[other];
         survivor.lxc(&["profile", "create", &host.name])?;
         wait_for_leader(&rack, |leader| leader == other)?;
         refused(host.lxd(&["witness"], ""), "is not a witness")?;

@@ -57,7 +57,8 @@ fn zones_contain_the_instances_of_all_members() -> Result<()> {
 
 /// Checks the reverse zone for IPv6, the name servers, and that subnets with NAT can be left out.
 fn check_keys(outside: &Host, member: &Host) -> Result<()> {
-    let (reverse, peer) = ("2.4.d.f.ip6.arpa", outside.address);
+    let reverse = "2.4.d.f.ip6.arpa";
+    let peer = outside.address;
     member.sh(&format!(
         "set -e; lxc network zone create {reverse} peers.ns.address={peer}
         lxc network set {BRIDGE} ipv6.address=fd42::1/64 dns.zone.reverse.ipv6={reverse}
@@ -75,7 +76,8 @@ fn check_keys(outside: &Host, member: &Host) -> Result<()> {
 fn transfer(client: &Host, server: &Host, zone: &str) -> Result<Vec<String>> {
     let mut request = Message::query();
     request.add_query(Query::query(Name::from_ascii(zone)?, RecordType::AXFR));
-    let (address, request) = (server.address, request.to_vec()?);
+    let address = server.address;
+    let request = request.to_vec()?;
     run_at(client, async move || {
         let mut stream = TcpStream::connect((address, 53)).await?;
         stream.write_u16(u16::try_from(request.len())?).await?;

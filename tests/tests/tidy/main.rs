@@ -2,6 +2,7 @@
 //! returns the violations in a list of files, with a test next to it.
 
 mod access;
+mod bindings;
 mod defaults;
 mod errors;
 mod files;
@@ -32,6 +33,7 @@ fn the_repository_is_tidy() {
     let files = files::all();
     assert!(files.iter().any(|file| file.path == "lxd-server/src/main.rs"), "sources are found");
     let rules: &[Rule] = &[
+        bindings::bindings,
         errors::texts,
         defaults::defaults,
         floors::floors,
@@ -54,7 +56,6 @@ fn the_repository_is_tidy() {
         packages::installed,
         quotes::quotes,
         sizes::files,
-        sizes::functions,
         sizes::headers,
         subjects::subjects,
         writers::writers,

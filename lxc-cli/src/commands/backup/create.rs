@@ -140,7 +140,8 @@ fn is_unattached(volume: &Volume) -> bool {
 async fn is_server_volume(client: &Client, Job { subject, member }: &Job) -> bool {
     let url = paths::with_query(paths::API, &context::target(member.as_deref()));
     let config = client.get::<Server>(&url).await.ok().and_then(|server| server.config);
-    let (config, name) = (config.unwrap_or_default(), format!("{}/{}", subject.pool, subject.name));
+    let config = config.unwrap_or_default();
+    let name = format!("{}/{}", subject.pool, subject.name);
     let is_named = |key: &&str| config.get(*key).is_some_and(|value| *value == name);
     subject.project == DEFAULT && SERVER_VOLUMES.iter().any(is_named)
 }

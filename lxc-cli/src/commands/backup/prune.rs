@@ -17,7 +17,8 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let repository = arguments.target.connect(ctx).await?;
-    let (name, url) = (&repository.name, repository.url(paths::TARGET_PRUNE, &[]));
+    let name = &repository.name;
+    let url = repository.url(paths::TARGET_PRUNE, &[]);
     repository.run(&format!("Pruning {name}"), &url, &json!({})).await?;
     Ok(ctx.ui.note(format_args!("Backup target {name} pruned"))?)
 }

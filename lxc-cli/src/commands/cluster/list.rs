@@ -95,7 +95,8 @@ impl Listed {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    let ((remote, filters), output) = (remote::split(&arguments.filters), arguments.output);
+    let (remote, filters) = remote::split(&arguments.filters);
+    let output = arguments.output;
     let columns = table::choose(&COLUMNS, &arguments.columns)?;
     let client = ctx.server(Some(remote))?;
     let path = paths::with_query(paths::CLUSTER_MEMBERS, &[("recursion", "1")]);

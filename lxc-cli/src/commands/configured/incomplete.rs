@@ -39,7 +39,8 @@ pub(crate) async fn run<Of: Distributed>(ctx: &Context, verb: Verb<Of>) -> anyho
     let (client, name, path) = locate::<Of>(ctx, &arguments.name, Of::Target::default())?;
     let object: Of = client.get(&path).await?;
     object.check_changeable()?;
-    let (subject, status) = (format!("The {} {name}", Of::KIND), object.status());
+    let subject = format!("The {} {name}", Of::KIND);
+    let status = object.status();
     if let Verb::Revert(_) = verb {
         ensure!(
             ["Errored", "Pending"].contains(&status),

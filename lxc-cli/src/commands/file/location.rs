@@ -122,7 +122,8 @@ impl Location {
         path: &str,
         new: NewDirectory,
     ) -> anyhow::Result<()> {
-        let (mut path, mut missing) = (path.trim_end_matches('/'), Vec::new());
+        let mut path = path.trim_end_matches('/');
+        let mut missing = Vec::new();
         while !path.is_empty() {
             match self.client.download(&self.url(path)).await {
                 Ok(_) => break,

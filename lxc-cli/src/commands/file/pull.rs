@@ -35,7 +35,8 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let Arguments { sources, target, create_dirs, recursive } = arguments;
     let is_stdout = target == "-";
-    let (target, ends_with_slash) = (Path::new(&target), target.ends_with('/'));
+    let ends_with_slash = target.ends_with('/');
+    let target = Path::new(&target);
     let is_directory = recursive || ends_with_slash || sources.len() > 1 || target.is_dir();
     if !is_stdout {
         if is_directory && target.exists() && !target.is_dir() {

@@ -121,7 +121,8 @@ async fn pull(
     let InstanceSource {
         alias, fingerprint, server, certificate, protocol, secret, project, ..
     } = from;
-    let (kind, mode) = ("image".to_owned(), "pull".to_owned());
+    let kind = "image".to_owned();
+    let mode = "pull".to_owned();
     let server = ImageSource { alias, certificate, protocol, server, ..ImageSource::default() };
     let source =
         ImagesPostSource { server, mode, kind, fingerprint, secret, project, ..Default::default() };

@@ -52,7 +52,8 @@ pub(super) async fn export(
     resource: &Resource,
     target: PathBuf,
 ) -> anyhow::Result<Vec<PathBuf>> {
-    let (name, target) = (resource.name_of("image")?, Target(target));
+    let name = resource.name_of("image")?;
+    let target = Target(target);
     let progress = ctx.ui.progress("Exporting the image");
     let server = match Catalog::open(ctx, &resource.remote)? {
         Catalog::Server(client) => return from_server(&client, name, &target, &progress).await,
@@ -62,7 +63,8 @@ pub(super) async fn export(
     let mut written = Vec::new();
     for (file, suffix) in image.files().zip(SUFFIXES) {
         let suffix = if image.rootfs.is_some() { suffix } else { ".tar.gz" };
-        let (path, data) = (target.path(file.name(), suffix), server.download(file).await?);
+        let path = target.path(file.name(), suffix);
+        let data = server.download(file).await?;
         save(&path, MODE, Box::pin(data), progress.counter(file.size)).await?;
         written.push(path);
     }

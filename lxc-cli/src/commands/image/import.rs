@@ -106,7 +106,9 @@ pub(super) async fn upload(
 
 fn by_url(url: &str, image: ImagePut) -> ImagesPost {
     let server = ImageSource::default();
-    let (kind, url, mode) = ("url".to_owned(), url.to_owned(), "pull".to_owned());
+    let kind = "url".to_owned();
+    let url = url.to_owned();
+    let mode = "pull".to_owned();
     let source = ImagesPostSource { server, kind, url, mode, ..ImagesPostSource::default() };
     ImagesPost { image, source, ..ImagesPost::default() }
 }
@@ -114,7 +116,8 @@ fn by_url(url: &str, image: ImagePut) -> ImagesPost {
 /// Writes the contents of a directory to a tarball.
 #[expect(clippy::disallowed_methods, reason = "GNU tar keeps all attributes of files")]
 async fn pack(directory: &Path, file: &Path) -> anyhow::Result<()> {
-    let (required, shown) = (["metadata.yaml", "rootfs"], directory.display());
+    let required = ["metadata.yaml", "rootfs"];
+    let shown = directory.display();
     for name in required {
         ensure!(directory.join(name).exists(), "{shown} is not an image, because it has no {name}");
     }
@@ -130,7 +133,8 @@ async fn pack(directory: &Path, file: &Path) -> anyhow::Result<()> {
 
 /// Creates an alias for an image, or moves an existing one to it.
 pub(crate) async fn assign(client: &Client, name: String, fingerprint: &str) -> anyhow::Result<()> {
-    let (target, description) = (fingerprint.to_owned(), String::new());
+    let target = fingerprint.to_owned();
+    let description = String::new();
     let path = client.in_project(&paths::image_alias(&name), &[]);
     let existing = ImageAliasesEntryPut { target: target.clone(), description };
     match client.put(&path, "", &existing).await {

@@ -127,7 +127,8 @@ async fn attach(
 
 /// Sends the user's input to the instance until the key sequence to detach.
 async fn send_keys(mut sink: Sink) {
-    let (mut stdin, mut buffer) = (tokio::io::stdin(), vec![0; streams::INPUT_MAX]);
+    let mut stdin = tokio::io::stdin();
+    let mut buffer = vec![0; streams::INPUT_MAX];
     let mut keys = Keys::default();
     while let Ok(count @ 1..) = stdin.read(&mut buffer).await {
         let pressed = keys.pass(&buffer[..count]);

@@ -60,8 +60,10 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let source = ctx.resource(&arguments.source)?;
     let copy = ctx.destination(&source, arguments.copy.as_deref().unwrap_or_default())?;
     let project = arguments.target_project.clone();
-    let (client, target) = (ctx.client(&source)?, ctx.client(&copy)?.with_project(project.clone()));
-    let (name, is_remote) = (source.name_of("instance")?, copy.remote != source.remote);
+    let client = ctx.client(&source)?;
+    let target = ctx.client(&copy)?.with_project(project.clone());
+    let name = source.name_of("instance")?;
+    let is_remote = copy.remote != source.remote;
     ensure!(
         !copy.name.is_empty() || is_remote || project.is_some(),
         "You must specify a destination instance name"
@@ -94,7 +96,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     };
     let member = arguments.target.as_deref();
     if is_remote {
-        let (request, mode) = (request.clone(), arguments.mode);
+        let request = request.clone();
+        let mode = arguments.mode;
         Transfer { source: &client, name, original, target: &target, member, request, mode }
             .copy()
             .await?;

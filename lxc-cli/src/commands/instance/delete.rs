@@ -55,7 +55,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 
 async fn find(ctx: &Context, argument: &str) -> anyhow::Result<Target> {
     let resource = ctx.resource(argument)?;
-    let (client, name) = (ctx.client(&resource)?, resource.name_of("instance")?.to_owned());
+    let client = ctx.client(&resource)?;
+    let name = resource.name_of("instance")?.to_owned();
     let path = client.in_project(&path(&name), &[]);
     let (kind, found) = match name.contains('/') {
         false => ("instance", client.get(&path).await.map(Some)),

@@ -36,7 +36,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
             "The backup does not include the attached volume {volume}; use \"lxc storage volume export\""
         ))?;
     }
-    let (subject, has_snapshots) = (Subject::Instance(&name), !instance_only);
+    let subject = Subject::Instance(&name);
+    let has_snapshots = !instance_only;
     let backup = Backup { client: &client, subject, has_snapshots, format };
     backup.receive(async |answer: Response| save_file(ctx, answer, &target).await).await
 }

@@ -48,7 +48,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         [file, name] => (file, Some(name)),
         _ => bail!("Name a file, and optionally a new instance"),
     };
-    let (client, overrides) = (ctx.server(remote)?, arguments.overrides()?);
+    let client = ctx.server(remote)?;
+    let overrides = arguments.overrides()?;
     let mut upload = Upload::input(Path::new(file))?;
     if let Some(name) = name {
         upload = upload.named(name);

@@ -180,7 +180,9 @@ fn interface(text: &mut String, network: &InstanceStateNetwork) -> std::fmt::Res
     writeln!(text, "      IP addresses:")?;
     for address in &network.addresses {
         let family = format!("{}:", address.family);
-        let (address, netmask, scope) = (&address.address, &address.netmask, &address.scope);
+        let netmask = &address.netmask;
+        let scope = &address.scope;
+        let address = &address.address;
         writeln!(text, "        {family:6} {address}/{netmask} ({scope})")?;
     }
     Ok(())

@@ -105,8 +105,8 @@ async fn to_other_remote(
     ensure!(!name.contains('/'), "Snapshots can only be moved with their instance");
     let Arguments { config, device, no_profiles, profile, storage, instance_only, mode, .. } =
         arguments;
-    let (client, target) =
-        (ctx.client(source)?, ctx.client(new)?.with_project(arguments.target_project));
+    let client = ctx.client(source)?;
+    let target = ctx.client(new)?.with_project(arguments.target_project);
     let found: Instance = client.get(&client.in_project(&paths::instance(name), &[])).await?;
     ensure!(
         found.status_code == StatusCode::Stopped || arguments.stateless,

@@ -42,7 +42,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         (_, None) => (None, &arguments.image),
     };
     let resource = ctx.resource(instance)?;
-    let (mut client, name) = (ctx.client(&resource)?, resource.name_of("instance")?);
+    let mut client = ctx.client(&resource)?;
+    let name = resource.name_of("instance")?;
     let source = match &image {
         Some(image) => source::find(ctx, image, &client, &resource.remote).await?,
         None => InstanceSource { kind: "none".to_owned(), ..InstanceSource::default() },

@@ -47,7 +47,8 @@ pub(super) async fn rename(ctx: &Context, name: &str, new_name: &str) -> anyhow:
             (paths::instance_snapshot(instance, snapshot), new_name)
         }
     };
-    let (path, name) = (client.in_project(&path, &[]), new_name.to_owned());
+    let path = client.in_project(&path, &[]);
+    let name = new_name.to_owned();
     let renamed = match source.name.contains('/') {
         true => {
             let request = InstanceSnapshotPost { name, ..InstanceSnapshotPost::default() };

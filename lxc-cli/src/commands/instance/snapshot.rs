@@ -49,7 +49,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
             _ => {}
         }
     }
-    let (name, expires_at) = (name.unwrap_or_default(), no_expiry.then_some(NEVER));
+    let name = name.unwrap_or_default();
+    let expires_at = no_expiry.then_some(NEVER);
     let request = InstanceSnapshotsPost { name, stateful, expires_at };
     let path = client.in_project(&paths::instance_snapshots(instance), &[]);
     client.run(Method::POST, &path, &request).await.map(drop)

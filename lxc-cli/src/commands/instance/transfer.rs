@@ -128,8 +128,8 @@ impl Transfer<'_> {
                 self.target.upload(&self.collection(), &upload, "Copying the instance").await?;
             self.target.finish(&answer).await.map(drop)
         };
-        let (subject, has_snapshots) =
-            (Subject::Instance(self.name), !self.request.source.instance_only);
+        let subject = Subject::Instance(self.name);
+        let has_snapshots = !self.request.source.instance_only;
         let backup =
             Backup { client: self.source, subject, has_snapshots, format: Format::plain() };
         backup.receive(import).await?;
@@ -137,7 +137,8 @@ impl Transfer<'_> {
             return Ok(());
         }
         let Tagged::<Instance> { value, etag } = self.target.get_tagged(&self.path()).await?;
-        let (inherited, mut instance) = (value.expanded_devices.clone(), InstancePut::from(value));
+        let inherited = value.expanded_devices.clone();
+        let mut instance = InstancePut::from(value);
         overrides.apply(&mut instance, &inherited);
         let changed = self.target.put(&self.path(), &etag, &instance).await;
         if changed.is_err() {

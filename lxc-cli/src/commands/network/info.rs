@@ -45,7 +45,8 @@ fn interface(text: &mut String, name: &str, state: &NetworkState) -> std::fmt::R
         writeln!(text, "\nIP addresses:")?;
     }
     for address in &state.addresses {
-        let (family, scope) = (&address.family, &address.scope);
+        let family = &address.family;
+        let scope = &address.scope;
         writeln!(text, "  {family}\t{}/{} ({scope})", address.address, address.netmask)?;
     }
     let counters = &state.counters;

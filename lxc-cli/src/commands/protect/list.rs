@@ -22,7 +22,8 @@ pub(crate) async fn run(ctx: &Context, arguments: ListArguments) -> anyhow::Resu
     let client = ctx.server(arguments.remote.as_deref())?;
     super::check_supported(&client).await?;
     let path = paths::with_query(paths::PROTECTION_POLICIES, &[("recursion", "1")]);
-    let (all, format): (Vec<Policy>, _) = (client.get(&path).await?, arguments.output.format);
+    let all: Vec<Policy> = client.get(&path).await?;
+    let format = arguments.output.format;
     Ok(ctx.ui.data(table::render(format, &all, |all| table::cells(&COLUMNS, all))?)?)
 }
 

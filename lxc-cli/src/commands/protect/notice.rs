@@ -38,7 +38,8 @@ pub(crate) async fn print(
     let mut after = after.clone();
     // The change has succeeded, so the command must not fail.
     add_new_policy(client, before, &mut after).await.unwrap_or_else(|error| ui.debug(error));
-    let (before, after) = (Settings::of(before), Settings::of(&after));
+    let before = Settings::of(before);
+    let after = Settings::of(&after);
     let becomes_automatic = before.failover == Mode::Manual && after.failover == Mode::Automatic;
     if !(becomes_automatic || before.count == 0 && after.count > 0) {
         return Ok(());

@@ -78,7 +78,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 
 async fn read(ctx: &Context, arguments: &Arguments) -> anyhow::Result<Vec<Protection>> {
     let resource = ctx.resource(arguments.instance.as_deref().unwrap_or_default())?;
-    let (client, name) = (ctx.client(&resource)?, resource.name.as_str());
+    let client = ctx.client(&resource)?;
+    let name = resource.name.as_str();
     super::check_supported(&client).await?;
     let mut query = Vec::from_iter((!name.is_empty()).then_some(("instance", name)));
     let path = if arguments.all_projects {

@@ -83,7 +83,8 @@ fn add_images(ctx: &Context, name: &str, url: &str) -> anyhow::Result<()> {
     if !url.starts_with("https://") {
         bail!("Only https URLs are supported for simplestreams");
     }
-    let (address, protocol) = (url.to_owned(), "simplestreams".to_owned());
+    let address = url.to_owned();
+    let protocol = "simplestreams".to_owned();
     let remote = Remote { address, protocol, public: true, ..Remote::default() };
     ctx.settings()?.change(|file| {
         file.set(name, &remote);

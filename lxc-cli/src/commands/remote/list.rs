@@ -48,7 +48,8 @@ pub(crate) fn run(ctx: &Context, arguments: &Arguments) -> anyhow::Result<()> {
 
 fn in_json(remotes: &BTreeMap<String, Remote>) -> BTreeMap<&str, JsonRemote<'_>> {
     let entry = |(name, remote)| -> (&str, JsonRemote<'_>) {
-        let (name, remote): (&String, &Remote) = (name, remote);
+        let name: &String = name;
+        let remote: &Remote = remote;
         let remote = JsonRemote {
             addr: &remote.address,
             auth_type: &remote.auth_type,

@@ -86,7 +86,8 @@ impl Ordinary {
 pub fn raise() -> Vec<String> {
     let path = OOM_SCORE.to_string_lossy();
     let score = fs::read_to_string(&*path).ok().and_then(|text| text.trim().parse().ok());
-    let (score, mut failures) = (score.unwrap_or(0), Vec::new());
+    let score = score.unwrap_or(0);
+    let mut failures = Vec::new();
     let lower = |to: i32| fs::write(&*path, to.min(score).to_string());
     if let Err(error) = lower(OOM_PROTECTION) {
         failures.push(format!("cannot lower the OOM score: {error}"));
@@ -164,7 +165,8 @@ fn hierarchies() -> Result<Vec<(Cgroup, Cgroup)>> {
 /// Moves this process to [`DAEMON`] if it is in `base`. A cgroup that a service manager has chosen is kept, with its
 /// limits. Returns the file through which programs leave the daemon's cgroup, if that has priority.
 fn separate(own: &Cgroup, base: &Path) -> Result<Option<CString>> {
-    let (daemon, programs) = (base.join(DAEMON), base.join(PROGRAMS));
+    let daemon = base.join(DAEMON);
+    let programs = base.join(PROGRAMS);
     let moves = own.directory == base || own.directory == daemon;
     if !moves && !own.directory.starts_with(base.join(SLICE)) {
         return Ok(None);

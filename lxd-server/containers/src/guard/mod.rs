@@ -168,7 +168,8 @@ impl Guard {
         socket.set_write_timeout(Some(ANSWER_TIMEOUT))?;
         socket.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         self.at_socket(|path| socket.connect(path))?;
-        let (request, mut answer) = (serde_json::to_vec(request)?, [0; MESSAGE_BYTES_MAX]);
+        let request = serde_json::to_vec(request)?;
+        let mut answer = [0; MESSAGE_BYTES_MAX];
         uninterrupted(|| socket.send(&request))?;
         let length = uninterrupted(|| socket.recv(&mut answer))?;
         Ok(serde_json::from_slice(&answer[..length])?)
@@ -207,7 +208,8 @@ mod tests {
 
     #[test]
     fn messages_keep_the_format_that_running_guards_understand() {
-        let (id, monitor) = (|| "7".to_owned(), Monitor { pid: 12, since: "b 34".to_owned() });
+        let id = || "7".to_owned();
+        let monitor = Monitor { pid: 12, since: "b 34".to_owned() };
         let requests = [
             Request::Extend { until: Duration::new(5, 6) },
             Request::Hold { id: id(), monitor },

@@ -63,7 +63,8 @@ impl Caller {
     /// Returns whether it has a capability in the user namespace `users`. Capabilities in other namespaces do not count,
     /// because every user of the container can create one.
     pub(super) fn has(&self, capability: CapabilitySet, users: &File) -> Result<bool> {
-        let (own, wanted) = (self.users.metadata()?, users.metadata()?);
+        let own = self.users.metadata()?;
+        let wanted = users.metadata()?;
         let is_member = (own.dev(), own.ino()) == (wanted.dev(), wanted.ino());
         Ok(is_member && self.capabilities.contains(capability))
     }

@@ -108,7 +108,8 @@ impl Request {
 
     fn device(memory: &Memory, start: Start, arguments: [u64; 3]) -> Result<Option<Self>> {
         let [path, mode, device] = arguments;
-        let (mode, device) = (lower_half(mode), u64::from(lower_half(device)));
+        let mode = lower_half(mode);
+        let device = u64::from(lower_half(device));
         let is_harmless = DEVICES.iter().any(|(major, minor)| makedev(*major, *minor) == device);
         if !is_harmless || mode & libc::S_IFMT != libc::S_IFCHR {
             return Ok(None);

@@ -13,7 +13,8 @@ use containers::{
 use crate::sandbox::{HELPER, MAPPED, inside, inspect, on_host, sh, start, text, wait_until};
 
 fn nic(host: &str, name: &str, link: Link) -> Nic {
-    let (host_name, name) = (host.to_owned(), name.to_owned());
+    let host_name = host.to_owned();
+    let name = name.to_owned();
     Nic { host_name, name, hwaddr: None, mtu: None, link, routes: Vec::new(), vlan: None }
 }
 
@@ -65,7 +66,8 @@ fn nics_are_connected_and_reported() {
         names.sort_unstable();
         assert_eq!(names, ["eth0", "lo", "mac0", "p2p0"]);
         let named = |name: &str| found.iter().find(|interface| interface.name == name).unwrap();
-        let (lo, eth0) = (named("lo"), named("eth0"));
+        let lo = named("lo");
+        let eth0 = named("eth0");
         assert!(lo.loopback && lo.up && lo.addresses.len() == 2, "{found:?}");
         assert_eq!((&*eth0.hwaddr, eth0.mtu, eth0.up), ("00:16:3e:00:00:01", 1400, true));
         assert!(eth0.addresses.contains(&("10.9.0.2".parse().unwrap(), 24)), "{eth0:?}");
@@ -342,7 +344,8 @@ fn device_files_in_volumes_are_unusable() {
     inside("devices::device_files_in_volumes_are_unusable", |sandbox| async move {
         let open = loop_device(&sandbox.path("image"));
         let number = open.metadata().unwrap().rdev();
-        let (major, minor) = (rustix::fs::major(number), rustix::fs::minor(number));
+        let major = rustix::fs::major(number);
+        let minor = rustix::fs::minor(number);
         let add_node = |folder: &Path| {
             let folder = folder.display();
             on_host(&format!("mkdir -p {folder}; mknod -m 666 {folder}/node b {major} {minor}"))
@@ -362,7 +365,8 @@ fn device_files_in_volumes_are_unusable() {
             gid: 0,
         };
         for (id, ids) in [("1", MAPPED), ("2", Ids::Shifted { base: 2_000_000, count: 65_536 })] {
-            let (container, mut spec) = (sandbox.container(id), sandbox.spec(id, ids));
+            let container = sandbox.container(id);
+            let mut spec = sandbox.spec(id, ids);
             add_node(&spec.root);
             if let Ids::Shifted { base, .. } = ids {
                 containers::shift(&spec.root, 0, base).unwrap();

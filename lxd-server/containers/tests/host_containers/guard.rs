@@ -59,7 +59,9 @@ fn rejection(container: &Container, spec: &Spec) -> String {
 
 /// Returns the description of a container with an interface and a proxy.
 fn connected(sandbox: &Sandbox, id: &str) -> Spec {
-    let (host_name, name, link) = (format!("veth{id}"), "eth0".to_owned(), Link::PointToPoint);
+    let host_name = format!("veth{id}");
+    let name = "eth0".to_owned();
+    let link = Link::PointToPoint;
     let nic =
         Nic { host_name, name, hwaddr: None, mtu: None, link, routes: Vec::new(), vlan: None };
     let tcp = |port: &str| Address::Tcp(format!("127.0.0.1:{port}").parse().unwrap());
@@ -90,7 +92,8 @@ fn start_with_other_user(sandbox: &Sandbox, id: &str) -> Running {
 #[test]
 fn only_guarded_containers_end_with_the_lease() {
     inside("guard::only_guarded_containers_end_with_the_lease", |sandbox| async move {
-        let (guard, spec) = (guard_of(&sandbox), connected(&sandbox, "1"));
+        let guard = guard_of(&sandbox);
+        let spec = connected(&sandbox, "1");
         let container = sandbox.container("1");
         let running = start(&container, &spec);
         let [(frozen, frozen_run), (_, unmarked)] = ["2", "3"].map(|id| sandbox.start(id, MAPPED));
@@ -121,7 +124,8 @@ fn only_guarded_containers_end_with_the_lease() {
 #[test]
 fn the_lease_is_extended_and_never_shortened() {
     inside("guard::the_lease_is_extended_and_never_shortened", |sandbox| async move {
-        let (guard, (_, running)) = (guard_of(&sandbox), sandbox.start("1", MAPPED));
+        let guard = guard_of(&sandbox);
+        let (_, running) = sandbox.start("1", MAPPED);
         let pid = lease(&sandbox, SHORT);
         let first_end = now() + SHORT;
         guard.extend(now() + LONG).unwrap();
@@ -138,7 +142,8 @@ fn the_lease_is_extended_and_never_shortened() {
 #[test]
 fn the_kernel_enforces_the_lease_of_a_stopped_guard() {
     inside("guard::the_kernel_enforces_the_lease_of_a_stopped_guard", |sandbox| async move {
-        let (guard, (container, running)) = (guard_of(&sandbox), sandbox.start("1", MAPPED));
+        let guard = guard_of(&sandbox);
+        let (container, running) = sandbox.start("1", MAPPED);
         guard.set_mark("1", Some(Mark::Guarded)).unwrap_err();
         let pid = lease(&sandbox, SHORT);
         // The namespace of this test has only one sweeper.
@@ -156,7 +161,8 @@ fn the_kernel_enforces_the_lease_of_a_stopped_guard() {
 #[test]
 fn containers_end_with_a_killed_guard_and_start_again() {
     inside("guard::containers_end_with_a_killed_guard_and_start_again", |sandbox| async move {
-        let (guard, pid) = (guard_of(&sandbox), lease(&sandbox, LONG));
+        let guard = guard_of(&sandbox);
+        let pid = lease(&sandbox, LONG);
         let specs = ["1", "2"].map(|id| (sandbox.container(id), connected(&sandbox, id)));
         guard.set_mark("1", Some(Mark::Guarded)).unwrap();
         let [marked_first, frozen] = specs.each_ref().map(|(one, spec)| start(one, spec));
@@ -183,7 +189,8 @@ fn containers_end_with_a_killed_guard_and_start_again() {
 #[test]
 fn containers_that_outlive_their_monitor_are_ended() {
     inside("guard::containers_that_outlive_their_monitor_are_ended", |sandbox| async move {
-        let (frozen, spec) = (sandbox.container("1"), connected(&sandbox, "1"));
+        let frozen = sandbox.container("1");
+        let spec = connected(&sandbox, "1");
         let runs = [start(&frozen, &spec), start_with_other_user(&sandbox, "2")];
         frozen.freeze().unwrap();
         for running in &runs {
@@ -203,7 +210,8 @@ fn containers_that_outlive_their_monitor_are_ended() {
 #[test]
 fn revoked_containers_are_killed_and_do_not_start() {
     inside("guard::revoked_containers_are_killed_and_do_not_start", |sandbox| async move {
-        let (guard, container) = (guard_of(&sandbox), sandbox.container("1"));
+        let guard = guard_of(&sandbox);
+        let container = sandbox.container("1");
         let spec = connected(&sandbox, "1");
         let running = start(&container, &spec);
         guard.set_mark("1", Some(Mark::Revoked)).unwrap();
@@ -229,7 +237,8 @@ fn revoked_containers_are_killed_and_do_not_start() {
 fn interrupted_containers_shut_down_as_after_a_power_failure() {
     let name = "guard::interrupted_containers_shut_down_as_after_a_power_failure";
     inside(name, |sandbox| async move {
-        let (container, spec) = (sandbox.container("1"), sandbox.spec("1", MAPPED));
+        let container = sandbox.container("1");
+        let spec = sandbox.spec("1", MAPPED);
         let running = start(&container, &spec);
         container.freeze().unwrap();
         container.interrupt().unwrap();

@@ -20,7 +20,8 @@ fn containers_run_with_each_kind_of_ids() {
             ("2", MAPPED, "0 1000000 65536", 7),
             ("3", shifted, "0 2000000 65536", 2_000_007),
         ] {
-            let (container, spec) = (sandbox.container(id), sandbox.spec(id, ids));
+            let container = sandbox.container(id);
+            let spec = sandbox.spec(id, ids);
             chown(spec.root.join("root"), Some(7), Some(7)).unwrap();
             if ids == shifted {
                 shift(&spec.root, 0, 2_000_000).unwrap();
@@ -50,7 +51,8 @@ fn containers_run_with_each_kind_of_ids() {
 #[test]
 fn a_halt_reaches_an_init_that_sets_up_its_signals_late() {
     inside("life::a_halt_reaches_an_init_that_sets_up_its_signals_late", |sandbox| async move {
-        let (container, spec) = (sandbox.container("1"), sandbox.spec("1", MAPPED));
+        let container = sandbox.container("1");
+        let spec = sandbox.spec("1", MAPPED);
         let init = spec.root.join("sbin/init");
         let script = fs::read_to_string(&init).unwrap();
         fs::write(init, script.replacen("trap", "sleep 0.2\ntrap", 1)).unwrap();
@@ -85,7 +87,8 @@ fn a_halt_sends_the_configured_signal() {
 fn restart_from_inside_is_reported_and_keeps_the_owners() {
     inside("life::restart_from_inside_is_reported_and_keeps_the_owners", |sandbox| async move {
         let (other, _) = sandbox.start("1", MAPPED);
-        let (container, spec) = (sandbox.container("2"), sandbox.spec("2", MAPPED));
+        let container = sandbox.container("2");
+        let spec = sandbox.spec("2", MAPPED);
         let mut running = start(&container, &spec);
         let watch = Watch::new().unwrap();
         watch.add(&other).unwrap();
@@ -175,7 +178,8 @@ fn monitor_inherits_nothing_from_the_daemon() {
             let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
             let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:\t")).unwrap();
             let ignored = u64::from_str_radix(ignored, 16).unwrap();
-            let (pipe, child) = (1 << (13 - 1), 1 << (17 - 1));
+            let pipe = 1 << (13 - 1);
+            let child = 1 << (17 - 1);
             assert_eq!(ignored & (pipe | child), 0, "process {pid} ignores {ignored:x}");
         }
     });

@@ -204,7 +204,8 @@ fn run_in_namespaces(name: &str) {
         .env(INSIDE, "1")
         .output()
         .expect("bash starts");
-    let (out, err) = (text(&output.stdout), text(&output.stderr));
+    let out = text(&output.stdout);
+    let err = text(&output.stderr);
     assert!(output.status.success(), "failed in its namespaces:\n{out}{err}");
     assert!(out.contains("1 passed"), "{name} is not the name of a test:\n{out}");
 }

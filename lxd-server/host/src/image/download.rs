@@ -119,7 +119,8 @@ impl Client {
         hash: &mut Sha256,
         mut progress: impl FnMut(u64),
     ) -> Result<(), Error> {
-        let (mut response, mut state) = (self.get(url).await?, Resumption::default());
+        let mut response = self.get(url).await?;
+        let mut state = Resumption::default();
         let mut file = create(path).await?;
         loop {
             let failure = match response.chunk().await {

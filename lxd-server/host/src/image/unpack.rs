@@ -160,7 +160,8 @@ async fn unsquash(archive: &Path, into: &Path, rooms: &mut [Room]) -> Result<(),
     let may_exceed = Room::take(&mut rooms.to_vec(), 0, listed).is_err();
     let unsquashfs = Program::worker("unsquashfs").args(["-force", "-quiet", "-no-progress"]);
     let mut exceeded = None;
-    let (found, rooms) = (&mut exceeded, &*rooms);
+    let found = &mut exceeded;
+    let rooms = &*rooms;
     let unpacked = unsquashfs.arg("-dest").arg(into).arg(archive).drain(|mut output| async move {
         let mut sink = tokio::io::sink();
         tokio::select! {
@@ -179,8 +180,10 @@ async fn unsquash(archive: &Path, into: &Path, rooms: &mut [Room]) -> Result<(),
 
 /// Counts the files of a squashfs file in the rooms, and returns the sum of their sizes.
 async fn list_squashfs(archive: &Path, rooms: &mut [Room]) -> Result<u64, Error> {
-    let (mut bytes, mut counted) = (0u64, Ok(()));
-    let (sum, result) = (&mut bytes, &mut counted);
+    let mut bytes = 0u64;
+    let mut counted = Ok(());
+    let sum = &mut bytes;
+    let result = &mut counted;
     let list = Program::worker("unsquashfs").arg("-lls").arg(archive).drain(|output| async move {
         let mut lines = BufReader::new(output).split(b'\n');
         while let Some(line) = lines.next_segment().await? {

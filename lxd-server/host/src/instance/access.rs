@@ -80,7 +80,8 @@ impl Access {
             return Ok(FileTree::Running(running.clone()));
         }
         let root = volume.join("rootfs");
-        let (shift, found) = (ids::shift(&root)?, fs::metadata(&root)?);
+        let shift = ids::shift(&root)?;
+        let found = fs::metadata(&root)?;
         Ok(FileTree::Stopped { root, shift, identity: (found.dev(), found.ino()) })
     }
 }

@@ -42,7 +42,8 @@ impl Consoles {
         container: &Container,
         size: (u16, u16),
     ) -> io::Result<OpenConsole> {
-        let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
+        let stop = CancellationToken::new();
+        let ended = CancellationToken::new();
         let new = Session { stop: stop.clone(), ended: ended.clone() };
         let ended = ended.drop_guard();
         let present = {

@@ -45,7 +45,9 @@ async fn disk(name: &str, device: &Map) -> Result<Option<Disk>, Error> {
     let Some((source, path)) = get(device, "source").zip(get(device, "path")) else {
         return Ok(None);
     };
-    let (source, path, options) = (Path::new(source), Path::new(path), Effective::disk(device));
+    let source = Path::new(source);
+    let path = Path::new(path);
+    let options = Effective::disk(device);
     if !options.is_on("required") && !source.exists() {
         return Ok(None);
     }

@@ -31,7 +31,8 @@ pub(super) fn add_filters(jinja: &mut Environment<'_>) {
 
 /// Returns a template in the syntax of Jinja.
 pub(super) fn translate(template: &str) -> String {
-    let (mut jinja, mut rest) = (String::new(), template);
+    let mut jinja = String::new();
+    let mut rest = template;
     while let Some(start) = rest.find('{') {
         jinja += &rest[..start];
         rest = &rest[start..];
@@ -45,7 +46,8 @@ pub(super) fn translate(template: &str) -> String {
             }
         };
         let Some((tokens, after)) = tokens(&rest[2..], end) else { break };
-        let (open, name) = (&rest[..2], tokens.iter().copied().find(|token| is_word(token)));
+        let open = &rest[..2];
+        let name = tokens.iter().copied().find(|token| is_word(token));
         rest = after;
         match (end, name) {
             ("%}", Some("comment")) => rest = block(rest, "endcomment").1,
@@ -142,7 +144,8 @@ fn expression(tokens: &[&str]) -> String {
     ];
     replace(&mut tokens, &operators);
     replace(&mut tokens, &variables);
-    let (mut text, mut rest) = (String::new(), &tokens[..]);
+    let mut text = String::new();
+    let mut rest = &tokens[..];
     while let [token, after @ ..] = rest {
         text += token;
         rest = after;

@@ -107,8 +107,8 @@ fn required_hardware_must_exist_until_it_is_attached() {
         let required = require(root.path(), &devices(&[words]), attached);
         required.err().map(|error| error.to_string()).unwrap_or_default()
     };
-    let (mut attached, missing) =
-        (containers::Devices::new(), "type=usb vendorid=dead required=true");
+    let mut attached = containers::Devices::new();
+    let missing = "type=usb vendorid=dead required=true";
     assert!(problem("type=gpu id=7", &attached).ends_with("Failed to detect requested GPU device"));
     assert!(problem(missing, &attached).ends_with("Required USB device not found"));
     assert_eq!(problem("type=usb vendorid=dead", &attached), "");

@@ -21,7 +21,8 @@ impl HostNames {
     /// # Errors
     /// A name belongs to another instance or to an interface of the host.
     pub(super) fn reserve(&self, container: &Container, instance: &Instance) -> Result<(), Error> {
-        let (recorded, wanted) = (container.devices(), nics::all(instance)?);
+        let recorded = container.devices();
+        let wanted = nics::all(instance)?;
         let is_running = container.running().is_some();
         let mut owners = self.owners();
         for (_, name) in names(&recorded).filter(|_| is_running) {

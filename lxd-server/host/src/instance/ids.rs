@@ -76,7 +76,8 @@ pub(super) fn check(config: &Map) -> Result<u32, String> {
     }
     let Some(base) = base else { return Ok(count) };
     let overlaps = |entry: &&idmap::Entry| {
-        let (first, last) = (*entry.host.start(), *entry.host.end());
+        let first = *entry.host.start();
+        let last = *entry.host.end();
         first < base + count && last >= base && first.checked_sub(base) != Some(entry.instance)
     };
     match idmap::parse(get(config, "raw.idmap").unwrap_or_default())?.iter().find(overlaps) {
@@ -100,7 +101,8 @@ fn wanted_range(container: &Container, config: &Map) -> io::Result<(u32, u32)> {
 /// Returns the first host id, or `None` if it has to be reserved in the range `all`, and the number of ids.
 fn requested(config: &Map, all: (u32, u32)) -> (Option<u32>, u32) {
     let number = |key: &str| get(config, key).and_then(|value| value.parse::<u32>().ok());
-    let (base, size) = (number("security.idmap.base"), number("security.idmap.size"));
+    let base = number("security.idmap.base");
+    let size = number("security.idmap.size");
     if base.is_some() || Effective::instance(config).is_on("security.idmap.isolated") {
         return (base, size.unwrap_or(ISOLATED_IDS));
     }

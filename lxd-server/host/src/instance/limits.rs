@@ -33,7 +33,8 @@ pub(super) fn all(instance: &Instance) -> Result<Limits, Error> {
         let path = get(device, "source").map_or(&*instance.volume, Path::new);
         let disk = block_device(path);
         let unknown = || devices::failed(name, "Limits need a file system on a single disk");
-        let (bytes, operations) = (Rate::bytes, Rate::operations);
+        let bytes = Rate::bytes;
+        let operations = Rate::operations;
         limits.disks.push(DiskLimit {
             device: disk.ok_or_else(unknown)?,
             read_bytes: rates.0.and_then(bytes),

@@ -175,7 +175,8 @@ fn ipvlan(device: &Map, parent: String) -> Ipvlan {
 
 /// Returns the fixed addresses of a routed interface, if it has any of this family.
 fn routes(device: &Map, family: &str) -> Option<Routes> {
-    let (nic, key) = (Effective::nic(device), |name: &str| format!("{family}.{name}"));
+    let nic = Effective::nic(device);
+    let key = |name: &str| format!("{family}.{name}");
     get(device, &key("address"))?;
     Some(Routes {
         addresses: addresses(device, family),

@@ -83,7 +83,8 @@ pub(super) fn forwards(device: &Map, devices: &Devices) -> Result<Vec<Forward>, 
 /// Returns the addresses to listen on, each with its target.
 fn routes(device: &Map) -> Result<Vec<(Address, Address)>, String> {
     let addresses = |key: &str| parse(get(device, key).unwrap_or_default()).map(addresses);
-    let (from, to) = (addresses("listen")?, addresses("connect")?);
+    let from = addresses("listen")?;
+    let to = addresses("connect")?;
     // A single target serves all ports.
     Ok(from.into_iter().zip(to.iter().cycle().cloned()).collect())
 }

@@ -35,7 +35,8 @@ pub(super) fn of(instance: &Instance) -> Result<InstanceRules, Error> {
 fn filter(device: &Map, nic: &Nic) -> Option<Filter> {
     let is_on = |key: &str| Effective::nic(device).is_on(key);
     let rate = |key: &str| get(device, "limits.max").or(get(device, key)).and_then(parse_rate);
-    let (has_ipv4, has_ipv6) = (is_on("security.ipv4_filtering"), is_on("security.ipv6_filtering"));
+    let has_ipv4 = is_on("security.ipv4_filtering");
+    let has_ipv6 = is_on("security.ipv6_filtering");
     // An address is only worth something together with the MAC address.
     let has_hwaddr = has_ipv4 || has_ipv6 || is_on("security.mac_filtering");
     let address = |key: &str| get(device, key);

@@ -24,7 +24,8 @@ pub fn with_ssh_keys(mut config: Map) -> Map {
     let default_user = get(&config, "image.os").unwrap_or_default().to_lowercase();
     let mut is_added = false;
     for kind in ["vendor-data", "user-data"] {
-        let (new, old) = (format!("cloud-init.{kind}"), format!("user.{kind}"));
+        let new = format!("cloud-init.{kind}");
+        let old = format!("user.{kind}");
         let key =
             if get(&config, &new).is_none() && get(&config, &old).is_some() { old } else { new };
         let text = get(&config, &key).unwrap_or(HEADER);

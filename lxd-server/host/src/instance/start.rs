@@ -27,7 +27,8 @@ pub(super) async fn start(
         loaded.map_err(|failed| Error::Module(module.to_owned(), failed))?;
     }
     devices::require_hardware(instance, &containers::Devices::new())?;
-    let (prepared, found) = (container.clone(), instance.clone());
+    let prepared = container.clone();
+    let found = instance.clone();
     // Changing the owners of files can take long.
     let work = tokio::task::spawn_blocking(move || prepare(&prepared, &found, guest_api));
     work.await.expect("the work does not panic and is not cancelled")?;
@@ -44,7 +45,8 @@ pub(super) async fn change(container: &Container, instance: &Instance) -> Result
     container.set_limits(&limits).map_err(Error::host("change the limits"))?;
     container.reconnect().map_err(Error::host("connect the network interfaces"))?;
     devices::require_hardware(instance, &container.devices())?;
-    let (mut devices, attached) = (devices::all(instance).await?, container.devices());
+    let mut devices = devices::all(instance).await?;
+    let attached = container.devices();
     nics::keep_mtus(&mut devices, &attached);
     if devices == attached {
         return Ok(());

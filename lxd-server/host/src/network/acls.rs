@@ -131,7 +131,8 @@ fn matching(
     rule: &NetworkAclRule,
 ) -> Vec<Script> {
     let log = (rule.state == "logged").then(|| log(network, direction, Some(number)));
-    let (protocol, verdict) = (protocol(rule), verdict(&rule.action));
+    let protocol = protocol(rule);
+    let verdict = verdict(&rule.action);
     let end = nft!("{protocol}{log}{verdict}", protocol, log, verdict);
     let interface = direction.interface(network);
     if rule.source.is_empty() && rule.destination.is_empty() {
@@ -183,7 +184,8 @@ fn protocol(rule: &NetworkAclRule) -> Script {
 
 /// Returns the statement that logs the packets of the rule with this number, or of the default rule.
 fn log(network: &str, direction: Direction, number: Option<usize>) -> Script {
-    let (direction, number) = (direction.name(), number.map(|number| nft!("-{number}", number)));
+    let direction = direction.name();
+    let number = number.map(|number| nft!("-{number}", number));
     nft!("log prefix \"{network}-{direction}{number} \" ", network, direction, number)
 }
 

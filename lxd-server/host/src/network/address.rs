@@ -18,7 +18,8 @@ const TRIES_MAX: usize = 1000;
 /// The member that receives the request does this once for the whole cluster.
 pub async fn fill(mut config: Map) -> Result<Map, Error> {
     let mut set_defaults = |family: &str, default: &str| {
-        let (address, nat) = (format!("{family}.address"), format!("{family}.nat"));
+        let address = format!("{family}.address");
+        let nat = format!("{family}.nat");
         if config.get(&address).is_none_or(String::is_empty) {
             config.insert(address.clone(), default.to_owned());
         }

@@ -40,7 +40,8 @@ pub(super) async fn check_subnets(network: &Network) -> Result<(), Error> {
         for address in addresses.iter().filter(|address| subnet.contains(&address.net.addr())) {
             let link = netlink.link_at(address.index).await?;
             if let Some(link) = link.filter(|link| link.name != plan.name) {
-                let (address, interface) = (address.net.addr(), link.name);
+                let address = address.net.addr();
+                let interface = link.name;
                 return Err(Error::SubnetInUse { address, interface, subnet: subnet.trunc() });
             }
         }

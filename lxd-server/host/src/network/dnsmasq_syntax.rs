@@ -130,7 +130,8 @@ fn v4_args(args: &mut Vec<String>, plan: &Plan, v4: &V4) {
     }
     if plan.tunnel.is_some() {
         // The servers of different members would assign the same addresses. Those of instances are in the database.
-        let (subnet, mask) = (v4.address.network(), v4.address.netmask());
+        let subnet = v4.address.network();
+        let mask = v4.address.netmask();
         let range = format!("{subnet},static,{mask},{}", dhcp.expiry);
         args.extend(["--dhcp-range".to_owned(), range]);
         return;
@@ -172,7 +173,8 @@ mod tests {
         let pairs = words.split_whitespace().map(|word| word.split_once('=').unwrap());
         let config = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let name = "br0".parse().unwrap();
-        let (root, traffic) = ("/lxd".into(), Traffic::default());
+        let root = "/lxd".into();
+        let traffic = Traffic::default();
         let network = Network { name, config, root, tunnel: None, traffic };
         let args = args(&Plan::of(&network).unwrap(), Some("lxd")).join(" ");
         let (_, args) = args.split_once(" --quiet-ra ").unwrap();

@@ -49,9 +49,11 @@ pub(super) fn all(name: &str, config: &Map) -> Vec<ExternalTunnel> {
 
 fn parse(network: &str, tunnel: &str, config: &Map) -> Option<ExternalTunnel> {
     let key = |name: &str| format!("tunnel.{tunnel}.{name}");
-    let (effective, value) = (Effective::network(config), |name| device::get(config, &key(name)));
+    let effective = Effective::network(config);
+    let value = |name| device::get(config, &key(name));
     let address = |key| value(key).and_then(|text| text.parse().ok());
-    let (local, remote): (Option<IpAddr>, Option<IpAddr>) = (address("local"), address("remote"));
+    let local: Option<IpAddr> = address("local");
+    let remote: Option<IpAddr> = address("remote");
     let ends = match value("protocol")? {
         "gre" => Ends::Gre { remote: remote.filter(|_| local.is_some())? },
         _ => Ends::Vxlan {
@@ -93,7 +95,8 @@ pub(super) async fn apply(netlink: &Netlink, plan: &Plan) -> Result<(), Error> {
     }
     for tunnel in missing {
         if let Err(error) = tunnel.create(netlink, plan, &bridge).await {
-            let (network, error) = (&plan.name, &error as &dyn std::error::Error);
+            let network = &plan.name;
+            let error = &error as &dyn std::error::Error;
             tracing::warn!(network, tunnel = tunnel.name, error, "Failed to create a tunnel");
         }
     }

@@ -131,7 +131,8 @@ mod tests {
 
     #[test]
     fn a_member_keeps_its_address_in_the_underlay_until_it_has_another() {
-        let (recorded, both) = (&format!("{UNDERLAY_ADDRESS}=10.87.1.6"), "10.87.1.5 10.87.1.6");
+        let recorded = &format!("{UNDERLAY_ADDRESS}=10.87.1.6");
+        let both = "10.87.1.5 10.87.1.6";
         assert_eq!(selected("", "192.0.2.1 10.87.1.5 10.87.1.6"), "10.87.1.5");
         assert_eq!(selected("tunnel.cluster.local=10.87.1.6", both), "10.87.1.6");
         assert_eq!(selected(recorded, both), "10.87.1.6");

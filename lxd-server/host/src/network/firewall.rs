@@ -79,7 +79,8 @@ impl Chain {
 fn replace(network: &str, rules: impl Fn(&Chain) -> Vec<Script>) -> Script {
     let mut script = nft!("add table inet lxd\n");
     for chain in &CHAINS {
-        let (name, rules) = (chain.name(network), rules(chain));
+        let name = chain.name(network);
+        let rules = rules(chain);
         if rules.is_empty() && ruleset::lacks_chain(Family::Inet, "lxd", &name) {
             continue;
         }

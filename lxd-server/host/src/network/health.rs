@@ -45,7 +45,9 @@ impl Check {
 impl Health {
     /// Returns the checks that are due, and counts them as started.
     pub(super) fn start_due(&mut self, plan: &Plan) -> Vec<Check> {
-        let (now, mut due, mut current) = (Instant::now(), Vec::new(), BTreeSet::new());
+        let now = Instant::now();
+        let mut due = Vec::new();
+        let mut current = BTreeSet::new();
         for balancer in &plan.traffic.load_balancers {
             let Some(settings) = HealthCheck::of(&balancer.config) else { continue };
             for (_, port) in checked_ports(balancer) {
@@ -79,7 +81,8 @@ impl Health {
         let needed = if has_passed { success_count } else { failure_count };
         if results.is_online.is_none() || results.different >= needed {
             (results.is_online, results.different) = (Some(has_passed), 0);
-            let (CheckedPort { listen, backend }, network) = (check.port, &check.network);
+            let CheckedPort { listen, backend } = check.port;
+            let network = &check.network;
             let state = if has_passed { "online" } else { "offline" };
             tracing::info!(network, %listen, %backend, "A backend of a load balancer is {state}");
         }
@@ -106,7 +109,8 @@ mod tests {
             listen: "192.0.2.5".parse().unwrap(),
             backend: "10.9.8.2:80".parse().unwrap(),
         };
-        let (interval, timeout) = (Duration::from_secs(1), Duration::from_secs(1));
+        let interval = Duration::from_secs(1);
+        let timeout = Duration::from_secs(1);
         let settings = HealthCheck { interval, timeout, failure_count: 2, success_count: 3 };
         let check = Check { network: "br0".to_owned(), port, settings };
         let new =

@@ -172,7 +172,8 @@ pub async fn update(running: &mut Running, network: &Network) -> Result<bool, Er
         return repair(&netlink, &plan).await.map(|()| false);
     }
     let affects_instances = plan.affects_instances(&running.plan);
-    let (old, former) = (plan.fallback(&running.plan), running.plan.clone());
+    let old = plan.fallback(&running.plan);
+    let former = running.plan.clone();
     let removed = old.ports.iter().filter(|port| !plan.ports.contains(port));
     let changed = match bridge::release(&netlink, removed).await {
         Ok(()) => replace_plan(running, &netlink, plan, Some(&former)).await,

@@ -298,7 +298,8 @@ impl Netlink {
 
     /// Deletes an interface. The kernel blocks the sender for tens of milliseconds, so a separate thread sends the request.
     pub(super) async fn delete(&self, link: &Link) -> Result<(), Error> {
-        let (action, index) = (format!("delete {:?}", link.name), link.index);
+        let action = format!("delete {:?}", link.name);
+        let index = link.index;
         let (connection, handle, _) = rtnetlink::new_connection().map_err(failed(&action))?;
         let request = async move {
             tokio::select! {

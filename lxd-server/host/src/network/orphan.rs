@@ -31,7 +31,8 @@ pub(super) struct Orphans(HashMap<Vec<u8>, Vec<Pid>>);
 impl Orphans {
     /// Searches all processes of the host.
     pub(super) fn find() -> Result<Self, Error> {
-        let (proc, mut found) = (Path::new("/proc"), HashMap::<_, Vec<_>>::new());
+        let proc = Path::new("/proc");
+        let mut found = HashMap::<_, Vec<_>>::new();
         for entry in fs::read_dir(proc).map_err(Error::host("read", proc))? {
             let entry = entry.map_err(Error::host("read", proc))?;
             let pid = entry.file_name().to_str().and_then(|name| name.parse().ok());

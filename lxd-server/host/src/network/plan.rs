@@ -127,7 +127,8 @@ impl Plan {
         let separate_mtu = if fan::is_enabled(&network.config) { fan::MTU } else { MTU };
         let default_mtu = network.tunnel.as_ref().map_or(separate_mtu, |one| one.mtu(link_mtu));
         let config = Config(&network.config);
-        let (ipv4, ipv6) = (v4(&config)?, v6(&config)?);
+        let ipv4 = v4(&config)?;
+        let ipv6 = v6(&config)?;
         let has_family = [ipv4.is_some(), ipv6.is_some()];
         let external_tunnels = external_tunnels::all(network.name.as_str(), &network.config);
         Ok(Self {
@@ -208,7 +209,8 @@ impl Plan {
 
     /// Returns whether the plans differ in more than their forwards, ACLs and other members, which instances do not follow.
     pub(super) fn affects_instances(&self, other: &Self) -> bool {
-        let (traffic, access) = (other.traffic.clone(), other.access.clone());
+        let traffic = other.traffic.clone();
+        let access = other.access.clone();
         Self { traffic, access, ..self.with_peers(other.tunnel.as_ref()) } != *other
     }
 
@@ -325,7 +327,8 @@ fn v6(config: &Config) -> Result<Option<V6>, Error> {
 /// Returns all addresses except the network address, the usual gateway (the first address) and the broadcast address.
 fn default_range_v4(net: Ipv4Net) -> Vec<(Ipv4Addr, Ipv4Addr)> {
     let [first, last] = [u32::from(net.network()), u32::from(net.broadcast())];
-    let (from, to) = (first.saturating_add(2), last.saturating_sub(1));
+    let from = first.saturating_add(2);
+    let to = last.saturating_sub(1);
     if from <= to { vec![(from.into(), to.into())] } else { Vec::new() }
 }
 

@@ -144,14 +144,16 @@ fn request(
 }
 
 fn receive(socket: &Socket) -> io::Result<Vec<Vec<u8>>> {
-    let (mut replies, mut datagram) = (Vec::new(), Vec::with_capacity(DATAGRAM_BYTES_MAX));
+    let mut replies = Vec::new();
+    let mut datagram = Vec::with_capacity(DATAGRAM_BYTES_MAX);
     loop {
         datagram.clear();
         socket.recv(&mut datagram, 0)?;
         let mut rest = datagram.as_slice();
         while let Some(&[a, b, c, d, e, f, g, h]) = rest.first_chunk() {
             let length = u32::from_ne_bytes([a, b, c, d]) as usize;
-            let (kind, flags) = (u16::from_ne_bytes([e, f]), u16::from_ne_bytes([g, h]));
+            let kind = u16::from_ne_bytes([e, f]);
+            let flags = u16::from_ne_bytes([g, h]);
             let payload = rest.get(HEADER_BYTES..length).ok_or(io::ErrorKind::InvalidData)?;
             if flags & NLM_F_DUMP_INTR != 0 {
                 return Err(io::ErrorKind::Interrupted.into());

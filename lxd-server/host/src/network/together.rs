@@ -36,7 +36,8 @@ pub(super) async fn start(networks: &[&Network]) -> Result<Vec<Running>, Error> 
     rules::apply_all(&Vec::from_iter(&plans)).await?;
     bridge::enable_forwarding(&plans)?;
     let orphans = Orphans::find()?;
-    let (mut connected, mut failed) = (Vec::new(), Vec::new());
+    let mut connected = Vec::new();
+    let mut failed = Vec::new();
     for plan in plans {
         let outcome = async {
             bridge::create(&netlink, &plan).await?;
@@ -111,7 +112,8 @@ async fn serve(plan: &Plan, orphans: &Orphans) -> Result<Running, Error> {
 
 /// Returns the plans of the valid networks. The interface that carries tunnels is looked up once.
 async fn plans(netlink: &Netlink, networks: &[&Network]) -> Result<Vec<Plan>, Error> {
-    let (mut plans, mut mtus) = (Vec::new(), BTreeMap::new());
+    let mut plans = Vec::new();
+    let mut mtus = BTreeMap::new();
     for network in networks {
         let local = network.tunnel.as_ref().map(|tunnel| tunnel.local);
         if let Some(local) = local.filter(|local| !mtus.contains_key(local)) {

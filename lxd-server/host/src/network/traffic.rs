@@ -30,7 +30,8 @@ pub(super) fn script(plan: &Plan) -> Script {
     let table = table(&plan.name);
     let mut script = delete_table(Family::Inet, &table);
     if needs_table(plan) {
-        let (forwards, acls) = (forwards::chains(plan), acls::chains(plan));
+        let forwards = forwards::chains(plan);
+        let acls = acls::chains(plan);
         script += nft!("table inet {table} {{\n{forwards}{acls}}}\n", table, forwards, acls);
     }
     script

@@ -30,7 +30,8 @@ pub struct Vlan {
 impl Vlan {
     /// Returns the VLAN in the configuration of a network, if it has one.
     pub fn of(network: &str, config: &Map) -> Option<Self> {
-        let (parent, id) = (get(config, "parent")?.to_owned(), get(config, "vlan")?.parse().ok()?);
+        let parent = get(config, "parent")?.to_owned();
+        let id = get(config, "vlan")?.parse().ok()?;
         let hash = Sha256::digest(format!("{network} {parent} {id}"));
         let name = format!("lxdvl{}", &format!("{hash:x}")[..10]);
         Some(Self { name, parent, id, gvrp: Effective::network(config).is_on("gvrp") })
@@ -113,7 +114,8 @@ pub(super) async fn apply(plan: &Plan) -> Result<(), Error> {
 }
 
 async fn carry(bridge: &str, ports: Vec<String>, ids: &BTreeSet<u16>) -> Result<(), Error> {
-    let (name, ids) = (bridge.to_owned(), ids.clone());
+    let name = bridge.to_owned();
+    let ids = ids.clone();
     let work = tokio::task::spawn_blocking(move || containers::carry_vlans(&name, &ports, &ids));
     match work.await.map_err(io::Error::other).flatten() {
         Err(error) if error.kind() != ErrorKind::Unsupported => {

@@ -70,6 +70,8 @@ fn has_changes(socket: &Socket) -> bool {
 /// Returns whether a notification is about a neighbour or a location that the kernel has learned from traffic.
 fn is_learned(notification: &Notification) -> bool {
     let number = |at: usize| u16::from_ne_bytes([notification[at], notification[at + 1]]);
-    let (kind, family, state) = (number(4), notification[16], number(24));
+    let kind = number(4);
+    let family = notification[16];
+    let state = number(24);
     NEIGHBOUR_MESSAGES.contains(&kind) && (family != FAMILY_BRIDGE || state & STATE_PERMANENT == 0)
 }

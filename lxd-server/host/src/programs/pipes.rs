@@ -87,8 +87,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_small_pieces_of_a_long_output_are_delayed() {
         let mut cat = Program::new("cat").spawn(Stdio::piped(), Stdio::piped()).unwrap();
-        let (mut input, mut output) = (cat.stdin(), chunks(cat.stdout()).unwrap());
-        let (started, piece) = (Instant::now(), [7; 4096]);
+        let mut input = cat.stdin();
+        let mut output = chunks(cat.stdout()).unwrap();
+        let started = Instant::now();
+        let piece = [7; 4096];
         let mut echo = async || {
             input.write_all(&piece).await.unwrap();
             assert_eq!(output.try_next().await.unwrap().unwrap(), piece[..]);

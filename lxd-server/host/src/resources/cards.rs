@@ -55,7 +55,8 @@ impl Host<'_> {
     }
 
     fn drm(&self, pci_address: &str) -> Option<Drm> {
-        let (mut drm, mut has_card) = (Drm::default(), false);
+        let mut drm = Drm::default();
+        let mut has_card = false;
         for (name, device) in self.of_class("drm", pci_address) {
             let numbers = text(&device.join("dev"));
             if let Some(id) = name.strip_prefix("card").and_then(|id| id.parse().ok()) {

@@ -17,7 +17,8 @@ pub(super) fn read(root: &Path) -> Cpu {
         let topology = |file| number(&cpu.join("topology").join(file));
         let socket = topology("physical_package_id");
         let socket = sockets.entry(socket).or_insert_with(|| describe(&cpu, socket, &info, id));
-        let (core, die) = (topology("core_id"), topology("die_id"));
+        let core = topology("core_id");
+        let die = topology("die_id");
         let known = socket.cores.iter().position(|known| (known.core, known.die) == (core, die));
         let index = known.unwrap_or_else(|| {
             let frequency = megahertz(&cpu, "scaling_cur_freq");
@@ -51,7 +52,8 @@ fn describe(cpu: &Path, socket: u64, info: &str, id: u64) -> CpuSocket {
     let cache = |index| {
         let cache = caches.join(format!("index{index}"));
         let kilobytes = text(&cache.join("size")).trim_end_matches('K').parse().unwrap_or(0);
-        let (level, kind) = (number(&cache.join("level")), text(&cache.join("type")));
+        let level = number(&cache.join("level"));
+        let kind = text(&cache.join("type"));
         CpuCache { level, kind, size: kilobytes * 1024 }
     };
     CpuSocket {

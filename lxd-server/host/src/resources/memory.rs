@@ -13,7 +13,8 @@ pub(super) fn read(root: &Path) -> Memory {
     let node = |numa_node| {
         let memory = Fields::read(&nodes.join(format!("node{numa_node}/meminfo")));
         let (hugepages_used, hugepages_total) = memory.hugepages(hugepages_size);
-        let (used, total) = (memory.bytes("MemUsed"), memory.bytes("MemTotal"));
+        let used = memory.bytes("MemUsed");
+        let total = memory.bytes("MemTotal");
         MemoryNode { numa_node, hugepages_used, hugepages_total, used, total }
     };
     let (hugepages_used, hugepages_total) = memory.hugepages(hugepages_size);
@@ -52,7 +53,8 @@ impl Fields {
 
     /// Returns the used and the total bytes of huge pages.
     fn hugepages(&self, size: u64) -> (u64, u64) {
-        let (total, free) = (self.number("HugePages_Total"), self.number("HugePages_Free"));
+        let total = self.number("HugePages_Total");
+        let free = self.number("HugePages_Free");
         (total.saturating_sub(free) * size, total * size)
     }
 }

@@ -15,7 +15,8 @@ pub(super) fn read(root: &Path, ids: &Ids) -> DeviceList<PciDevice> {
 /// Returns the device with this folder, whose name is its address.
 pub(super) fn describe(device: &Path, ids: &Ids) -> PciDevice {
     let id = |file| text(&device.join(file)).trim_start_matches("0x").to_owned();
-    let (vendor_id, product_id) = (id("vendor"), id("device"));
+    let vendor_id = id("vendor");
+    let product_id = id("device");
     let (driver, driver_version) = driver(device);
     PciDevice {
         driver,

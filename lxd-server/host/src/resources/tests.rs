@@ -72,7 +72,8 @@ fn memory_is_counted_for_the_host_and_each_node() {
     let node = "Node 0 MemTotal: 8 kB\nNode 0 MemUsed: 4 kB\nNode 0 HugePages_Total: 3\nNode 0 HugePages_Free: 3";
     let host =
         host(&[("proc", "meminfo", MEMINFO), ("sys/devices/system/node", "node0/meminfo", node)]);
-    let (one, total) = (2048 * 1024, 8 * 1024);
+    let one = 2048 * 1024;
+    let total = 8 * 1024;
     let expected = json!({
         "nodes": [{
             "numa_node": 0, "hugepages_used": 0, "hugepages_total": 3 * one, "used": 4096, "total": total,
@@ -203,7 +204,8 @@ fn all_pci_devices_are_listed() {
 
 #[test]
 fn usb_devices_are_listed_without_hubs() {
-    let (bus, mouse) = ("sys/bus/usb/devices", "sys/devices/usb1/1-2");
+    let bus = "sys/bus/usb/devices";
+    let mouse = "sys/devices/usb1/1-2";
     let ids = "046d  Logitech, Inc.\nC 03  Human Interface Device\n\t01  Boot Interface Subclass";
     let host = host(&[
         ("usr/share/misc", "usb.ids", ids),

@@ -21,7 +21,8 @@ pub(super) fn read(root: &Path, ids: &Ids) -> DeviceList<UsbDevice> {
 fn describe(device: &Path, ids: &Ids) -> UsbDevice {
     let file = |name| text(&device.join(name));
     let or_own = |known: String, name| if known.is_empty() { file(name) } else { known };
-    let (vendor_id, product_id) = (file("idVendor"), file("idProduct"));
+    let vendor_id = file("idVendor");
+    let product_id = file("idProduct");
     let parts = names(device).into_iter().map(|name| device.join(name));
     let interfaces = parts.filter(|part| part.join("bInterfaceNumber").exists());
     UsbDevice {
@@ -39,7 +40,8 @@ fn describe(device: &Path, ids: &Ids) -> UsbDevice {
 
 fn interface(folder: &Path, ids: &Ids) -> UsbInterface {
     let id = |name| hexadecimal(&folder.join(name));
-    let (class_id, subclass_id) = (id("bInterfaceClass"), id("bInterfaceSubClass"));
+    let class_id = id("bInterfaceClass");
+    let subclass_id = id("bInterfaceSubClass");
     let class = format!("C {class_id:02x}");
     let (driver, driver_version) = driver(folder);
     UsbInterface {

@@ -48,7 +48,8 @@ impl Repository {
         let run = Run::reading(self, ["ls", "--json", id, path]);
         let mut files = run.args(recursive.then_some("--recursive")).parse(parse_listing).await?;
         if Path::new(path).parent().is_none() {
-            let (path, kind) = ("/".to_owned(), FileKind::Directory);
+            let path = "/".to_owned();
+            let kind = FileKind::Directory;
             files.insert(0, File { path, kind, mode: 0o700, ..File::default() });
         }
         if files.is_empty() { Err(Error::NoSuchFile) } else { Ok(files) }

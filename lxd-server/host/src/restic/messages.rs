@@ -97,7 +97,8 @@ impl<'a> Messages<'a> {
 
     /// Reads the messages to their end. Returns an error as soon as the process cannot succeed.
     pub(super) async fn follow(&mut self, stderr: impl AsyncRead + Unpin) -> Result<(), Error> {
-        let (mut stderr, mut line) = (BufReader::new(stderr), Vec::new());
+        let mut stderr = BufReader::new(stderr);
+        let mut line = Vec::new();
         loop {
             let mut limited = (&mut stderr).take(LINE_BYTES_MAX);
             if limited.read_until(b'\n', &mut line).await.map_err(Error::output)? == 0 {
@@ -194,7 +195,8 @@ impl<'a> Messages<'a> {
             let is_harmless = self.takes_lock && request.starts_with("Load(<lock/");
             return if is_harmless { Ok(()) } else { Err(self.error(cause)) };
         }
-        let (now, lower) = (Instant::now(), cause.to_lowercase());
+        let now = Instant::now();
+        let lower = cause.to_lowercase();
         self.retries.retain(|_, retries| now - retries.last < RETRY_PAUSE_MAX);
         // Nothing is lost by giving up while the repository is opened.
         let is_unreachable = request == OPEN_REQUEST && self.retries.contains_key(request);
@@ -226,7 +228,8 @@ impl<'a> Messages<'a> {
     /// Returns a short form of a line without secrets.
     fn clean(&self, line: &str) -> String {
         let line = PREFIXES.iter().fold(line, |line, start| line.trim_start_matches(start));
-        let (secrets, top) = (&self.repository.secrets, self.repository.top());
+        let secrets = &self.repository.secrets;
+        let top = self.repository.top();
         let words = Vec::from_iter(line.split(' ').map(without_credentials));
         let mut text = words.join(" ").replace(&*top.to_string_lossy(), "");
         for secret in [&secrets.password, &secrets.secret_key, &secrets.access_key] {
@@ -277,7 +280,8 @@ fn shorten(text: &str) -> String {
     if chars.len() <= TEXT_CHARS_MAX {
         return text.to_owned();
     }
-    let (start, end) = (&chars[..TEXT_CHARS_MAX / 2], &chars[chars.len() - TEXT_CHARS_MAX / 2..]);
+    let start = &chars[..TEXT_CHARS_MAX / 2];
+    let end = &chars[chars.len() - TEXT_CHARS_MAX / 2..];
     start.iter().chain(&['…']).chain(end).collect()
 }
 

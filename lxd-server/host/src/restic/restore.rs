@@ -21,7 +21,8 @@ impl Repository {
         except: &[PathBuf],
     ) -> Result<Problems, Error> {
         check_id(id)?;
-        let (top, access) = (self.scratch()?, Access::Writable);
+        let top = self.scratch()?;
+        let access = Access::Writable;
         create_mount_point(top.path(), &tree.name)?;
         let run = Run::reading(self, ["restore", id, "--target=."])
             .args(exclusions(&tree.name, except))
@@ -47,7 +48,8 @@ impl Repository {
 
 /// Returns the options that select a tree without some of its files. restic cannot combine them with `--include`.
 fn exclusions(tree: &Path, except: &[PathBuf]) -> Vec<OsString> {
-    let (mut options, mut parent) = (Vec::new(), PathBuf::from("/"));
+    let mut options = Vec::new();
+    let mut parent = PathBuf::from("/");
     let mut add = |start: &str, path: &Path, end: &str| {
         let option = [b"--exclude=", start.as_bytes(), &escape(path), end.as_bytes()].concat();
         options.push(OsString::from_vec(option));

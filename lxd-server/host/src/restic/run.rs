@@ -62,7 +62,8 @@ impl<'a> Run<'a> {
 
     /// Creates a command whose locks have the host name of the repository.
     pub(super) fn writing<const N: usize>(repository: &'a Repository, args: [&str; N]) -> Self {
-        let (args, mounts) = (args.map(OsString::from).into(), Vec::new());
+        let args = args.map(OsString::from).into();
+        let mounts = Vec::new();
         Self {
             repository,
             args,
@@ -103,7 +104,8 @@ impl<'a> Run<'a> {
     /// Runs the command, and returns its small output.
     pub(super) async fn output(&self) -> Result<Vec<u8>, Error> {
         self.parse(|stdout| {
-            let (mut limited, mut bytes) = (stdout.take(OUTPUT_BYTES_MAX), Vec::new());
+            let mut limited = stdout.take(OUTPUT_BYTES_MAX);
+            let mut bytes = Vec::new();
             limited.read_to_end(&mut bytes).map_err(Error::output)?;
             if limited.limit() > 0 { Ok(bytes) } else { Err(Error::output("it is too large")) }
         })
@@ -141,7 +143,8 @@ impl<'a> Run<'a> {
         let mut child = self.start(scratch.path())?;
         let stdout = child.stdout.take().expect("stdout is piped");
         let stderr = child.stderr.take().expect("stderr is piped");
-        let (pid, failed) = (child.id().unwrap_or_default(), CancellationToken::new());
+        let pid = child.id().unwrap_or_default();
+        let failed = CancellationToken::new();
         let mut messages = Messages::new(self.repository, self.takes_lock);
         let output = async { read(stdout).await.inspect_err(|_| failed.cancel()) };
         let watched = async {
@@ -172,7 +175,8 @@ impl<'a> Run<'a> {
 
     /// Waits until the process has stopped using files and sockets. restic itself waits forever for a silent server.
     async fn stalled(&self, pid: u32) {
-        let (mut known, mut idle) = (0, Duration::ZERO);
+        let mut known = 0;
+        let mut idle = Duration::ZERO;
         while idle < self.patience {
             tokio::time::sleep(CHECK_INTERVAL).await;
             match self.activity(pid) {
@@ -192,7 +196,8 @@ impl<'a> Run<'a> {
     }
 
     fn start(&self, scratch: &Path) -> Result<Child, Error> {
-        let (repository, top) = (self.repository, self.repository.top());
+        let repository = self.repository;
+        let top = self.repository.top();
         let mut isolation = Isolation::new(&top).map_err(Error::host("enter", &top))?;
         for Mount { source, name, access } in &self.mounts {
             isolation

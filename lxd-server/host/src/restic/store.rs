@@ -136,7 +136,8 @@ pub(super) fn create_mount_point(top: &Path, name: &Path) -> Result<(), Error> {
 /// Creates all mount points. Returns the single files and their bytes.
 fn prepare(top: &Path, new: &NewSnapshot) -> Result<(Vec<Tree>, u64), Error> {
     new.trees.iter().try_for_each(|tree| create_mount_point(top, &tree.name))?;
-    let (mut files, mut bytes) = (Vec::new(), 0);
+    let mut files = Vec::new();
+    let mut bytes = 0;
     for entry in fs::read_dir(new.files).map_err(Error::host("read", new.files))? {
         let entry = entry.map_err(Error::host("read", new.files))?;
         let found = entry.metadata().map_err(Error::host("read", &entry.path()))?;
@@ -152,7 +153,8 @@ fn prepare(top: &Path, new: &NewSnapshot) -> Result<(Vec<Tree>, u64), Error> {
 
 /// Reports the bytes that a backup has read, and returns the id of its snapshot.
 async fn follow(stdout: ChildStdout, report: &mut impl FnMut(u64)) -> Result<String, Error> {
-    let (mut lines, mut id) = (BufReader::new(stdout).split(b'\n'), None);
+    let mut lines = BufReader::new(stdout).split(b'\n');
+    let mut id = None;
     while let Some(line) = lines.next_segment().await.map_err(Error::output)? {
         let line: Line = serde_json::from_slice(&line).unwrap_or_default();
         if line.bytes_done > 0 {

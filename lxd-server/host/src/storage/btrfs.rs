@@ -122,7 +122,8 @@ pub(super) fn start(pool: &Pool) -> Result<(), Error> {
 
 /// Enlarges a pool in a file to its size, unless that was already done.
 fn grow(pool: &Pool, file: &Path) -> Result<(), Error> {
-    let (path, size) = (pool.path(), file::size(pool)?);
+    let path = pool.path();
+    let size = file::size(pool)?;
     if mount::resources(&path)?.space_total >= size - size % SECTOR {
         return Ok(());
     }

@@ -58,7 +58,8 @@ pub async fn write(
     volume: &Volume,
     description: &Description,
 ) -> Result<Option<Version>, Error> {
-    let (path, volume) = (path(pool, volume), volume.clone());
+    let path = path(pool, volume);
+    let volume = volume.clone();
     let mut text = serde_yaml::to_string(&description.config).expect("plain data is valid YAML");
     text.extend(description.id.map(|id| format!("id: {id}\n")));
     let written = ACCESSES.with(pool, move |pool, ()| {
@@ -84,7 +85,8 @@ pub async fn versions(pool: &Pool, volumes: &[&Volume]) -> Result<Vec<Option<Ver
 /// Deletes the descriptions of custom volumes whose data no longer exists.
 pub async fn prune(pool: &Pool) -> Result<(), Error> {
     let pruned = ACCESSES.with(pool, |pool, ()| {
-        let (folder, volumes) = (pool.path().join(FOLDER), pool.path().join("custom"));
+        let folder = pool.path().join(FOLDER);
+        let volumes = pool.path().join("custom");
         for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
             let data = fs::symlink_metadata(volumes.join(entry.file_name()));
             if data.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {

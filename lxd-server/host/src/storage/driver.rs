@@ -320,7 +320,8 @@ mod tests {
     #[test]
     fn every_driver_in_the_table_has_matching_code() {
         for driver in DRIVERS {
-            let (kind, can) = (named(driver.name).unwrap(), driver.capabilities);
+            let kind = named(driver.name).unwrap();
+            let can = driver.capabilities;
             assert_eq!(matches!(kind, Kind::Btrfs), can.has_subvolumes, "{}", driver.name);
             assert_eq!(matches!(kind, Kind::CephFs), can.shares_volumes, "{}", driver.name);
         }

@@ -14,7 +14,8 @@ use crate::programs::Program;
 /// Mounts an existing pool, and returns it with the keys that were chosen when it was created. `others` are the pools that
 /// this host already uses.
 pub async fn open(pool: &Pool, others: &[Pool]) -> Result<Pool, Error> {
-    let (mut pool, others) = (pool.clone(), others.to_vec());
+    let mut pool = pool.clone();
+    let others = others.to_vec();
     pool.config.remove(WIPE);
     blocking(move || {
         driver::require(&pool.driver)?;
@@ -37,7 +38,8 @@ pub async fn open(pool: &Pool, others: &[Pool]) -> Result<Pool, Error> {
 
 /// Completes the keys of a pool and mounts it. `mounted` is the source of the present mount at its directory.
 fn attach(pool: &mut Pool, mounted: Option<&str>) -> Result<(), Error> {
-    let (source, file) = (pool.get("source").map(PathBuf::from), file::path(pool));
+    let source = pool.get("source").map(PathBuf::from);
+    let file = file::path(pool);
     let unsupported = rejected(format!("Pools of type {} cannot be recovered yet", pool.driver));
     match (driver::of(pool)?, source) {
         (Kind::Dir, source) => attach_directory(pool, source, mounted),

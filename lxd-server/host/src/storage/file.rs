@@ -46,7 +46,8 @@ pub(super) fn size(pool: &Pool) -> Result<u64, Error> {
 
 /// Creates an empty file of the pool's size.
 pub(super) fn create(pool: &Pool) -> Result<(), Error> {
-    let (file, size) = (path(pool), size(pool)?);
+    let file = path(pool);
+    let size = size(pool)?;
     dir::make(&pool.root.join("disks"), 0o700)?;
     let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&file);
     opened.and_then(|opened| opened.set_len(size)).map_err(Error::host("create", &file))
@@ -54,7 +55,8 @@ pub(super) fn create(pool: &Pool) -> Result<(), Error> {
 
 /// Enlarges the file to the size of the pool. Returns whether that was necessary.
 pub(super) fn enlarge(pool: &Pool) -> Result<bool, Error> {
-    let (file, size) = (path(pool), size(pool)?);
+    let file = path(pool);
+    let size = size(pool)?;
     let enlarge = || {
         let opened = OpenOptions::new().write(true).open(&file)?;
         // Somebody may have enlarged it by hand.

@@ -64,7 +64,8 @@ impl ThinPool {
 
     /// Returns an error if the volume group contains volumes that do not belong to the pool.
     fn require_alone(&self) -> Result<(), Error> {
-        let (group, pool) = (self.group(), self.thin_pool());
+        let group = self.group();
+        let pool = self.thin_pool();
         let others = format!("vg_name=\"{group}\" && lv_name!=\"{pool}\" && pool_lv!=\"{pool}\"");
         let others = run("lvs", &["--noheadings", "--options", "lv_name", "--select", &others])?;
         let is_alone = others.trim().is_empty();
@@ -181,13 +182,16 @@ impl Manager for ThinPool {
     fn resources(&self) -> Result<Resources, Error> {
         let found = self.volume_field(self.thin_pool(), "lv_size,data_percent")?;
         let mut numbers = found.split_whitespace().filter_map(|number| number.parse::<f64>().ok());
-        let (size, percent) = (numbers.next().unwrap_or(0.0), numbers.next().unwrap_or(0.0));
+        let size = numbers.next().unwrap_or(0.0);
+        let percent = numbers.next().unwrap_or(0.0);
         #[allow(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
             reason = "sizes are positive"
         )]
-        let (total, used) = (size as u64, (size * percent / 100.0) as u64);
+        let whole = |bytes: f64| bytes as u64;
+        let total = whole(size);
+        let used = whole(size * percent / 100.0);
         Ok(Resources::of_space(used, total - used))
     }
 
@@ -219,7 +223,8 @@ impl Manager for ThinPool {
     fn limit_volume(&self, id: &str, at: &Path, bytes: Option<u64>) -> Result<(), Error> {
         let sizes = self.volume_field(id, "lv_size,vg_extent_size")?;
         let mut sizes = sizes.split_whitespace().filter_map(|size| size.parse::<u64>().ok());
-        let (current, extent) = (sizes.next().unwrap_or(0), sizes.next().unwrap_or(1));
+        let current = sizes.next().unwrap_or(0);
+        let extent = sizes.next().unwrap_or(1);
         let resize = |bytes| {
             let size = format!("{bytes}b");
             match bytes > current {

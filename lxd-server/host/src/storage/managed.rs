@@ -433,7 +433,8 @@ mod tests {
         for (driver, key) in [("lvm", "lvm.vg_name"), ("zfs", "zfs.pool_name")] {
             let plan = |source: &str| {
                 let config = Map::from([("source".to_owned(), source.to_owned())]);
-                let (name, driver) = ("fast".parse().unwrap(), driver.to_owned());
+                let name = "fast".parse().unwrap();
+                let driver = driver.to_owned();
                 Source::plan(&Pool { name, driver, config, root: PathBuf::new() }, key)
             };
             assert_eq!(plan("tank-1").unwrap()[key], "tank-1");

@@ -83,7 +83,8 @@ impl Dataset {
             return Ok(Some(self.state(id)));
         }
         let list = ["list", "-H", "-t", "snapshot", "-o", "name", "-s", "name", "-r"];
-        let (all, end) = (run("zfs", &[&list[..], &[&self.dataset()]].concat())?, format!("@{id}"));
+        let all = run("zfs", &[&list[..], &[&self.dataset()]].concat())?;
+        let end = format!("@{id}");
         Ok(all.lines().find(|name| name.ends_with(&end)).map(str::to_owned))
     }
 
@@ -127,7 +128,8 @@ impl Manager for Dataset {
     }
 
     fn check(&self) -> Result<(), Error> {
-        let (parent, dataset) = (self.parent(), self.dataset());
+        let parent = self.parent();
+        let dataset = self.dataset();
         match (Source::of(&self.0), exists(parent)?) {
             (Source::Existing(_), false) => {
                 Err(Error::Missing(format!("zpool or dataset \"{parent}\"")))
@@ -191,7 +193,8 @@ impl Manager for Dataset {
     }
 
     fn delete(&self) -> Result<(), Error> {
-        let (parent, dataset) = (self.parent(), self.dataset());
+        let parent = self.parent();
+        let dataset = self.dataset();
         if let Source::Existing(_) = Source::of(&self.0) {
             if self.is_own(&dataset)? {
                 run("zfs", &["destroy", "-r", &dataset])?;
@@ -206,7 +209,8 @@ impl Manager for Dataset {
             // With -P, the names are those of the partitions that ZFS creates on a whole disk.
             let list =
                 |options: &[&str]| run("zpool", &[&["list", "-H", "-v", "-L"], options].concat());
-            let (devices, disks) = (list(&["-P", parent])?, list(&[parent])?);
+            let devices = list(&["-P", parent])?;
+            let disks = list(&[parent])?;
             run("zpool", &["destroy", parent])?;
             let names = devices.lines().chain(disks.lines());
             for name in names.filter_map(|line| line.split_whitespace().next()) {

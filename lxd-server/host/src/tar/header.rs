@@ -29,7 +29,8 @@ impl Header {
         if number(&block[CHECKSUM])? != checksum(block) {
             return None;
         }
-        let (name, prefix) = (text(&block[..100]), text(&block[345..500]));
+        let name = text(&block[..100]);
+        let prefix = text(&block[345..500]);
         let has_prefix = block[MAGIC].starts_with(&POSIX[..6]) && !prefix.is_empty();
         let name = if has_prefix { [prefix, b"/", name].concat() } else { name.to_vec() };
         Some(Self { kind: block[KIND], name, size: number(&block[SIZE])? })

@@ -67,19 +67,21 @@ impl Reader {
     pub(crate) async fn open(source: impl Into<Source>) -> Result<Self, Error> {
         let (path, mut decompressor, input) = match source.into() {
             Source::File(path) => {
-                let (file, mut head) = (File::open(&path), [0; BLOCK]);
+                let file = File::open(&path);
+                let mut head = [0; BLOCK];
                 let file = file.and_then(|file| file.read_at(&mut head, 0).map(|_| file));
                 let file = file.map_err(Error::file("read", &path))?;
                 (path, decompressor(&head)?.spawn(file.into(), Stdio::piped())?, None)
             }
             Source::Stream(mut data) => {
-                let (path, mut head) = (PathBuf::from(STREAM), Vec::new());
+                let path = PathBuf::from(STREAM);
+                let mut head = Vec::new();
                 let read = (&mut data).take(BLOCK as u64).read_to_end(&mut head).await;
                 read.map_err(Error::file("read", &path))?;
                 let mut program = decompressor(&head)?.spawn(Stdio::piped(), Stdio::piped())?;
                 let data = AsyncReadExt::chain(Cursor::new(head), data);
-                let (mut data, mut to) =
-                    (BufReader::with_capacity(CHUNK_BYTES, data), program.stdin());
+                let mut data = BufReader::with_capacity(CHUNK_BYTES, data);
+                let mut to = program.stdin();
                 let input =
                     tokio::spawn(async move { tokio::io::copy_buf(&mut data, &mut to).await });
                 (path, program, Some(AbortOnDropHandle::new(input)))
@@ -118,7 +120,8 @@ impl Reader {
         let mut rooms = [Room::IMAGE];
         while let Some(entry) = &self.next {
             if names.iter().any(|name| name.as_bytes() == entry.name) {
-                let (size, mut data) = (entry.size, Vec::new());
+                let size = entry.size;
+                let mut data = Vec::new();
                 let room = Room::new("the limit for its description", limits::INDEX_BYTES_MAX);
                 Room::take(&mut [room], 0, size)?;
                 self.copy(size, &mut data).await?;
@@ -203,7 +206,8 @@ impl Reader {
     }
 
     async fn read_entry(&mut self) -> Result<Option<Entry>, Error> {
-        let (mut headers, mut size) = (Vec::new(), None);
+        let mut headers = Vec::new();
+        let mut size = None;
         // The names of a sparse file, of pax and of GNU tar, in the order of their precedence.
         let mut names: [Option<Vec<u8>>; 3] = Default::default();
         let header = loop {

@@ -21,8 +21,8 @@ async fn restore(
 ) -> Result<(), String> {
     let names = snapshots.iter().map(|name| Some((*name).to_owned())).chain([None]);
     let parts = Vec::from_iter(names.map(|snapshot| Part { snapshot, ..Part::default() }));
-    let (file, new) =
-        (sandbox.scratch().join("backup.tar"), claim(pool, &Volume::custom("p", "v")));
+    let file = sandbox.scratch().join("backup.tar");
+    let new = claim(pool, &Volume::custom("p", "v"));
     let restored =
         volumes::restore_backup(pool, &new, &file, &parts, (quota, TemporaryId::new(1))).await;
     if restored.is_err() {
@@ -40,7 +40,8 @@ fn backups_must_fit_their_volume_project_and_pool() {
         fs::create_dir(&pools).unwrap();
         sh(&format!("mount -t tmpfs -o size=10M,nr_inodes=300 tmpfs {}", pools.display()));
         let pool = pool(&sandbox, "dir").await;
-        let (volume, project) = (Some(2 << 20), Some(4 << 20));
+        let volume = Some(2 << 20);
+        let project = Some(4 << 20);
         for (files, quota, expected) in [
             (
                 "fill 3M volume/f",
@@ -108,7 +109,8 @@ fn images_must_fit_their_instance() {
 #[test]
 fn backups_of_all_tar_formats_are_read_once() {
     inside("archives::backups_of_all_tar_formats_are_read_once", |sandbox| async move {
-        let (pool, long) = (pool(&sandbox, "dir").await, "s".repeat(90));
+        let pool = pool(&sandbox, "dir").await;
+        let long = "s".repeat(90);
         // The decompressor counts its runs.
         let files = format!(
             "cp $(command -v gzip) gzip; printf '#!/bin/sh\\necho >>%s/runs; exec %s/gzip \"$@\"' $PWD $PWD >counter

@@ -107,15 +107,16 @@ fn snapshots_restores_and_copies_keep_everything() {
         {
             let pool = pool(&sandbox, driver).await;
             let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
-            let (root, taken) = (fixture.root(), snapshot(&pool, &fixture.volume));
+            let root = fixture.root();
+            let taken = snapshot(&pool, &fixture.volume);
             let described = fixture.run("describe", &root);
             assert!(described.contains("security.capability") && !described.contains("filled"));
             assert_eq!(fixture.run("subvolumes", &root).contains("ro=true"), driver == "btrfs");
             fixture.compare(kept, &root, &taken);
             fixture.run("change", &root);
 
-            let (copy, from) =
-                (claim(&pool, &volume("c2")), Origin::Snapshot(&fixture.volume, AWKWARD));
+            let copy = claim(&pool, &volume("c2"));
+            let from = Origin::Snapshot(&fixture.volume, AWKWARD);
             volumes::copy_snapshot(&pool, from, &copy, AWKWARD, TemporaryId::new(2)).await.unwrap();
             volumes::create_volume(
                 &pool,
@@ -179,12 +180,13 @@ fn rounds_keep_everything() {
         let targets = [twin(&pools[0]).await, twin(&pools[1]).await];
         for (from, to) in pools.iter().flat_map(|from| targets.iter().map(move |to| (from, to))) {
             let fixture = Fixture::new(&sandbox, from, volume(to.name.as_str())).await;
-            let (copy, mut sent) = (claim(to, &volume("c2")), Sent::default());
+            let copy = claim(to, &volume("c2"));
+            let mut sent = Sent::default();
             let mut incoming = Incoming::new(to, &copy, Format::Tar).unwrap();
             for id in [10, 11] {
                 let parts = &parts()[usize::from(id > 10)..];
-                let (round, mut data) =
-                    (Round::begin(from, &fixture.volume).await.unwrap(), Vec::new());
+                let round = Round::begin(from, &fixture.volume).await.unwrap();
+                let mut data = Vec::new();
                 let outgoing = volumes::prepare(from, &fixture.volume, parts, TemporaryId::new(id))
                     .await
                     .unwrap();
@@ -208,22 +210,26 @@ fn rounds_keep_everything() {
 fn backups_and_images_keep_everything() {
     inside("contents::backups_and_images_keep_everything", |sandbox| async move {
         let pools = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
-        let (scratch, compression) = (sandbox.scratch().join("new"), "gzip -1".parse().unwrap());
+        let scratch = sandbox.scratch().join("new");
+        let compression = "gzip -1".parse().unwrap();
         fs::create_dir(&scratch).unwrap();
-        let (file, limits) = (scratch.join("backup"), (Quota::default(), TemporaryId::new(5)));
+        let file = scratch.join("backup");
+        let limits = (Quota::default(), TemporaryId::new(5));
         let names = [(volume("c1"), "container"), (Volume::custom("default", AWKWARD), CUSTOM)];
         for (from, to) in [(&pools[0], &pools[1]), (&pools[1], &pools[0])] {
             for (name, kind) in &names {
                 let fixture = Fixture::new(&sandbox, from, name.clone()).await;
                 let outgoing =
                     volumes::prepare(from, name, &parts(), TemporaryId::new(10)).await.unwrap();
-                let (snapshots, volumes) = (vec![AWKWARD.to_owned()], outgoing.directories());
+                let snapshots = vec![AWKWARD.to_owned()];
+                let volumes = outgoing.directories();
                 let index = Index { snapshots, kind: (*kind).to_owned(), ..Index::default() };
                 let contents = Contents { index, volumes };
                 backup::write(&contents, &compression, &scratch).await.unwrap();
                 let mut copy = Volume::custom("default", "copy");
                 if *kind != CUSTOM {
-                    let (root, path) = (&contents.volumes[1], sandbox.scratch().join("image"));
+                    let root = &contents.volumes[1];
+                    let path = sandbox.scratch().join("image");
                     image::pack(root, &image::metadata(root).unwrap(), &compression, &path)
                         .await
                         .unwrap();
@@ -251,7 +257,8 @@ fn earlier_releases_get_the_files_of_subvolumes_or_an_error() {
             let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
             // Earlier releases pass all frames to tar.
             let data = fixture.send(&[None], Format::Tar, Checksums::default()).await;
-            let (mut rest, mut tarball) = (&data[..], Vec::new());
+            let mut rest = &data[..];
+            let mut tarball = Vec::new();
             while let Some((length, after)) = rest.split_first_chunk() {
                 let frame;
                 (frame, rest) = after.split_at(u32::from_be_bytes(*length) as usize);
@@ -300,8 +307,10 @@ fn access_control_lists_keep_their_ids_between_hosts() {
 fn snapshots_without_their_subvolumes_remain_usable() {
     inside("contents::snapshots_without_their_subvolumes_remain_usable", |sandbox| async move {
         let pool = pool(&sandbox, "btrfs").await;
-        let (to, fixture) = (twin(&pool).await, Fixture::new(&sandbox, &pool, volume("c1")).await);
-        let (name, root) = (&fixture.volume, fixture.root());
+        let to = twin(&pool).await;
+        let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
+        let name = &fixture.volume;
+        let root = fixture.root();
         let old = name.snapshots_path(&pool.path()).join("old");
         let [from, old] = [&root, &old].map(|path| path.display().to_string());
         run("btrfs", &["subvolume", "snapshot", "-r", &from, &old]);
@@ -310,8 +319,8 @@ fn snapshots_without_their_subvolumes_remain_usable() {
         let parts = [Some("old".to_owned()), None];
         assert_eq!(volumes::find_subvolume(&pool, name, &parts).await.unwrap(), None);
         for format in [Format::Changes, Format::Patches] {
-            let (copy, data) =
-                (claim(&to, name), fixture.send(&parts, format, Checksums::default()).await);
+            let copy = claim(&to, name);
+            let data = fixture.send(&parts, format, Checksums::default()).await;
             let mut incoming = Incoming::new(&to, &copy, format).unwrap();
             incoming.receive(&parts, TemporaryId::new(10), &data[..]).await.unwrap();
             incoming.delete().await.unwrap();
@@ -326,7 +335,8 @@ fn snapshots_without_their_subvolumes_remain_usable() {
 #[test]
 fn hundreds_of_subvolumes_are_found() {
     inside("contents::hundreds_of_subvolumes_are_found", |sandbox| async move {
-        let (pool, name) = (pool(&sandbox, "btrfs").await, volume("c1"));
+        let pool = pool(&sandbox, "btrfs").await;
+        let name = volume("c1");
         let whole = claim(&pool, &name);
         let root = volumes::create_volume(&pool, &whole, Origin::Empty, TemporaryId::new(1))
             .await

@@ -11,7 +11,9 @@ use crate::sandbox::{Sandbox, inside, sh, succeeds};
 pub(crate) fn network(sandbox: &Sandbox, name: &str, words: &str) -> Network {
     let pairs = words.split_whitespace().map(|word| word.split_once('=').unwrap());
     let config: Map = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-    let (name, root, traffic) = (name.parse().unwrap(), sandbox.root(), Traffic::default());
+    let name = name.parse().unwrap();
+    let root = sandbox.root();
+    let traffic = Traffic::default();
     Network { name, config, root, tunnel: None, traffic }
 }
 

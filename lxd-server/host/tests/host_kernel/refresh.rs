@@ -43,7 +43,8 @@ impl Pair {
             let claim = claim(pool, &volume("c1"));
             volumes::create_volume(pool, &claim, Origin::Empty, ID).await.unwrap()
         };
-        let (original, copy) = (create(&from).await, create(&to).await);
+        let original = create(&from).await;
+        let copy = create(&to).await;
         let pair = Self { from, to, original, copy, is_foreign: false };
         pair.change("head -c 4M /dev/urandom >a; head -c 16M /dev/urandom >b");
         pair.refresh(&[]).await;
@@ -65,7 +66,9 @@ impl Pair {
         // The checksums of a file are only kept once the clock of the file system has advanced.
         run("sleep", &["0.05"]);
         let parts = snapshots.iter().map(|name| Some((*name).to_owned())).chain([None]);
-        let (name, parts, mut data) = (volume("c1"), Vec::from_iter(parts), Vec::new());
+        let name = volume("c1");
+        let parts = Vec::from_iter(parts);
+        let mut data = Vec::new();
         let names = Vec::from_iter(parts.iter().map(|_| temporary(SnapshotId::random())));
         let claim = Claim::snapshots(to, &name, &names).unwrap();
         let incoming = Incoming::foreign(to, &claim, Format::Patches, Limits::default());
@@ -89,7 +92,9 @@ impl Pair {
 
     /// Refreshes the copy with these new snapshots. Returns the data that was read, in units of the smaller file.
     async fn refresh(&self, snapshots: &[&str]) -> u64 {
-        let (to, name, before) = (&self.to, volume("c1"), bytes_read());
+        let to = &self.to;
+        let name = volume("c1");
+        let before = bytes_read();
         let mut names = self.receive(snapshots, |_| ()).await.unwrap();
         let files = names.pop().unwrap();
         volumes::activate_snapshot(to, &name, &files, (None, ID)).await.unwrap();
@@ -119,7 +124,8 @@ async fn dir_pool(sandbox: &Sandbox, file_system: &str) -> Pool {
     fs::create_dir_all(folder.join("mount")).unwrap();
     sh(&folder, &format!("{script}; mkdir mount/pool"), &folder);
     let config = [("source".to_owned(), folder.join("mount/pool").display().to_string())].into();
-    let (name, driver) = (file_system.parse().unwrap(), "dir".to_owned());
+    let name = file_system.parse().unwrap();
+    let driver = "dir".to_owned();
     let pool = Pool { name, driver, config, root: sandbox.root() };
     host::storage::create(&pool).await.unwrap();
     pool
@@ -225,7 +231,8 @@ fn refreshes_of_directories_are_completed_after_a_crash() {
         pair.change("setfattr --name=user.a --value=b a");
         pair.refresh(&[]).await;
         pair.change(HIDDEN_CHANGE);
-        let (name, files) = (volume("c1"), pair.receive(&[], |_| ()).await.unwrap().remove(0));
+        let name = volume("c1");
+        let files = pair.receive(&[], |_| ()).await.unwrap().remove(0);
         // The daemon ends after the exchange, before the snapshot is deleted.
         let snapshot = name.snapshots_path(&pair.to.path()).join(&files);
         sh(&pair.to.path(), "rm -r containers/c1; cp -al \"$1\" containers/c1", &snapshot);

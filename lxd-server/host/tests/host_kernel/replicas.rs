@@ -43,7 +43,8 @@ impl Link<'_> {
     }
 
     async fn deliver(self, sections: &Sections) -> Result<(), Error> {
-        let (holder, point) = (store(self.to), sections[0].0.point);
+        let holder = store(self.to);
+        let point = sections[0].0.point;
         for (part, data) in sections {
             holder.receive(*part, Cursor::new(data.clone())).await?;
         }
@@ -100,7 +101,8 @@ async fn record(mut capture: Capture) -> Sections {
 }
 
 async fn section(capture: &mut Capture) -> Vec<u8> {
-    let ((to, mut from), mut data) = (tokio::io::duplex(1 << 16), Vec::new());
+    let (to, mut from) = tokio::io::duplex(1 << 16);
+    let mut data = Vec::new();
     let (sent, read) = tokio::join!(capture.send(to), from.read_to_end(&mut data));
     sent.unwrap();
     read.unwrap();
@@ -131,9 +133,11 @@ fn replicas_keep_everything_between_all_pools() {
     inside("replicas::replicas_keep_everything_between_all_pools", |sandbox| async move {
         let [dir, dir2, btrfs, btrfs2] = &pools(&sandbox).await;
         for (from, to) in [(dir, dir2), (dir, btrfs2), (btrfs, dir2), (btrfs, btrfs2)] {
-            let (link, original) = (Link { from, to }, claim(from, &volume("c1")));
+            let link = Link { from, to };
+            let original = claim(from, &volume("c1"));
             let fixture = Fixture::new(&sandbox, from, volume("c1")).await;
-            let (root, kept) = (fixture.root(), kept(from, to));
+            let root = fixture.root();
+            let kept = kept(from, to);
             UnixListener::bind(root.join("rootfs/socket")).unwrap();
             sh(&format!("chown 5:6 {}", root.display()));
             assert!(link.begin(Source::Volume(volume("c1")), 1, None).await.needs_pause());
@@ -166,7 +170,8 @@ fn replicas_keep_everything_between_all_pools() {
 fn native_points_are_bases_in_both_directions() {
     inside("replicas::native_points_are_bases_in_both_directions", |sandbox| async move {
         let [_, _, from, to] = &pools(&sandbox).await;
-        let (link, root) = (Link { from, to }, create(from).await);
+        let link = Link { from, to };
+        let root = create(from).await;
         let mut capture = link.begin(Source::Volume(volume("c1")), 1, None).await;
         assert_eq!((capture.part.format, capture.next_live()), (Format::Btrfs, None));
         assert!(!capture.needs_pause() && link.round(1, None).await > 1 << 20);
@@ -184,7 +189,8 @@ fn native_points_are_bases_in_both_directions() {
         assert_eq!(store(from).points().unwrap(), [point(1), point(2)]);
 
         store(to).activate(point(2), &claim(to, &volume("c1")), None).await.unwrap();
-        let (back, moved) = (Link { from: to, to: from }, volume("c1").path(&to.path()));
+        let back = Link { from: to, to: from };
+        let moved = volume("c1").path(&to.path());
         sh(&format!("cp --reflink=always {0}/large {0}/clone", moved.display()));
         assert!(store(to).can_send_from(point(2)) && back.round(3, Some(2)).await < 2000);
         back.assert_same(3);
@@ -200,7 +206,8 @@ fn native_points_are_bases_in_both_directions() {
 fn restores_and_new_subvolumes_are_changes() {
     inside("replicas::restores_and_new_subvolumes_are_changes", |sandbox| async move {
         let [_, _, from, to] = &pools(&sandbox).await;
-        let (link, root) = (Link { from, to }, create(from).await);
+        let link = Link { from, to };
+        let root = create(from).await;
         take_snapshot(from, &volume("c1"), "s1").await;
         link.round(1, None).await;
         assert!(link.is_unchanged(1).await);
@@ -233,7 +240,8 @@ fn writes_to_mapped_files_are_replicated() {
         for (from, to, root) in [(dir, dir2, 0), (btrfs, dir2, 1), (btrfs, btrfs2, 1)] {
             let link = Link { from, to };
             let file = File::options().read(true).write(true).open(roots[root].join("large"));
-            let (file, access) = (file.unwrap(), libc::PROT_READ | libc::PROT_WRITE);
+            let file = file.unwrap();
+            let access = libc::PROT_READ | libc::PROT_WRITE;
             // SAFETY: the kernel chooses an unused address.
             let page = unsafe {
                 libc::mmap(ptr::null_mut(), 1, access, libc::MAP_SHARED, file.as_raw_fd(), 0)
@@ -242,7 +250,8 @@ fn writes_to_mapped_files_are_replicated() {
             for number in 1..5u8 {
                 // SAFETY: the page stays mapped, and the file keeps its size.
                 unsafe { page.cast::<u8>().write_volatile(number) };
-                let (number, base) = (i64::from(number), i64::from(number) - 1);
+                let base = i64::from(number) - 1;
+                let number = i64::from(number);
                 assert!(!link.is_unchanged(base).await);
                 link.round(number, Some(base).filter(|base| *base > 0)).await;
                 link.assert_same(number);
@@ -265,7 +274,8 @@ fn failed_rounds_keep_the_last_point() {
         storage::start(dir2).await.unwrap();
         let roots = [create(dir).await, create(btrfs).await];
         for (from, to, root) in [(dir, dir2, 0), (dir, btrfs2, 0), (btrfs, btrfs2, 1)] {
-            let (link, root) = (Link { from, to }, &roots[root]);
+            let link = Link { from, to };
+            let root = &roots[root];
             link.round(1, None).await;
             fs::write(root.join("new"), vec![2; 12 << 20]).unwrap();
             let sections = link.record(2, Some(1)).await;
@@ -319,7 +329,8 @@ fn pools_in_directories_are_deleted_with_their_replicas() {
     inside(
         "replicas::pools_in_directories_are_deleted_with_their_replicas",
         |sandbox| async move {
-            let (whole, outer) = (pool(&sandbox, "btrfs").await, sandbox.scratch().join("outer"));
+            let whole = pool(&sandbox, "btrfs").await;
+            let outer = sandbox.scratch().join("outer");
             let image = outer.with_extension("img").display().to_string();
             sh(&format!("truncate --size 200M {image}"));
             sh(&format!("mkfs.btrfs --quiet {image}"));
@@ -328,12 +339,14 @@ fn pools_in_directories_are_deleted_with_their_replicas() {
                 let source = outer.join(driver);
                 fs::create_dir(&source).unwrap();
                 let config = [("source".to_owned(), source.display().to_string())].into();
-                let (name, driver) = ("inner".parse().unwrap(), driver.to_owned());
+                let name = "inner".parse().unwrap();
+                let driver = driver.to_owned();
                 let inner = Pool { name, driver, config, root: sandbox.root() };
                 storage::create(&inner).await.unwrap();
                 assert_eq!(store(&inner).best_format(), Format::Files);
                 for (from, to, first) in [(&inner, &whole, 1), (&whole, &inner, 3)] {
-                    let (link, original) = (Link { from, to }, claim(from, &volume("c1")));
+                    let link = Link { from, to };
+                    let original = claim(from, &volume("c1"));
                     let root = create(from).await;
                     link.round(first, None).await;
                     patch(&root.join("large"), b"changed");

@@ -54,7 +54,8 @@ fn tree(name: &str, directory: PathBuf) -> Tree {
 }
 
 async fn store(to: &Repository, trees: &[Tree], parent: Option<&str>) -> Result<Stored, Error> {
-    let (files, tags) = (&to.directory.with_file_name("files"), &["lxd".to_owned()]);
+    let files = &to.directory.with_file_name("files");
+    let tags = &["lxd".to_owned()];
     let new = NewSnapshot { trees, files, tags, parent, time: TIME.parse().unwrap() };
     let mut last = Transfer::default();
     let stored = Box::pin(to.store(new, |transfer| last = transfer)).await?;
@@ -67,7 +68,8 @@ async fn restore(
     (pool, name): (&Pool, &Volume),
     quota: Quota,
 ) -> Result<Vec<String>, storage::Error> {
-    let (claim, room) = (claim(pool, name), (quota, TemporaryId::new(5)));
+    let claim = claim(pool, name);
+    let room = (quota, TemporaryId::new(5));
     let restored = Box::pin(volumes::restore_saved(pool, &claim, None, saved, room)).await;
     assert!(is_empty(&pool.path().join(".new")));
     restored
@@ -75,7 +77,8 @@ async fn restore(
 
 /// Creates a custom volume, and runs a script in it.
 async fn fill(pool: &Pool, name: &Volume, script: &str) -> PathBuf {
-    let (claim, id) = (claim(pool, name), TemporaryId::new(1));
+    let claim = claim(pool, name);
+    let id = TemporaryId::new(1);
     let root = volumes::create_volume(pool, &claim, Origin::Empty, id).await.unwrap();
     run("sh", &["-euc", &format!("cd \"$0\"; {script}"), &root.display().to_string()]);
     root
@@ -115,7 +118,8 @@ fn restored_instances_equal_their_originals() {
 fn one_volume_is_restored_with_more_holes_than_the_pool_has_space() {
     let name = "restic::one_volume_is_restored_with_more_holes_than_the_pool_has_space";
     inside(name, |sandbox| async move {
-        let (repository, pool) = (create(&sandbox).await, pool(&sandbox, "btrfs").await);
+        let repository = create(&sandbox).await;
+        let pool = pool(&sandbox, "btrfs").await;
         let [first, second, copy] = ["1", "2", "3"].map(|name| Volume::custom("default", name));
         let files = r#"image=$(printf 'a*\377['); echo start >"$image"; truncate --size 410M "$image"; echo end >>"$image"
             ln "$image" link; echo other >"$(printf 'ab\377[')"; chown 7:8 .; chmod 2750 .; setfattr -n user.top -v 1 ."#;
@@ -142,7 +146,8 @@ fn one_volume_is_restored_with_more_holes_than_the_pool_has_space() {
 #[test]
 fn damaged_data_fails_a_restore() {
     inside("restic::damaged_data_fails_a_restore", |sandbox| async move {
-        let (repository, pool) = (create(&sandbox).await, pool(&sandbox, "dir").await);
+        let repository = create(&sandbox).await;
+        let pool = pool(&sandbox, "dir").await;
         let trees = random_tree(&sandbox, "1M");
         store(&repository, &trees, None).await.unwrap();
         // The extras of the second snapshot are in another pack than the large file.
@@ -150,7 +155,8 @@ fn damaged_data_fails_a_restore() {
         let id = store(&repository, &trees, None).await.unwrap().id;
         let damage = "dd if=/dev/zero of=$(ls -S repository/data/*/* | head -1) seek=500 count=1 conv=notrunc";
         script(&sandbox, damage);
-        let (saved, name) = (Saved { repository, id, tree: "instance".into() }, volume("c1"));
+        let saved = Saved { repository, id, tree: "instance".into() };
+        let name = volume("c1");
         let error =
             restore(&saved, (&pool, &name), Quota::default()).await.unwrap_err().to_string();
         assert!(error.starts_with("Failed to restore /instance/file"), "{error}");
@@ -161,7 +167,8 @@ fn damaged_data_fails_a_restore() {
 #[test]
 fn unchanged_files_of_a_new_btrfs_snapshot_are_not_read() {
     inside("restic::unchanged_files_of_a_new_btrfs_snapshot_are_not_read", |sandbox| async move {
-        let (repository, pool) = (create(&sandbox).await, pool(&sandbox, "btrfs").await);
+        let repository = create(&sandbox).await;
+        let pool = pool(&sandbox, "btrfs").await;
         let name = Volume::custom("default", "data");
         let root = fill(&pool, &name, "echo same >same; echo old >changed").await;
         take_snapshot(&pool, &name, "first").await;
@@ -230,8 +237,10 @@ fn files_are_listed_and_read() {
 #[test]
 fn only_the_locks_of_one_holder_are_removed() {
     inside("restic::only_the_locks_of_one_holder_are_removed", |sandbox| async move {
-        let (repository, trees) = (create(&sandbox).await, random_tree(&sandbox, "1M"));
-        let (cancel, locks) = (CancellationToken::new(), Path::new(&repository.url).join("locks"));
+        let repository = create(&sandbox).await;
+        let trees = random_tree(&sandbox, "1M");
+        let cancel = CancellationToken::new();
+        let locks = Path::new(&repository.url).join("locks");
         let slow = |hostname: &str| {
             let hostname = hostname.to_owned();
             let slow = Repository { upload: Some(1024), hostname, ..repository.clone() };
@@ -261,7 +270,8 @@ fn only_the_locks_of_one_holder_are_removed() {
 fn unusable_repositories_fail_with_their_cause_and_without_secrets() {
     let name = "restic::unusable_repositories_fail_with_their_cause_and_without_secrets";
     inside(name, |sandbox| async move {
-        let (trees, path) = (random_tree(&sandbox, "3M"), sandbox.scratch().join("repository"));
+        let trees = random_tree(&sandbox, "3M");
+        let path = sandbox.scratch().join("repository");
         let missing = unopened(&sandbox, &path.display().to_string());
         assert_eq!(missing.open().await, Err(Error::Missing));
         assert_eq!(store(&missing, &trees, None).await, Err(Error::Missing));

@@ -102,7 +102,8 @@ const ROUNDS: [&str; 4] = [
 #[test]
 fn later_rounds_contain_exactly_the_changes() {
     inside("transfer::later_rounds_contain_exactly_the_changes", |sandbox| async move {
-        let (files, name) = (unified(&sandbox), volume("c1"));
+        let files = unified(&sandbox);
+        let name = volume("c1");
         let outside = sandbox.scratch().join("outside");
         fs::create_dir(&outside).unwrap();
         for driver in ["dir", "btrfs"] {
@@ -124,11 +125,12 @@ fn later_rounds_contain_exactly_the_changes() {
             let contents = |pool| contents(&root(pool));
             let format = Format::between(driver, &to);
             let new = claim(&to, &name);
-            let (mut sent, mut incoming) =
-                (Sent::default(), Incoming::new(&to, &new, format).unwrap());
+            let mut sent = Sent::default();
+            let mut incoming = Incoming::new(&to, &new, format).unwrap();
             for (id, changes) in (10..).zip(ROUNDS) {
                 sh(&from, changes);
-                let (round, mut data) = (Round::begin(&from, &name).await.unwrap(), Vec::new());
+                let round = Round::begin(&from, &name).await.unwrap();
+                let mut data = Vec::new();
                 sent.push(
                     volumes::prepare(&from, &name, &[None], TemporaryId::new(id)).await.unwrap(),
                 )
@@ -177,7 +179,8 @@ const PATCHES: [(&str, usize); 8] = [
 #[test]
 fn a_refresh_sends_exactly_the_changed_blocks() {
     inside("transfer::a_refresh_sends_exactly_the_changed_blocks", |sandbox| async move {
-        let (name, outside) = (volume("c1"), sandbox.scratch().join("outside"));
+        let name = volume("c1");
+        let outside = sandbox.scratch().join("outside");
         fs::create_dir(&outside).unwrap();
         let [dir, btrfs] = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
         for (from, to) in [(&dir, &btrfs), (&btrfs, &dir)] {
@@ -194,7 +197,8 @@ fn a_refresh_sends_exactly_the_changed_blocks() {
                     .await
                     .unwrap();
             let snapshot = |pool: &Pool, part: &str| name.snapshots_path(&pool.path()).join(part);
-            let (mut parts, mut total) = (Vec::new(), 0);
+            let mut parts = Vec::new();
+            let mut total = 0;
             for (changes, blocks) in ROUNDS.into_iter().zip([3, 0, 0, 0]).chain(PATCHES) {
                 sh(&original, changes, &outside);
                 // The copy was used in the meantime.
@@ -235,7 +239,8 @@ fn a_refresh_sends_exactly_the_changed_blocks() {
 
 /// Adds snapshots of `c1` to its copy, and returns the length of the stream.
 async fn refresh(from: &Pool, to: &Pool, parts: &[Option<String>]) -> usize {
-    let (name, mut data) = (volume("c1"), Vec::new());
+    let name = volume("c1");
+    let mut data = Vec::new();
     let claim = Claim::snapshots(to, &name, parts.iter().flatten()).unwrap();
     let mut incoming = Incoming::new(to, &claim, Format::Patches).unwrap();
     let base =

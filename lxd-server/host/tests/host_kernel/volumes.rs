@@ -78,7 +78,8 @@ fn volumes_are_created_copied_restored_and_deleted() {
             take_snapshot(&pool, &volume("c1"), "s2").await;
             volumes::rename_volume(&pool, &volume("c1"), &volume("c2")).await.unwrap();
             volumes::rename_snapshot(&pool, &volume("c2"), "s1", "s3").await.unwrap();
-            let (second, third) = (volume("c2"), volume("c3"));
+            let second = volume("c2");
+            let third = volume("c3");
             let from = Origin::Snapshot(&second, "s3");
             let c3 =
                 volumes::create_volume(&pool, &claim(&pool, &third), from, id(4)).await.unwrap();
@@ -114,8 +115,10 @@ fn volumes_are_created_copied_restored_and_deleted() {
 fn a_claim_only_covers_names_without_data() {
     inside("volumes::a_claim_only_covers_names_without_data", |sandbox| async move {
         for driver in ["dir", "btrfs"] {
-            let (pool, name) = (pool(&sandbox, driver).await, volume("c1"));
-            let (whole, snapshots) = (claim(&pool, &name), name.snapshots_path(&pool.path()));
+            let pool = pool(&sandbox, driver).await;
+            let name = volume("c1");
+            let whole = claim(&pool, &name);
+            let snapshots = name.snapshots_path(&pool.path());
             let root = volumes::create_volume(&pool, &whole, Origin::Empty, id(1)).await.unwrap();
             fs::create_dir_all(snapshots.join("foreign")).unwrap();
             assert!(Claim::snapshots(&pool, &name, ["new", "foreign"]).is_err());

@@ -85,7 +85,8 @@ impl Db {
         let mut machine = StateMachine::new(store.clone(), log.clone(), metrics.clone());
         machine.restore().await?;
         let (links, resets) = Links::new(identity.clone(), transport, options.clone());
-        let (config, peers) = (Arc::new(config(&identity, &options)?), Peers(links.clone()));
+        let config = Arc::new(config(&identity, &options)?);
+        let peers = Peers(links.clone());
         let raft = Box::pin(Raft::new(identity.node, config, peers, log.clone(), machine));
         let raft = paced(links.pace().clone(), raft).await.map_err(io)?;
         // After any response of Raft, its metrics show the state on disk.
@@ -99,7 +100,8 @@ impl Db {
         let (writer, requests) = mpsc::channel(QUEUE);
         let (reads, waiting_reads) = mpsc::channel(QUEUE);
         let (published, status) = watch::channel(Status::default());
-        let (closed, tasks) = (watch::Sender::new(false), Mutex::default());
+        let closed = watch::Sender::new(false);
+        let tasks = Mutex::default();
         let inner =
             Inner { member: member.clone(), writer, reads, outstanding, status, closed, tasks };
         let db = Self(Arc::new(inner));
@@ -117,7 +119,8 @@ impl Db {
     }
 
     fn spawn_group_tasks(&self, member: Parts, resets: mpsc::Receiver<NodeId>) {
-        let (raft, view) = (member.raft.clone(), member.view.receiver());
+        let raft = member.raft.clone();
+        let view = member.view.receiver();
         self.spawn(follow_membership(raft.clone(), view, member.links.clone()));
         self.spawn(slow_disk_handover::watch(member.clone()));
         self.spawn(beat::run(member.clone()));

@@ -177,7 +177,8 @@ impl Server {
                 Request::StreamEnd => drop(streams.remove(&number)),
                 request => {
                     let Ok(permit) = permits.clone().acquire_owned().await else { return Ok(()) };
-                    let (server, responses) = (self.clone(), responses.clone());
+                    let server = self.clone();
+                    let responses = responses.clone();
                     tasks.spawn(async move {
                         let response = server.respond(from, request).await;
                         let response =
@@ -234,8 +235,8 @@ impl Server {
         if !self.member.raft.is_leader() || !own {
             return vec![Verdict::Retry; count];
         }
-        let (mut transactions, mut verdicts) =
-            (Vec::with_capacity(count), Vec::with_capacity(count));
+        let mut transactions = Vec::with_capacity(count);
+        let mut verdicts = Vec::with_capacity(count);
         for submission in batch {
             let (reply, verdict) = oneshot::channel();
             transactions.push(Transaction { task: Task::Replay(submission), reply });

@@ -72,10 +72,12 @@ fn current(
 fn status(inner: &Inner) -> Status {
     let member = &inner.member;
     let metrics = member.raft.metrics().borrow_watched().clone();
-    let (progress, view) = (member.store.progress(), GroupView::now(&member.raft));
+    let progress = member.store.progress();
+    let view = GroupView::now(&member.raft);
     let membership = view.membership.membership();
     let replication = metrics.replication.as_ref();
-    let (contacts, silence) = (member.links.contacts(), member.links.pace().silence());
+    let contacts = member.links.contacts();
+    let silence = member.links.pace().silence();
     let addresses: BTreeMap<_, _> =
         membership.nodes().map(|(id, address)| (*id, address.clone())).collect();
     let recent = |time: Option<Instant>| time.is_some_and(|time| time.elapsed() < silence);
@@ -93,7 +95,8 @@ fn status(inner: &Inner) -> Status {
             removed: contact.is_some_and(|contact| contact.removed),
         }
     };
-    let (configs, own) = (membership.get_joint_config(), member.identity.node);
+    let configs = membership.get_joint_config();
+    let own = member.identity.node;
     let current = current(member, &metrics, progress.index(), configs);
     let closed = inner.closed.borrow().then(|| "closed".to_owned());
     let others = addresses.keys().filter(|id| **id != own);
@@ -119,7 +122,8 @@ fn status(inner: &Inner) -> Status {
 /// Publishes the status whenever it changes, except for indexes and times.
 pub(super) async fn publish(inner: Weak<Inner>, sender: watch::Sender<Status>) {
     let Some(strong) = inner.upgrade() else { return };
-    let (mut view, mut links) = (strong.member.view.receiver(), strong.member.links.changes());
+    let mut view = strong.member.view.receiver();
+    let mut links = strong.member.links.changes();
     let mut quorum = strong.member.quorum.watch();
     drop(strong);
     // The end of Raft is a change, too.

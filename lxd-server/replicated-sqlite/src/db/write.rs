@@ -135,7 +135,8 @@ impl Db {
         write: &Write<'_>,
         work: &(impl Fn(&mut Tx<'_>) -> Result<T, E> + Sync),
     ) -> Result<(Option<Result<T, E>>, Verdict), Error> {
-        let ((borrower, lease), (reply, verdict)) = (oneshot::channel(), oneshot::channel());
+        let (borrower, lease) = oneshot::channel();
+        let (reply, verdict) = oneshot::channel();
         let call = Call {
             id: write.ticket.id,
             oldest: write.ticket.oldest(),

@@ -60,7 +60,8 @@ pub(crate) async fn bypass_bad_link(member: Parts) {
     let mut asked = None;
     loop {
         changes.mark_unchanged();
-        let (leader, timeout) = (view.leader(), SILENCES * links.pace().silence());
+        let leader = view.leader();
+        let timeout = SILENCES * links.pace().silence();
         let heard = leader.and_then(|leader| last_contact(links, leader));
         let due = heard.map(|heard| asked.map_or(heard, |asked| heard.max(asked)) + timeout);
         tokio::select! {
@@ -123,7 +124,8 @@ async fn elect(raft: &Raft, lost: NodeId, metrics: RaftMetrics) -> Result<(), ()
     voters.sort_unstable();
     let Some(turn) = voters.iter().position(|voter| voter == raft.node_id()) else { return Ok(()) };
     sleep(turns(turn)).await;
-    let (mut seen, mut pause) = (metrics.vote, turns(voters.len()));
+    let mut seen = metrics.vote;
+    let mut pause = turns(voters.len());
     for _ in 0..ATTEMPTS {
         let now = raft.metrics().borrow_watched().clone();
         // An election in progress, or a tied one of this member, gets time to complete. A second one could depose the

@@ -34,7 +34,8 @@ impl Freshness {
 
     /// Notes the last confirmation of a leader by a majority. On other members the metrics do not contain it.
     pub(crate) fn note_leader(&self, metrics: &RaftMetrics, applied: u64) {
-        let (acked, committed) = (metrics.last_quorum_acked, metrics.cluster_committed);
+        let acked = metrics.last_quorum_acked;
+        let committed = metrics.cluster_committed;
         if let Some((acked, committed)) = acked.zip(committed)
             && let Some(moment) = Instant::now().checked_sub(acked.elapsed())
         {
@@ -69,7 +70,8 @@ mod tests {
 
     #[test]
     fn only_applied_entries_count() {
-        let (freshness, start) = (Freshness::default(), Instant::now());
+        let freshness = Freshness::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         assert_eq!(freshness.current(9), None);
         freshness.note(at(1), 5, 5);

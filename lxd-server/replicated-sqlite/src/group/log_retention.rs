@@ -21,7 +21,8 @@ pub(crate) async fn run(member: Parts) {
 
 /// Keeps some of the entries that a snapshot holds, for members that lag a little. Ends with Raft.
 async fn by_entries(raft: &Raft, kept: u64) -> Option<()> {
-    let (mut snapshots, mut seen) = (raft.watch_snapshot_progress(), None);
+    let mut snapshots = raft.watch_snapshot_progress();
+    let mut seen = None;
     loop {
         seen = snapshots.wait_until(|last| *last > seen).await.ok()?;
         if let Some(upto) = seen.and_then(|last| last.index.checked_sub(kept)) {

@@ -56,7 +56,8 @@ async fn update(
     loop {
         let configs = view.borrow().membership.membership().get_joint_config().clone();
         // The clock is read first, because a process can be suspended at any time.
-        let (now, silence) = (Instant::now(), links.pace().silence());
+        let now = Instant::now();
+        let silence = links.pace().silence();
         let until = last_contact(&configs, own, &links).map(|last| last + silence);
         // After a recovery, the members that were given up may still be a majority of the former group. They must not
         // continue when the recovered member is down.
@@ -95,7 +96,8 @@ pub(crate) fn last_contact(
 /// Returns the last time at which a majority of these voters, this member included, had responded. A voter that has
 /// never responded counts from the first attempt to reach it.
 fn last_majority(voters: &BTreeSet<NodeId>, own: NodeId, links: &Links) -> Instant {
-    let (now, contacts) = (Instant::now(), links.contacts());
+    let now = Instant::now();
+    let contacts = links.contacts();
     let mut times: Vec<Instant> = voters
         .iter()
         .map(|voter| match contacts.get(voter) {

@@ -268,7 +268,8 @@ impl LogFile {
     fn read(&mut self, from: u64, until: u64, limit: usize) -> sqlx::Result<Vec<Vec<u8>>> {
         let sql = "SELECT body FROM log WHERE idx >= ? AND idx < ? ORDER BY idx";
         let range = [Value::Integer(signed(from)), Value::Integer(signed(until))];
-        let (mut bodies, mut total) = (Vec::new(), 0usize);
+        let mut bodies = Vec::new();
+        let mut total = 0usize;
         self.connection.each(sql, &range, |row| {
             for body in row {
                 let Value::Blob(body) = body else { continue };

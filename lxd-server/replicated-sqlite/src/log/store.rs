@@ -101,13 +101,15 @@ impl LogStore {
         let (file, contents) = file::open(dir).await?;
         let mark = contents.mark();
         let Contents { vote, purged, generation, boot, seal, bytes, tail, .. } = contents;
-        let (boot, purged) = (boot + 1, purged.map(LogId::from));
+        let boot = boot + 1;
+        let purged = purged.map(LogId::from);
         let mut memory = Memory { vote: vote.map(Vote::from), purged, ..Memory::default() };
         for (bytes, entry) in tail {
             memory.push(bytes, entry);
         }
         let extent = watch::Sender::new(Extent { bytes, mark, took: Duration::ZERO });
-        let (last, seen) = (extent.borrow().last(), extent.subscribe());
+        let last = extent.borrow().last();
+        let seen = extent.subscribe();
         let (queue, operations) = mpsc::channel(QUEUE);
         let committed = file.committed();
         tokio::spawn(file.serve(operations, extent, metrics));
@@ -299,7 +301,8 @@ impl RaftLogStorage<Types> for LogStore {
             let mut memory = self.memory();
             for entry in entries {
                 let body = seal(ENTRY, &Record::of(&entry)?)?;
-                let (at, bytes) = (entry.log_id.into(), body.len());
+                let at = entry.log_id.into();
+                let bytes = body.len();
                 memory.push(bytes, entry);
                 rows.push((at, body));
             }
@@ -313,7 +316,8 @@ impl RaftLogStorage<Types> for LogStore {
         self.ask(|reply| Operation::Truncate(last.map(Position::from), reply)).await?;
         if self.memory().tail.is_empty() && from > 0 {
             // No entry is left in memory, but the last one must stay known.
-            let (until, limit) = (from, usize::MAX);
+            let until = from;
+            let limit = usize::MAX;
             let bodies =
                 self.ask(|reply| Operation::Read { from: until - 1, until, limit, reply }).await?;
             for body in bodies {

@@ -162,7 +162,8 @@ impl World {
             let done = work.await.map_err(|error| error.to_string());
             *slot.lock().expect("nobody panics with it") = Some(done);
         });
-        let (at, deadline) = ((at, host.restarts), self.now + 8_000);
+        let at = (at, host.restarts);
+        let deadline = self.now + 8_000;
         self.command = Some(Command { text, at, deadline, result, removes });
     }
 }

@@ -16,7 +16,8 @@ fn put(seen: Seen) -> Kind {
 /// Checks operations that run one after the other.
 fn holds(operations: &[(Kind, Outcome)], effects: &[(u64, Seen)]) -> bool {
     let operations = operations.iter().zip(1u64..).map(|((kind, outcome), number)| {
-        let (began, heard) = (2 * number, *outcome != Outcome::Unknown);
+        let began = 2 * number;
+        let heard = *outcome != Outcome::Unknown;
         let ended = heard.then_some(2 * number + 1);
         (number, Operation { kind: kind.clone(), began, ended, outcome: outcome.clone() })
     });
@@ -65,8 +66,8 @@ fn a_read_sees_the_last_write_that_had_ended() {
 
 #[test]
 fn reads_of_all_keys_see_the_same_history() {
-    let (other, all) =
-        (Seen { key: 1, ..A }, |seen: [Seen; 2]| (Kind::All, Outcome::Saw(seen.into())));
+    let other = Seen { key: 1, ..A };
+    let all = |seen: [Seen; 2]| (Kind::All, Outcome::Saw(seen.into()));
     let nothing = Seen { key: 1, ..NONE };
     let writes = [(put(A), Outcome::Unknown), (put(other), Outcome::Unknown)];
     let effects = [(1, A), (2, other)];
@@ -90,7 +91,8 @@ fn members_must_agree_on_leaders_and_entries() {
     assert!(checks.leads(3, 2).is_err());
     assert!(checks.commit(at(1, 5)).is_ok() && checks.commit(at(1, 5)).is_ok());
     assert!(checks.commit(at(2, 5)).is_err());
-    let (one, two) = ([1; 32], [2; 32]);
+    let one = [1; 32];
+    let two = [2; 32];
     assert!(checks.follows(at(1, 4), one, None).is_ok());
     assert!(checks.follows(at(1, 5), one, Some(at(1, 4))).is_ok());
     assert!(checks.follows(at(1, 5), one, Some(at(1, 4))).is_ok());

@@ -98,8 +98,10 @@ impl World {
         let kind = workload::draw(&mut self.rng, self.plan.keys, &self.versions);
         let number = {
             let mut record = self.record.open();
-            let (number, began) = (record.operations.len() as u64 + 1, record.moment());
-            let (ended, outcome) = (None, Outcome::Unknown);
+            let number = record.operations.len() as u64 + 1;
+            let began = record.moment();
+            let ended = None;
+            let outcome = Outcome::Unknown;
             record.operations.insert(number, Operation { kind, began, ended, outcome });
             number
         };
@@ -118,8 +120,10 @@ impl World {
         busy.attempt += 1;
         busy.at = (host.id, host.restarts);
         busy.deadline = self.now + self.rng.random_range(1_000..=10_000);
-        let (number, attempt, keys, record) =
-            (busy.number, busy.attempt, self.plan.keys, self.record.clone());
+        let number = busy.number;
+        let attempt = busy.attempt;
+        let keys = self.plan.keys;
+        let record = self.record.clone();
         let keyed = busy.retries;
         let kind = record.open().operations[&number].kind.clone();
         self.trace.log(&format!("{number}.{attempt} at {}: {kind:?}", host.id));

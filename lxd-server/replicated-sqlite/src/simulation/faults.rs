@@ -95,7 +95,8 @@ impl World {
         if lost > 0 {
             self.count("states rolled back");
         }
-        let (later, boot) = (self.rng.random_range(1..=3_000), self.rng.random_bool(0.5));
+        let later = self.rng.random_range(1..=3_000);
+        let boot = self.rng.random_bool(0.5);
         if boot {
             self.net.boot(id);
         }
@@ -197,7 +198,8 @@ impl World {
     fn slow_routes(&mut self) {
         let Some(id) = self.random_member() else { return };
         self.count("slow routes");
-        let (delay, others) = (self.rng.random_range(10..=300), self.others(id));
+        let delay = self.rng.random_range(10..=300);
+        let others = self.others(id);
         self.trace.log(&format!("{id} is {delay} ms away"));
         self.change_routes(&[id], &others, true, |route| {
             (route.delay, route.jitter) = (delay, delay);
@@ -239,7 +241,8 @@ impl World {
     fn slow_disk(&mut self) {
         let Some(id) = self.random_member() else { return };
         self.count("slow disks");
-        let (max, time) = (self.rng.random_range(5..=300), self.rng.random_range(100..=4_000));
+        let max = self.rng.random_range(5..=300);
+        let time = self.rng.random_range(100..=4_000);
         self.trace.log(&format!("the disk of {id} takes up to {max} ms"));
         if let Some(host) = self.hosts.get_mut(&id) {
             host.speed = Speed { odds: 0.3, max };

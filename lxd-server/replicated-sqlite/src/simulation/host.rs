@@ -44,7 +44,8 @@ pub(super) enum Death {
 
 impl Host {
     pub(super) fn new(id: NodeId, net: Net, options: Options) -> Self {
-        let (rate, speed) = (1.0, Speed::NONE);
+        let rate = 1.0;
+        let speed = Speed::NONE;
         Self { id, net, options, restarts: 0, process: None, rate, speed, frozen: 0 }
     }
 
@@ -77,7 +78,9 @@ impl Host {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without I/O needs nothing");
         let opened = Arc::new(Mutex::new(None));
-        let (slot, dir, net) = (opened.clone(), self.dir(), self.net.at(self.id));
+        let slot = opened.clone();
+        let dir = self.dir();
+        let net = self.net.at(self.id);
         let options = self.options.clone();
         let identity =
             MemberIdentity { cluster: "simulated".to_owned(), incarnation: 1, node: self.id };

@@ -245,7 +245,8 @@ impl State {
 
     /// Creates the two pipes of a stream.
     fn pair(&mut self, from: NodeId, to: NodeId) -> (u64, u64) {
-        let (to_target, back) = (self.last + 1, self.last + 2);
+        let to_target = self.last + 1;
+        let back = self.last + 2;
         self.last += 2;
         let lag = if self.rng.random_bool(0.1) { self.rng.random_range(1..=200) } else { 0 };
         self.pipes.insert(to_target, Pipe::new(from, to, back, lag));
@@ -275,7 +276,8 @@ impl State {
             Some(Cut::Lose) => return self.kill(id),
             Some(Cut::Reset) | None => {}
         }
-        let (now, mut reply) = (self.now, None);
+        let now = self.now;
+        let mut reply = None;
         if let Some(pipe) = self.pipes.get_mut(&id) {
             let count = pipe.deliver(now);
             if count > 0 {
@@ -336,9 +338,10 @@ impl State {
     /// Removes a stream that both ends have dropped.
     fn remove_if_unused(&mut self, id: u64) {
         let Some(pipe) = self.pipes.get(&id) else { return };
-        let (twin, over) = (pipe.twin, |pipe: &Pipe| {
+        let twin = pipe.twin;
+        let over = |pipe: &Pipe| {
             pipe.reader_gone && pipe.writer_gone && (pipe.dead || pipe.flight.is_empty())
-        });
+        };
         if over(pipe) && self.pipes.get(&twin).is_none_or(over) {
             self.pipes.remove(&id);
             self.pipes.remove(&twin);

@@ -70,7 +70,8 @@ impl World {
         self.hosts.entry(1).and_modify(|host| host.frozen = self.now + 10_000);
         self.net.reset(2, 3);
         self.pass(ADAPTATION, slow_down)?;
-        let (terms, writes) = (self.checks.terms(), self.writes());
+        let terms = self.checks.terms();
+        let writes = self.writes();
         self.pass(OBSERVATION, slow_down)?;
         if self.checks.terms() != terms || self.writes() == writes {
             return Err(format!("after {terms} terms and {writes} writes: {}", self.report()));
@@ -99,7 +100,8 @@ impl World {
     }
 
     fn check_failover(&mut self) -> Verdict {
-        let (former, start) = (self.leader().ok_or("there is no leader")?, self.now);
+        let former = self.leader().ok_or("there is no leader")?;
+        let start = self.now;
         self.hosts.entry(former).and_modify(|host| host.frozen = u64::MAX);
         self.until("another leader", |world| {
             let mut leaders = world.hosts.values().filter_map(Host::db).map(|db| db.status());

@@ -41,7 +41,8 @@ fn a_seed_replays_exactly() {
         return;
     }
     for seed in [1, 2, 3] {
-        let (first, again) = (child(ONE, seed).unwrap(), child(ONE, seed).unwrap());
+        let first = child(ONE, seed).unwrap();
+        let again = child(ONE, seed).unwrap();
         assert_eq!(first, again, "seed {seed}");
     }
 }

@@ -16,7 +16,8 @@ struct State {
 impl Trace {
     /// Creates a trace. Level 1 prints it to stderr, level 2 also prints the log messages of the members.
     pub(super) fn new(level: u64) -> Self {
-        let (hasher, printed) = (blake3::Hasher::new(), level > 0);
+        let hasher = blake3::Hasher::new();
+        let printed = level > 0;
         Self(Arc::new(Mutex::new(State { now: 0, hasher, printed, violations: Vec::new() })), level)
     }
 

@@ -46,8 +46,8 @@ impl From<sqlx::Error> for Stop {
 
 /// Draws an operation.
 pub(super) fn draw(rng: &mut StdRng, keys: u8, versions: &BTreeMap<u8, i64>) -> Kind {
-    let mut key = || rng.random_range(0..keys);
-    let (key, other) = (key(), key());
+    let key = rng.random_range(0..keys);
+    let other = rng.random_range(0..keys);
     let value = rng.random_range(0..1000);
     match rng.random_range(0..100) {
         0..20 => Kind::Put { key, value },
@@ -122,8 +122,8 @@ fn write(tx: &mut Tx<'_>, number: u64, kind: &Kind, keyed: bool) -> Result<Vec<S
         Kind::Delete { key } => Ok(vec![set(tx, number, key, None)?]),
         Kind::Move { from, to } => {
             let now = one(tx, from)?;
-            let (deleted, created) =
-                (set(tx, number, from, None)?, set(tx, number, to, now.value)?);
+            let deleted = set(tx, number, from, None)?;
+            let created = set(tx, number, to, now.value)?;
             Ok(vec![deleted, created])
         }
         Kind::Fail { key } => {

@@ -142,7 +142,8 @@ impl World {
         self.until("it opens", |world| world.hosts[&2].db().is_some())?;
         self.hosts.get_mut(&2).ok_or("it is missing")?.die(Death::Kill, &mut self.rng);
         self.checks.forget(2);
-        let (address, leader) = (self.hosts[&2].address(), self.hosts[&1].db().ok_or("closed")?);
+        let address = self.hosts[&2].address();
+        let leader = self.hosts[&1].db().ok_or("closed")?;
         let db = leader.clone();
         let work = async move { db.add_learner(2, &address).await };
         self.start_command(1, "add 2".to_owned(), None, work.boxed());
@@ -358,7 +359,8 @@ impl World {
     ) -> Result<T, String> {
         let db = self.hosts[&at].db().ok_or("a member is not open")?;
         let result = Arc::new(Mutex::new(None));
-        let (slot, work) = (result.clone(), work(db));
+        let slot = result.clone();
+        let work = work(db);
         self.hosts[&at].spawn(async move {
             let done = work.await;
             *slot.lock().expect("nobody panics with it") = Some(done);

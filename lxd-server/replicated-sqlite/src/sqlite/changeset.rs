@@ -36,7 +36,8 @@ pub(crate) fn capture(connection: &mut Connection) -> io::Result<Capture> {
 impl Capture {
     /// Ends the recording and returns the changeset, which is empty if nothing changed.
     pub(crate) fn finish(self, _connection: &mut Connection) -> io::Result<Vec<u8>> {
-        let (mut size, mut data) = (0, ptr::null_mut());
+        let mut size = 0;
+        let mut data = ptr::null_mut();
         // SAFETY: the session is live until the delete below, and its connection is borrowed; SQLite
         // allocates `data`, which is copied before it is freed.
         unsafe {

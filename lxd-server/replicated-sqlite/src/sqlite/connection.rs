@@ -186,7 +186,8 @@ impl Connection {
             while items.len() < until {
                 let Some(row) = rows.next().map_err(error)? else { return Ok(true) };
                 let names = names.get_or_insert_with(|| columns(&row.as_ref().column_names()));
-                let (columns, values) = (names.clone(), values(row)?);
+                let columns = names.clone();
+                let values = values(row)?;
                 items.push(Either::Right(SqliteRow { columns, values }));
             }
             Ok::<_, sqlx::Error>(false)

@@ -149,7 +149,8 @@ impl Row for SqliteRow {
 
 impl ColumnIndex<SqliteRow> for usize {
     fn index(&self, row: &SqliteRow) -> sqlx::Result<usize> {
-        let (index, len) = (*self, row.values.len());
+        let index = *self;
+        let len = row.values.len();
         if index < len {
             Ok(index)
         } else {

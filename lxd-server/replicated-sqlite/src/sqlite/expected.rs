@@ -150,7 +150,8 @@ fn definition(table: &str, expected: &[Column], present: usize) -> String {
 
 /// Adds common table expressions to a statement, before those that it has.
 fn with(definitions: &[String], sql: &str) -> String {
-    let (definitions, sql) = (definitions.join(", "), sql.trim_start());
+    let definitions = definitions.join(", ");
+    let sql = sql.trim_start();
     // SQLite also accepts recursion without the keyword.
     match sql.strip_prefix("WITH RECURSIVE").or_else(|| sql.strip_prefix("WITH")) {
         Some(rest) => format!("WITH {definitions}, {rest}"),

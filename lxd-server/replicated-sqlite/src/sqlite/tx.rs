@@ -209,7 +209,8 @@ impl Tx<'_> {
     /// # Errors
     /// SQLite's error, if a statement is wrong or not allowed.
     pub fn execute_all(&mut self, sql: &str) -> sqlx::Result<Vec<Table>> {
-        let (mut tables, mut rows) = (Vec::new(), Vec::new());
+        let mut tables = Vec::new();
+        let mut rows = Vec::new();
         let outcome = self.run_unrecorded(sql, None);
         for item in self.record(sql, None, outcome)? {
             match item {

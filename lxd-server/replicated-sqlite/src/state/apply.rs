@@ -75,7 +75,8 @@ impl StateMachine {
 
     /// Rebuilds the state up to the last applied entry, from the snapshot and the log.
     async fn rebuild(&mut self) -> Result<()> {
-        let (dir, generation) = (self.store.dir().to_owned(), self.store.generation() + 1);
+        let dir = self.store.dir().to_owned();
+        let generation = self.store.generation() + 1;
         let applied = self.store.progress().index();
         match snapshot::verified(&dir).await? {
             Some(snapshot) => snapshot::unpack(&dir, &snapshot.snapshot, generation).await?,

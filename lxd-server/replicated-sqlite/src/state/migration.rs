@@ -89,7 +89,8 @@ fn find_violation(tx: &mut Tx<'_>, before: &Shape) -> sqlx::Result<Option<String
 }
 
 fn find_table_violation(row: &SqliteRow, columns: &[Column]) -> sqlx::Result<Option<&'static str>> {
-    let (kind, sql): (&str, String) = (row.try_get(1)?, row.try_get(4)?);
+    let kind: &str = row.try_get(1)?;
+    let sql: String = row.try_get(4)?;
     if kind != "table" {
         return Ok(Some("virtual tables are not replicated"));
     }

@@ -55,7 +55,8 @@ pub(crate) fn hashes(connection: &mut Connection) -> sqlx::Result<Vec<TableHash>
              WHERE pk > 0 ORDER BY pk",
         );
         let keys: Vec<String> = connection.tx().fetch_all(keys.bind(&table))?;
-        let (name, order) = (table.replace('"', "\"\""), keys.join(", "));
+        let name = table.replace('"', "\"\"");
+        let order = keys.join(", ");
         let sql = format!("SELECT * FROM \"{name}\" ORDER BY {order}");
         let mut hasher = blake3::Hasher::new();
         let hash = |row: Vec<Value>| {

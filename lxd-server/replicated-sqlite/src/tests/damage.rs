@@ -43,7 +43,8 @@ fn entry(index: u64) -> Entry {
         1 => "CREATE TABLE t (id INTEGER PRIMARY KEY, text TEXT NOT NULL) STRICT".to_owned(),
         _ => format!("INSERT INTO t VALUES ({index}, '{}')", format!("{index:x}").repeat(40)),
     };
-    let (from, to) = (u32::try_from(index).unwrap() - 1, u32::try_from(index).unwrap());
+    let from = u32::try_from(index).unwrap() - 1;
+    let to = u32::try_from(index).unwrap();
     let payload = EntryPayload::Normal(Command::Ddl { from, to, sql });
     Entry { log_id: id, payload }
 }
@@ -67,7 +68,8 @@ fn copy(from: &Path, to: &Path) {
 impl Image {
     /// Creates two images of a member with some data: one as after a crash, and one as after closing it.
     async fn pair() -> [Self; 2] {
-        let (dir, crashed) = (directory(), directory());
+        let dir = directory();
+        let crashed = directory();
         let (mut log, last_run) = LogStore::open(dir.path(), Arc::default()).await.unwrap();
         log.booted().await.unwrap();
         let store = Store::open(dir.path(), last_run.generation).await.unwrap();
@@ -161,7 +163,8 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 /// lost replicas and the number of attempts.
 async fn try_offsets(image: &Image, name: &Path) -> (usize, usize) {
     let size = image.dir.path().join(name).metadata().unwrap().len();
-    let (mut lost, mut all) = (0, 0);
+    let mut lost = 0;
+    let mut all = 0;
     for offset in (size.saturating_sub(TAIL)..size).step_by(stride()) {
         let flip = |dir: &Path| {
             let mut bytes = std::fs::read(dir.join(name)).unwrap();
@@ -244,7 +247,8 @@ async fn only_a_damaged_state_is_rebuilt() {
         std::fs::write(file, bytes).unwrap();
     };
     for image in [&crashed, &closed] {
-        let (kept, damaged) = (image.copy(|_| {}), image.copy(flip));
+        let kept = image.copy(|_| {});
+        let damaged = image.copy(flip);
         for (dir, name) in [(&kept, "state-0.db"), (&damaged, "state-1.db")] {
             image.open(dir.path()).await.unwrap();
             assert!(dir.path().join(name).exists(), "{name}");
@@ -274,7 +278,9 @@ async fn a_state_ahead_of_the_log_survives_a_power_cut() {
         }
         apply(&mut machine, vec![entry(index)]).await;
     }
-    let (hashes, killed, cut) = (hashes(&store).await, directory(), directory());
+    let hashes = hashes(&store).await;
+    let killed = directory();
+    let cut = directory();
     copy(dir.path(), killed.path());
     let (mut log, last_run) = LogStore::open(killed.path(), Arc::default()).await.unwrap();
     let store = repair::open(killed.path(), &log, &last_run).await.unwrap();

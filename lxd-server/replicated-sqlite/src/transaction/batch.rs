@@ -108,7 +108,9 @@ fn replay_submission(
 
 /// Opens a transaction's savepoint. Returns its verdict if it is already over.
 fn begin(tx: &mut Tx<'_>, id: TxId, oldest: u64) -> sqlx::Result<Option<Verdict>> {
-    let (node, boot, sequence) = (signed(id.node), signed(id.boot), signed(id.sequence));
+    let node = signed(id.node);
+    let boot = signed(id.boot);
+    let sequence = signed(id.sequence);
     let row = sqlx::query(
         "/* writer */ SELECT
             (SELECT attempt FROM _tx WHERE node = ?1 AND boot = ?2 AND sequence = ?3),

@@ -111,8 +111,10 @@ impl Writer {
                 continue;
             }
             total += bytes;
-            let (id, oldest, attempt, conflicts) =
-                (call.id, call.oldest, call.attempt, call.conflicts);
+            let id = call.id;
+            let oldest = call.oldest;
+            let attempt = call.attempt;
+            let conflicts = call.conflicts;
             let submission = Submission { id, oldest, attempt, base, conflicts, transcript };
             all.push(Progress::Recorded(submission));
         }

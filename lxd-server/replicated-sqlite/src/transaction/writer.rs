@@ -50,7 +50,8 @@ struct Prepared {
 impl Writer {
     pub(crate) fn new(member: Parts) -> Self {
         let compared = member.store.progress().version;
-        let (queue, steps) = (VecDeque::new(), VecDeque::new());
+        let queue = VecDeque::new();
+        let steps = VecDeque::new();
         Self { member, queue, steps, ready: None, run_alone: 0, preferred: None, compared }
     }
 

@@ -43,7 +43,8 @@ pub(crate) async fn pump<T: Serialize>(
     stream: &mut (impl AsyncWrite + Unpin),
     frames: &mut mpsc::Receiver<T>,
 ) -> Result<()> {
-    let (mut waiting, mut buffer) = (Vec::new(), Vec::new());
+    let mut waiting = Vec::new();
+    let mut buffer = Vec::new();
     while frames.recv_many(&mut waiting, GATHER).await > 0 {
         for frame in waiting.drain(..) {
             append(&mut buffer, &frame)?;

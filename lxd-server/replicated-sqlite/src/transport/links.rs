@@ -46,8 +46,10 @@ impl Links {
         options: Options,
     ) -> (Self, mpsc::Receiver<NodeId>) {
         let (resets, reset) = mpsc::channel(64);
-        let (links, changes) = (Mutex::default(), watch::Sender::new(0));
-        let (problem, pace) = (watch::Sender::new(None), Pace::new(&options));
+        let links = Mutex::default();
+        let changes = watch::Sender::new(0);
+        let problem = watch::Sender::new(None);
+        let pace = Pace::new(&options);
         let inner = Inner { identity, transport, options, pace, links, changes, resets, problem };
         (Self(Arc::new(inner)), reset)
     }
@@ -269,7 +271,8 @@ async fn await_stream(
 /// Connects a link, serves it until it is lost, and starts again.
 async fn maintain(link: Arc<Link>, shared: Weak<Inner>) {
     let mut pause = PAUSE_MIN;
-    let (mut refusal, mut overdue) = (None, None);
+    let mut refusal = None;
+    let mut overdue = None;
     loop {
         let Some(inner) = shared.upgrade() else { return };
         let address = lock(&link.address).clone();

@@ -66,7 +66,8 @@ impl Pace {
 
     /// Returns the next time for pings. All links share it, so that a member wakes once for all of them.
     pub(crate) fn next_ping(&self) -> Instant {
-        let (now, interval) = (Instant::now(), self.ping_interval());
+        let now = Instant::now();
+        let interval = self.ping_interval();
         now + interval
             - Duration::from_nanos_u128((now - self.created).as_nanos() % interval.as_nanos())
     }

@@ -58,7 +58,8 @@ impl Cluster {
         // Only the first call in a process succeeds.
         let _ = log.try_init();
         let dir = tempfile::tempdir().unwrap();
-        let (members, addresses) = (BTreeMap::new(), BTreeMap::new());
+        let members = BTreeMap::new();
+        let addresses = BTreeMap::new();
         let shared = watch::Sender::default();
         Self { dir, options, wire: Wire::new(), members, addresses, shared }
     }

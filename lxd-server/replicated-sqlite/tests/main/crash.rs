@@ -73,7 +73,8 @@ async fn write_until_killed(dir: PathBuf) {
 }
 
 async fn reopen(cluster: &Cluster) -> Result<Db, Error> {
-    let (dir, identity) = (cluster.dir(1), crate::cluster::identity(1));
+    let dir = cluster.dir(1);
+    let identity = crate::cluster::identity(1);
     Db::open(&dir, identity, cluster.wire.plug(1), &cluster.options).await
 }
 
@@ -81,7 +82,8 @@ async fn reopen(cluster: &Cluster) -> Result<Db, Error> {
 async fn a_missing_or_old_log_is_detected() {
     let mut cluster = Cluster::start(1, Options::default()).await;
     cluster.close(1).await;
-    let (log, old) = (cluster.dir(1).join("raft.db"), cluster.dir(1).join("old"));
+    let log = cluster.dir(1).join("raft.db");
+    let old = cluster.dir(1).join("old");
     std::fs::copy(&log, &old).unwrap();
     cluster.open(1).await;
     within(cluster.db(1).write(|tx| add(tx, "a", 1))).await.unwrap();
@@ -103,7 +105,8 @@ async fn a_missing_or_old_log_is_detected() {
 async fn a_state_older_than_its_snapshot_is_rebuilt() {
     let mut cluster = Cluster::start(1, Options::default()).await;
     cluster.close(1).await;
-    let (state, old) = (cluster.dir(1).join("state-0.db-wal"), cluster.dir(1).join("old"));
+    let state = cluster.dir(1).join("state-0.db-wal");
+    let old = cluster.dir(1).join("old");
     std::fs::copy(&state, &old).unwrap();
     cluster.open(1).await;
     let db = cluster.db(1);
@@ -193,7 +196,8 @@ async fn a_write_whose_member_stops_may_still_take_effect() {
     let cluster = Cluster::start(1, Options::default()).await;
     let db = cluster.db(1);
     let (begun, running) = tokio::sync::oneshot::channel();
-    let (writer, begun) = (db.clone(), Mutex::new(Some(begun)));
+    let writer = db.clone();
+    let begun = Mutex::new(Some(begun));
     let write = tokio::spawn(async move {
         let stop_during_write = |tx: &mut Tx<'_>| {
             let value = add(tx, "a", 1)?;

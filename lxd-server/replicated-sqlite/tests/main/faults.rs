@@ -126,7 +126,8 @@ async fn counters_add_up_despite_closed_members_and_cut_links() {
         within(watch.wait_for(|status| status.quorum && status.leader.is_some())).await.unwrap();
     }
     let total = within(cluster.db(1).read(|tx| get(tx, "total"))).await.unwrap();
-    let (least, most) = (all.done, all.done + all.unknown);
+    let least = all.done;
+    let most = all.done + all.unknown;
     assert!((least..=most).contains(&total.unwrap_or(0)), "{total:?} of {least} to {most}");
     within(cluster.check_equal()).await;
 }
@@ -134,7 +135,8 @@ async fn counters_add_up_despite_closed_members_and_cut_links() {
 /// Increments shared counters and an own one at random members.
 async fn count(client: u64, begun: Instant, members: Members) -> Tally {
     let mut tally = Tally::default();
-    let (own, mut rng) = (format!("own{client}"), StdRng::seed_from_u64(client));
+    let own = format!("own{client}");
+    let mut rng = StdRng::seed_from_u64(client);
     while begun.elapsed() < SPAN {
         let id: u64 = rng.random_range(1..=3);
         let Some(db) = members.borrow().get(&id).cloned() else {
@@ -160,7 +162,8 @@ async fn count(client: u64, begun: Instant, members: Members) -> Tally {
 
 /// Restarts a member, or cuts a link for some time.
 async fn inject_faults(cluster: &mut Cluster, rng: &mut StdRng) {
-    let (id, other) = (rng.random_range(1..=3), rng.random_range(1..=3));
+    let id = rng.random_range(1..=3);
+    let other = rng.random_range(1..=3);
     if id == other {
         cluster.close(id).await;
         cluster.open(id).await;

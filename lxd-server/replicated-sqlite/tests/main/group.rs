@@ -52,7 +52,8 @@ async fn three_members_write_everywhere_and_agree() {
 
 /// Returns options with which elections by timeout take too long for a test.
 fn slow_elections() -> Options {
-    let (election_min, election_max) = (Duration::from_secs(40), Duration::from_secs(80));
+    let election_min = Duration::from_secs(40);
+    let election_max = Duration::from_secs(80);
     Options { election_min, election_max, ..Options::default() }
 }
 
@@ -137,7 +138,8 @@ async fn a_member_far_behind_receives_a_snapshot_and_keeps_it() {
 async fn the_group_continues_after_a_member_is_removed() {
     let cluster = Cluster::start(3, Options::default()).await;
     let leader = cluster.leader().await;
-    let (db, removed) = (cluster.db(leader), (1..=3).find(|id| *id != leader).unwrap());
+    let db = cluster.db(leader);
+    let removed = (1..=3).find(|id| *id != leader).unwrap();
     let rejected = db.remove(leader).await;
     assert!(matches!(rejected, Err(Error::Refused(_))), "{rejected:?}");
     let elsewhere = cluster.db(removed).remove(leader).await;
@@ -261,7 +263,8 @@ async fn rows_of_answered_transactions_are_pruned() {
 async fn the_log_is_bounded_by_bytes() {
     let options = Options { log_bytes_max: 128 << 10, ..Options::default() };
     let cluster = Cluster::start(1, options).await;
-    let (db, filler) = (cluster.db(1), "x".repeat(16 << 10));
+    let db = cluster.db(1);
+    let filler = "x".repeat(16 << 10);
     // While a snapshot is made, the log could be filled several times.
     db.migrate(&[crate::cluster::SCHEMA, LARGE]).await.unwrap();
     let write = async |writer: u32| {

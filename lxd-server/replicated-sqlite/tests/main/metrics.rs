@@ -12,8 +12,10 @@ async fn metrics_count_work_on_the_member_that_does_it() {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let leader = cluster.leader().await;
     let other = (1..=3).find(|id| *id != leader).unwrap();
-    let (first, second) = (cluster.db(leader), cluster.db(other));
-    let (before, others) = (first.metrics(), second.metrics());
+    let first = cluster.db(leader);
+    let second = cluster.db(other);
+    let before = first.metrics();
+    let others = second.metrics();
     for writes in 1..=5 {
         within(second.write(|tx| add(tx, "a", 1))).await.unwrap();
         // The followers are a majority, so the leader's log can lag behind and write two entries at once.
@@ -25,7 +27,8 @@ async fn metrics_count_work_on_the_member_that_does_it() {
         within(is_logged).await;
         within(second.read(|tx| get(tx, "a"))).await.unwrap();
     }
-    let (after, others_after) = (first.metrics(), second.metrics());
+    let after = first.metrics();
+    let others_after = second.metrics();
     assert_eq!(after.transactions, before.transactions);
     assert_eq!(others_after.transactions, others.transactions + 5);
     assert_eq!(others_after.reads, others.reads + 5);

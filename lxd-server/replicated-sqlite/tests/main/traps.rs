@@ -155,7 +155,8 @@ async fn a_closure_that_ends_its_transaction_does_not_affect_others() {
     let cluster = Cluster::start(3, Options::default()).await;
     cluster.db(1).write(|tx| run(tx, "INSERT INTO people VALUES (1, 'a')")).await.unwrap();
     for member in cluster.members.values() {
-        let (db, before) = (&member.db, member.db.status().node.to_string());
+        let db = &member.db;
+        let before = member.db.status().node.to_string();
         let failed = db.write(|tx| {
             tx.execute(sqlx::query("INSERT INTO counters VALUES ('bad', 1)"))?;
             // This ends the transaction of the whole batch.
@@ -184,9 +185,11 @@ async fn a_swap_of_unique_values_does_not_affect_other_transactions() {
     assert!(rejection(db.write(swap).await).contains("unique"));
     // Each of these three updates is legal, but in the same batch they amount to a swap. The writer is kept busy until
     // all of them wait.
-    let (started, go) = (tokio::sync::Notify::new(), std::sync::Barrier::new(2));
+    let started = tokio::sync::Notify::new();
+    let go = std::sync::Barrier::new(2);
     let signals = std::sync::Arc::new((started, go));
-    let (writer, shared) = (db.clone(), signals.clone());
+    let writer = db.clone();
+    let shared = signals.clone();
     let slow = tokio::spawn(async move {
         let wait = |tx: &mut Tx<'_>| {
             shared.0.notify_one();
@@ -278,7 +281,8 @@ async fn a_failed_closure_returns_its_error_and_changes_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_history_of_a_connection_does_not_cause_conflicts() {
     let cluster = Cluster::start(3, Options::default()).await;
-    let (leader, other) = (cluster.db(1), cluster.db(2));
+    let leader = cluster.db(1);
+    let other = cluster.db(2);
     // The histories differ in counts of changes, rowids and temporary rows.
     for round in 0..5i64 {
         let name = round.to_string();

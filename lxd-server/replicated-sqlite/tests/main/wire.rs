@@ -57,8 +57,10 @@ impl Network for Plug {
         // A real transport would authenticate the member.
         stream.write_u64(self.from).await?;
         let (near, far) = tokio::io::duplex(64 << 10);
-        let ((read_far, write_far), (read, write)) = (tokio::io::split(far), stream.into_split());
-        let (wire, from) = (self.wire.clone(), self.from);
+        let (read_far, write_far) = tokio::io::split(far);
+        let (read, write) = stream.into_split();
+        let wire = self.wire.clone();
+        let from = self.from;
         tokio::spawn(async move {
             tokio::select! {
                 () = pump(read_far, write, &wire, from, target) => {}

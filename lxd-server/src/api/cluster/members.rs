@@ -96,7 +96,8 @@ fn tag(member: &Member) -> ETag {
 /// Chooses the member on which [`remove`] runs, which must be one that remains.
 fn choose_remover(request: &mut Arrival) -> Choice<'_> {
     Box::pin(async move {
-        let (name, ctx) = (request.name().await?, &request.ctx);
+        let name = request.name().await?;
+        let ctx = &request.ctx;
         let is_own = member::is_clustered(ctx) && member::own(ctx).await?.name == name;
         if is_own { lookup::any(ctx).await } else { Ok(None) }
     })

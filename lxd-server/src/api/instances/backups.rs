@@ -50,7 +50,8 @@ pub(super) async fn restore(
         let value = parts.headers.get(name).and_then(|value| value.to_str().ok());
         value.unwrap_or_default().to_owned()
     };
-    let (name, pool) = (header("x-lxd-name"), header("x-lxd-pool"));
+    let name = header("x-lxd-name");
+    let pool = header("x-lxd-pool");
     let overrides = Overrides::decode(&header(Overrides::HEADER)).map_err(Error::invalid)?;
     let (upload, rest) = upload(ctx, body).await?;
     let started = instances::restore_backup(ctx, place, upload, (&name, &pool), &overrides).await?;

@@ -67,7 +67,8 @@ async fn describe(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let (project, path) = (query.project(), path(&query)?);
+    let project = query.project();
+    let path = path(&query)?;
     let info = instances::describe_file(&ctx, project, &name, path).await?;
     Ok((headers(&info), ()).into_response())
 }
@@ -78,7 +79,8 @@ async fn read(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let (project, path) = (query.project(), path(&query)?);
+    let project = query.project();
+    let path = path(&query)?;
     let (info, contents) = instances::read_file(&ctx, &who, project, &name, path).await?;
     let headers = headers(&info);
     let body = match info.kind {
@@ -101,7 +103,8 @@ async fn write(
     query: Query,
     request: Request,
 ) -> Result<Empty> {
-    let (project, path) = (query.project(), path(&query)?.to_owned());
+    let project = query.project();
+    let path = path(&query)?.to_owned();
     let headers = request.headers().clone();
     let mut body = request.into_body();
     let change = match text(&headers, &TYPE) {
@@ -139,7 +142,8 @@ async fn delete(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    let (project, path) = (query.project(), path(&query)?.to_owned());
+    let project = query.project();
+    let path = path(&query)?.to_owned();
     let request = FileRequest::Delete { path };
     instances::change_file(&ctx, &who, project, &name, &request, tokio::io::empty()).await?;
     Ok(Empty)
@@ -234,7 +238,8 @@ mod tests {
 
     #[test]
     fn attributes_are_headers() {
-        let (kind, modified) = (FileKind::Regular, 1_765_977_755);
+        let kind = FileKind::Regular;
+        let modified = 1_765_977_755;
         let info = FileInfo { kind, uid: 1000, gid: 5, mode: 0o640, modified };
         let headers = headers(&info);
         assert_eq!(headers[MODE], "0640");

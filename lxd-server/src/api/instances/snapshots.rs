@@ -91,10 +91,12 @@ async fn rename(
     Body(request): Body<InstanceSnapshotPost>,
 ) -> Result<Accepted> {
     if request.migration {
-        let (place, names) = (Place { project: query.project(), who: &who }, (&*name, &*snapshot));
+        let place = Place { project: query.project(), who: &who };
+        let names = (&*name, &*snapshot);
         return instances::send_snapshot(&ctx, place, names, request.target).await.map(Accepted);
     }
-    let (project, names) = (query.project(), (&*snapshot, &*request.name));
+    let project = query.project();
+    let names = (&*snapshot, &*request.name);
     instances::rename_snapshot(&ctx, &who, project, &name, names).await.map(Accepted)
 }
 

@@ -143,7 +143,8 @@ async fn only_members_forward_requests_for_others() {
             .header("X-LXD-forwarded-address", "10.0.0.7:1");
         server.send_request(peer, request.body(Body::empty()).unwrap()).await
     };
-    let (path, member) = ("/internal/test/caller", remote(Some(&server.ctx.tls.server())));
+    let path = "/internal/test/caller";
+    let member = remote(Some(&server.ctx.tls.server()));
     for (peer, client, protocol, expected) in [
         (&member, &*restricted, "tls", Some((&*restricted, false))),
         (&member, &*full, "tls", Some((&*full, true))),

@@ -112,7 +112,8 @@ const INVALID: &[(&str, u16, &str)] = &[
 ];
 
 async fn clustered() -> Server {
-    let (server, address) = (server().await, loopback());
+    let server = server().await;
+    let address = loopback();
     cluster::bootstrap(&server.ctx, &"n1".parse().unwrap(), &address).await.unwrap();
     server
 }
@@ -121,8 +122,8 @@ async fn clustered() -> Server {
 async fn invalid_group_and_member_requests_change_nothing() {
     let server = clustered().await;
     server.send_line(r#"POST /1.0/cluster/groups {"name":"g"}"#).await;
-    let (groups, members) =
-        ("GET /1.0/cluster/groups?recursion=1", "GET /1.0/cluster/members?recursion=1");
+    let groups = "GET /1.0/cluster/groups?recursion=1";
+    let members = "GET /1.0/cluster/members?recursion=1";
     let before =
         (server.send_line(groups).await.metadata(), server.send_line(members).await.metadata());
     for (request, status, text) in INVALID {

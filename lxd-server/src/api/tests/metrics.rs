@@ -21,7 +21,8 @@ type Families<'a> = BTreeMap<&'a str, Vec<(&'a str, &'a str, f64)>>;
 fn parse(text: &str) -> Families<'_> {
     let body = text.strip_suffix("# EOF\n").expect("ends with # EOF");
     assert!(!body.contains("# EOF"), "there is one end");
-    let (mut families, mut current) = (Families::new(), ("", ""));
+    let mut families = Families::new();
+    let mut current = ("", "");
     let mut seen = HashSet::new();
     let mut lines = body.lines();
     while let Some(line) = lines.next() {
@@ -87,7 +88,8 @@ fn check_labels(mut labels: &str) {
 
 /// Checks that buckets are cumulative, and that the last one is unlimited and contains all samples.
 fn check_histograms(name: &str, samples: &[(&str, &str, f64)]) {
-    let (mut bound, mut inside) = (f64::NEG_INFINITY, 0.0);
+    let mut bound = f64::NEG_INFINITY;
+    let mut inside = 0.0;
     for (suffix, labels, value) in samples {
         match *suffix {
             "_bucket" => {

@@ -16,7 +16,8 @@ use base::limits;
 /// Sends a request such as `POST /1.0/profiles {"name":"p1"}` with a key, and with `If-Match` unless `tag` is empty.
 async fn keyed(server: &Server, peer: &Peer, key: &str, request: &str, tag: &str) -> TestResponse {
     let mut parts = request.splitn(3, ' ');
-    let (method, url) = (parts.next().unwrap(), parts.next().unwrap());
+    let method = parts.next().unwrap();
+    let url = parts.next().unwrap();
     let request = Request::builder().method(method).uri(url).header("Idempotency-Key", key);
     let request = request.header(header::IF_MATCH, tag);
     let body = Body::from(parts.next().unwrap_or_default().to_owned());
@@ -58,7 +59,8 @@ async fn repeated_request_returns_the_first_response() {
     assert_eq!(server.keyed("\"k1\"", create).await.status, 201);
     // The same request without the key, or with another key, is a new one.
     let taken = "Error inserting \"p1\" into database: The profile already exists";
-    let (method, body) = (Method::POST, r#"{"name":"p1"}"#);
+    let method = Method::POST;
+    let body = r#"{"name":"p1"}"#;
     let plain = server.send(&SOCKET, method, "/1.0/profiles", body).await;
     assert_eq!(plain.error(), (409, taken.to_owned()));
     assert_eq!(server.keyed("k2", create).await.error(), (409, taken.to_owned()));
@@ -183,7 +185,8 @@ async fn repeated_request_joins_the_running_one() {
     let patch = r#"PATCH /1.0 {"config":{"user.a":"1"}}"#;
     // The first request has to wait for this lock.
     let busy = server.ctx.jobs.lock([server_config::ADDRESSES]).await;
-    let (router, ctx) = (server.router.clone(), server.ctx.clone());
+    let router = server.router.clone();
+    let ctx = server.ctx.clone();
     let ask = |router: axum::Router| {
         let request = Request::patch("/1.0").header("Idempotency-Key", "k1").extension(SOCKET);
         let body = Body::from(patch.split_once(" {").map(|(_, body)| format!("{{{body}")).unwrap());
@@ -261,7 +264,8 @@ async fn interrupted_request_resumes_after_its_last_recorded_write() {
         assert_eq!(repeat.status, 201, "{before}: {}", repeat.text);
         assert_eq!(state().await, created);
     }
-    let (delete, again) = ("DELETE /1.0/storage-pools/a", "k3");
+    let delete = "DELETE /1.0/storage-pools/a";
+    let again = "k3";
     assert_eq!(server.keyed("k2", delete).await.status, 200);
     assert_eq!(server.keyed(again, create).await.status, 201);
     // The existing pool is a new one with the same name.

@@ -146,7 +146,8 @@ async fn with_callers() -> (Server, [(&'static str, Peer, bool); 3]) {
         assert_eq!(server.send_line(&format!("POST /1.0/certificates {body}")).await.status, 201);
         remote(Some(&key_pair))
     };
-    let (client, restricted) = (trust(false).await, trust(true).await);
+    let client = trust(false).await;
+    let restricted = trust(true).await;
     let callers =
         [("socket", SOCKET, true), ("client", client, true), ("restricted", restricted, false)];
     (server, callers)

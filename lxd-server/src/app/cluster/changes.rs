@@ -67,7 +67,8 @@ async fn observe(ctx: &Context) -> View {
         return view;
     }
     let members = cache::list(ctx, |tx, _| members::list(tx)).await.unwrap_or_default();
-    let (status, now) = (ctx.db.replica().status(), clock::now());
+    let status = ctx.db.replica().status();
+    let now = clock::now();
     for member in members.iter().filter(|member| member.state != State::Joining).cloned() {
         let id = member.id;
         let mut shown = listing::show(member, &status, now);

@@ -39,7 +39,8 @@ pub async fn daemons(ctx: &Context) -> Result<BTreeMap<String, Daemon>> {
 /// Returns whether the schema is about to be upgraded, because it is older than this release's, all members support
 /// the newer one, and they have a quorum.
 pub async fn is_upgrade_due(ctx: &Context) -> Result<bool> {
-    let (status, supported) = (ctx.db.replica().status(), release::schema_version());
+    let status = ctx.db.replica().status();
+    let supported = release::schema_version();
     if u64::from(status.schema) >= supported || !status.quorum {
         return Ok(false);
     }

@@ -101,7 +101,8 @@ async fn with_file<T: Send + 'static>(
     ctx: &Context,
     work: impl FnOnce(&history::History, &Path) -> io::Result<T> + Send + 'static,
 ) -> Result<T> {
-    let (events, path) = (ctx.events.clone(), ctx.dir.join("history.jsonl"));
+    let events = ctx.events.clone();
+    let path = ctx.dir.join("history.jsonl");
     let done = tokio::task::spawn_blocking(move || work(events.history(), &path)).await;
     done.context("wait for the history")?.context("access the history")
 }

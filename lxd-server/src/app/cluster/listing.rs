@@ -48,7 +48,8 @@ pub async fn members(ctx: &Context) -> Result<Vec<Member>> {
         Ok((members::list(tx)?, missed.concat()))
     });
     let (rows, missed) = read.await?;
-    let (status, now) = (ctx.db.replica().status(), clock::now());
+    let status = ctx.db.replica().status();
+    let now = clock::now();
     let members = rows.into_iter().filter(|member| member.state != State::Joining);
     let shown = members.map(|member| {
         let is_behind = !member.witness && missed.contains(&member.id.cast_signed());

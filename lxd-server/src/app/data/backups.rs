@@ -109,7 +109,8 @@ pub(in crate::app) async fn store(
     backup: &InstanceBackup,
     write: impl AsyncFnOnce(&Path) -> Result<()>,
 ) -> Result<()> {
-    let (new, place) = (unfinished(ctx)?, directory(ctx, id).entry(&backup.name));
+    let new = unfinished(ctx)?;
+    let place = directory(ctx, id).entry(&backup.name);
     let stored = async {
         write(new.path()).await?;
         write_info(new.path(), backup)?;
@@ -151,7 +152,8 @@ pub(in crate::app) fn rename(
     owner: &str,
     (backup, new): (InstanceBackup, &str),
 ) -> Result<()> {
-    let (from, to) = (directory(ctx, id).entry(&backup.name), directory(ctx, id).entry(new));
+    let from = directory(ctx, id).entry(&backup.name);
+    let to = directory(ctx, id).entry(new);
     if to.exists() {
         return Err(exists(owner, new));
     }

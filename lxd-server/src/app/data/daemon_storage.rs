@@ -129,7 +129,9 @@ impl Store {
 /// Returns `POOL/VOLUME` for a link to `…/POOL/custom/default_VOLUME/STORE`.
 fn value(target: &Path) -> Option<String> {
     let mut names = target.iter().rev().skip(1);
-    let (volume, kind, pool) = (names.next()?.to_str()?, names.next()?, names.next()?.to_str()?);
+    let volume = names.next()?.to_str()?;
+    let kind = names.next()?;
+    let pool = names.next()?.to_str()?;
     let volume = volume.strip_prefix(DEFAULT)?.strip_prefix('_').filter(|_| kind == "custom")?;
     Some(format!("{pool}/{volume}"))
 }

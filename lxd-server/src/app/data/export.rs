@@ -72,7 +72,8 @@ where
     let to = Destination::Client(to.into_blocking_fd().context("create a pipe")?.into());
     let task = NewOperation { may_cancel: true, ..task };
     let id = ctx.operations.spawn(task, |progress| write(progress, to))?.id;
-    let (operations, (client, mut chunks)) = (ctx.operations.clone(), mpsc::channel(2));
+    let operations = ctx.operations.clone();
+    let (client, mut chunks) = mpsc::channel(2);
     tokio::spawn(async move {
         let mut from = from;
         let tail = tokio::select! {

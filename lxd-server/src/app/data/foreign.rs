@@ -80,12 +80,13 @@ impl Upload {
         ctx: &Context,
         body: BoxStream<'static, io::Result<Bytes>>,
     ) -> Result<(Self, Rest)> {
-        let ((mut rest, to), (ended, end)) =
-            (tokio::io::duplex(4 * CHUNK_BYTES), oneshot::channel());
+        let (mut rest, to) = tokio::io::duplex(4 * CHUNK_BYTES);
+        let (ended, end) = oneshot::channel();
         tokio::spawn(pass(body, to, ended));
         let mut head = Vec::new();
         (&mut rest).take(HEAD_BYTES).read_to_end(&mut head).await.context("read the backup")?;
-        let (is_whole, head) = ((head.len() as u64) < HEAD_BYTES, Cursor::new(Bytes::from(head)));
+        let is_whole = (head.len() as u64) < HEAD_BYTES;
+        let head = Cursor::new(Bytes::from(head));
 
         let beginning = || Source::Stream(Box::new(head.clone()));
         let proxmox = Box::pin(backup::proxmox::read_config(beginning())).await;

@@ -67,8 +67,10 @@ pub(super) async fn run<F: Future<Output = Result<()>>>(
     work: impl FnOnce(Link) -> F,
 ) -> Result<()> {
     let Socket { mut incoming, mut outgoing } = socket;
-    let ((from, arrived), (to, leaving)) = (duplex(WINDOW_BYTES), duplex(4 * CHUNK_BYTES));
-    let ((count_read, read), (confirm, confirmed)) = (watch::channel(0u64), watch::channel(0u64));
+    let (from, arrived) = duplex(WINDOW_BYTES);
+    let (to, leaving) = duplex(4 * CHUNK_BYTES);
+    let (count_read, read) = watch::channel(0u64);
+    let (confirm, confirmed) = watch::channel(0u64);
     let mut report = reporter(progress.clone());
     let from: Data = Box::new(InspectReader::new(from, move |data: &[u8]| {
         report(data);
@@ -132,7 +134,8 @@ impl Link {
 
     /// Returns the bytes of [`Self::send_bytes`], of which there may be `limit`.
     pub(super) async fn receive_bytes(&self, limit: u64) -> Result<Vec<u8>> {
-        let (mut from, mut bytes) = (self.data().await, Vec::new());
+        let mut from = self.data().await;
+        let mut bytes = Vec::new();
         let length = from.read_u64().await.map_err(|_| lost())?;
         if length > limit {
             let text = format_args!("A message of the other server exceeds {limit} bytes");
@@ -188,8 +191,11 @@ async fn speak(
     mut read: watch::Receiver<u64>,
     mut confirmed: watch::Receiver<u64>,
 ) -> ! {
-    let (mut frame, mut buffer) = (Some(Notice::Version(VERSION).frame()), vec![0; CHUNK_BYTES]);
-    let (mut sent, mut reported, mut beat) = (0u64, 0u64, interval(limits::PING_INTERVAL));
+    let mut frame = Some(Notice::Version(VERSION).frame());
+    let mut buffer = vec![0; CHUNK_BYTES];
+    let mut sent = 0u64;
+    let mut reported = 0u64;
+    let mut beat = interval(limits::PING_INTERVAL);
     loop {
         if let Some(frame) = frame.take()
             && outgoing.send(frame).await.is_err()

@@ -77,7 +77,8 @@ pub(in crate::app) fn spawn(
             Box::pin(link::run(socket, &progress, work)).await
         });
     }
-    let (project, mut secret) = (task.project.clone(), String::new());
+    let project = task.project.clone();
+    let mut secret = String::new();
     let metadata = |secrets: Vec<String>| {
         secret = secrets.concat();
         Metadata::from_iter([(PROJECT.to_owned(), project.into())])
@@ -106,7 +107,8 @@ impl Offer {
         contents: Option<String>,
     ) -> Result<()> {
         link.send(self).await?;
-        let (request, offered) = (link.receive::<Request>().await?, &self.index.snapshots);
+        let request = link.receive::<Request>().await?;
+        let offered = &self.index.snapshots;
         let base = Checksums::decode(&link.receive_bytes(limits::CHECKSUMS_BYTES_MAX).await?);
         let is_offered = request.snapshots.len() <= offered.len()
             && request.snapshots.iter().all(|name| offered.contains(name));
@@ -118,7 +120,8 @@ impl Offer {
             Some(rate) => bandwidth::limit(Box::new(from), rate),
             None => Box::new(from),
         };
-        let (format, id) = (request.format(), TemporaryId::random());
+        let format = request.format();
+        let id = TemporaryId::random();
         let sent = read_volumes(ctx, &source, &pool, (&parts, id), async move |volumes| {
             let send = async { tokio::join!(volumes.send(format, base, to), link.send_all(from)) };
             let (read, sent) = link.unless_closed(Box::pin(send)).await?;
@@ -162,7 +165,8 @@ pub(super) async fn receive(
     sizes: Limits,
 ) -> Result<()> {
     let host = |error: storage::Error| host_error(&error);
-    let (id, exists) = (TemporaryId::random(), !names.contains(&None));
+    let id = TemporaryId::random();
+    let exists = !names.contains(&None);
     let request = Request { has_patches: exists || !snapshots.is_empty(), snapshots };
     let mut incoming =
         Incoming::foreign(pool, claim, request.format(), sizes).await.map_err(host)?;

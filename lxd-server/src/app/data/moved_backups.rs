@@ -47,7 +47,8 @@ impl Holder<'_> {
     }
 
     async fn list(&self) -> Result<Vec<InstanceBackup>> {
-        let (remote, Volume { kind, pool, name, .. }) = (&self.member.remote, self.volume);
+        let remote = &self.member.remote;
+        let Volume { kind, pool, name, .. } = self.volume;
         if *kind == Kind::Container {
             return remote.get(&self.url(&paths::instance_backups(name))).await;
         }

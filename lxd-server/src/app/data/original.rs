@@ -51,7 +51,8 @@ impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {
             let Some(member) = lookup::by_id(ctx, row.node).await? else { return Ok(None) };
             owner = Some(member);
         }
-        let (snapshot, progress) = (None, progress.clone());
+        let snapshot = None;
+        let progress = progress.clone();
         Ok(Some(Self { row, snapshots, snapshot, purpose, copy, owner, progress, _locked: None }))
     }
 

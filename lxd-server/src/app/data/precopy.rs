@@ -62,20 +62,24 @@ pub(super) async fn fetch(
         && snapshots.len() > 1
     {
         // In a stream of their own, their common data is only sent once.
-        let (parts, purpose) = (snapshots.to_vec(), Purpose::Move(id));
+        let parts = snapshots.to_vec();
+        let purpose = Purpose::Move(id);
         Fetch { parts, names: snapshots, purpose, ..data }.into_volume(ctx, pool, claim).await?;
         (data.parts, data.names) = (vec![None], &[None]);
     }
     let mut incoming = Incoming::new(pool, claim, format).map_err(host)?;
     let received = async {
-        let (mut previous, mut is_last, mut others) = (Duration::MAX, false, Some(others));
+        let mut previous = Duration::MAX;
+        let mut is_last = false;
+        let mut others = Some(others);
         for round in 1..=limits::PRECOPY_ROUNDS_MAX {
             is_last |= round == limits::PRECOPY_ROUNDS_MAX;
             if let Some(others) = others.take_if(|_| is_last) {
                 others.await?;
             }
             data.purpose = Purpose::Precopy { id, is_last };
-            let (started, stream) = (Instant::now(), TemporaryId::random());
+            let started = Instant::now();
+            let stream = TemporaryId::random();
             let from = data.open(ctx, stream, format, Checksums::default()).await?;
             // The sender's copies are named after the stream, and can be in the same pool.
             let copies = if format == Format::Changes { stream } else { TemporaryId::random() };

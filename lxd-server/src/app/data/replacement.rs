@@ -92,7 +92,8 @@ impl Replacement {
         let added = new.iter().filter(|new| !outdated.iter().any(|old| old.name == new.name));
         Claim::snapshots(pool, volume, added.map(|new| &new.name)).map_err(error)?;
         let contents = |id, name| {
-            let (pool, volume) = (pool.name.to_string(), volume.clone());
+            let pool = pool.name.to_string();
+            let volume = volume.clone();
             Contents { id, pool, volume, name }
         };
         let new = serde_json::to_value(new).and_then(serde_json::from_value);
@@ -148,7 +149,8 @@ impl Replacement {
         let present = ctx.db.read(|tx| table::of::<Value>(tx, id)).await?;
         let new = Self::new(pool, (volume, size), &[], &without_data(pool, volume, &present))?;
 
-        let (files, project) = (Box::new(files.clone()), project.to_owned());
+        let files = Box::new(files.clone());
+        let project = project.to_owned();
         let backup = Supplier::<Value>::Backup { files, project, snapshots: Vec::new() };
         Box::pin(new.receive(ctx, job, pool, &backup)).await?;
         new.check(pool).await.map(|()| new)

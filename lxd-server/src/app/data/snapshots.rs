@@ -27,7 +27,8 @@ pub(in crate::app) struct Contents {
 
 impl Contents {
     pub(in crate::app) fn new(instance: &Expanded, snapshot: &Snapshot) -> Self {
-        let (id, name) = (snapshot.id, snapshot.name.clone());
+        let id = snapshot.id;
+        let name = snapshot.name.clone();
         let volume = instance_volume(&instance.row.project, &instance.row.name);
         Self { id, pool: instance.row.pool.clone(), volume, name }
     }
@@ -73,7 +74,8 @@ impl Finish for DeleteSnapshot {
     const NAME: &'static str = "delete snapshot";
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
-        let (id, node) = (self.0.id, ctx.node.id());
+        let id = self.0.id;
+        let node = ctx.node.id();
         let deleted = |tx: &mut Tx<'_>| {
             table::require_kept(tx, id, node).and_then(|()| table::delete(tx, id))
         };
@@ -98,7 +100,8 @@ impl Finish for RenameSnapshot {
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
         let Self { contents: Contents { id, pool, volume, name }, new } = self;
-        let (pool, node) = (mounted_pool(ctx, &pool).await?, ctx.node.id());
+        let pool = mounted_pool(ctx, &pool).await?;
+        let node = ctx.node.id();
         if let Some(pool) = &pool {
             let renamed = volumes::rename_snapshot(pool, &volume, &name, &new).await;
             if let Err(error) = renamed {

@@ -106,7 +106,8 @@ impl Fetch<'_> {
                 .await;
         }
         let host = |error: storage::Error| host_error(&error);
-        let (id, exists) = (TemporaryId::random(), claim.volume_name().path(&pool.path()).exists());
+        let id = TemporaryId::random();
+        let exists = claim.volume_name().path(&pool.path()).exists();
         let format = match self.format(ctx, pool).await? {
             Format::Clones => Format::Clones,
             Format::Tar | Format::Subvolumes if self.parts.len() > 1 => Format::Patches,
@@ -161,7 +162,9 @@ impl Fetch<'_> {
         let source = source.ok_or_else(no_pool)?;
         let is_compressed =
             self.owner.is_some() && pool::is_compressed(&source.kind, &source.config);
-        let (receiver, parts, purpose) = (ctx.node.id(), self.parts.clone(), self.purpose);
+        let receiver = ctx.node.id();
+        let parts = self.parts.clone();
+        let purpose = self.purpose;
         let request = DataRequest {
             id,
             receiver,
@@ -277,7 +280,8 @@ pub(in crate::app) fn parts<'a>(
 
 /// Offers the data of a volume of this member to another one. The volume is locked until everything is sent.
 pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Result<()> {
-    let (receiver, stream) = (lookup::existing(ctx, request.receiver).await?, request.id);
+    let receiver = lookup::existing(ctx, request.receiver).await?;
+    let stream = request.id;
     if !request.fetches_backups && !matches!(request.purpose, Purpose::Copy { .. }) {
         moved_backups::require_none(ctx, id, &receiver)?;
     }
@@ -439,7 +443,9 @@ pub(in crate::app) async fn read_volumes(
 /// Returns a function that counts received data and publishes the progress: `120.5MiB (98.2MiB/s)`.
 pub(super) fn reporter(progress: Progress) -> impl FnMut(&[u8]) {
     let show = |bytes| Size::from_bytes(bytes).unwrap_or(Size::MAX).rounded(1);
-    let (mut total, mut reported, mut since) = (0, 0, Instant::now());
+    let mut total = 0;
+    let mut reported = 0;
+    let mut since = Instant::now();
     move |data| {
         total += data.len() as u64;
         if since.elapsed() < REPORT_INTERVAL {

@@ -41,7 +41,8 @@ enum Before {
 
 /// Defines an object for one member, with its member-specific keys. Nothing is created yet.
 pub async fn define<K: ObjectKind>(ctx: &Context, target: &str, request: K::Request) -> Result<()> {
-    let (requested, id) = (&K::validate(request)?, new_id());
+    let requested = &K::validate(request)?;
+    let id = new_id();
     ctx.db.write("define", |tx| define_for(tx, K::RULES, id, target, requested)).await
 }
 
@@ -70,7 +71,9 @@ async fn create_everywhere<K: ObjectKind>(
     requested: &Requested,
     config: &Map,
 ) -> Result<()> {
-    let (rules, id, node) = (K::RULES, new_id(), ctx.node.id());
+    let rules = K::RULES;
+    let id = new_id();
+    let node = ctx.node.id();
     let begin = ctx.db.write("create", |tx| {
         let begun = begin(tx, rules, id, node, requested, config)?;
         let object = rules.find(tx, &requested.name)?;
@@ -115,7 +118,8 @@ impl<K: ObjectKind> Undo for EndCreation<K> {
     const NAME: &'static str = K::END_CREATION;
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        let (name, tables) = (&self.name, K::RULES.tables);
+        let name = &self.name;
+        let tables = K::RULES.tables;
         let found = ctx.db.read(|tx| tables.by_name(tx, name)).await?;
         let Some(Object { id, kind, state: State::Creating, .. }) = found else { return Ok(()) };
         // In this state, members wipe no devices, and report and repeat their failures.
@@ -240,7 +244,8 @@ fn check_announced(
         .map(|member| member.name.as_str())
         .collect();
     if !missing.is_empty() {
-        let (short, missing) = (rules.short, missing.join(", "));
+        let short = rules.short;
+        let missing = missing.join(", ");
         return Err(Error::invalid(format_args!("{short} not defined on nodes: {missing}")));
     }
     rules.only_shared(&requested.kind, &requested.config)?;
@@ -302,7 +307,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn objects_are_defined_for_each_member_of_a_cluster() {
         let db = members(2).await;
-        let (own, shared) = (&requested(&[("source", "/x")]), &requested(&[("user.a", "1")]));
+        let own = &requested(&[("source", "/x")]);
+        let shared = &requested(&[("user.a", "1")]);
         let begin = async |requested: &Requested| {
             let begin_result =
                 db.write_idempotent(|tx| begin(tx, &RULES, 7, 1, requested, &requested.config));

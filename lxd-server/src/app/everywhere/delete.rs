@@ -76,8 +76,8 @@ async fn complete<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<(
         K::apply_shared(ctx, &object.kind).await?;
     }
     let path = paths::with_query(&(K::RULES.internal_url)(name), &[("id", &id.to_string())]);
-    let (others, own) =
-        (notify::members(ctx, Notice::Remove, &path), remove::<K>(ctx, name, Some(id)));
+    let others = notify::members(ctx, Notice::Remove, &path);
+    let own = remove::<K>(ctx, name, Some(id));
     if K::SHARES {
         others.await?;
         own.await?;
@@ -90,7 +90,8 @@ async fn complete<K: ObjectKind>(ctx: &Context, name: &str, id: i64) -> Result<(
 
 /// Removes this host's part of an object, if it exists. `id` prevents the removal of a newer object with the same name.
 pub async fn remove<K: ObjectKind>(ctx: &Context, name: &str, id: Option<i64>) -> Result<()> {
-    let (rules, node) = (K::RULES, ctx.node.id());
+    let rules = K::RULES;
+    let node = ctx.node.id();
     let description = format!("Deleting {}", rules.noun);
     let removed = ctx.jobs.run(ctx, &description, [rules.lock(name)], async |_| {
         let object = ctx.db.read(|tx| rules.tables.by_name(tx, name)).await?;
@@ -111,7 +112,8 @@ pub async fn remove<K: ObjectKind>(ctx: &Context, name: &str, id: Option<i64>) -
 /// # Errors
 /// A part still exists. Nothing may be created before it is gone, because a new object can have the same name or source.
 pub(super) async fn delete_missed<K: ObjectKind>(ctx: &Context) -> Result<()> {
-    let (node, noun) = (ctx.node.id(), K::RULES.noun);
+    let node = ctx.node.id();
+    let noun = K::RULES.noun;
     let mut deleted = Ok(());
     for (id, delete) in ctx.db.read(|tx| missed::<K>(tx, node)).await? {
         let name = delete.object.name.clone();

@@ -56,7 +56,8 @@ pub async fn deleted_by_join<K: ObjectKind>(
     ctx: &Context,
     cluster: &Remotes,
 ) -> Result<BTreeMap<String, StoredAction>> {
-    let (theirs, node) = (of_cluster::<K>(cluster).await?, ctx.node.id());
+    let theirs = of_cluster::<K>(cluster).await?;
+    let node = ctx.node.id();
     let own = ctx.db.read_local(|tx| K::RULES.tables.list(tx)).await?;
     let mut deleted = BTreeMap::new();
     for stored in own.iter().filter(|object| exists_on(object, node)) {

@@ -28,7 +28,8 @@ const STARTS_AT_ONCE: usize = 16;
 /// The database records the object as created on this host after its creation is complete. If the daemon is killed
 /// before that, the next start removes the unfinished object.
 pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<()> {
-    let (rules, node) = (K::RULES, ctx.node.id());
+    let rules = K::RULES;
+    let node = ctx.node.id();
     delete_missed::<K>(ctx).await?;
     let description = format!("Creating {}", rules.noun);
     let applied = ctx.jobs.run(ctx, &description, [rules.lock(name)], async |job| {
@@ -105,7 +106,8 @@ async fn start_first<K: ObjectKind>(
         // The object is started because its deletion may need its devices, but it can be incomplete.
         Err(_) if object.state == State::Deleting => {}
         Err(error) => {
-            let (name, noun) = (&object.name, K::RULES.noun);
+            let name = &object.name;
+            let noun = K::RULES.noun;
             tracing::error!(name, "Could not start {noun}: {}", error.chain());
             return Some((K::RULES.url_of(name), error.chain()));
         }
@@ -137,7 +139,8 @@ struct Inputs {
 
 impl<K> Default for Reconciliation<K> {
     fn default() -> Self {
-        let (outcomes, addresses) = (BTreeMap::new(), BTreeMap::new());
+        let outcomes = BTreeMap::new();
+        let addresses = BTreeMap::new();
         Self { outcomes, interrupted: None, addresses, settled: None, kind: PhantomData }
     }
 }
@@ -170,7 +173,8 @@ impl<K: ObjectKind> Reconciliation<K> {
             if let Err(reason) = &outcome
                 && former.is_none_or(|(_, former)| *former != outcome)
             {
-                let (name, noun) = (&object.name, K::RULES.capital_noun());
+                let name = &object.name;
+                let noun = K::RULES.capital_noun();
                 tracing::warn!(name, "{noun} not yet up to date on this member: {reason}");
             }
             if let Err(reason) = &outcome {
@@ -226,7 +230,8 @@ async fn complete_recovered<K: ObjectKind>(ctx: &Context, object: &Object) {
     if !has_recovered(object) {
         return;
     }
-    let (name, rules) = (object.name.as_str(), K::RULES);
+    let name = object.name.as_str();
+    let rules = K::RULES;
     let complete = ctx.db.write_idempotent(|tx| match rules.tables.by_name(tx, name)? {
         Some(now) if has_recovered(&now) => rules.tables.set_state(tx, now.id, State::Created),
         _ => Ok(()),
@@ -253,7 +258,8 @@ pub(in crate::app) async fn stored<K: ObjectKind>(ctx: &Context) -> Vec<Object> 
 
 /// Like [`stored`], but returns `None` after a failure.
 async fn read<K: ObjectKind>(ctx: &Context) -> Option<Vec<Object>> {
-    let (node, noun) = (ctx.node.id(), K::RULES.noun);
+    let node = ctx.node.id();
+    let noun = K::RULES.noun;
     let read = ctx.db.read_local(|tx| match members::get(tx, node)? {
         Some(own) if !own.witness => K::RULES.tables.list(tx),
         _ => Ok(Vec::new()),

@@ -73,8 +73,11 @@ pub async fn update<K: ObjectKind>(
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
-    let (rules, view, update) = (K::RULES, View::of(ctx), &K::choose(ctx, name, update).await?);
-    let (is_standalone, unchanged) = (view != View::Cluster, &unchanged);
+    let rules = K::RULES;
+    let view = View::of(ctx);
+    let update = &K::choose(ctx, name, update).await?;
+    let is_standalone = view != View::Cluster;
+    let unchanged = &unchanged;
     let write = ctx.db.write("update", |tx| {
         let view = view.or_target(tx, target)?;
         let previous = rules.find(tx, name)?;

@@ -87,7 +87,9 @@ pub async fn delete(
     let selector = find::Selector::Fingerprint(fingerprint.to_owned());
     let image = ctx.db.read(|tx| find::find(tx, project, &selector)).await?;
     let task = task("Deleting image", project, Some(&image.fingerprint));
-    let (ctx, who, project) = (ctx.clone(), who.clone(), project.to_owned());
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let project = project.to_owned();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move { discard(&ctx, &who, &project, &image).await })
 }

@@ -31,7 +31,9 @@ pub async fn download(
         _ => return Err(Error::invalid("Invalid images JSON")),
     };
     let task = task("Downloading image", project, None);
-    let (ctx, who, project) = (ctx.clone(), who.clone(), project.to_owned());
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let project = project.to_owned();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |progress| async move {
         match is_url {

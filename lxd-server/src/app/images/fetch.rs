@@ -58,7 +58,8 @@ pub async fn fetch(
 ) -> Result<()> {
     member::reject_witness(ctx).await?;
     let mut locked = ctx.jobs.lock([lock(fingerprint)]).await;
-    let (node, mut unverified) = (ctx.node.id(), offer);
+    let node = ctx.node.id();
+    let mut unverified = offer;
     loop {
         let members = lookup::answering(ctx).await?;
         let online: BTreeSet<u64> = members.iter().map(|member| member.id).collect();
@@ -219,7 +220,8 @@ async fn copy_through(
 
 /// Returns names for files that are not complete.
 pub fn new_files(ctx: &Context) -> Result<Files> {
-    let (new, name) = (directory(ctx).join(NEW), Uuid::new_v4().to_string());
+    let new = directory(ctx).join(NEW);
+    let name = Uuid::new_v4().to_string();
     fs::create_dir_all(&new).context("create the directory of images")?;
     Ok(Files { metadata: new.entry(&name), rootfs: Some(new.entry(&format!("{name}.rootfs"))) })
 }

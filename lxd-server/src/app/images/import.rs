@@ -36,7 +36,9 @@ pub struct Upload {
 pub async fn upload(ctx: &Context, who: &Caller, project: &str, new: Upload) -> Result<Operation> {
     ctx.db.read(|tx| home(tx, project)).await?;
     let task = task("Downloading image", project, None);
-    let (ctx, who, project) = (ctx.clone(), who.clone(), project.to_owned());
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let project = project.to_owned();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |progress| async move {
         import(&ctx, &who, &project, new, &progress).await

@@ -117,7 +117,8 @@ pub fn is_secret(ctx: &Context, fingerprint: &str, secret: &str) -> bool {
 
 /// Signs a secret with the key that all members share.
 fn sign(ctx: &Context, fingerprint: &str, expires: i64) -> String {
-    let (public, inner) = (ctx.tls.public(), format!("image {fingerprint} until {expires}"));
+    let public = ctx.tls.public();
+    let inner = format!("image {fingerprint} until {expires}");
     let inner = Sha256::new().chain_update(public.secret_key()).chain_update(inner).finalize();
     // The second hash prevents that a signature is extended.
     let outer = Sha256::new().chain_update(public.secret_key()).chain_update(inner).finalize();

@@ -32,7 +32,9 @@ pub async fn refresh(
     let selector = find::Selector::Fingerprint(fingerprint.to_owned());
     let image = ctx.db.read(|tx| find::find(tx, project, &selector)).await?;
     let task = task("Refreshing image", project, Some(&image.fingerprint));
-    let (ctx, who, project) = (ctx.clone(), who.clone(), project.to_owned());
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let project = project.to_owned();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |progress| async move {
         let updated = update(&ctx, &who, &project, &image, Some(&progress)).await;

@@ -64,7 +64,9 @@ impl Undo for Abandoned {
 
     async fn undo(self, ctx: &Context) -> Result<()> {
         let Self { id, pool, project, name } = &self;
-        let (id, node, volume) = (*id, ctx.node.id(), instance_volume(project, name));
+        let id = *id;
+        let node = ctx.node.id();
+        let volume = instance_volume(project, name);
         let objects = [instance_lock(id), data_lock(id.volume()), name_lock(&volume)];
         let steps = async |_: &mut Job| {
             let read = ctx.db.read(|tx| {
@@ -110,7 +112,8 @@ impl Task<Context> for AbandonedInstances {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let (node, mut result) = (ctx.node.id(), Ok(()));
+        let node = ctx.node.id();
+        let mut result = Ok(());
         for (id, abandoned) in
             ctx.db.read_local(|tx| missed::of_member::<Abandoned>(tx, node)).await?
         {

@@ -147,7 +147,8 @@ pub(in crate::app) fn follow_move(tx: &mut Tx<'_>, id: InstanceId, former: &Map)
 /// Returns an error if an instance has lost an IPv4 address by its move, because the new member has none left.
 pub(super) fn require_after_move(tx: &mut Tx<'_>, former: &Instance) -> Result<()> {
     let found = expand::by_id(tx, former.id)?;
-    let (row, holder) = (&found.row, Holder::of(&found));
+    let row = &found.row;
+    let holder = Holder::of(&found);
     for (name, nic) in nics(&found.devices) {
         let key = ipv4_key(name);
         let is_lost = former.config.contains_key(&key) && !row.config.contains_key(&key);
@@ -167,7 +168,8 @@ pub(in crate::app) fn shortage_on(
     found: &Expanded,
     node: u64,
 ) -> Result<Option<String>> {
-    let (here, mut needy) = (Holder::of(found), Vec::new());
+    let here = Holder::of(found);
+    let mut needy = Vec::new();
     let there = Holder { node, ..Holder::of(found) };
     let mut ranges = |holder, nic| -> Result<_> {
         Ok(source(tx, holder, "ipv4", nic)?.map(|network| address_ranges(&network.config, "ipv4")))
@@ -196,7 +198,8 @@ fn add_family(
     config: &mut Map,
     devices: &Devices,
 ) -> Result<()> {
-    let (id, mut by_network) = (holder.id, HashMap::new());
+    let id = holder.id;
+    let mut by_network = HashMap::new();
     for (name, nic) in nics(devices) {
         let owner = format!("{id} {name}");
         let key = format!("volatile.{name}.{family}.address");
@@ -293,7 +296,8 @@ pub(super) fn check_fixed(tx: &mut Tx<'_>, holder: &Holder, devices: &Devices) -
 fn is_held(tx: &mut Tx<'_>, id: InstanceId, network: &Object, address: IpAddr) -> Result<bool> {
     let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
     // This query is cheap, but also finds the addresses in unused devices of profiles.
-    let (owner, block) = (Owner::Instance(id), Block::of(address));
+    let owner = Owner::Instance(id);
+    let block = Block::of(address);
     if !addresses::used_on(tx, family, owner, Some(network.id), &block)?.contains(&address) {
         return Ok(false);
     }

@@ -80,7 +80,8 @@ pub(super) async fn prepare_networks(
         }
         let device = &instance.devices[&lease.device];
         if nic::has_vlans(device) && network::capabilities(&found.kind).has_interface {
-            let (config, ids) = (found.config_on(ctx.node.id()), nic::all_vlans(device));
+            let config = found.config_on(ctx.node.id());
+            let ids = nic::all_vlans(device);
             let carried = network::carry_vlans(&found.name, &config, &ids).await;
             carried.map_err(|error| host_error(&error))?;
         }
@@ -144,7 +145,8 @@ async fn apply_network(ctx: &Context, name: &str) {
     for Expanded { row, .. } in found.into_iter().filter(is_on) {
         let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
         if let Err(error) = apply(ctx, row.id, None).await {
-            let (instance, reason) = (row.name, error.chain());
+            let instance = row.name;
+            let reason = error.chain();
             tracing::warn!(
                 instance,
                 network = name,

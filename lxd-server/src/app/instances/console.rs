@@ -38,8 +38,10 @@ pub async fn open_console(
         Metadata::from_iter([("fds".to_owned(), Value::Object(fds))])
     };
     let size = streams::size(request.width, request.height);
-    let (ctx, task) = (ctx.clone(), task("Showing console", project, name));
-    let (operations, project) = (ctx.operations.clone(), project.to_owned());
+    let ctx = ctx.clone();
+    let task = task("Showing console", project, name);
+    let operations = ctx.operations.clone();
+    let project = project.to_owned();
     operations.spawn_with_sockets(task, 2, metadata, move |_, sockets| async move {
         let sockets = sockets.connected().await?;
         require_here(&ctx, id, &project).await?;

@@ -47,8 +47,10 @@ impl Wanted {
             return Err(Error::invalid("Only instances can be refreshed, not snapshots"));
         }
         let has_snapshots = snapshot.is_none() && !source.instance_only && !source.container_only;
-        let (project, name) = (project.to_owned(), name.to_owned());
-        let (live, refresh) = (source.live, source.refresh);
+        let project = project.to_owned();
+        let name = name.to_owned();
+        let live = source.live;
+        let refresh = source.refresh;
         Ok(Self { project, name, snapshot, has_snapshots, live, refresh })
     }
 

@@ -96,7 +96,8 @@ pub async fn create(
     }
     copy::inherit(ctx, &place, &mut request).await?;
     let mut draft = Draft::new(&place, request);
-    let (ctx, operations) = (ctx.clone(), ctx.operations.clone());
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     let mut task = task("Creating instance", &draft.project, &draft.name);
     task.may_cancel = matches!(source, RequestedOrigin::Copy(_));
     operations.spawn(task, move |progress| async move {
@@ -284,7 +285,8 @@ impl Draft {
 
     /// Takes the architecture from the image or the original, and the profiles of the image if the request has no list.
     async fn inherit(&mut self, ctx: &Context, origin: &Origin) -> Result<()> {
-        let (project, instance) = (&self.project, &mut self.request.instance);
+        let project = &self.project;
+        let instance = &mut self.request.instance;
         let architecture = match origin {
             Origin::Image(fingerprint) => {
                 let selector = &Selector::Fingerprint(fingerprint.clone());

@@ -50,7 +50,8 @@ pub async fn delete(
         return Err(Error::invalid("Instance is running"));
     }
     let task = task("Deleting instance", project, name);
-    let (ctx, who) = (ctx.clone(), who.clone());
+    let ctx = ctx.clone();
+    let who = who.clone();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
         let (_locked, found) = lock_named(&ctx, &found.row).await?;

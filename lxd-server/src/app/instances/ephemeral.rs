@@ -42,7 +42,8 @@ pub(super) async fn delete_ended(ctx: &Context, id: InstanceId) -> Result<()> {
         return keep(ctx, id);
     }
     delete::delete_locked(ctx, &found.row).await?;
-    let (who, source) = (Caller::Daemon, instance_url(&found.row.project, &found.row.name));
+    let who = Caller::Daemon;
+    let source = instance_url(&found.row.project, &found.row.name);
     ctx.events.lifecycle_in(&found.row.project, "instance-deleted", source, &who, None);
     Ok(())
 }

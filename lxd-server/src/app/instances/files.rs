@@ -74,7 +74,8 @@ async fn open(ctx: &Context, project: &str, name: &str) -> Result<Session> {
 
 async fn find(ctx: &Context, project: &str, name: &str) -> Result<(Access, PathBuf)> {
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
-    let (id, volume) = (found.row.id, on_host(ctx, &found)?.volume);
+    let id = found.row.id;
+    let volume = on_host(ctx, &found)?.volume;
     // Changes would not reach the new place.
     if ctx.jobs.is_locked(&place_lock(id)) && !ctx.runtime.is_running(id) {
         return Err(Error::conflict("The instance is being moved"));

@@ -100,7 +100,9 @@ impl Guest {
         let filter = Filter { kinds: vec![Kind::Lifecycle], project: None };
         let events = events::listen(ctx, filter).await;
         let known = self.instance(ctx).await?;
-        let (ctx, guest, next) = (ctx.clone(), self.clone(), VecDeque::new());
+        let ctx = ctx.clone();
+        let guest = self.clone();
+        let next = VecDeque::new();
         Ok(Changes { ctx, guest, kinds, events, known, next })
     }
 }
@@ -140,14 +142,16 @@ impl Changes {
 /// Compares the visible configuration and the devices of an instance.
 fn changes(old: &Expanded, new: &Expanded) -> Vec<Value> {
     let event = |kind: &str, metadata: Value| json!({"type": kind, "timestamp": clock::now(), "metadata": metadata});
-    let (from, to) = (visible(old.config.clone()), visible(new.config.clone()));
+    let from = visible(old.config.clone());
+    let to = visible(new.config.clone());
     let keys: BTreeSet<&String> = from.keys().chain(to.keys()).collect();
     let changed = keys.into_iter().filter(|key| from.get(*key) != to.get(*key)).map(|key| {
         let value = |config: &Map| config.get(key).cloned().unwrap_or_default();
         let change = json!({"key": key, "old_value": value(&from), "value": value(&to)});
         event("config", change)
     });
-    let (from, to) = (&old.devices, &new.devices);
+    let from = &old.devices;
+    let to = &new.devices;
     let names: BTreeSet<&String> = from.keys().chain(to.keys()).collect();
     let devices = names.into_iter().filter(|name| from.get(*name) != to.get(*name)).map(|name| {
         let action = match (from.get(name), to.get(name)) {

@@ -31,7 +31,8 @@ impl Task<Context> for UsbHotplug {
             if let Err(error) = applied.await
                 && error.kind != Kind::NotFound
             {
-                let (instance, reason) = (&row.name, error.chain());
+                let instance = &row.name;
+                let reason = error.chain();
                 tracing::warn!(
                     instance,
                     "Could not change the USB devices of an instance: {reason}"

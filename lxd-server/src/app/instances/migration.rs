@@ -49,7 +49,8 @@ pub async fn send_instance(
     }
     let is_alone = request.instance_only || request.container_only;
     let offered = if is_alone { Offered::Alone } else { Offered::WithSnapshots };
-    let (own, task) = (ctx.clone(), task("Migrating instance", place.project, name));
+    let own = ctx.clone();
+    let task = task("Migrating instance", place.project, name);
     migration::spawn(ctx, (place.who, request.target), task, move |link| {
         Box::pin(send(own, link, row, offered))
     })
@@ -65,7 +66,8 @@ pub async fn send_snapshot(
     let row = ctx.db.read_local(|tx| expand::find(tx, place.project, name)).await?.row;
     let found = ctx.db.read(|tx| table::by_name(tx, row.id, snapshot)).await?;
     let found = found.ok_or_else(|| snapshots::missing(place.project, name, snapshot))?;
-    let (own, task) = (ctx.clone(), task("Transferring snapshot", place.project, name));
+    let own = ctx.clone();
+    let task = task("Transferring snapshot", place.project, name);
     migration::spawn(ctx, (place.who, receiver), task, move |link| {
         Box::pin(send(own, link, row, Offered::Snapshot(found.name)))
     })
@@ -85,7 +87,8 @@ pub fn receive_migration(
     backups::forget_host(&mut request.instance.config);
     // The files contain the pending event.
     request.instance.config.remove(APPLY_TEMPLATE);
-    let (own, mut draft) = (ctx.clone(), Draft::new(&place, request));
+    let own = ctx.clone();
+    let mut draft = Draft::new(&place, request);
     let task = task("Creating instance", &draft.project, &draft.name);
     migration::spawn(ctx, (place.who, sender), task, move |link| {
         Box::pin(async move {
@@ -154,7 +157,8 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     }
 
     let found = Box::pin(backups::find_substitutes(ctx, draft, &offer.index, &changes)).await?;
-    let (data, template_event) = (Foreign::Server(link.clone()), is_new.then(|| "copy".to_owned()));
+    let data = Foreign::Server(link.clone());
+    let template_event = is_new.then(|| "copy".to_owned());
     let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event }));
     Box::pin(build(ctx, draft, &origin)).await?;
     substitutes::report(link.progress(), &draft.name, &found);

@@ -37,21 +37,23 @@ pub fn check_profile(
     let users = instances::with_profile(tx, home, &new.name)?;
     let mut all = expand::expand_all(tx, users)?;
     let is_neighbour = |one: &Expanded, other: &Expanded| one.row.project == other.row.project;
-    let (changed, mut sources) =
-        (usable::changed(&former.devices, &new.devices), Sources::default());
+    let changed = usable::changed(&former.devices, &new.devices);
+    let mut sources = Sources::default();
     // An address from the former network may belong to another instance on a logical one.
     for project in all.chunk_by_mut(is_neighbour) {
         if ports::are_needed(tx, &project[0].scope, &changed)? {
             project.iter_mut().try_for_each(|one| renew_addresses(tx, &mut sources, one))?;
         }
     }
-    let (has_other_devices, mut incomplete) = (former.devices != new.devices, Vec::new());
+    let has_other_devices = former.devices != new.devices;
+    let mut incomplete = Vec::new();
     for project in all.chunk_by(is_neighbour) {
         // The sums include all instances of the project, whichever one is checked.
         create::check_sums(tx, &project[0]).map_err(|error| blame(error, &project[0]))?;
         let holder = Holder::of(&project[0]);
         identities::check_foreign(tx, who, &holder, &former.devices, &new.devices)?;
-        let (policy, mut pools) = (Policy::of(tx, who, &project[0].row.project)?, HashMap::new());
+        let policy = Policy::of(tx, who, &project[0].row.project)?;
+        let mut pools = HashMap::new();
         for one in project {
             if has_other_devices {
                 check_devices(tx, &mut pools, one).map_err(|error| blame(error, one))?;
@@ -84,7 +86,8 @@ pub async fn apply_profile_everywhere(
     if !is_used_elsewhere {
         return Ok(());
     }
-    let (keys, devices) = (changes.keys.join(","), changes.devices.join(","));
+    let keys = changes.keys.join(",");
+    let devices = changes.devices.join(",");
     let query = [("project", project), ("keys", &keys), ("devices", &devices)];
     let path = paths::with_query(&paths::internal_profile(name), &query);
     notify::members(ctx, Notice::Apply, &path).await
@@ -146,7 +149,8 @@ fn check_config(policy: &Policy, one: &Expanded, changed: &Devices) -> Result<()
 
 /// Stores the addresses that an instance lacks, and replaces those that are no longer valid.
 fn renew_addresses(tx: &mut Tx<'_>, sources: &mut Sources, one: &mut Expanded) -> Result<()> {
-    let (holder, former) = (Holder::of(one), one.row.config.clone());
+    let holder = Holder::of(one);
+    let former = one.row.config.clone();
     addresses::add_from(tx, sources, &holder, &mut one.row.config, &one.devices)?;
     let mut new = one.row.config.clone();
     new.retain(|key, value| former.get(key) != Some(value));

@@ -51,7 +51,9 @@ pub async fn publish(ctx: &Context, place: Place<'_>, request: ImagesPost) -> Re
         may_cancel: true,
         ..NewOperation::default()
     };
-    let (ctx, who, project) = (ctx.clone(), place.who.clone(), place.project.to_owned());
+    let ctx = ctx.clone();
+    let who = place.who.clone();
+    let project = place.project.to_owned();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |progress| async move {
         let files = images::Files { rootfs: None, ..images::new_files(&ctx)? };
@@ -104,7 +106,8 @@ async fn pack(
                     idmapped mounts";
         return Err(Error::invalid(text));
     }
-    let (pool, parts) = (available_pool(ctx, found).await?, [snapshot]);
+    let pool = available_pool(ctx, found).await?;
+    let parts = [snapshot];
     let source = LocalVolume::instance(found.row.id, &found.row.project, &found.row.name);
     let packed =
         read_volumes(ctx, &source, &pool, (&parts, TemporaryId::random()), async |volumes| {

@@ -52,7 +52,9 @@ pub async fn rebuild(
     let found = ctx.db.read(|tx| expand::find(tx, place.project, name)).await?;
     check(ctx, &found)?;
     let task = task("Rebuilding instance", place.project, name);
-    let (ctx, who, operations) = (ctx.clone(), place.who.clone(), ctx.operations.clone());
+    let who = place.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         let image = origin.fetch_image(&ctx, &found.row.project, &progress).await?;
         replace(&ctx, &who, &found.row, image.as_deref()).await
@@ -95,7 +97,8 @@ async fn prepare(
         Ok((image, project_limits::quota(tx, &row.project, size)?))
     });
     let (image, quota) = read.await?;
-    let (mut keys, mut architecture) = (Map::new(), row.architecture);
+    let mut keys = Map::new();
+    let mut architecture = row.architecture;
     if let Some(image) = image {
         architecture = images::require_runnable(image.architecture)?;
         keys.extend(
@@ -107,7 +110,8 @@ async fn prepare(
     if let Some(fingerprint) = fingerprint {
         unpack_image(ctx, &pool, fingerprint, quota).await?;
     }
-    let (id, volume) = (SnapshotId::random(), instance_volume(&row.project, &row.name));
+    let id = SnapshotId::random();
+    let volume = instance_volume(&row.project, &row.name);
     let name = temporary(id);
     let claim = claims::snapshots(job, &pool, (&volume, vec![name.clone()]), User::Nobody).await?;
     let origin = fingerprint.map_or(Origin::Empty, Origin::Image);
@@ -155,7 +159,8 @@ impl Finish for RebuildInstance {
                 .context("prepare the templates")?;
             self.files.delete(ctx).await?;
         }
-        let (now, node) = (clock::now().to_string(), ctx.node.id());
+        let now = clock::now().to_string();
+        let node = ctx.node.id();
         let stored = ctx.db.write_idempotent(|tx| {
             failovers::require_kept(tx, self.instance.volume(), node)?;
             self.store(tx, &now)

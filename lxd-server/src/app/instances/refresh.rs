@@ -31,7 +31,9 @@ pub(super) fn refresh(
     devices.retain(|_, disk| !attached.iter().any(|(_, pool, name)| is_disk_of(disk, pool, name)));
 
     let task = task("Creating instance", &copy.project, &copy.name);
-    let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
+    let who = who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         let original = Supplier::Member(Box::new(wanted.find(&ctx, copy.id, &progress).await?));
         let to = Destination { node: copy.node, project: &copy.project, devices: &devices };
@@ -67,12 +69,13 @@ pub(super) async fn replace(
         let mut outdated = compare(original.snapshots(), &present);
         let missing = original.snapshots().clone();
         outdated.retain(|_| has_snapshots);
-        let (project, name) = (copy.project.as_str(), copy.name.as_str());
+        let project = copy.project.as_str();
+        let name = copy.name.as_str();
         ctx.db
             .read_local(|tx| admission::check_snapshots(tx, who, (project, name), &missing))
             .await?;
-        let (pool, volume) =
-            (available_pool(ctx, &found).await?, instance_volume(&copy.project, &copy.name));
+        let pool = available_pool(ctx, &found).await?;
+        let volume = instance_volume(&copy.project, &copy.name);
         let size = root_size(&found.devices);
         let new = Replacement::new(&pool, (&volume, size), &missing, &outdated)?;
         new.receive(ctx, job, &pool, &original).await?;

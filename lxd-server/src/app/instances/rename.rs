@@ -32,9 +32,12 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
         return Err(Error::conflict(format_args!("Name \"{new}\" already in use")));
     }
     let task = task("Renaming instance", place.project, old);
-    let (ctx, who, operations) = (ctx.clone(), place.who.clone(), ctx.operations.clone());
+    let who = place.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |_| async move {
-        let (id, project) = (found.id, &found.project);
+        let id = found.id;
+        let project = &found.project;
         let names =
             [&*found.name, new.as_str()].map(|name| name_lock(&instance_volume(project, name)));
         let renamed = ctx.jobs.run(&ctx, "Renaming instance", names, async |job| {
@@ -47,7 +50,8 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
             }
             // An unfinished job refers to the volume by its present name.
             ctx.jobs.settle(&ctx, data_lock(id.volume())).await?;
-            let (pool, new) = (available_pool(&ctx, &present).await?, new.as_str().to_owned());
+            let pool = available_pool(&ctx, &present).await?;
+            let new = new.as_str().to_owned();
             Claim::volume(&pool, &instance_volume(project, &new)).map_err(claims::error)?;
             job.must_finish(RenameInstance { id, old: present.row.name, new }).await
         });
@@ -71,7 +75,8 @@ impl Finish for RenameInstance {
     const NAME: &'static str = "rename instance";
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
-        let (Self { id, old, new }, node) = (self, ctx.node.id());
+        let Self { id, old, new } = self;
+        let node = ctx.node.id();
         let renamed = ctx.db.write_idempotent(|tx| {
             let Some(row) = instances::by_id(tx, id)? else { return Ok(None) };
             // If the row was renamed before a failover, the data is delivered under the new name.

@@ -308,7 +308,8 @@ fn report(one: &Expanded, error: &Error) {
 }
 
 async fn stop_one(ctx: &Context, one: &Expanded) -> Result<()> {
-    let (id, timeout) = (one.row.id, seconds(one, "boot.host_shutdown_timeout"));
+    let id = one.row.id;
+    let timeout = seconds(one, "boot.host_shutdown_timeout");
     if !ctx.runtime.is_running(id) {
         return Ok(());
     }

@@ -36,7 +36,8 @@ pub async fn change_state(
     let action = Action::parse(&request)?;
     let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
     let task = task(action.description(), project, name);
-    let (ctx, who) = (ctx.clone(), who.clone());
+    let ctx = ctx.clone();
+    let who = who.clone();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move { run(&ctx, &who, &found, &action).await })
 }
@@ -63,7 +64,8 @@ pub async fn change_all(
         project: Some(project.to_owned()),
         may_cancel: false,
     };
-    let (ctx, who) = (ctx.clone(), who.clone());
+    let ctx = ctx.clone();
+    let who = who.clone();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
         for one in &found {
@@ -198,7 +200,8 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
             "instance-resumed"
         }
     };
-    let (project, name) = (&found.row.project, &found.row.name);
+    let project = &found.row.project;
+    let name = &found.row.name;
     ctx.events.lifecycle_in(project, event, instance_url(project, name), who, None);
     Ok(())
 }

@@ -53,7 +53,8 @@ pub(super) async fn send(
     ended: &CancellationToken,
 ) {
     let mut buffer = vec![0; CHUNK_BYTES];
-    let (mut patience, mut rest) = (QUIET, 0);
+    let mut patience = QUIET;
+    let mut rest = 0;
     while rest < REST_BYTES_MAX {
         let read = match ended.run_until_cancelled(output.read(&mut buffer)).await {
             Some(read) => read,
@@ -129,7 +130,8 @@ mod tests {
         let ended = CancellationToken::new();
         ended.cancel();
         let client = async {
-            let (mut bytes, mut seconds) = (0, tokio::time::interval(Duration::from_secs(1)));
+            let mut bytes = 0;
+            let mut seconds = tokio::time::interval(Duration::from_secs(1));
             while let Frame::Data(data) = frames.next().await.unwrap() {
                 bytes += data.len();
                 seconds.tick().await;

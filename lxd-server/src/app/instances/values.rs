@@ -36,7 +36,8 @@ pub fn check_networks(
     instance: Option<InstanceId>,
     devices: &Devices,
 ) -> Result<()> {
-    let (scope, mut taken) = (Scope::of(tx, project)?, Vec::new());
+    let scope = Scope::of(tx, project)?;
+    let mut taken = Vec::new();
     let named: Vec<(&str, &str)> = device::networks(devices).collect();
     for (name, network) in named {
         let Some(found) = NETWORKS.by_name(tx, &scope.key(network))? else {

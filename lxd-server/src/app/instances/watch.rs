@@ -16,7 +16,8 @@ use host::instance::Target;
 
 /// Watches a running container in the background. Dropping the runtime ends that, and the next daemon watches it again.
 pub(super) fn watch(ctx: &Context, id: InstanceId) {
-    let (ctx, end) = (ctx.clone(), ctx.runtime.end(id));
+    let end = ctx.runtime.end(id);
+    let ctx = ctx.clone();
     ctx.tasks.wake(GUARDING);
     tokio::spawn(async move {
         if let Err(error) = async { end?.await }.await {
@@ -49,7 +50,8 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     }
     if ctx.local.is_running(id).await? {
         let publish = |event| {
-            let (who, source) = (Caller::Daemon, instance_url(&row.project, &row.name));
+            let who = Caller::Daemon;
+            let source = instance_url(&row.project, &row.name);
             ctx.events.lifecycle_in(&row.project, event, source, &who, None);
         };
         publish("instance-shutdown");

@@ -36,7 +36,8 @@ pub async fn evacuate(ctx: &Context, mode: &str) -> Result<Operation> {
     plan::check_mode(ctx, mode)?;
     // Members are evacuated for upgrades, too. Until all have the new version, an interruption ends the evacuation.
     let is_recorded = schema::require_step(&ctx.db, schema::EVACUATIONS).is_ok();
-    let (node, status) = (ctx.node.id(), ctx.db.replica().status());
+    let node = ctx.node.id();
+    let status = ctx.db.replica().status();
     let begun = ctx.db.write_idempotent(|tx| {
         cluster::require_dispensable(tx, &status)?;
         members::set_state(tx, node, State::Evacuated)?;
@@ -83,7 +84,8 @@ fn start(ctx: &Context, mode: String) -> Result<Operation> {
 }
 
 async fn take_steps(ctx: &Context, mode: &str, progress: &Progress) -> Result<()> {
-    let (mut taken, mut failures) = (BTreeSet::new(), Failures::default());
+    let mut taken = BTreeSet::new();
+    let mut failures = Failures::default();
     loop {
         require_state(ctx, State::Evacuated).await?;
         // The plan is read again, because other members may have failed or filled up since the last steps.
@@ -137,7 +139,8 @@ async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress
             let target = lookup::existing(ctx, target.id).await?;
             set_origin(ctx, row).await?;
             let new = Move::to_member(ctx, row).await?;
-            let (who, receiver) = (&Caller::Daemon, Some(&target));
+            let who = &Caller::Daemon;
+            let receiver = Some(&target);
             let moved = Relocation { who, instance: *id, project, receiver, progress };
             let moved = moved.run(ctx, new).await;
             let is_own = row.config.get(EVACUATED_FROM).is_none_or(|origin| *origin == row.member);

@@ -60,7 +60,8 @@ pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<Evacuation
             Action::Stop(reason) => ("stop", String::new(), reason),
             Action::Fail(reason) => ("none", String::new(), reason),
         };
-        let (name, project) = (step.instance.row.name, step.instance.row.project);
+        let name = step.instance.row.name;
+        let project = step.instance.row.project;
         EvacuationStep { name, project, action: action.to_owned(), target, size, reason }
     });
     Ok(steps.buffered(AT_ONCE).collect().await)
@@ -85,7 +86,8 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
     let read = ctx.db.read(|tx| {
         let mut rows = instances::on_member(tx, own.id)?;
         rows.retain(|row| row.state == State::Ready);
-        let (mut candidates, mut steps) = (candidates.clone(), Vec::new());
+        let mut candidates = candidates.clone();
+        let mut steps = Vec::new();
         let mut shared = POOLS.list(tx)?;
         shared.retain(|pool| capabilities(&pool.kind).shares_volumes);
         for instance in expand::expand_all(tx, rows)? {

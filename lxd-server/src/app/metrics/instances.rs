@@ -102,7 +102,8 @@ fn cpu_and_processes(all: &[Usage], text: &mut Text) {
 
 fn memory(all: &[Usage], text: &mut Text) {
     for (name, help, keys) in MEMORY {
-        let (name, help) = (format!("lxd_memory_{name}_bytes"), format!("{help}, in bytes."));
+        let name = format!("lxd_memory_{name}_bytes");
+        let help = format!("{help}, in bytes.");
         let mut family = text.gauge(&name, &help);
         for one in all {
             let values = keys.iter().filter_map(|key| one.statistics.memory.get(*key));
@@ -121,7 +122,8 @@ fn memory(all: &[Usage], text: &mut Text) {
         ("Swap", "Used swap space", |one| one.swap),
     ];
     for (name, help, value) in values {
-        let (name, help) = (format!("lxd_memory_{name}_bytes"), format!("{help}, in bytes."));
+        let name = format!("lxd_memory_{name}_bytes");
+        let help = format!("{help}, in bytes.");
         let mut family = text.gauge(&name, &help);
         for one in all {
             family.sample(&one.labels(&[]), value(one));

@@ -34,7 +34,8 @@ pub async fn check_reader(ctx: &Context, caller: &Caller) -> Result<()> {
 /// Returns all metrics of this member, with those of the instances of one project or of all.
 pub async fn text(ctx: &Context, project: Option<&str>) -> Result<String> {
     let members = ctx.db.read_local(members::list).await?;
-    let (replica, mut text) = (ctx.db.replica(), Text::default());
+    let replica = ctx.db.replica();
+    let mut text = Text::default();
     server(ctx, &mut text);
     requests(ctx, &mut text);
     tasks::add(ctx, &mut text);

@@ -34,7 +34,8 @@ pub(super) async fn add(
             }
         }
     };
-    let (now, costs) = (clock::now(), costs(ctx).clone());
+    let now = clock::now();
+    let costs = costs(ctx).clone();
     let family = text
         .gauge("lxd_replica_age_seconds", "Time since the instance had the data of the replica.");
     of_replicas(family, &|replica| Some(now.duration_since(replica.taken?).as_secs_f64()));

@@ -59,7 +59,8 @@ impl UsedProfiles {
         }
         let mut all = HashMap::new();
         for (project, names) in names {
-            let (home, mut used) = (projects::home(tx, project)?.id, HashMap::new());
+            let home = projects::home(tx, project)?.id;
+            let mut used = HashMap::new();
             for name in names {
                 used.extend(profiles::by_name(tx, home, name)?.map(|found| (name.clone(), found)));
             }
@@ -88,7 +89,8 @@ pub(in crate::app) fn with_pool(own: &Devices, expanded: &Devices, pool: &str) -
     if device::get(root, "pool") == Some(pool) {
         return None;
     }
-    let (name, mut root) = (name.to_owned(), root.clone());
+    let name = name.to_owned();
+    let mut root = root.clone();
     root.insert("pool".to_owned(), pool.to_owned());
     let mut devices = own.clone();
     devices.insert(name, root);
@@ -118,7 +120,8 @@ pub(in crate::app) fn apply<'a>(
     config: &Map,
     devices: &Devices,
 ) -> (Map, Devices) {
-    let (mut all, mut all_devices) = (Map::new(), Devices::new());
+    let mut all = Map::new();
+    let mut all_devices = Devices::new();
     for profile in profiles {
         all.extend(profile.config.clone());
         all_devices.extend(profile.devices.clone());

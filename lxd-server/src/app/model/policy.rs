@@ -142,7 +142,8 @@ fn violations_with_groups(tx: &mut Tx<'_>) -> Result<Vec<Violation>> {
 /// Returns everything in a project that its restrictions forbid for everyone.
 fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
     let restricted = Restricted::read(tx, project.clone())?;
-    let (rules, mut all) = (restricted.rules(), Vec::new());
+    let rules = restricted.rules();
+    let mut all = Vec::new();
     if !is_restricted(&project.config) {
         return Ok(all);
     }

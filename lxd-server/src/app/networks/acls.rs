@@ -46,10 +46,12 @@ pub async fn create(ctx: &Context, key: &str, request: NetworkAclsPost) -> Resul
     let NetworkAclsPost { name, description, egress, ingress, config } = request;
     name.parse::<AclName>().map_err(Error::invalid)?;
     require_upgraded(ctx, ingress.iter().chain(&egress))?;
-    let (id, new) = (new_id(), &NetworkAclPut { description, egress, ingress, config });
+    let id = new_id();
+    let new = &NetworkAclPut { description, egress, ingress, config };
     ctx.db
         .write("create", |tx| {
-            let (acl, scope) = (checked(tx, key, new.clone())?, Scope::of_key(key));
+            let acl = checked(tx, key, new.clone())?;
+            let scope = Scope::of_key(key);
             if Scope::of(tx, scope.project())? != scope {
                 return Err(Error::conflict("The project no longer has its own networks"));
             }
@@ -187,7 +189,8 @@ async fn read(
     let policy = &Policy::for_networks(&ctx.db, who, project).await?;
     let read = ctx.db.read(|tx| {
         let scope = Scope::of(tx, project)?;
-        let (mut all, users) = (acls::list(tx)?, Users::read(tx, &scope)?);
+        let mut all = acls::list(tx)?;
+        let users = Users::read(tx, &scope)?;
         all.retain(|acl| scope.contains(&acl.name) && is_wanted(name_of(&acl.name)));
         let show = |acl: NetworkAcl| {
             let seen = users.of(&acl.name).filter(|user| user.is_seen_by(who, policy));
@@ -212,7 +215,8 @@ async fn change(
         let former = find(tx, key)?;
         unchanged(&with_plain_name(former.clone()))?;
         let new = checked(tx, key, change(former.clone().into()))?;
-        let (users, mut bridges) = (Users::read(tx, &Scope::of_key(key))?, Vec::new());
+        let users = Users::read(tx, &Scope::of_key(key))?;
+        let mut bridges = Vec::new();
         for user in users.of(key) {
             if let User::Bridge(network) = user {
                 check_on_bridge(&new, network)?;
@@ -271,7 +275,8 @@ fn check_on_bridge(acl: &NetworkAcl, network: &str) -> Result<()> {
 
 /// Checks that the peers in added selectors exist, because their rules would match nothing.
 fn check_new_peers(tx: &mut Tx<'_>, former: &NetworkAcl, new: &NetworkAcl) -> Result<()> {
-    let (scope, all) = (Scope::of_key(&new.name), network_peers::list(tx)?);
+    let scope = Scope::of_key(&new.name);
+    let all = network_peers::list(tx)?;
     for selector in selectors(new).filter(|one| !selectors(former).any(|old| old == *one)) {
         let Selector::Peer { network, peer } = selector else { continue };
         if !all.iter().any(|found| found.key == scope.key(network) && found.peer.name == peer) {
@@ -295,7 +300,8 @@ fn require_upgraded<'a>(
 
 /// Returns the ACL with this key and valid content, without keys that have empty values.
 fn checked(tx: &mut Tx<'_>, key: &str, mut content: NetworkAclPut) -> Result<NetworkAcl> {
-    let (scope, all) = (Scope::of_key(key), acls::list(tx)?);
+    let scope = Scope::of_key(key);
+    let all = acls::list(tx)?;
     let is_acl = |name: &str| {
         let named = scope.key(name);
         named == key || all.iter().any(|acl| acl.name == named)

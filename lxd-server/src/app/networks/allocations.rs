@@ -33,10 +33,12 @@ pub async fn list(
             None => projects::visible(tx, who)?,
         };
         let networks = NETWORKS.list(tx)?;
-        let (mut seen, mut all) = (BTreeSet::new(), Vec::new());
+        let mut seen = BTreeSet::new();
+        let mut all = Vec::new();
         for project in &wanted {
             let policy = Policy::of(tx, who, project)?;
-            let (scope, rows) = (Scope::of(tx, project)?, instances::list(tx, Some(project))?);
+            let scope = Scope::of(tx, project)?;
+            let rows = instances::list(tx, Some(project))?;
             let instances = expand::expand_all(tx, rows)?;
             let instances = ByNetwork::new(&instances);
             for network in
@@ -56,7 +58,8 @@ pub async fn list(
 
 /// Returns the subnets of a network, and the addresses of its router, forwards and load balancers.
 fn of_network(tx: &mut Tx<'_>, network: &Object) -> Result<Vec<NetworkAllocation>> {
-    let (name, scope) = (name_of(&network.name), Scope::of_key(&network.name));
+    let name = name_of(&network.name);
+    let scope = Scope::of_key(&network.name);
     let mut all = Vec::new();
     for family in ["ipv4", "ipv6"] {
         let subnet = subnet(&network.config, family).and_then(|text| text.parse::<IpNet>().ok());
@@ -94,7 +97,8 @@ fn of_instances(
 ) -> Vec<NetworkAllocation> {
     let leases = leases::of_instances(instances.on(network), network).into_iter();
     let allocations = leases.filter_map(|lease| {
-        let (address, url) = (single(&lease.address)?, instance_url(project, &lease.hostname));
+        let address = single(&lease.address)?;
+        let url = instance_url(project, &lease.hostname);
         Some(NetworkAllocation {
             nat: has_nat(network, address),
             hwaddr: lease.hwaddr,

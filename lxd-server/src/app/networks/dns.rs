@@ -98,7 +98,8 @@ pub(super) fn hosts<'a>(
 ) -> Vec<(String, String)> {
     let mut hosts = Vec::new();
     for instance in instances {
-        let (name, project) = (&instance.row.name, &instance.row.project);
+        let name = &instance.row.name;
+        let project = &instance.row.project;
         // Projects can share a network.
         let host = match project == projects::DEFAULT {
             true => name.clone(),

@@ -66,7 +66,8 @@ pub async fn create(
 ) -> Result<String> {
     let failed = |error: Error| error.prefix("Failed creating forward");
     let NetworkForwardsPost { description, config, ports, listen_address } = request;
-    let (id, here) = (new_id(), here(ctx));
+    let id = new_id();
+    let here = here(ctx);
     let new = &without_empty(NetworkForwardPut { description, config, ports });
     let created = ctx.db.write("create", |tx| {
         let found = find_network(tx, network, "forwards")?;

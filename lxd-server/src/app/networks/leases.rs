@@ -27,7 +27,8 @@ pub async fn list(
 ) -> Result<Vec<NetworkLease>> {
     let read = ctx.db.read(|tx| {
         let key = Scope::of(tx, project)?.key(name);
-        let (network, mut all) = (Networks::RULES.find(tx, &key)?, NETWORKS.list(tx)?);
+        let network = Networks::RULES.find(tx, &key)?;
+        let mut all = NETWORKS.list(tx)?;
         all.retain(|other| who.sees(Scope::of_key(&other.name).project()));
         let rows = instances::list(tx, Some(project))?;
         let instances = of_instances(&expand::expand_all(tx, rows)?, &network);

@@ -235,7 +235,8 @@ fn check(
         let text = format_args!("Option \"{key}\" is not supported in OVN networks");
         return Err(Error::invalid(text));
     }
-    let (listen_address, location) = (listen.to_string(), String::new());
+    let listen_address = listen.to_string();
+    let location = String::new();
     Ok(NetworkLoadBalancer { description, config, backends, ports, listen_address, location })
 }
 

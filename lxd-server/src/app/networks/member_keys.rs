@@ -25,8 +25,10 @@ pub(super) async fn locate(network: &HostObject) -> Result<HostObject> {
 
 /// Like [`locate`], but also stores the keys that have changed.
 pub(super) async fn publish(ctx: &Context, network: &HostObject) -> Result<HostObject> {
-    let (located, node) = (locate(network).await?, ctx.node.id());
-    let (before, after) = (&network.config, &located.config);
+    let located = locate(network).await?;
+    let node = ctx.node.id();
+    let before = &network.config;
+    let after = &located.config;
     if before == after {
         return Ok(located);
     }
@@ -38,7 +40,8 @@ pub(super) async fn publish(ctx: &Context, network: &HostObject) -> Result<HostO
     });
     // The network also has to start without a quorum. The next reconciliation repeats the write.
     if let Err(error) = written.await {
-        let (network, reason) = (&network.name, error.chain());
+        let network = &network.name;
+        let reason = error.chain();
         tracing::warn!(network, "Could not store the keys of this member: {reason}");
         repeat::request(ctx);
     }

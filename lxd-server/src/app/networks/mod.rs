@@ -215,7 +215,8 @@ impl ObjectKind for Networks {
     }
 
     async fn start(ctx: &Context, network: &HostObject, lookups: &Lookups) -> Result<()> {
-        let (driver, planned) = (driver(&network.kind)?, on_host(ctx, network, lookups).await?);
+        let driver = driver(&network.kind)?;
+        let planned = on_host(ctx, network, lookups).await?;
         let started = driver.start(&ctx.networks, &planned).await;
         if started.map_err(|error| host_error(&error))? {
             changed::add(ctx, &network.name);
@@ -229,7 +230,8 @@ impl ObjectKind for Networks {
     }
 
     async fn start_together(ctx: &Context) {
-        let (node, before) = (ctx.node.id(), stored::<Self>(ctx).await);
+        let node = ctx.node.id();
+        let before = stored::<Self>(ctx).await;
         let locks: Vec<_> = before.iter().map(|one| Self::RULES.lock(&one.name)).collect();
         let _locked = ctx.jobs.lock(locks).await;
         let Ok(_permit) = gate::enter(ctx).await else { return };
@@ -251,7 +253,8 @@ impl ObjectKind for Networks {
 
     async fn delete(ctx: &Context, network: &HostObject) -> Result<()> {
         ovn::disconnect(ctx, network).await?;
-        let (driver, network) = (driver(&network.kind)?, separate(ctx, network)?);
+        let driver = driver(&network.kind)?;
+        let network = separate(ctx, network)?;
         driver.delete(&ctx.networks, &network).await.map_err(|error| host_error(&error))
     }
 
@@ -350,6 +353,7 @@ pub(in crate::app) fn separate(ctx: &Context, network: &HostObject) -> Result<ne
     let HostObject { name, kind, config } = network.clone();
     let config = driver(&kind)?.effective(config);
     let name: NetworkName = name_of(&name).parse().map_err(Error::internal)?;
-    let (root, traffic) = (ctx.dir.clone(), Traffic::default());
+    let root = ctx.dir.clone();
+    let traffic = Traffic::default();
     Ok(network::Network { name, config, root, tunnel: None, traffic })
 }

@@ -31,7 +31,8 @@ pub struct Place<'a> {
 /// Returns the peers of a network, sorted by name.
 pub async fn list(ctx: &Context, network: &str) -> Result<Vec<NetworkPeer>> {
     let read = ctx.db.read(|tx| {
-        let (network, all) = (find_network(tx, network)?, peers::list(tx)?);
+        let network = find_network(tx, network)?;
+        let all = peers::list(tx)?;
         let own = all.iter().filter(|stored| stored.network == network.id);
         own.map(|stored| show(tx, stored, &all)).collect()
     });
@@ -53,7 +54,8 @@ pub async fn create(ctx: &Context, network: &str, request: NetworkPeersPost) -> 
         Scope::of_key(network).project().clone_into(&mut target_project);
     }
     let peer = NetworkPeer { name, target_project, target_network, ..NetworkPeer::default() };
-    let (id, new) = (new_id(), &NetworkPeerPut { description, config });
+    let id = new_id();
+    let new = &NetworkPeerPut { description, config };
     let created = ctx.db.write("create", |tx| {
         let found = find_network(tx, network)?;
         let peer = checked(peer.clone(), new.clone()).map_err(failed)?;
@@ -133,7 +135,8 @@ pub fn mutual(tx: &mut Tx<'_>, network: &Object) -> Result<Vec<ovn::Peer>> {
 pub fn check_subnets(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     let all = if is_logical(&network.kind) { peers::list(tx)? } else { Vec::new() };
     for (own, other) in peerings(&all, &network.name) {
-        let (name, target) = (&own.peer.name, Networks::RULES.find(tx, &other.key)?);
+        let name = &own.peer.name;
+        let target = Networks::RULES.find(tx, &other.key)?;
         let problem = if overlaps(network, &target) {
             "the subnets of the two networks overlap"
         } else if overlaps_peer(tx, &all, network, &target)? {
@@ -229,7 +232,8 @@ fn show(tx: &mut Tx<'_>, stored: &StoredPeer, all: &[StoredPeer]) -> Result<Netw
 
 /// Returns the URLs of the ACLs that name a peer.
 fn users(tx: &mut Tx<'_>, stored: &StoredPeer) -> Result<Vec<String>> {
-    let (scope, mut all) = (Scope::of_key(&stored.key), network_acls::list(tx)?);
+    let scope = Scope::of_key(&stored.key);
+    let mut all = network_acls::list(tx)?;
     let selector = Selector::Peer { network: name_of(&stored.key), peer: &stored.peer.name };
     all.retain(|acl| scope.contains(&acl.name) && acls::selectors(acl).any(|one| one == selector));
     Ok(all.iter().map(|acl| acls::url(&acl.name)).collect())

@@ -61,7 +61,8 @@ pub(in crate::app) fn check_segment(tx: &mut Tx<'_>, network: &Object) -> Result
             )));
         }
         // VXLAN shares its port, but WireGuard does not.
-        let (port, their_port) = (own_port.unwrap_or(own.port), wireguard_port(&other.config));
+        let port = own_port.unwrap_or(own.port);
+        let their_port = wireguard_port(&other.config);
         if own_port.or(their_port).is_some() && port == their_port.unwrap_or(theirs.port) {
             return Err(Error::conflict(format_args!(
                 "Network \"{name}\" already uses port {port}/udp, and an encrypted network cannot share its port; \
@@ -91,7 +92,8 @@ async fn own_address(
     stored: Option<&Object>,
     lookups: &Lookups,
 ) -> Result<Option<Ipv4Addr>> {
-    let (name, node) = (&network.name, ctx.node.id());
+    let name = &network.name;
+    let node = ctx.node.id();
     let present = network.config.get(MEMBER_KEY).map(String::as_str);
     let choice = |config: &Map, used: &HashSet<IpAddr>| match choose(
         config,

@@ -63,7 +63,8 @@ impl Entry {
             let value = tags.iter().find_map(|tag| tag.strip_prefix(key)?.strip_prefix('='));
             value.map(unescape).unwrap_or_default()
         };
-        let (kind, is_partial) = (get("type"), has(PARTIAL));
+        let kind = get("type");
+        let is_partial = has(PARTIAL);
         let kind = Kind::ALL.into_iter().find(|known| known.name() == kind);
         let kind = kind.or(is_partial.then(Kind::default))?;
         let mounts = tags.iter().filter_map(|tag| tag.strip_prefix(MOUNT)?.split_once('='));
@@ -171,7 +172,8 @@ mod tests {
         let mut new = entry("ab", "a,b=c ü%", 7, 1);
         (new.backup.cluster, new.backup.scheduled) = ("one".into(), true);
         new.mounts.insert("/srv/a,b=c".into(), "local/x=y".into());
-        let (tags, time) = (new.tags(), new.backup.created_at);
+        let tags = new.tags();
+        let time = new.backup.created_at;
         assert!(tags.iter().all(|tag| !tag.contains([',', ' '])), "{tags:?}");
         assert_eq!(Entry::parse(Snapshot { id: "ab".into(), time, tags }), Some(new));
         let tags = vec![MARK.to_owned(), "type=bucket".to_owned(), "object=1".to_owned()];

@@ -40,7 +40,8 @@ pub async fn create(
     target: &str,
     subject: &Subject,
 ) -> Result<Operation> {
-    let (item, access) = (find(ctx, who, subject).await?, Access::open(ctx, target).await?);
+    let item = find(ctx, who, subject).await?;
+    let access = Access::open(ctx, target).await?;
     duties::request(ctx, who, access, Work::Backup(item))
 }
 
@@ -111,14 +112,15 @@ pub(super) async fn back_up(
     let mut stored = locks::retry(ctx, access, progress, || writer.write(parent).boxed()).await?;
     let sizes = shrinkage::compare(&record.sizes, &mut stored, occasion);
     if !stored.problems.is_empty() {
-        let (target, warning) = (access.target.id, stored.problems.join("; "));
+        let target = access.target.id;
+        let warning = stored.problems.join("; ");
         let flawed = |tx: &mut Tx<'_>| backup_targets::add_flaw(tx, target, &stored.id, &warning);
         ctx.db.write_idempotent(flawed).await?;
         tracing::warn!("The backup of {subject} has a flaw: {warning}");
     }
     reached("backup: stored");
-    let (notes, source) =
-        (Notes::new(progress), paths::target_backup(&access.target.name, &stored.id));
+    let notes = Notes::new(progress);
+    let source = paths::target_backup(&access.target.name, &stored.id);
     stored.problems.into_iter().for_each(|problem| notes.add(problem));
     progress.add_metadata(BACKUP_ID, stored.id.clone().into());
     announce(ctx, who, "offsite-backup-created", source, &subject);
@@ -127,7 +129,8 @@ pub(super) async fn back_up(
 
 impl Writer<'_> {
     async fn write(&self, parent: Option<&str>) -> Result<Stored> {
-        let (ctx, (locked, contents)) = (self.ctx, self.lock().await?);
+        let ctx = self.ctx;
+        let (locked, contents) = self.lock().await?;
         contents.flush().await?;
         let view = ctx.jobs.run(ctx, "Backing up", contents.data_locks(), async |job| {
             contents.require_unchanged(ctx).await?;
@@ -143,7 +146,8 @@ impl Writer<'_> {
 
     /// Reads the changes since the first pass. A slow repository must not keep the instances paused and locked.
     async fn complete(&self, parent: &str) -> Result<Stored> {
-        let (ctx, (locked, contents)) = (self.ctx, self.lock().await?);
+        let ctx = self.ctx;
+        let (locked, contents) = self.lock().await?;
         let mut pass = Box::pin(async {
             let view = contents.view().await?;
             self.store(view, (&self.entry(&contents), &contents.manifest), Some(parent)).await
@@ -160,7 +164,8 @@ impl Writer<'_> {
         // Stopped instances stay locked, so that their backup has no flaw.
         let was_running = is_running();
         let _locked = locked.filter(|_| !was_running);
-        let (mut stored, seconds) = (pass.await?, BACKUP_PAUSE_MAX.as_secs());
+        let mut stored = pass.await?;
+        let seconds = BACKUP_PAUSE_MAX.as_secs();
         if was_running || is_running() {
             stored.problems.push(format!(
                 "The files are not from one moment, because their changes took more than {seconds} seconds to read"
@@ -186,17 +191,20 @@ impl Writer<'_> {
         parent: Option<&str>,
     ) -> Result<Stored> {
         reached("backup: captured");
-        let (ctx, trees) = (self.ctx, view.trees());
+        let ctx = self.ctx;
+        let trees = view.trees();
         let stored = async {
             let directory = backups::unfinished(ctx)?;
-            let (files, text) = (directory.path(), serde_json::to_vec_pretty(manifest));
+            let files = directory.path();
+            let text = serde_json::to_vec_pretty(manifest);
             fs::set_permissions(files, Permissions::from_mode(0o700))
                 .and_then(|()| fs::write(files.join(MANIFEST), text?))
                 .context("describe the backup")?;
             if matches!(self.item, Item::Database) && member::is_clustered(ctx) {
                 cluster::write_backup(ctx, &files.join(DATABASE)).await?;
             }
-            let (tags, time) = (&entry.tags(), entry.backup.created_at);
+            let tags = &entry.tags();
+            let time = entry.backup.created_at;
             let new = NewSnapshot { trees: &trees, files, tags, parent, time };
             let stored = self.access.repository.store(new, |transfer| self.show(transfer));
             stored.await.map_err(|error| self.access.error(&error))

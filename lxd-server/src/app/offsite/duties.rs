@@ -116,7 +116,9 @@ pub(super) fn request(
     access: Access,
     work: Work,
 ) -> Result<Operation> {
-    let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
+    let who = who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(work.task(), move |progress| async move {
         let _turn = Turn::take(&ctx, &access, work.key(access.target.id), &progress).await?;
         run(&ctx, (&who, &access), (&work, Occasion::Request), &progress).await
@@ -136,7 +138,8 @@ pub(super) async fn start(
     seen: &Record,
 ) -> Result<()> {
     let interruption = ctx.state::<Interruption>().0.clone();
-    let (key, id) = (work.key(access.target.id), new_id());
+    let key = work.key(access.target.id);
+    let id = new_id();
     let claimed = &Record { run: Some(access.run), ..seen.clone() };
     let claim = ctx.db.write_idempotent(|tx| {
         if table::get(tx, key)? == *seen {
@@ -147,12 +150,14 @@ pub(super) async fn start(
     if interruption.is_cancelled() || !claim.await? {
         return Ok(());
     }
-    let (ctx, operations) = (ctx.clone(), ctx.operations.clone());
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     let started = operations.spawn(work.task(), move |progress| async move {
         let _turn = turn;
         let done = run(&ctx, (&Caller::Daemon, &access), (&work, occasion), &progress).await;
         done.inspect_err(|error| {
-            let (duty, subject) = (key.duty.name(), work.subject());
+            let duty = key.duty.name();
+            let subject = work.subject();
             let target = access.target.name.as_str();
             tracing::warn!(target, duty, %subject, "Scheduled work has failed: {}", error.chain());
 
@@ -207,7 +212,9 @@ async fn run(
         return done?.conclude(access);
     }
 
-    let (key, id, date) = (work.key(access.target.id), new_id(), clock::now());
+    let key = work.key(access.target.id);
+    let id = new_id();
+    let date = clock::now();
     let recorded = ctx.db.write_idempotent(|tx| {
         let mut record = table::get(tx, key)?;
         record.run.take_if(|run| *run == access.run);

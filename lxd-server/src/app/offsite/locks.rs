@@ -31,7 +31,8 @@ pub(super) async fn retry<'a, T>(
     progress: &Progress,
     work: impl Fn() -> BoxFuture<'a, Result<T>>,
 ) -> Result<T> {
-    let (mut pause, mut since) = (RETRY_MIN, Instant::now());
+    let mut pause = RETRY_MIN;
+    let mut since = Instant::now();
     loop {
         let error = match work().await {
             Err(error) if error.kind == Kind::Busy => error,
@@ -60,7 +61,8 @@ enum Holders {
 }
 
 async fn remove_stale(ctx: &Context, access: &Access) -> Result<Holders> {
-    let (repository, failed) = (&access.repository, |error| access.error(&error));
+    let repository = &access.repository;
+    let failed = |error| access.error(&error);
     let mut remaining = Holders::None;
     for holder in repository.lock_holders().await.map_err(failed)? {
         let is_alive = match parse(&prefix(ctx), &holder) {

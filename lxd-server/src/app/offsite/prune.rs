@@ -39,7 +39,9 @@ pub async fn delete(ctx: &Context, who: &Caller, target: &str, id: &str) -> Resu
     let access = Access::open(ctx, target).await?;
     let found = catalog::by_id(access.entries(ctx, &[]).await?, id)?;
     let found = [found.ok_or_else(|| Error::not_found("Backup not found"))?];
-    let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
+    let who = who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     let task = task("Deleting backup", &Item::Database.subject());
     operations.spawn(task, move |progress| async move {
         let _turn = Turn::take(&ctx, &access, Work::Prune.key(access.target.id), &progress).await?;
@@ -85,7 +87,8 @@ pub(super) async fn run(
 
 /// Returns the keep rules of the objects that use a target, by their ids.
 fn rules(tx: &mut Tx<'_>, target: &str) -> Result<BTreeMap<i64, Rules>> {
-    let (instances, volumes) = (instances::list(tx, None)?, volumes::list(tx)?);
+    let instances = instances::list(tx, None)?;
+    let volumes = volumes::list(tx)?;
     let mut all = schedule::settings(tx, instances, volumes)?;
     all.retain(|(_, backups)| backups.target == target);
     let database = Settings::of(&targets::find(tx, target)?.config).database_keep;
@@ -106,10 +109,12 @@ async fn free(
     entries: &[Entry],
     progress: &Progress,
 ) -> Result<()> {
-    let (repository, failed) = (&access.repository, |error| access.error(&error));
+    let repository = &access.repository;
+    let failed = |error| access.error(&error);
     reached("prune: forgotten");
     for Entry { backup, .. } in entries.iter().filter(|entry| !entry.is_partial) {
-        let (target, id) = (&access.target, &backup.id);
+        let target = &access.target;
+        let id = &backup.id;
         if !backup.warning.is_empty() {
             ctx.db.write_idempotent(|tx| backup_targets::delete_flaw(tx, target.id, id)).await?;
         }

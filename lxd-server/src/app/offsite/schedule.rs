@@ -131,7 +131,8 @@ async fn due(ctx: &Context, targets: &[Target], only: Option<Key>) -> Result<Vec
         planned.extend(plan_targets(ctx, targets).await?);
     }
     planned.retain(|one| only.is_none_or(|key| key == one.key));
-    let (now, zone) = (clock::now(), TimeZone::system());
+    let now = clock::now();
+    let zone = TimeZone::system();
     let read = ctx.db.read(|tx| {
         let mut all = Vec::new();
         for Planned { key, work, schedule } in &planned {
@@ -247,7 +248,8 @@ fn occasion(
         failure.date + SignedDuration::from_mins(minutes)
     });
     let is_plausible = |time: &Timestamp| *time < now + CLOCK_ERROR_MAX;
-    let (served, retry) = (record.served.filter(is_plausible), retry.filter(is_plausible));
+    let served = record.served.filter(is_plausible);
+    let retry = retry.filter(is_plausible);
     // A time that the clocks skip lies in the future when the hour before it has ended.
     if due > now || served >= Some(due) || retry > Some(now) {
         return None;
@@ -294,7 +296,8 @@ mod tests {
         record.served = Some(time("2026-04-01T00:00:05Z"));
         assert_eq!(due("@monthly", &record, "2026-04-30T23:59Z"), None);
         assert_eq!(due("@monthly", &record, "2026-05-20T00:00Z"), Some(Occasion::Schedule));
-        let (date, retry) = (time("2026-05-20T00:00Z"), Occasion::Retry(time("2026-05-01T00:00Z")));
+        let date = time("2026-05-20T00:00Z");
+        let retry = Occasion::Retry(time("2026-05-01T00:00Z"));
         for (count, early, late) in [
             (3, "2026-05-20T00:03Z", "2026-05-20T00:04Z"),
             (500, "2026-05-20T00:59Z", "2026-05-20T01:00Z"),

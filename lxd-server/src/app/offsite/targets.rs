@@ -39,7 +39,9 @@ pub async fn create(ctx: &Context, request: TargetsPost) -> Result<()> {
     if secrets.password.is_empty() {
         return Err(Error::invalid("The repository needs a password"));
     }
-    let (id, config, repository) = (TargetId::random(), checked(config)?, String::new());
+    let id = TargetId::random();
+    let config = checked(config)?;
+    let repository = String::new();
     let new = Target { id, name, description, url, repository, config, secrets };
     ctx.db.read(|tx| require_new(tx, &new)).await?;
     let access = Access::of(ctx, new);
@@ -62,13 +64,15 @@ pub async fn replace(
     unchanged: impl Fn(&offsite::Target) -> Result<()> + Sync,
     TargetPut { description, config, secrets }: TargetPut,
 ) -> Result<()> {
-    let (config, old) = (checked(config)?, ctx.db.read(|tx| find(tx, name)).await?);
+    let config = checked(config)?;
+    let old = ctx.db.read(|tx| find(tx, name)).await?;
     if config.keys().any(|key| key.starts_with("check.")) {
         schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE)?;
     }
 
     let changed = |row: Target| {
-        let (description, config) = (description.clone(), config.clone());
+        let description = description.clone();
+        let config = config.clone();
         Target { description, config, secrets: merge(&secrets, &row.secrets), ..row }
     };
     if secrets != Secrets::default() {

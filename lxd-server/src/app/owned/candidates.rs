@@ -141,7 +141,8 @@ impl Candidate {
 impl Candidates {
     /// Returns the online members that accept instances for which no member was chosen, in the whole cluster or in a group.
     pub async fn find(ctx: &Context, group: Option<&str>) -> Result<Self> {
-        let (mut online, own) = (lookup::answering(ctx).await?, ctx.node.id());
+        let mut online = lookup::answering(ctx).await?;
+        let own = ctx.node.id();
         let peers = ctx.db.replica().status().peers;
         online.retain(|other| peers.get(&other.id).is_none_or(|peer| peer.problem.is_none()));
         let accepts = |member: &Member| {
@@ -150,8 +151,10 @@ impl Candidates {
         };
         let outdated = outdated(ctx).await?;
         let read = ctx.db.read_local(|tx| {
-            let (counts, pools) = (instances::counts(tx)?, POOLS.absences(tx)?);
-            let (networks, mut all) = (NETWORKS.absences(tx)?, Vec::new());
+            let counts = instances::counts(tx)?;
+            let pools = POOLS.absences(tx)?;
+            let networks = NETWORKS.absences(tx)?;
+            let mut all = Vec::new();
             for member in members::without_witnesses(tx)?.into_iter().filter(accepts) {
                 let Member { id, name, groups, architecture, .. } = member;
                 let count = counts.iter().find(|(node, _)| *node == id);
@@ -185,7 +188,8 @@ impl Candidates {
         needs: &Needs,
         mut suits: impl FnMut(&Candidate) -> bool,
     ) -> Result<Candidate> {
-        let (mut able, mut obstacles) = (Vec::new(), Vec::new());
+        let mut able = Vec::new();
+        let mut obstacles = Vec::new();
         for one in self.0.iter().filter(|one| suits(one)) {
             match one.obstacle(needs) {
                 Some(obstacle) => obstacles.push(format!("\"{}\" {obstacle}", one.name)),

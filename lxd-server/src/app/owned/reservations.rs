@@ -69,7 +69,8 @@ pub(super) async fn reserve(
         }
     }
     let chosen = candidates.choose(wanted.needs, |member| member.is_allowed(policy))?;
-    let (project, name) = (wanted.project.to_owned(), wanted.name.to_owned());
+    let project = wanted.project.to_owned();
+    let name = wanted.name.to_owned();
     let expected = Arc::new(Expected { node: chosen.id, project, name });
     all.push(Arc::downgrade(&expected));
     Ok((chosen, Reservation { _expected: expected }))

@@ -104,7 +104,9 @@ impl Undo for ClonedVolumes {
     const NAME: &'static str = "end takeover of clones";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        let (id, node, version) = (self.instance, ctx.node.id(), new_id());
+        let id = self.instance;
+        let node = ctx.node.id();
+        let version = new_id();
         let closed = ctx.db.write_idempotent(|tx| {
             let owner = instances::by_id(tx, id)?.map(|row| row.node);
             // The instance may already have failed over from this member.

@@ -105,7 +105,8 @@ impl Facts {
             config.keys().any(|key| is_protection_key(key)) || self.records.contains_key(&Some(*id))
         });
         let coverage = |Volume { id, project, pool, name, member: location, config, .. }| {
-            let (kind, default) = (Kind::Volume, Protection::default());
+            let kind = Kind::Volume;
+            let default = Protection::default();
             let names = Protection { kind, project, pool, name: name.clone(), location, ..default };
             self.object(names, Subject::Volume(&name), id, &config)
         };
@@ -123,7 +124,9 @@ impl Facts {
                     schedule: schedule_of_target(target, key.duty),
                     record: record.clone(),
                 });
-            let (kind, target, work) = (Kind::Database, target.name.clone(), Vec::from_iter(work));
+            let kind = Kind::Database;
+            let target = target.name.clone();
+            let work = Vec::from_iter(work);
             let known = Protection { kind, target, ..Protection::default() };
             Coverage { known, snapshot: None, has_snapshot_schedule: false, work }
         };
@@ -215,7 +218,8 @@ impl Facts {
 
 /// Returns the coverage of a member's instances and volumes, and that of the database.
 pub(super) fn of_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Coverage>> {
-    let (facts, mut rows) = (Facts::read(tx, Some(node))?, instances::on_member(tx, node)?);
+    let facts = Facts::read(tx, Some(node))?;
+    let mut rows = instances::on_member(tx, node)?;
     rows.retain(|row| row.state == State::Ready);
     let mut instances = expand::expand_all(tx, rows)?;
     protect::apply(tx, &mut instances)?;

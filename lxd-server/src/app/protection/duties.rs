@@ -115,7 +115,8 @@ mod tests {
     const NOW: Timestamp = Timestamp::constant(1_782_900_000, 0);
 
     fn problem(schedule: &str, record: &Record, is_online: bool, errors: Errors) -> String {
-        let (target, schedule) = ("far".to_owned(), schedule.parse().unwrap());
+        let target = "far".to_owned();
+        let schedule = schedule.parse().unwrap();
         let work = Work { duty: Duty::Backup, target, schedule, record: record.clone() };
         work.problem(NOW, is_online, errors).unwrap_or_default()
     }

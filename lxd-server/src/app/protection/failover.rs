@@ -212,7 +212,8 @@ pub(super) async fn take(
     step: &Step,
 ) -> PlannedFailover {
     let mut outcome = step.show(None);
-    let (instance, is_automatic) = (step.scope.id(), extent == Extent::Guarded);
+    let instance = step.scope.id();
+    let is_automatic = extent == Extent::Guarded;
     for target in &step.targets {
         match ask(ctx, target.node, Takeover { instance, proof, is_automatic }).await {
             Ok(()) => {
@@ -226,7 +227,8 @@ pub(super) async fn take(
                 return outcome;
             }
             Err(error) => {
-                let (instance, member) = (&outcome.name, &target.name);
+                let instance = &outcome.name;
+                let member = &target.name;
                 tracing::warn!(instance, member, "A takeover has failed: {}", error.chain());
                 outcome.reason = format!("Member \"{member}\": {error}");
             }

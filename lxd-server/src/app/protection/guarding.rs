@@ -57,7 +57,8 @@ impl Task<Context> for Guarding {
         if ctx.stop.is_cancelled() {
             return Ok(());
         }
-        let (scopes, marks) = (scope::own(ctx).await?, ctx.runtime.marks());
+        let scopes = scope::own(ctx).await?;
+        let marks = ctx.runtime.marks();
         let mut changes = Vec::new();
         for scope in scopes.iter() {
             changes.extend(change(ctx, scope, marks.get(&scope.id()).copied()).await?);
@@ -154,7 +155,8 @@ pub(super) async fn set_mark(ctx: &Context, id: InstanceId, mark: Option<Mark>) 
 
 /// Returns the new report on an instance, unless the present one and its mark are correct.
 async fn change(ctx: &Context, scope: &Scope, mark: Option<Mark>) -> Result<Option<Change>> {
-    let (id, old) = (scope.id(), scope.report);
+    let id = scope.id();
+    let old = scope.report;
     let present = old.unwrap_or_default();
     if ctx.jobs.is_locked(&surrender_lock(id)) {
         return Ok(None);
@@ -203,7 +205,8 @@ async fn report(ctx: &Context, changes: &[Change]) -> Result<()> {
 
 /// Removes the mark of an instance that needs none, unless a job is working on the instance.
 async fn release_unused(ctx: &Context, id: InstanceId) -> Result<()> {
-    let (node, version) = (ctx.node.id(), new_id());
+    let node = ctx.node.id();
+    let version = new_id();
     if ctx.jobs.is_locked(&instance_lock(id))
         || ctx.jobs.is_locked(&surrender_lock(id))
         || ctx.db.read_local(|tx| failovers::is_pending(tx, id, node)).await?

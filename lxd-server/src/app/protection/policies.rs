@@ -13,7 +13,8 @@ use shared_api::protection::{PoliciesPost, Policy, PolicyPut};
 /// Returns all policies, sorted by name.
 pub async fn list(db: &Database) -> Result<Vec<Policy>> {
     db.read(|tx| {
-        let (mut all, mut users) = (policies::list(tx)?, protect::users_by_value(tx, POLICY)?);
+        let mut all = policies::list(tx)?;
+        let mut users = protect::users_by_value(tx, POLICY)?;
         for policy in &mut all {
             policy.used_by = users.remove(&policy.name).unwrap_or_default();
         }
@@ -31,7 +32,8 @@ pub async fn get(db: &Database, name: &str) -> Result<Policy> {
 pub async fn create(db: &Database, request: PoliciesPost) -> Result<()> {
     let PoliciesPost { name, description, config } = request;
     let _: PolicyName = name.parse().map_err(Error::invalid)?;
-    let (id, new) = (new_id(), Policy { name, description, config, used_by: Vec::new() });
+    let id = new_id();
+    let new = Policy { name, description, config, used_by: Vec::new() };
     db.write("create", |tx| {
         if policies::by_name(tx, &new.name)?.is_some() {
             let text = format_args!("Protection policy \"{}\" already exists", new.name);

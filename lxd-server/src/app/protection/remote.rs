@@ -66,7 +66,8 @@ impl StrandedInstance {
         }
         let owner = ctx.db.read(|tx| lookup::target(tx, &row.member)).await?;
         let task = task("Migrating instance", &row.project, &row.name);
-        let (ctx, instance) = (ctx.clone(), row.id);
+        let ctx = ctx.clone();
+        let instance = row.id;
         ctx.operations.clone().spawn(task, move |_| async move {
             let fence = fence(&ctx, &owner).await?;
             ask(&ctx, node, Takeover { instance, proof: Proof::Fence(fence), is_automatic: false })
@@ -80,9 +81,11 @@ pub(super) async fn steps(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) ->
     if scopes.is_empty() {
         return Ok(Vec::new());
     }
-    let (candidates, taken) = (Candidates::find(ctx, None).await?, clock::now());
+    let candidates = Candidates::find(ctx, None).await?;
+    let taken = clock::now();
     let step = |tx: &mut Tx<'_>, scope: &Scope| {
-        let (row, needs) = (&scope.instance.row, needs(scope));
+        let row = &scope.instance.row;
+        let needs = needs(scope);
         let policy = Policy::of(tx, &Caller::Daemon, &row.project)?;
         let suits = |one: &&Candidate| {
             one.id != row.node && one.is_allowed(&policy) && has_room(scope, one.id)

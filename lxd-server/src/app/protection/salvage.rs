@@ -52,8 +52,8 @@ impl Task<Context> for Salvage {
     const RETRY: Option<Duration> = Some(Duration::from_secs(10));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let (pending, mut result) =
-            (cache::list(ctx, |tx, _| failovers::pending(tx)).await?, Ok(()));
+        let pending = cache::list(ctx, |tx, _| failovers::pending(tx)).await?;
+        let mut result = Ok(());
         for failover in pending.iter().filter(|one| one.node == ctx.node.id()).cloned() {
             let id = failover.instance;
             // The data is delivered when its disk returns.
@@ -72,7 +72,8 @@ impl Task<Context> for Salvage {
 /// Stores a snapshot of a former owner. It can be repeated.
 pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
     let Delivery { instance, volume, mut snapshot } = delivery;
-    let (id, point) = (volume.id, snapshot.id.point());
+    let id = volume.id;
+    let point = snapshot.id.point();
     let _locked = ctx.jobs.lock([instance_lock(id.instance()), volume_lock(id)]).await;
     let steps = async |job: &mut Job| {
         let read = |tx: &mut Tx<'_>| {
@@ -86,7 +87,8 @@ pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
         let row = row.filter(|row| row.node == ctx.node.id() && row.pool == volume.pool);
         let name =
             row.ok_or_else(|| Error::conflict("The volume was moved in the meantime"))?.on_host();
-        let (pool, store) = (pool(ctx, &volume).await?, store(ctx, instance, &volume).await?);
+        let pool = pool(ctx, &volume).await?;
+        let store = store(ctx, instance, &volume).await?;
         if !exists {
             // The new owner may have given the name to another snapshot.
             while names.contains(&snapshot.name) || has_snapshot(&pool, &name, &snapshot.name) {
@@ -188,8 +190,8 @@ impl Salvaged<'_> {
             target.size = root_size(&read.await?.devices);
         }
         let pool = pool(ctx, &Replicated { pool: volume.pool.clone(), ..target.clone() }).await?;
-        let (store, mut sources) =
-            (Store::new(&pool, instance, &volume.name.on_host()), Vec::new());
+        let store = Store::new(&pool, instance, &volume.name.on_host());
+        let mut sources = Vec::new();
         for snapshot in volume
             .snapshots
             .iter()

@@ -35,7 +35,8 @@ pub async fn list(
     let is_wanted = |of: &str| project.is_none_or(|project| project == of) && who.sees(of);
     let read = ctx.db.read(|tx| {
         project.map(|name| projects::id(tx, name)).transpose()?;
-        let (facts, mut others) = (Facts::read(tx, None)?, Vec::new());
+        let facts = Facts::read(tx, None)?;
+        let mut others = Vec::new();
         let mut rows = match project.zip(name) {
             Some((project, name)) => Vec::from_iter(instances::by_name(tx, project, name)?),
             None => instances::list(tx, project)?,
@@ -97,7 +98,8 @@ async fn dry_run(ctx: &Context, mut scopes: Vec<Scope>) -> Result<HashMap<Instan
 }
 
 fn show_own(ctx: &Context, all: &[Coverage]) -> Vec<Protection> {
-    let (now, leads) = (clock::now(), ctx.db.replica().status().leads());
+    let now = clock::now();
+    let leads = ctx.db.replica().status().leads();
     let shown = all.iter().map(|one| one.show(now, true, Errors::Shown));
     shown.filter(|one| leads || one.kind != Kind::Database).collect()
 }
@@ -121,7 +123,8 @@ async fn of_backups(ctx: &Context) -> Result<Vec<Condition>> {
 }
 
 async fn of_replicas(ctx: &Context) -> Result<Vec<Condition>> {
-    let (scopes, mut all) = (scope::own(ctx).await?, Vec::new());
+    let scopes = scope::own(ctx).await?;
+    let mut all = Vec::new();
     if scopes.is_empty() {
         return Ok(all);
     }
@@ -219,7 +222,8 @@ impl View {
 
     /// Returns the problems of an instance. Their texts contain no times, so that each is only recorded once.
     fn problems(&self, scope: &Scope, replicas: &[protection::Replica]) -> Vec<String> {
-        let (count, interval) = (scope.settings.count, scope.settings.interval);
+        let count = scope.settings.count;
+        let interval = scope.settings.interval;
         let age_max = (2 * interval + REPLICA_DELAY_MAX).as_secs();
         let problem = |one: &protection::Replica| match one {
             protection::Replica { member, online: false, .. } => {
@@ -232,8 +236,8 @@ impl View {
                 (*age > Some(age_max)).then(|| format!("The replica on \"{member}\" is late"))
             }
         };
-        let (mut problems, assigned) =
-            (Vec::from_iter(replicas.iter().filter_map(problem)), replicas.len());
+        let mut problems = Vec::from_iter(replicas.iter().filter_map(problem));
+        let assigned = replicas.len();
         // Further replicas are only left from before a replacement.
         if assigned - problems.len() >= count {
             problems.clear();

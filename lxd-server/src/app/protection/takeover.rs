@@ -62,7 +62,9 @@ pub async fn take_over(ctx: &Context, request: Takeover) -> Result<()> {
 
 impl Takeover {
     async fn run(self, ctx: &Context) -> Result<()> {
-        let (id, node, attempt) = (self.instance, ctx.node.id(), PointId::random());
+        let id = self.instance;
+        let node = ctx.node.id();
+        let attempt = PointId::random();
         if ctx.db.read(|tx| self.check_owner(tx)).await?.is_remote {
             return self.run_remote(ctx).boxed().await;
         }
@@ -120,7 +122,8 @@ impl Takeover {
         replica: &Replica,
         arrival: &Arrival,
     ) -> Result<Failover> {
-        let (id, node) = (self.instance, ctx.node.id());
+        let id = self.instance;
+        let node = ctx.node.id();
         let (held, attempt) =
             replica.complete().zip(replica.pending).context("read the replica")?;
         holder::settle(ctx, replica).await?;
@@ -164,7 +167,8 @@ pub(super) fn job_locks(scope: &Scope, arrival: &Arrival) -> Vec<Object> {
 
 /// Writes the records that start the instance after a crash, if the write of the takeover has taken effect.
 pub(super) async fn prepare_start(ctx: &Context, scope: &Scope) -> Result<()> {
-    let (id, report) = (scope.id(), scope.report.unwrap_or_default());
+    let id = scope.id();
+    let report = scope.report.unwrap_or_default();
     set_mark(ctx, id, report.is_guarded.then_some(Mark::Guarded)).await?;
     ctx.local.set_running(id, report.is_running && scope.obstacle.is_none()).await
 }
@@ -200,7 +204,8 @@ impl Undo for ActivatedReplica {
     const NAME: &'static str = "end takeover";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        let (id, node) = (self.instance, ctx.node.id());
+        let id = self.instance;
+        let node = ctx.node.id();
         // After this write, that of the takeover can no longer take effect.
         let closed = ctx.db.write_idempotent(|tx| {
             replicas::cancel(tx, id, node, self.attempt)?;

@@ -56,7 +56,8 @@ impl Activation {
         for (point, snapshot) in &self.points {
             store.activate(*point, claim, snapshot.as_deref()).await.map_err(store_error)?;
         }
-        let (pool, size) = (pool(ctx, &self.volume).await?, self.volume.size);
+        let pool = pool(ctx, &self.volume).await?;
+        let size = self.volume.size;
         if size.is_some()
             && let Err(error) = volumes::set_initial_size(&pool, claim.volume_name(), size).await
         {

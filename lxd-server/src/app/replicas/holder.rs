@@ -174,7 +174,9 @@ impl Receiver<'_> {
         base: Option<PointId>,
         unrecorded: &[PointId],
     ) -> Result<Vec<Stock>> {
-        let (id, node, mut all) = (self.instance, self.ctx.node.id(), Vec::new());
+        let id = self.instance;
+        let node = self.ctx.node.id();
+        let mut all = Vec::new();
         let replica = self.ctx.db.read_local(|tx| replicas::get(tx, id, node)).await?;
         let held = replica.as_ref().and_then(Replica::complete);
         for volume in volumes {
@@ -196,10 +198,12 @@ impl Receiver<'_> {
 
     /// Ends a stream when its round is no longer pending. It would otherwise wait for a lost owner, and delay the failover.
     fn until_replaced(&self, data: Data) -> Data {
-        let (ctx, instance, round) = (self.ctx.clone(), self.instance, self.round);
+        let ctx = self.ctx.clone();
+        let instance = self.instance;
+        let round = self.round;
         let replaced = async move {
-            let (receiver, mut changes) =
-                (Receiver { ctx: &ctx, instance, round }, ctx.db.changes());
+            let receiver = Receiver { ctx: &ctx, instance, round };
+            let mut changes = ctx.db.changes();
             while ctx.db.read_local(|tx| receiver.replica(tx)).await.is_ok() {
                 changes.next().await;
             }
@@ -221,7 +225,8 @@ impl Receiver<'_> {
             }
         }
         reached("round: received");
-        let (contents, taken) = (Some(new), taken.or(old.taken));
+        let contents = Some(new);
+        let taken = taken.or(old.taken);
         let new = Replica { contents, taken, ..Replica::new(old.instance, old.node) };
         let committed = self.ctx.db.write_idempotent(|tx| {
             self.replica(tx)?;

@@ -40,9 +40,12 @@ struct Changes {
 
 /// Adds and removes the rows of replicas, so that each instance of this member has the best holders.
 pub(super) async fn assign(ctx: &Context, scopes: &[Scope]) -> Result<()> {
-    let (candidates, node, now) = (Candidates::find(ctx, None).await?, ctx.node.id(), clock::now());
+    let candidates = Candidates::find(ctx, None).await?;
+    let node = ctx.node.id();
+    let now = clock::now();
     let plan = |tx: &mut Tx<'_>, scopes: &[Scope]| {
-        let (members, mut loads) = (members::list(tx)?, replicas::counts(tx)?);
+        let members = members::list(tx)?;
+        let mut loads = replicas::counts(tx)?;
         let mut planned = Vec::new();
         for scope in scopes {
             let view = View { scope, members: &members, loads: &loads, now };
@@ -109,7 +112,8 @@ struct View<'a> {
 impl View<'_> {
     fn offers(&self, tx: &mut Tx<'_>, candidates: &Candidates) -> Result<Vec<Offer>> {
         let Self { scope, members, loads, now } = *self;
-        let (instance, row) = (&scope.instance, &scope.instance.row);
+        let instance = &scope.instance;
+        let row = &scope.instance.row;
         let policy = Policy::of(tx, &Caller::Daemon, &row.project)?;
         let needs =
             Needs::of(&instance.scope, &instance.config, &instance.devices).without_memory();

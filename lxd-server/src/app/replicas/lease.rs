@@ -78,7 +78,8 @@ pub async fn keep(ctx: &Context) -> ! {
 
 /// Renews the lease, after it has ended the instances that other members have taken over.
 pub async fn renew(ctx: &Context) -> Result<()> {
-    let (node, replica) = (ctx.node.id(), ctx.db.replica());
+    let node = ctx.node.id();
+    let replica = ctx.db.replica();
     let renewal =
         timeout(LEASE / 2, replica.renew_lease(clock::since_boot, |tx| taken_over(tx, node)));
     let renewal = renewal.await.ok().filter(|_| !ctx.node.replica().is_placeholder());
@@ -163,7 +164,8 @@ pub(in crate::app) async fn revoke(ctx: &Context, ids: Vec<InstanceId>) -> Resul
 async fn extend(ctx: &Context, until: Duration) -> Result<()> {
     let until = until.max(lease(ctx).until.unwrap_or_default());
     ctx.runtime.extend_lease(until).await.context("extend the lease of the guard")?;
-    let (was_held, mut lease) = (is_held(ctx), lease(ctx));
+    let was_held = is_held(ctx);
+    let mut lease = lease(ctx);
     if lease.until < Some(until) {
         *lease = Lease { until: Some(until), is_announced: false };
     }

@@ -103,14 +103,16 @@ impl<'a> Round<'a> {
 
     /// Sends the changes of the volumes, and then the missing snapshots. `scope` may be outdated.
     pub(in crate::app) async fn run(&self, scope: &Scope) -> Result<Outcome> {
-        let (now, replica) = (clock::now(), self.replica(scope)?);
+        let now = clock::now();
+        let replica = self.replica(scope)?;
         self.require_originals(scope, replica).await?;
 
         // After an error, only a round that reaches the holder shows that its replica is intact.
         let (contents, taken) = match scope.current(replica).filter(|_| replica.error.is_empty()) {
             Some(held) if self.is_unchanged(scope, held).await? => (held.clone(), now),
             _ => {
-                let (instance, member) = (&scope.instance.row.name, &self.holder.name);
+                let instance = &scope.instance.row.name;
+                let member = &self.holder.name;
                 let send = |usage| self.send_point(usage).boxed();
                 let sent = Base::with_fallback(instance, member, send).await;
                 // The point of a failed round stays pending until the next one.
@@ -170,7 +172,8 @@ impl<'a> Round<'a> {
             replicas::store(tx, &Replica { pending: round, ..self.replica(&scope)?.clone() })?;
             Ok(scope)
         });
-        let (is_urgent, bytes) = (self.occasion != Occasion::Regular, Arc::clone(&self.bytes));
+        let is_urgent = self.occasion != Occasion::Regular;
+        let bytes = Arc::clone(&self.bytes);
         Ok((Sender { ctx, instance: id, receiver: holder, round, is_urgent, bytes }, begun.await?))
     }
 
@@ -179,10 +182,12 @@ impl<'a> Round<'a> {
         let (sender, scope) = &self.begin().await?;
         let held = self.replica(scope)?.contents.as_ref().map(|held| held.point);
         let base = held.filter(|_| usage == Base::Used);
-        let (point, mut volumes) = (sender.round.ok_or_else(replaced)?, scope.volumes.clone());
+        let point = sender.round.ok_or_else(replaced)?;
+        let mut volumes = scope.volumes.clone();
         let stocks =
             sender.request(Step::Begin { volumes: volumes.clone(), point, base: held }).await?;
-        let (mut captures, mut has_bases) = (Vec::new(), true);
+        let mut captures = Vec::new();
+        let mut has_bases = true;
         for (volume, Stock { has_base, snapshots, format }) in volumes.iter_mut().zip(stocks) {
             let store = store(self.ctx, self.id, volume).await?;
             let base = base.filter(|base| has_base && store.can_send_from(*base));
@@ -242,7 +247,8 @@ impl<'a> Round<'a> {
         let paused = Vec::from_iter((needs_pause && !ctx.runtime.is_frozen(id)).then_some(id));
         let locks = Vec::from_iter(paused.iter().copied().map(pause_lock));
         let fixed = async {
-            let (mut parts, taken) = (Vec::new(), clock::now());
+            let mut parts = Vec::new();
+            let taken = clock::now();
             for capture in captures {
                 parts.push(capture.fix().await.map_err(store_error)?);
             }
@@ -306,7 +312,8 @@ impl<'a> Round<'a> {
                 .map(|one| one.name)
                 .ok_or_else(replaced)
         };
-        let (store, before) = (store(ctx, self.id, volume).await?, name().await?);
+        let store = store(ctx, self.id, volume).await?;
+        let before = name().await?;
         let source = Source::Snapshot(volume.name.on_host(), before.clone());
         let sent = sender.send_point(&store, source, copy, id.point(), base).await;
         // A snapshot that was renamed or deleted in the meantime may have been read in part.

@@ -98,7 +98,8 @@ impl Rounds {
             };
             let result = result.unwrap_or_else(|panic| Err(Error::internal(panic)));
             let retry = state.retry.map_or(RETRY_MIN, |pause| RETRY_MAX.min(pause * 2));
-            let (ended, retry) = (Some(ctx.started.elapsed()), result.is_err().then_some(retry));
+            let ended = Some(ctx.started.elapsed());
+            let retry = result.is_err().then_some(retry);
             *state = State { running: None, ended, retry };
             results.push((*key, result));
         }
@@ -162,11 +163,14 @@ async fn run(
     holder: OtherMember,
     occasion: Occasion,
 ) -> Result<Outcome> {
-    let (id, lock) = (scope.id(), replica_lock(scope.id(), holder.id));
+    let id = scope.id();
+    let lock = replica_lock(scope.id(), holder.id);
     let _locked = ctx.jobs.lock([lock]).await;
     // Another round may have ended in the meantime.
     scope.replicas = ctx.db.read_local(|tx| replicas::of_instance(tx, id)).await?;
-    let (instance, member, started) = (&scope.instance.row.name, &holder.name, Instant::now());
+    let instance = &scope.instance.row.name;
+    let member = &holder.name;
+    let started = Instant::now();
     let outcome = Round::new(&ctx, id, &holder, occasion).run(&scope).await;
     match &outcome {
         Ok(Outcome { bytes, .. }) => {

@@ -132,7 +132,8 @@ pub(in crate::app) fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Scope> {
 /// Returns the ready ones among these instances, whether they are protected or not.
 pub(in crate::app) fn of(tx: &mut Tx<'_>, mut rows: Vec<Instance>) -> Result<Vec<Scope>> {
     rows.retain(|row| row.state == State::Ready);
-    let (mut all, mut customs) = (expand::expand_all(tx, rows)?, Vec::new());
+    let mut all = expand::expand_all(tx, rows)?;
+    let mut customs = Vec::new();
     protect::apply(tx, &mut all)?;
     for Expanded { row, devices, .. } in &all {
         let find = |(_, pool, name)| attached(tx, row.node, &row.project, pool, name).transpose();
@@ -178,7 +179,8 @@ fn read(
         size: root_size(&instance.devices),
         snapshots: snapshots::ids(tx, id.volume())?,
     }];
-    let (mut obstacle, mut occupied) = (tie_to_host(&instance.devices), Vec::new());
+    let mut obstacle = tie_to_host(&instance.devices);
+    let mut occupied = Vec::new();
     for volume in customs.iter().filter(|volume| !volume.is_shared) {
         let mut others = users.get(&volume.id).into_iter().flatten();
         if others.any(|user| user.instance.is_some_and(|other| other != *id)) {
@@ -210,6 +212,7 @@ fn read(
 
 /// Returns a volume as part of a replica. The row of a root volume does not contain its size.
 pub(in crate::app) fn replicated(volume: &Volume, snapshots: Vec<SnapshotId>) -> Replicated {
-    let (id, pool) = (volume.id, volume.pool.clone());
+    let id = volume.id;
+    let pool = volume.pool.clone();
     Replicated { id, pool, name: volume.full_name(), size: capacity(volume), snapshots }
 }

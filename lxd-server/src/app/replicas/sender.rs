@@ -139,7 +139,8 @@ impl Sender<'_> {
         volume: &Replicated,
         part: Part,
     ) -> Result<()> {
-        let (ctx, stream) = (self.ctx, TemporaryId::random());
+        let ctx = self.ctx;
+        let stream = TemporaryId::random();
         let pool = pool(ctx, volume).await?;
         let is_compressed = pool_config::is_compressed(&pool.driver, &pool.config);
         let (from, to) = tokio::io::duplex(streams::CHUNK_BYTES);

@@ -82,10 +82,13 @@ pub async fn create_backup(
     // LXD's client reads the name from this URL, although there is nothing at it.
     let place = format!("/1.0/backups/{}", backup.name);
     task.resources.insert("backups".to_owned(), vec![place]);
-    let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
+    let who = subject.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         backups::store(&ctx, volume.id, &backup, async |new| {
-            let (has_snapshots, to) = (!backup.instance_only, Destination::Stored(new));
+            let has_snapshots = !backup.instance_only;
+            let to = Destination::Stored(new);
             write(&ctx, &progress, (&volume, has_snapshots), &compression, to).await
         })
         .await?;
@@ -110,7 +113,8 @@ pub async fn export(
     let volume = subject.custom(ctx, ONLY_CUSTOM).await?;
     projects::require_allowed(&ctx.db, subject.project, "backup").await?;
     let compression = backups::compression(ctx, &request.compression_algorithm).await?;
-    let (own, task) = (ctx.clone(), task("Creating custom volume backup", subject.project));
+    let own = ctx.clone();
+    let task = task("Creating custom volume backup", subject.project);
     let started = export::start(ctx, task, move |progress, to| async move {
         write(&own, &progress, (&volume, !request.volume_only), &compression, to).await
     });
@@ -126,11 +130,14 @@ pub async fn rename_backup(
     backups::check_name(new)?;
     let (volume, backup) = find(ctx, subject, old).await?;
     let task = task("Renaming custom volume backup", subject.project);
-    let (ctx, who, new) = (ctx.clone(), subject.who.clone(), new.to_owned());
+    let ctx = ctx.clone();
+    let who = subject.who.clone();
+    let new = new.to_owned();
     ctx.operations.clone().spawn(task, move |_| async move {
         let old = Metadata::from_iter([("old_name".to_owned(), backup.name.clone().into())]);
         backups::rename(&ctx, volume.id, &volume.name, (backup, &new))?;
-        let (event, source) = ("storage-volume-backup-renamed", url(&volume, &new));
+        let event = "storage-volume-backup-renamed";
+        let source = url(&volume, &new);
         ctx.events.lifecycle_in(&volume.project, event, source, &who, Some(old));
         Ok(())
     })
@@ -140,10 +147,13 @@ pub async fn rename_backup(
 pub async fn delete_backup(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<Operation> {
     let (volume, backup) = find(ctx, subject, name).await?;
     let task = task("Deleting custom volume backup", subject.project);
-    let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
+    let who = subject.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |_| async move {
         backups::delete(&ctx, &backups::directory(&ctx, volume.id).entry(&backup.name))?;
-        let (event, source) = ("storage-volume-backup-deleted", url(&volume, &backup.name));
+        let event = "storage-volume-backup-deleted";
+        let source = url(&volume, &backup.name);
         ctx.events.lifecycle_in(&volume.project, event, source, &who, None);
         Ok(())
     })
@@ -168,7 +178,9 @@ pub async fn restore(ctx: &Context, subject: Subject<'_>, mut upload: Upload) ->
     let origin = Origin::Backup { data: Foreign::Upload(Box::new(upload)), parts, snapshots };
     let mut task = task("Restoring custom volume backup", subject.project);
     task.may_cancel = true;
-    let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
+    let who = subject.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         build(&ctx, &draft, &origin).await?;
         if !dropped.is_empty() {
@@ -187,8 +199,10 @@ pub(super) fn contents(
     index: &Index,
     volume: &Volume,
 ) -> Result<(Vec<Part>, Vec<Snapshot<SavedVolume>>)> {
-    let (config, block_bytes) = (index.config.clone().unwrap_or_default(), block_size(volume));
-    let (mut parts, mut snapshots) = (Vec::new(), Vec::new());
+    let config = index.config.clone().unwrap_or_default();
+    let block_bytes = block_size(volume);
+    let mut parts = Vec::new();
+    let mut snapshots = Vec::new();
     let described = config.volume_snapshots.into_iter();
     for mut taken in described.filter(|taken| index.snapshots.contains(&taken.name)) {
         snapshot_names::check(&taken.name)?;

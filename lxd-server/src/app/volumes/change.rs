@@ -147,7 +147,8 @@ pub(super) async fn rename(ctx: &Context, row: &Volume, new: &str) -> Result<()>
             return Err(Error::conflict("The storage volume was renamed in the meantime"));
         }
         if !row.is_shared {
-            let (pool, new) = (pool(ctx, &row.pool).await?, HostVolume::custom(&row.project, new));
+            let pool = pool(ctx, &row.pool).await?;
+            let new = HostVolume::custom(&row.project, new);
             Claim::volume(&pool, &new).map_err(claims::error)?;
         }
         job.must_finish(RenameVolume { id, old, new: new.to_owned() }).await

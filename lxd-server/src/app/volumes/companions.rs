@@ -63,7 +63,9 @@ pub(in crate::app) fn find(
     present: &Expanded,
     arrived: &Expanded,
 ) -> Result<Vec<Companion>> {
-    let (from, to, mut all) = (&present.row, &arrived.row, Vec::<Companion>::new());
+    let from = &present.row;
+    let to = &arrived.row;
+    let mut all = Vec::<Companion>::new();
     for (number, (device, pool, name)) in (1..).zip(device::volumes(&arrived.devices)) {
         let action = format!("Failed add validation for device \"{device}\"");
         if let Some(there) = attached(tx, to.node, &to.project, pool, name)? {
@@ -93,7 +95,8 @@ pub(in crate::app) fn movable(
     tx: &mut Tx<'_>,
     instance: &Expanded,
 ) -> Result<BTreeMap<String, VolumeId>> {
-    let (row, mut all) = (&instance.row, BTreeMap::new());
+    let row = &instance.row;
+    let mut all = BTreeMap::new();
     for (device, pool, name) in device::volumes(&instance.devices) {
         if let Some(volume) = attached(tx, row.node, &row.project, pool, name)?
             && is_exclusive(tx, &volume, row.id)?
@@ -132,7 +135,9 @@ impl Companion {
     ) -> Result<Arriving> {
         let original = Original::read(ctx, self.original, self.copy, purpose, progress).await?;
         let original: Original<SavedVolume> = original.ok_or_else(gone)?;
-        let (id, project, node) = (self.copy, self.project.clone(), ctx.node.id());
+        let id = self.copy;
+        let project = self.project.clone();
+        let node = ctx.node.id();
         let row = Volume { id, project, node, state: State::Creating, ..original.row.clone() };
         let pool = pool_for(ctx, &row).await?;
         job.undo(&ReleaseVolume(id)).await?;

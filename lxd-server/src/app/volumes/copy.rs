@@ -38,7 +38,8 @@ pub(super) async fn copy(
     draft.adapt_to(&found);
     let has_snapshots = snapshot.is_none() && !source.volume_only;
     let copy = VolumeCopy { draft, source: found.id, snapshot, has_snapshots, is_move: false };
-    let (own, who) = (ctx.clone(), subject.who.clone());
+    let own = ctx.clone();
+    let who = subject.who.clone();
     let mut task = task("Copying storage volume", subject.project);
     task.may_cancel = true;
     ctx.operations.spawn(task, move |progress| async move {
@@ -58,8 +59,8 @@ pub(super) async fn find_source(
         Some((name, snapshot)) => (name, Some(snapshot.to_owned())),
         None => (source.name.as_str(), None),
     };
-    let (pool, project) =
-        (given_or(&source.pool, subject.pool), given_or(&source.project, subject.project));
+    let pool = given_or(&source.pool, subject.pool);
+    let project = given_or(&source.project, subject.project);
     let original = Subject { pool: &pool, project: &project, kind: CUSTOM, name, ..subject };
     let own = ctx.events.location();
     let found = ctx.db.read(|tx| {
@@ -81,7 +82,8 @@ pub(super) async fn find_source(
 
 /// Receives a volume that moves to this member.
 pub fn receive(ctx: &Context, copy: VolumeCopy) -> Result<Operation> {
-    let (own, mut task) = (ctx.clone(), task("Receiving storage volume", &copy.draft.project));
+    let own = ctx.clone();
+    let mut task = task("Receiving storage volume", &copy.draft.project);
     task.may_cancel = true;
     ctx.operations.spawn(task, |progress| async move { create_copy(&own, &copy, &progress).await })
 }

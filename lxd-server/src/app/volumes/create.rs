@@ -78,7 +78,8 @@ pub async fn create(
     if let Some(copy) = refresh::find(ctx, subject, &request.source).await? {
         return refresh::refresh(ctx, subject, copy, request.source).await.map(Some);
     }
-    let (config, description) = (request.config.clone(), request.description.clone());
+    let config = request.config.clone();
+    let description = request.description.clone();
     let draft = Draft::new(ctx, subject, config, description, &request.content_type).await?;
     super::check_values(ctx, subject, &request.config).await?;
     match request.source.kind.as_str() {
@@ -101,7 +102,8 @@ impl Draft {
         content_type: &str,
     ) -> Result<Self> {
         let is_block = is_block(content_type)?;
-        let (pool, node) = (pool(ctx, subject.pool).await?, ctx.node.id());
+        let pool = pool(ctx, subject.pool).await?;
+        let node = ctx.node.id();
         let project = ctx.db.read(|tx| Self::place(tx, subject, node)).await?;
         config.retain(|_, value| !value.is_empty());
         let mut defaults = pool.config;
@@ -138,7 +140,9 @@ impl Draft {
 
     pub(super) fn row(&self, node: u64) -> Volume {
         let Self { id, pool, project, name, description, config, is_block } = self.clone();
-        let (kind, state, member) = (Kind::Custom, State::Creating, String::new());
+        let kind = Kind::Custom;
+        let state = State::Creating;
+        let member = String::new();
         Volume {
             id,
             kind,

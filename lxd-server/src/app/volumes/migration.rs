@@ -40,7 +40,8 @@ pub async fn offer(
         return Err(Error::not_found("Snapshot not found"));
     }
     let has_snapshots = snapshot.is_none() && !request.volume_only;
-    let (own, task) = (ctx.clone(), task(DESCRIPTION, subject.project));
+    let own = ctx.clone();
+    let task = task(DESCRIPTION, subject.project);
     migration::spawn(ctx, (subject.who, request.target), task, move |link| {
         Box::pin(async move {
             let _locked = link.unless_closed(own.jobs.lock([volume_lock(named.id)])).await?;
@@ -67,7 +68,8 @@ pub(super) async fn resolve(
     let Some(id) = source.operation.rsplit('/').next().and_then(|id| id.parse().ok()) else {
         return Ok(source);
     };
-    let (owner, path) = (owned::operation_owner(ctx, id).await?, paths::operation(id.to_string()));
+    let owner = owned::operation_owner(ctx, id).await?;
+    let path = paths::operation(id.to_string());
     let offered = match &owner {
         Some(owner) => match owner.remote.get::<Operation>(&path).await {
             Err(error) if error.kind == Kind::NotFound => None,
@@ -99,7 +101,8 @@ pub(super) async fn receive(
     let copy = match refresh::find(ctx, subject, &request.source).await? {
         Some(copy) => Receiver::Existing(copy),
         None => {
-            let (mut config, description) = (request.config.clone(), request.description.clone());
+            let mut config = request.config.clone();
+            let description = request.description.clone();
             backups::forget_storage(&mut config);
             super::check_foreign_values(ctx, subject, &config).await?;
             Receiver::New(
@@ -107,7 +110,9 @@ pub(super) async fn receive(
             )
         }
     };
-    let (own, who, is_alone) = (ctx.clone(), subject.who.clone(), request.source.volume_only);
+    let own = ctx.clone();
+    let who = subject.who.clone();
+    let is_alone = request.source.volume_only;
     let task = task("Copying storage volume", subject.project);
     migration::spawn(ctx, (subject.who, sender), task, move |link| {
         Box::pin(async move {

@@ -29,7 +29,8 @@ pub(in crate::app) async fn create(
     (id, saved): (VolumeId, &volumes::Volume),
     files: Download,
 ) -> Result<()> {
-    let (mut config, description) = (saved.config.clone(), saved.description.clone());
+    let mut config = saved.config.clone();
+    let description = saved.description.clone();
     forget_storage(&mut config);
     let draft = Draft::new(ctx, subject, config, description, &saved.content_type).await?;
     let draft = Draft { id, ..draft };
@@ -47,7 +48,8 @@ pub(in crate::app) async fn replace(
     (present, saved): (&Volume, &volumes::Volume),
     files: Download,
 ) -> Result<()> {
-    let (config, is_block) = (saved.config.clone(), saved.content_type == BLOCK);
+    let config = saved.config.clone();
+    let is_block = saved.content_type == BLOCK;
     let original = Volume { config, is_block, ..present.clone() };
     if original.is_block != present.is_block {
         return Err(Error::invalid(

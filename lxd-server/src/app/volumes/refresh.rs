@@ -30,7 +30,8 @@ pub(super) async fn find(
     if !source.refresh || !["copy", migration::KIND].contains(&source.kind.as_str()) {
         return Ok(None);
     }
-    let (found, node) = (ctx.db.read(|tx| subject.find_all(tx)).await?, ctx.node.id());
+    let found = ctx.db.read(|tx| subject.find_all(tx)).await?;
+    let node = ctx.node.id();
     Ok(found.into_iter().find(|volume| volume.node == node))
 }
 
@@ -48,7 +49,9 @@ pub(super) async fn refresh(
     }
     check(&found, &copy)?;
     let task = task("Copying storage volume", subject.project);
-    let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
+    let who = subject.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         let original = async {
             let purpose = Purpose::Copy { live: false };

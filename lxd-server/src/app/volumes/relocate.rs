@@ -39,8 +39,8 @@ pub async fn relocate(
         Some(target) => lookup::by_target(ctx, target).await?,
         None => None,
     };
-    let (name, pool) =
-        (given_or(&request.name, subject.name), given_or(&request.pool, subject.pool));
+    let name = given_or(&request.name, subject.name);
+    let pool = given_or(&request.pool, subject.pool);
     let project = given_or(&request.project, subject.project);
     let new = Subject { pool: &pool, project: &project, name: &name, ..subject };
     let node = member.as_ref().map_or(ctx.node.id(), |member| member.id);
@@ -51,13 +51,17 @@ pub async fn relocate(
         Draft { id: VolumeId::random(), pool, project, name, description, config, is_block };
     let mut task = task("Moving storage volume", subject.project);
     task.may_cancel = true;
-    let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
+    let who = subject.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         if is_renamed {
             return rename(&ctx, &row, &draft.name).await;
         }
         let has_snapshots = !request.volume_only;
-        let (source, snapshot, is_move) = (row.id, None, true);
+        let source = row.id;
+        let snapshot = None;
+        let is_move = true;
         let copy = VolumeCopy { draft, source, snapshot, has_snapshots, is_move };
         transfer(&ctx, &copy, member.as_ref(), &progress).await?;
         let location = member.map_or(row.member.clone(), |member| member.name);

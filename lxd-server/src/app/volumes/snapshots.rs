@@ -89,7 +89,9 @@ pub async fn create_snapshot(
         }
     }
     let task = task("Creating storage volume snapshot", subject);
-    let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
+    let who = subject.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |_| async move {
         take(&ctx, &who, &volume, &request, TakenBy::Hand).await
     })
@@ -107,7 +109,9 @@ pub async fn rename_snapshot(
     check(new)?;
     let (volume, taken) = find(ctx, subject, old).await?;
     let task = task("Renaming storage volume snapshot", subject);
-    let (ctx, who, new) = (ctx.clone(), subject.who.clone(), new.to_owned());
+    let ctx = ctx.clone();
+    let who = subject.who.clone();
+    let new = new.to_owned();
     ctx.operations.clone().spawn(task, move |_| async move {
         let id = volume.id;
         let renamed = ctx.jobs.run(&ctx, "Renaming snapshot", [volume_lock(id)], async |job| {
@@ -119,7 +123,8 @@ pub async fn rename_snapshot(
         });
         renamed.await?;
         let old = Metadata::from_iter([("old_name".to_owned(), taken.name.into())]);
-        let (event, source) = ("storage-volume-snapshot-renamed", snapshot_url(&volume, &new));
+        let event = "storage-volume-snapshot-renamed";
+        let source = snapshot_url(&volume, &new);
         ctx.events.lifecycle_in(&volume.project, event, source, &who, Some(old));
         Ok(())
     })
@@ -147,7 +152,8 @@ pub async fn set_snapshot(
         table::set_expiry(tx, taken.id, &expires)
     });
     changed.await?;
-    let (event, source) = ("storage-volume-snapshot-updated", snapshot_url(&volume, name));
+    let event = "storage-volume-snapshot-updated";
+    let source = snapshot_url(&volume, name);
     ctx.events.lifecycle_in(&volume.project, event, source, subject.who, None);
     Ok(())
 }
@@ -156,7 +162,9 @@ pub async fn set_snapshot(
 pub async fn delete_snapshot(ctx: &Context, subject: Subject<'_>, name: &str) -> Result<Operation> {
     let (volume, taken) = find(ctx, subject, name).await?;
     let task = task("Deleting storage volume snapshot", subject);
-    let (ctx, who, operations) = (ctx.clone(), subject.who.clone(), ctx.operations.clone());
+    let who = subject.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |_| async move {
         remove(&ctx, &who, (&volume, &taken.name), |_, _| Ok(true)).await
     })
@@ -172,7 +180,8 @@ pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> 
         let taken = taken.into_iter().find(|taken| taken.name == name);
         let taken = taken.ok_or_else(|| Error::not_found("Snapshot not found"))?;
         require_stopped_users(ctx, id, "restore").await?;
-        let (pool, on_host) = (pool(ctx, &volume.pool).await?, volume.on_host());
+        let pool = pool(ctx, &volume.pool).await?;
+        let on_host = volume.on_host();
         let checked =
             in_pool::check_snapshot_size(&pool, &on_host, &taken.name, quota(&volume)).await;
         checked.map_err(|error| host_error(&error))?;
@@ -196,7 +205,8 @@ pub async fn follow_schedule(
     (last, minute): (DateTime, DateTime),
     now: Timestamp,
 ) -> Result<()> {
-    let (node, who) = (ctx.node.id(), Caller::Daemon);
+    let node = ctx.node.id();
+    let who = Caller::Daemon;
     let read = ctx.db.read_local(|tx| {
         let mut all = volumes::on_member(tx, node)?;
         all.retain(|volume| volume.state == State::Ready);
@@ -273,16 +283,19 @@ async fn take(
             Ok((applied, table::names(tx, id)?, users_of(tx, id)?))
         });
         let ([Volume { config: keys, .. }], present, users) = read.await?;
-        let (pool, on_host) = (pool(ctx, &volume.pool).await?, volume.on_host());
+        let pool = pool(ctx, &volume.pool).await?;
+        let on_host = volume.on_host();
         let present = used_names(&pool, &on_host, present, &request.name)?;
         let present = Vec::from_iter(present.iter().map(String::as_str));
-        let (now, config) = (clock::now(), volume.config.clone());
+        let now = clock::now();
+        let config = volume.config.clone();
         let (name, expires) = choose(&keys, &present, &request.name, request.expires_at, now)?;
         if present.contains(&name.as_str()) {
             return Err(Error::conflict(format_args!("Snapshot \"{name}\" already in use")));
         }
         let description = volume.description.clone();
-        let (created, saved) = (now.to_string(), SavedVolume { description, config, taken_by });
+        let created = now.to_string();
+        let saved = SavedVolume { description, config, taken_by };
         let new = Snapshot { id: SnapshotId::random(), volume: id, name, created, expires, saved };
         let names = (&on_host, vec![new.name.clone()]);
         let claim = claims::snapshots(job, &pool, names, User::Snapshot(new.id)).await?;
@@ -300,7 +313,8 @@ async fn take(
         Ok(new.name)
     });
     let source = snapshot_url(volume, &taken.await?);
-    let (event, kind) = ("storage-volume-snapshot-created", ("type".to_owned(), "custom".into()));
+    let event = "storage-volume-snapshot-created";
+    let kind = ("type".to_owned(), "custom".into());
     let context = Some(Metadata::from_iter([kind]));
     ctx.events.lifecycle_in(&volume.project, event, source, who, context);
     Ok(())
@@ -326,7 +340,8 @@ async fn remove(
 
 /// Publishes the deletion of a snapshot.
 pub(super) fn announce_deletion(ctx: &Context, who: &Caller, volume: &Volume, name: &str) {
-    let (event, source) = ("storage-volume-snapshot-deleted", snapshot_url(volume, name));
+    let event = "storage-volume-snapshot-deleted";
+    let source = snapshot_url(volume, name);
     ctx.events.lifecycle_in(&volume.project, event, source, who, None);
 }
 
@@ -352,7 +367,8 @@ fn missing() -> Error {
 }
 
 fn contents(volume: &Volume, taken: &Taken) -> Contents {
-    let (id, name) = (taken.id, taken.name.clone());
+    let id = taken.id;
+    let name = taken.name.clone();
     Contents { id, pool: volume.pool.clone(), volume: volume.on_host(), name }
 }
 

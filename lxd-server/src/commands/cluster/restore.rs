@@ -70,8 +70,10 @@ async fn replace_database(mut backup: Backup, arguments: &Restore) -> Result<()>
     let dir = args::directory();
     let _reserved = data_directory::reserve(&dir)?;
     data_directory::create(&dir)?;
-    let (database, server) = (dir.join("database"), tls::Store::open(&dir, &facts::name())?);
-    let (local, server) = (open_local(&database).await?, server.server());
+    let database = dir.join("database");
+    let server = tls::Store::open(&dir, &facts::name())?;
+    let local = open_local(&database).await?;
+    let server = server.server();
     let former = local.replica().await?.map(|former| database.join(former));
     let former = former.filter(|former| former.exists());
     reject_standalone(&dir, former.as_deref())?;
@@ -230,7 +232,8 @@ async fn take_place(dir: &Path, backup: &mut Backup, own: &Member, server: &KeyP
     let mut missing = Vec::new();
     for pool in backup.transaction(|tx| POOLS.list(tx))? {
         let name: PoolName = pool.name.parse().map_err(Error::internal)?;
-        let (driver, config) = (pool.kind.clone(), pool.config_on(own.id));
+        let driver = pool.kind.clone();
+        let config = pool.config_on(own.id);
         let here = storage::Pool { name, driver, config, root: dir.to_owned() };
         if storage::start(&here).await.is_err() {
             missing.push(pool);

@@ -86,7 +86,8 @@ mod tests {
 
     #[test]
     fn automatic_preseed_creates_only_missing_objects() {
-        let (name, driver) = ("default".to_owned(), "dir".to_owned());
+        let name = "default".to_owned();
+        let driver = "dir".to_owned();
         let pool = init::Pool { name, driver, ..init::Pool::default() };
         let choices = Choices { pool, ..Choices::default() };
         let network =
@@ -103,7 +104,8 @@ mod tests {
         assert_eq!(new_server.networks[0].name, "lxdbr1");
         assert_eq!(new_server.profiles[0].devices["root"]["pool"], "default");
         assert_eq!(new_server.profiles[0].devices["eth0"]["network"], "lxdbr1");
-        let (pools, networks) = ([Pool::default()], [network("br1", true)]);
+        let pools = [Pool::default()];
+        let networks = [network("br1", true)];
         assert_eq!(choose(&choices, &pools, &networks), Preseed::default());
         let with_pool = choose(&choices, &pools, &[]);
         assert_eq!(with_pool.profiles[0].devices.keys().collect::<Vec<_>>(), ["eth0"]);

@@ -35,9 +35,11 @@ fn step(step: &Step) -> String {
 pub(in crate::commands) fn section(object: &str, old: &str, new: &str) -> String {
     let from = if old.is_empty() { "/dev/null" } else { object };
     let to = if new.is_empty() { "/dev/null" } else { object };
-    let (old, new) = (old.lines().collect::<Vec<_>>(), new.lines().collect::<Vec<_>>());
+    let old = old.lines().collect::<Vec<_>>();
+    let new = new.lines().collect::<Vec<_>>();
     let range = |lines: &[&str]| format!("{},{}", usize::from(!lines.is_empty()), lines.len());
-    let (before, after) = (range(&old), range(&new));
+    let before = range(&old);
+    let after = range(&new);
     let body = diff_lines(&old, &new);
     format!("--- {from}\n+++ {to}\n@@ -{before} +{after} @@\n{body}")
 }

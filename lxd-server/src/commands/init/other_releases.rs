@@ -41,8 +41,8 @@ fn relocate(pool: &mut Pool, directory: &Path) -> Option<String> {
         let mut directories = DIRECTORIES.iter().map(Path::new).chain([directory]);
         directories.any(|directory| directory.join(place) == Path::new(&source))
     };
-    let (file, folder) =
-        (format!("disks/{}.img", pool.name), format!("storage-pools/{}", pool.name));
+    let file = format!("disks/{}.img", pool.name);
+    let folder = format!("storage-pools/{}", pool.name);
     let place = directory.join([&file, &folder].into_iter().find(|place| is_at(place))?);
     let is_same = place == Path::new(&source);
     if is_same && place.exists() {
@@ -53,7 +53,8 @@ fn relocate(pool: &mut Pool, directory: &Path) -> Option<String> {
     if is_at(&folder) {
         pool.config.insert("source".to_owned(), place.display().to_string());
     }
-    let (name, place) = (&pool.name, place.display());
+    let name = &pool.name;
+    let place = place.display();
     (!is_same).then(|| format!("Storage pool \"{name}\" uses {place} instead of {source}"))
 }
 

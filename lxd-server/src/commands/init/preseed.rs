@@ -89,7 +89,8 @@ fn type_error(error: &serde_yaml::Error) -> Error {
 fn split_position(error: &serde_yaml::Error) -> (Option<usize>, String) {
     let text = error.to_string();
     let Some(location) = error.location() else { return (None, text) };
-    let (line, column) = (location.line(), location.column());
+    let line = location.line();
+    let column = location.column();
     (Some(line), text.replace(&format!(" at line {line} column {column}"), ""))
 }
 

@@ -91,7 +91,8 @@ fn networks(schema: Schema) -> [Query; 4] {
         ),
         Schema::Lxd => (format!("{project}, 'row', o.id"), format!("'name', name, {project}"), project),
     };
-    let (kind, record) = (named(&["'type'", NETWORKS.kind]), named(&[&list("entries")]));
+    let kind = named(&["'type'", NETWORKS.kind]);
+    let record = named(&[&list("entries")]);
     [
         Query::new(
             Kind::Network,
@@ -123,8 +124,8 @@ fn network_contents(schema: Schema) -> [Query; 4] {
         owner("(SELECT project_id FROM networks WHERE id = o.network_id)")
     );
     let listener = format!("'name', listen_address, {parent}");
-    let (forward, balancer) =
-        (fields(&[&list("ports")]), fields(&[&list("ports"), &list("backends")]));
+    let forward = fields(&[&list("ports")]);
+    let balancer = fields(&[&list("ports"), &list("backends")]);
     let target = match schema {
         Schema::Own => "'target_project', target_project, 'target_network', target_network",
         // LXD replaces the names by an id when the peering becomes mutual.
@@ -206,7 +207,8 @@ fn instances(schema: Schema) -> Query {
 }
 
 fn volumes(schema: Schema) -> Query {
-    let (table, column) = ("storage_volumes", "storage_volume");
+    let table = "storage_volumes";
+    let column = "storage_volume";
     let [fields, specific] = match schema {
         Schema::Own => [named(&[]), ROW.to_owned()],
         Schema::Lxd => {

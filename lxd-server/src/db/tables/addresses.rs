@@ -51,7 +51,8 @@ pub fn used_on(
         Owner::Instance(id) => (id.get(), -1),
         Owner::Member(id) => (0, id.cast_signed()),
     };
-    let (assigned, fixed) = (assigned_on(family), fixed_on());
+    let assigned = assigned_on(family);
+    let fixed = fixed_on();
     let inherited = logical_network(
         "ifnull(instances.project_id, profiles.project_id)",
         &network_key("profiles", "profile", "own.profile_device_id"),
@@ -87,7 +88,8 @@ pub fn delete_of_members(tx: &mut Tx<'_>) -> Result<()> {
 
 /// Returns whether another instance or a router has an IPv4 address on a bridge.
 pub fn is_used(tx: &mut Tx<'_>, instance: InstanceId, address: &str, bridge: &str) -> Result<bool> {
-    let (assigned, fixed) = (assigned_on("ipv4"), fixed_on());
+    let assigned = assigned_on("ipv4");
+    let fixed = fixed_on();
     let select = sqlx::query(AssertSqlSafe(format!(
         "SELECT 1 FROM instances_config AS own
             WHERE key GLOB 'volatile.*.ipv4.address' AND value = ?2 AND instance_id <> ?1

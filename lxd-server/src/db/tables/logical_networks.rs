@@ -22,7 +22,8 @@ pub fn uplinks(tx: &mut Tx<'_>, except: Option<&str>) -> Result<Vec<Option<Strin
 }
 
 fn condition() -> String {
-    let (pending, deleting) = (State::Pending as i64, State::Deleting as i64);
+    let pending = State::Pending as i64;
+    let deleting = State::Deleting as i64;
     format!("{IS_LOGICAL} AND networks.state NOT IN ({pending}, {deleting})")
 }
 

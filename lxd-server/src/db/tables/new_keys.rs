@@ -68,7 +68,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_keys_wait_for_the_upgrade() {
-        let (old, new) = (testing::with_schema(&SCHEMA[..17]).await, testing::database().await);
+        let old = testing::with_schema(&SCHEMA[..17]).await;
+        let new = testing::database().await;
         let keys = |key: &str, value: &str| Map::from([(key.to_owned(), value.to_owned())]);
         for key in ["replicas.count", protect::POLICY, protect::TEST_TIMEOUT] {
             let set = keys(key, "1");

@@ -157,7 +157,8 @@ impl Tables {
 
     /// Returns the name of each created object, with the node ids of the members that have not created their parts.
     pub fn absences(&self, tx: &mut Tx<'_>) -> Result<BTreeMap<String, Vec<u64>>> {
-        let (Self { name, key, .. }, full_name) = (self, self.full_name());
+        let Self { name, key, .. } = self;
+        let full_name = self.full_name();
         let select = format!(
             "SELECT {full_name}, (SELECT json_group_array(nodes.id) FROM nodes WHERE NOT EXISTS
                 (SELECT 1 FROM {name}_nodes AS part WHERE {key} = {name}.id AND node_id = nodes.id AND part.state = 1))
@@ -268,7 +269,8 @@ impl Tables {
 
     /// Replaces the shared keys (node 0) or those of one member. Keys with empty values are left out.
     pub fn set_config(&self, tx: &mut Tx<'_>, id: i64, node: u64, config: &Map) -> Result<()> {
-        let (name, key) = (self.name, self.key);
+        let name = self.name;
+        let key = self.key;
         let delete = format!("DELETE FROM {name}_config WHERE {key} = ? AND node_id = ?");
         let delete = sqlx::query(AssertSqlSafe(delete)).bind(id).bind(node.cast_signed());
         tx.execute(delete).context(format_args!("delete from {name}_config"))?;
@@ -292,7 +294,8 @@ impl Tables {
         key: &str,
         value: Option<String>,
     ) -> Result<()> {
-        let (name, column) = (self.name, self.key);
+        let name = self.name;
+        let column = self.key;
         let change = match value {
             Some(_) => format!(
                 "INSERT OR REPLACE INTO {name}_config ({column}, node_id, key, value)
@@ -325,7 +328,8 @@ impl Tables {
     }
 
     fn select(&self) -> String {
-        let (Self { name, key, kind, .. }, full_name) = (self, self.full_name());
+        let Self { name, key, kind, .. } = self;
+        let full_name = self.full_name();
         format!(
             "SELECT id, {full_name}, description, {kind}, state,
                 (SELECT json_group_array(json_object('node', node_id, 'member', nodes.name,
@@ -411,7 +415,8 @@ mod tests {
     async fn check_lifecycle(tables: &'static Tables, kind: &'static str) {
         let db = testing::database().await;
         let new = &New { id: 7, name: "one", description: "text", kind };
-        let (all, own) = (&map(&[("user.a", "1"), ("user.b", "")]), &map(&[("source", "/x")]));
+        let all = &map(&[("user.a", "1"), ("user.b", "")]);
+        let own = &map(&[("source", "/x")]);
         let write = db.write_idempotent(|tx| {
             tables.insert(tx, new)?;
             tables.set_config(tx, 7, 0, all)?;

@@ -155,7 +155,8 @@ mod tests {
     async fn requests_and_their_steps_expire_after_ten_minutes() {
         let db = testing::database().await;
         let runner = &Runner { node: 1, run: Uuid::new_v4() };
-        let (first, late) = (&request(1), &request(2));
+        let first = &request(1);
+        let late = &request(2);
         let minute = async || {
             let passed = db.write_idempotent(|tx| {
                 count_minute(tx)?;

@@ -108,7 +108,8 @@ mod tests {
 
     #[test]
     fn names_stay_in_their_scope() {
-        let (shared, own) = (Scope::default(), Scope::named("red"));
+        let shared = Scope::default();
+        let own = Scope::named("red");
         assert_eq!([shared.key("lan"), own.key("lan")], ["lan", "red/lan"]);
         for scope in [&shared, &own] {
             for name in ["lan", "red/lan", "default/lan", "blue/lan", "/", ""] {

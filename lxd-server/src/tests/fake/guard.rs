@@ -91,7 +91,8 @@ impl Fake {
 
     /// Enforces the lease even if nothing else accesses the state. Each access also does, because this thread can be late.
     fn wait_until_deadline(&self) {
-        let (hosts, root) = (Arc::downgrade(&self.hosts.0), self.root.clone());
+        let hosts = Arc::downgrade(&self.hosts.0);
+        let root = self.root.clone();
         let deadline = move || Hosts(hosts.upgrade()?).state().guards.get(&root)?.deadline;
         thread::spawn(move || {
             while let Some(deadline) = deadline() {
@@ -110,7 +111,8 @@ async fn marked_containers_need_the_lease() {
     use super::prepared;
     use host::instance::Runtime;
 
-    let (hosts, dir) = (Hosts::default(), tempfile::tempdir().unwrap());
+    let hosts = Hosts::default();
+    let dir = tempfile::tempdir().unwrap();
     let host = hosts.add(dir.path());
     let start = async || host.start(&prepared(&host).await).await;
     let id = prepared(&host).await.id;

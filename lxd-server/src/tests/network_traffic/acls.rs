@@ -150,7 +150,8 @@ fn restores_recreate_acls_that_name_each_other_with_peers_and_forwards() -> Outc
     let read = |member: &Member| {
         member.block_on(member.ctx().db.read(|tx| inventory::read_kinds(tx, &kinds))).unwrap()
     };
-    let (saved, mut present) = (read(&old), inventory::by_id(read(&new)));
+    let saved = read(&old);
+    let mut present = inventory::by_id(read(&new));
     assert_eq!(saved.len() - present.len(), 7);
     for request in saved.iter().flat_map(|object| requests(object, &mut present).unwrap()) {
         new.call(&request.method, &request.url, request.body)?;

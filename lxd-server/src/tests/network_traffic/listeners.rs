@@ -12,7 +12,8 @@ fn at(address: &str) -> Value {
 #[test]
 fn ovn_forwards_belong_to_no_member() -> Outcome {
     let one = site()?;
-    let (tenant, url) = (one.tenant("p")?, "/1.0/networks/lan/forwards/203.0.113.1");
+    let tenant = one.tenant("p")?;
+    let url = "/1.0/networks/lan/forwards/203.0.113.1";
     tenant.on("node1").post("/1.0/networks/lan/forwards", at("203.0.113.1"))?;
     assert_eq!(tenant.get("/1.0/networks/lan/forwards")?, json!([format!("{url}?project=p")]));
     tenant.patch(url, config("target_address", "10.2.0.5"))?;
@@ -79,8 +80,8 @@ fn unspecified_addresses_are_allocated_from_the_routes() -> Outcome {
 #[test]
 fn ovn_rejects_health_checks_and_huge_ranges() -> Outcome {
     let one = site()?;
-    let (balancer, forward) =
-        (format!("{BALANCERS}/203.0.113.1"), format!("{FORWARDS}/203.0.113.2"));
+    let balancer = format!("{BALANCERS}/203.0.113.1");
+    let forward = format!("{FORWARDS}/203.0.113.2");
     one.post(BALANCERS, at("203.0.113.1"))?;
     one.post(FORWARDS, at("203.0.113.2"))?;
     for (key, value) in [("healthcheck", "true"), ("healthcheck.interval", "5")] {

@@ -16,7 +16,9 @@ fn peer(name: &str, target: &str) -> Value {
 #[test]
 fn peerings_are_pending_unless_they_are_mutual() -> Outcome {
     let one = site()?;
-    let (p, q, url) = (one.tenant("p")?, one.tenant("q")?, format!("{LAN}/other"));
+    let p = one.tenant("p")?;
+    let q = one.tenant("q")?;
+    let url = format!("{LAN}/other");
     p.post(LAN, peer("other", "q/lan"))?;
     assert_eq!(p.get(LAN)?, json!([format!("{url}?project=p")]));
     assert_eq!(p.get(&url)?["status"], "Pending");

@@ -34,7 +34,8 @@ pub(crate) fn run(flavour: Flavour, seconds: u64, report: &mut Report) -> Result
     block_on(load::write(&api, Method::POST, "busy".to_owned()))?;
     let before = rack.hosts.iter().map(leaders).collect::<Result<Vec<_>>>()?;
     let mut processes = BusyProcesses::start(seconds)?;
-    let (begin, limit) = (Instant::now(), Duration::from_secs(seconds));
+    let begin = Instant::now();
+    let limit = Duration::from_secs(seconds);
     let mut times = Vec::new();
     while begin.elapsed() < limit {
         let begin = Instant::now();

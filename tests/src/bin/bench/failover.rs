@@ -58,9 +58,11 @@ fn idle(flavour: Flavour, report: &mut Report) -> Result<()> {
     let clusters = sizes.iter().map(create).collect::<Result<Vec<_>>>()?;
     clusters.iter().try_for_each(Protected::wait_unchanged)?;
     let cpu = || clusters.iter().map(Protected::cpu).collect::<Result<Vec<_>>>();
-    let (before, begin) = (cpu()?, Instant::now());
+    let before = cpu()?;
+    let begin = Instant::now();
     pause(if report.is_trial() { TRIAL_INTERVAL } else { INTERVAL })?;
-    let (after, seconds) = (cpu()?, begin.elapsed().as_secs_f64());
+    let after = cpu()?;
+    let seconds = begin.elapsed().as_secs_f64();
     for (size, (before, after)) in sizes.into_iter().zip(before.into_iter().zip(after)) {
         report.add_at(flavour, Row::ProtectedIdle, size, Some(100.0 * (after - before) / seconds));
     }
@@ -71,7 +73,8 @@ impl Protected {
     /// Adds the replicas after the containers have booted, so that the first round sends all their changes.
     fn create(flavour: Flavour, size: u32, report: &Report) -> Result<Self> {
         let site = Site::form_with(&format!("bench-protected-{size}"), flavour, 3, Driver::Btrfs)?;
-        let (owner, count) = (site.host(0), report.scaled(size) as usize);
+        let owner = site.host(0);
+        let count = report.scaled(size) as usize;
         site.create(0, "web1", SERVICE)?;
         owner.sh(&format!(
             "set -e; seq 2 {count} | xargs -r -P8 -I{{}} lxc copy --quiet web1 web{{}} --target node1

@@ -47,10 +47,12 @@ pub(crate) fn profiles(flavour: Flavour, report: &mut Report) -> Result<()> {
     let mut rack = Rack::new(&format!("bench-profiles-{}", flavour.name()), flavour, 3)?;
     rack.expect_error("");
     let cluster = Cluster::form(&rack)?;
-    let (mut daemons, mut existing) = (cluster.daemons, 0);
+    let mut daemons = cluster.daemons;
+    let mut existing = 0;
     for size in sizes {
         let leader = cluster::leader(&rack, &rack.hosts[0])?;
-        let (api, count) = (Api::of(&rack.hosts[leader]), report.scaled(size));
+        let api = Api::of(&rack.hosts[leader]);
+        let count = report.scaled(size);
         let timed = if report.includes(&[Row::ProfilesCreate]) { report.scaled(TIMED) } else { 0 };
         fill(&rack.hosts[leader], existing..count - timed)?;
         let rate = load::one_by_one(&api, count - timed..count, TIMEOUT).ok();

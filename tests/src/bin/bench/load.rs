@@ -80,8 +80,10 @@ pub(crate) fn rate(api: &Api, clients: u32, method: &Method, sample: u32) -> Res
         let mut tasks = JoinSet::new();
         let begin = Instant::now();
         for client in 0..clients {
-            let (api, method, done, kind) =
-                (api.clone(), method.clone(), done.clone(), kind.clone());
+            let api = api.clone();
+            let method = method.clone();
+            let done = done.clone();
+            let kind = kind.clone();
             tasks.spawn(async move {
                 let mut number = 0;
                 while begin.elapsed() < DURATION {
@@ -104,7 +106,8 @@ pub(crate) fn rate(api: &Api, clients: u32, method: &Method, sample: u32) -> Res
 /// profile `name`.
 pub(crate) fn gap(api: &Api, name: &str, fault: impl FnOnce() -> Result<()>) -> Result<Gap> {
     block_on(write(api, Method::POST, name.to_owned()))?;
-    let (begin, mut errors) = (Instant::now(), 0);
+    let begin = Instant::now();
+    let mut errors = 0;
     fault()?;
     loop {
         let written = block_on(write(api, Method::PUT, name.to_owned()));
@@ -119,11 +122,16 @@ pub(crate) fn gap(api: &Api, name: &str, fault: impl FnOnce() -> Result<()>) -> 
 /// Returns the longest period between two successful writes while `work` runs, and shortly afterwards.
 pub(crate) fn longest_gap(api: &Api, name: &str, work: impl FnOnce() -> Result<()>) -> Result<Gap> {
     block_on(write(api, Method::POST, name.to_owned()))?;
-    let (done, end) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicBool::new(false)));
+    let done = Arc::new(AtomicU32::new(0));
+    let end = Arc::new(AtomicBool::new(false));
     let writer = {
-        let (api, name, done, end) = (api.clone(), name.to_owned(), done.clone(), end.clone());
+        let api = api.clone();
+        let name = name.to_owned();
+        let done = done.clone();
+        let end = end.clone();
         tests::api::runtime().spawn(async move {
-            let (mut gap, mut last) = (Gap { ms: 0.0, errors: 0 }, Instant::now());
+            let mut gap = Gap { ms: 0.0, errors: 0 };
+            let mut last = Instant::now();
             while !end.load(Ordering::Relaxed) {
                 if write(&api, Method::PUT, name.clone()).await.is_err() {
                     gap.errors += 1;
@@ -149,11 +157,13 @@ pub(crate) fn longest_gap(api: &Api, name: &str, work: impl FnOnce() -> Result<(
 
 /// Creates the profiles of these numbers with several clients.
 pub(crate) fn fill(api: &Api, numbers: Range<u32>, clients: u32) -> Result<()> {
-    let (next, end) = (Arc::new(AtomicU32::new(numbers.start)), numbers.end);
+    let next = Arc::new(AtomicU32::new(numbers.start));
+    let end = numbers.end;
     block_on(async {
         let mut tasks = JoinSet::new();
         for _ in 0..clients {
-            let (api, next) = (api.clone(), next.clone());
+            let api = api.clone();
+            let next = next.clone();
             tasks.spawn(async move {
                 loop {
                     let number = next.fetch_add(1, Ordering::Relaxed);
@@ -173,7 +183,8 @@ pub(crate) fn fill(api: &Api, numbers: Range<u32>, clients: u32) -> Result<()> {
 
 /// Creates the profiles of these numbers one by one until `limit`, and returns the rate per second.
 pub(crate) fn one_by_one(api: &Api, numbers: Range<u32>, limit: Duration) -> Result<f64> {
-    let (begin, mut count) = (Instant::now(), 0);
+    let begin = Instant::now();
+    let mut count = 0;
     block_on(async {
         for number in numbers {
             write(api, Method::POST, format!("grown-{number}")).await?;
@@ -191,7 +202,8 @@ pub(crate) fn mix(api: &Api, writes: u32, clients: u32) -> Result<()> {
     block_on(async {
         let mut tasks = JoinSet::new();
         for client in 0..clients {
-            let (api, numbers) = (api.clone(), client..writes);
+            let api = api.clone();
+            let numbers = client..writes;
             tasks.spawn(async move {
                 for number in numbers.step_by(clients as usize) {
                     let index = (number - client) / clients;

@@ -107,7 +107,8 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
 
 #[allow(clippy::print_stderr, reason = "shows the progress of a benchmark that takes minutes")]
 fn measure(arguments: &Arguments) -> Result<Record> {
-    let (mut flavours, is_comparison) = (flavours(arguments)?, arguments.against.is_some());
+    let mut flavours = flavours(arguments)?;
+    let is_comparison = arguments.against.is_some();
     let record = Record::new(Setup::detect(), arguments.trial, is_comparison);
     let mut report = Report::of(record, arguments.only.as_deref(), |when| match when {
         When::Always => true,

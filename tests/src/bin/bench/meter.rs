@@ -69,17 +69,22 @@ pub(crate) struct Idle {
 pub(crate) fn idle_leader(rack: &Rack, daemons: &[Daemon], report: &Report) -> Result<Idle> {
     pause(report.scaled(SETTLING))?;
     let leader = cluster::leader(rack, &rack.hosts[0])?;
-    let (host, daemon) = (&rack.hosts[leader], &daemons[leader]);
-    let (begin, cpu, bytes) = (Instant::now(), cpu(daemon.id())?, network(host)?);
+    let host = &rack.hosts[leader];
+    let daemon = &daemons[leader];
+    let begin = Instant::now();
+    let cpu = cpu(daemon.id())?;
+    let bytes = network(host)?;
     pause(report.scaled(WINDOW))?;
-    let (cpu, bytes) = (self::cpu(daemon.id())? - cpu, network(host)? - bytes);
+    let cpu = self::cpu(daemon.id())? - cpu;
+    let bytes = network(host)? - bytes;
     let seconds = begin.elapsed().as_secs_f64();
     Ok(Idle { cpu: 100.0 * cpu / seconds, network: bytes / 1000.0 / seconds })
 }
 
 /// Waits for the end of a window of measurement.
 pub(crate) fn pause(seconds: u32) -> Result<()> {
-    let (begin, window) = (Instant::now(), Duration::from_secs(seconds.into()));
+    let begin = Instant::now();
+    let window = Duration::from_secs(seconds.into());
     wait_until("the window ends", 2 * window, || (begin.elapsed() >= window).then_some(()))
 }
 

@@ -66,7 +66,8 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
 fn export(report: &mut Report) -> Result<()> {
     for size in report.sizes(&[Row::OffsiteFirst]) {
         let rack = Rack::new("bench-export", Flavour::Debian, 1)?;
-        let (host, pool) = (&rack.hosts[0], DRIVER.pool());
+        let host = &rack.hosts[0];
+        let pool = DRIVER.pool();
         let _daemon = Daemon::start_ready(host)?;
         cluster::bootstrap(host)?;
         host.lxc(&["storage", "create", pool, DRIVER.name(), "size=8GiB"])?;
@@ -109,7 +110,8 @@ impl Subject {
 
     /// Measures plain restic. Like the daemon, it reads a new snapshot, whose files are not in the page cache.
     fn restic(&self) -> Result<f64> {
-        let (host, pool) = (self.host(), DRIVER.directory());
+        let host = self.host();
+        let pool = DRIVER.directory();
         host.sh(&format!("btrfs subvolume snapshot -r {pool}/containers/web {pool}/plain"))?;
         let restic = format!("RESTIC_PASSWORD={PASSWORD} restic -r {}", self.plain.display());
         let time = seconds(host, &format!("{restic} backup {pool}/plain"))?;
@@ -119,7 +121,8 @@ impl Subject {
 
     fn restore_file(&self) -> Result<f64> {
         let number = self.tree.files / 2;
-        let (name, copy) = (Tree::name(number), self.site.rack.folder.join("restored"));
+        let name = Tree::name(number);
+        let copy = self.site.rack.folder.join("restored");
         let line = format!("lxc backup restore {TARGET} web --file /srv/{name} {}", copy.display());
         let time = seconds(self.host(), &line)?;
         ensure!(fs::read(&copy)? == self.tree.read(number)?, "the restored file differs");

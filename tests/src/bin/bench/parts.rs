@@ -62,7 +62,8 @@ pub(crate) fn run(
 ) {
     let begin = Instant::now();
     let result = panic::catch_unwind(AssertUnwindSafe(|| measure(flavour, report)));
-    let (name, seconds) = (format!("{name}, {}", flavour.name()), begin.elapsed().as_secs());
+    let name = format!("{name}, {}", flavour.name());
+    let seconds = begin.elapsed().as_secs();
     if let Err(error) = result.unwrap_or_else(|_| Err(anyhow!("the benchmark panicked"))) {
         eprintln!("{name}: failed after {seconds} s: {error:#}");
         report.record.failures.push(format!("{name}: {error:#}"));

@@ -94,11 +94,14 @@ impl Group {
 
 /// Returns the writes per second; each client updates its own counter.
 async fn rate(db: &Db, clients: usize, window: Duration) -> Result<f64> {
-    let (mut tasks, begin, mut total) = (JoinSet::new(), Instant::now(), 0);
+    let mut tasks = JoinSet::new();
+    let begin = Instant::now();
+    let mut total = 0;
     for client in 0..clients {
         let db = db.clone();
         tasks.spawn(async move {
-            let (name, mut done) = (format!("client {client}"), 0_u32);
+            let name = format!("client {client}");
+            let mut done = 0_u32;
             while begin.elapsed() < window {
                 db.write(|tx| count(tx, &name)).await?;
                 done += 1;

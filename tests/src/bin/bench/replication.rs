@@ -117,7 +117,8 @@ impl Subject {
 
     /// Adds a replica, and measures the writes before and after.
     fn protect(&self, rows: Writes, report: &mut Report) -> Result<()> {
-        let (owner, is_selected) = (self.site.host(0), report.includes(&rows.all()));
+        let owner = self.site.host(0);
+        let is_selected = report.includes(&rows.all());
         let seconds = report.scaled(WRITER_SECONDS);
         if is_selected {
             // The files of the plain tools would otherwise reach the disk during this measurement.
@@ -146,7 +147,8 @@ impl Subject {
 
     /// Measures `btrfs send` to the pool of node2, and rsync within the pool of node1. Neither uses the network.
     fn measure_tools(&self, report: &mut Report) -> Result<()> {
-        let (send, pool) = ("btrfs --quiet send", self.driver.directory());
+        let send = "btrfs --quiet send";
+        let pool = self.driver.directory();
         let snapshot =
             |number| format!("btrfs subvolume snapshot -r {pool}/containers/web {pool}/s{number}");
         let receive = format!("{} btrfs --quiet receive {pool}", self.enter(1));
@@ -175,7 +177,8 @@ impl Subject {
     /// Updates a copy from a snapshot of [`Self::measure_tools`].
     fn rsync(&self, snapshot: u32) -> Result<Transfer> {
         let options = "-aHAX --numeric-ids --delete --stats --no-human-readable";
-        let (pool, begin) = (self.driver.directory(), Instant::now());
+        let pool = self.driver.directory();
+        let begin = Instant::now();
         let output =
             self.site.host(0).sh(&format!("rsync {options} {pool}/s{snapshot}/ {pool}/rsync"))?;
         let ms = milliseconds(begin);

@@ -209,7 +209,8 @@ fn commands(host: &Host, report: &mut Report) -> Result<()> {
 
 fn requests(rack: &Rack, report: &mut Report) -> Result<()> {
     let leader = cluster::leader(rack, &rack.hosts[0])?;
-    let (leader, other) = (&rack.hosts[leader], &rack.hosts[(leader + 1) % 3]);
+    let other = &rack.hosts[(leader + 1) % 3];
+    let leader = &rack.hosts[leader];
     for (host, row) in [(leader, Row::GetLeader), (other, Row::GetOther)] {
         for value in load::gets(&Api::of(host))? {
             report.add(host.flavour, row, value);
@@ -262,7 +263,8 @@ fn writes(rack: &Rack, report: &mut Report) -> Result<()> {
 /// Measures how long a member that was OFFLINE needs to be ONLINE again.
 fn offline(rack: &Rack, daemons: &mut Vec<Daemon>, report: &mut Report) -> Result<()> {
     let leader = cluster::leader(rack, &rack.hosts[0])?;
-    let (observer, stopped) = (&rack.hosts[leader], (leader + 1) % 3);
+    let observer = &rack.hosts[leader];
+    let stopped = (leader + 1) % 3;
     let threshold = json!({"config": {"cluster.offline_threshold": "11"}});
     Api::of(observer).patch("/1.0", &threshold)?;
     daemons.remove(stopped).kill()?;

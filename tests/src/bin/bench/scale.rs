@@ -73,8 +73,10 @@ fn measure(rack: &Rack, objects: Size, size: u32, report: &mut Report) -> Result
     let mut daemons = fill::cluster(rack, objects)?.daemons;
     let leader = cluster::leader(rack, &rack.hosts[0])?;
     let other = (0..rack.hosts.len()).rfind(|index| *index != leader).context("find a member")?;
-    let (leader, member) = (&rack.hosts[leader], &rack.hosts[other]);
-    let (mut site, daemon) = (Site { rack, report, size, leader, member }, daemons.remove(other));
+    let leader = &rack.hosts[leader];
+    let member = &rack.hosts[other];
+    let mut site = Site { rack, report, size, leader, member };
+    let daemon = daemons.remove(other);
     site.idle()?;
     site.add(Row::ScaleMemory, meter::memory(daemon.id())?);
     site.lists()?;
@@ -93,9 +95,11 @@ impl Site<'_> {
         let usage =
             |host| anyhow::Ok([100.0 * meter::cpu_of_host(host)?, meter::network(host)? / 1000.0]);
         meter::pause(self.report.scaled(SETTLING))?;
-        let (begin, before) = (Instant::now(), hosts.map(usage));
+        let begin = Instant::now();
+        let before = hosts.map(usage);
         meter::pause(self.report.scaled(WINDOW))?;
-        let (seconds, after) = (begin.elapsed().as_secs_f64(), hosts.map(usage));
+        let seconds = begin.elapsed().as_secs_f64();
+        let after = hosts.map(usage);
         for (rows, (before, after)) in IDLE.into_iter().zip(before.into_iter().zip(after)) {
             for (row, (before, after)) in rows.into_iter().zip(before?.into_iter().zip(after?)) {
                 self.add(row, (after - before) / seconds);
@@ -117,8 +121,8 @@ impl Site<'_> {
     /// Measures `lxc cluster doctor`, whose exit status does not tell findings such as a full disk from a failure.
     fn doctor(&mut self) -> Result<()> {
         let words = ["cluster", "doctor", "--format", "json"];
-        let (mut doctor, begin) =
-            (self.member.client(self.member.flavour, &words)?, Instant::now());
+        let mut doctor = self.member.client(self.member.flavour, &words)?;
+        let begin = Instant::now();
         let output = self.member.capture(&mut doctor, "")?;
         let took = milliseconds(begin);
         serde_json::from_slice::<Vec<Value>>(&output.stdout)

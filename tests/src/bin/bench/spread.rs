@@ -30,7 +30,8 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     let host = &rack.hosts[0];
     image::busybox()?.import(host)?;
     host.lxc(&["network", "set", cluster::BRIDGE, "ipv4.address=10.158.0.1/20"])?;
-    let (stopped, running) = (report.scaled(INSTANCES - RUNNING), report.scaled(RUNNING));
+    let stopped = report.scaled(INSTANCES - RUNNING);
+    let running = report.scaled(RUNNING);
     host.sh(&format!(
         "seq {stopped} | xargs -P8 -I{{}} lxc init --quiet busybox stopped{{}} &&
         seq {running} | xargs -P8 -I{{}} lxc launch --quiet busybox running{{}}"

@@ -69,10 +69,13 @@ impl Client {
             let name = ServerName::try_from("lxd").context("name the server")?;
             streams.push(TlsConnector::from(self.0.clone()).connect(name, stream).await?);
         }
-        let (begin, mut tasks, mut count) = (Instant::now(), JoinSet::new(), 0);
+        let begin = Instant::now();
+        let mut tasks = JoinSet::new();
+        let mut count = 0;
         for mut stream in streams {
             tasks.spawn(async move {
-                let (mut buffer, mut count) = (Vec::new(), 0_u32);
+                let mut buffer = Vec::new();
+                let mut count = 0_u32;
                 while begin.elapsed() < DURATION {
                     send(&mut stream, &mut buffer).await?;
                     count += 1;

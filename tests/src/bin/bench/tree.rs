@@ -20,7 +20,8 @@ pub(crate) struct Tree {
 impl Tree {
     /// Writes the files, and flushes the pool.
     pub(crate) fn create(owner: &Host, driver: Driver, files: u32) -> Result<Self> {
-        let (init, pool) = (owner.namespace().init(), driver.directory());
+        let init = owner.namespace().init();
+        let pool = driver.directory();
         let directory = format!("/proc/{init}/root{pool}/containers/web/rootfs/srv").into();
         let tree = Self { directory, files };
         tree.write(0..files)?;
@@ -45,7 +46,8 @@ impl Tree {
 
     /// Fills the files with these numbers with random bytes.
     fn write(&self, numbers: impl Iterator<Item = u32>) -> Result<()> {
-        let (mut random, mut content) = (File::open("/dev/urandom")?, vec![0; FILE_BYTES]);
+        let mut random = File::open("/dev/urandom")?;
+        let mut content = vec![0; FILE_BYTES];
         for number in numbers {
             let path = self.directory.join(Self::name(number));
             fs::create_dir_all(path.parent().expect("below /srv")).context("create a folder")?;

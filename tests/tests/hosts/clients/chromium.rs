@@ -37,7 +37,8 @@ fn browser_logs_in_and_opens_a_terminal_but_other_sites_are_rejected() -> Result
     }
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (first, second) = (&rack.hosts[0], &rack.hosts[1]);
+    let first = &rack.hosts[0];
+    let second = &rack.hosts[1];
     first.lxc(&["launch", "demo:busybox", "web", "--target", &second.name])?;
     first.sh(CERTIFICATE)?;
     let token = first.lxc(&["config", "trust", "add", "--name", "browser", "--quiet"])?;

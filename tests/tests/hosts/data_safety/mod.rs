@@ -24,7 +24,8 @@ const MARKERS: &str = "cd /run/lxd/storage-pools; find . -name marker -exec grep
 #[test]
 fn data_that_is_newer_than_a_restored_database_survives() -> Result<()> {
     let rack = Rack::new("newer-data", Flavour::Ours, 1)?;
-    let (host, mut cluster) = (&rack.hosts[0], Cluster::form(&rack)?);
+    let host = &rack.hosts[0];
+    let mut cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
     script(
         host,
@@ -75,7 +76,8 @@ fn waiting_and_failing_requests_keep_the_snapshots() -> Result<()> {
     let rack = Rack::new("queued-snapshots", Flavour::Ours, 3)?;
     let mut cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    let (host, api) = (&rack.hosts[0], Api::of(&rack.hosts[0]));
+    let host = &rack.hosts[0];
+    let api = Api::of(&rack.hosts[0]);
     script(
         host,
         "lxc init demo:busybox web --target node3; lxc copy web copy --target node1; lxc snapshot copy a

@@ -109,7 +109,8 @@ impl Run<'_> {
 
     /// Now and then adds or removes a foreign directory.
     fn disturb(&mut self, marker: Marker) -> Result<()> {
-        let (place, snapshot) = (self.place(), self.random.pick(&SNAPSHOTS));
+        let place = self.place();
+        let snapshot = self.random.pick(&SNAPSHOTS);
         match (self.random.below(4), self.model.volumes.get_mut(&place)) {
             (0, None) if self.model.foreign.remove(&place).is_some() => self.remove(place, None),
             (0, None) => {
@@ -137,10 +138,11 @@ impl Run<'_> {
         if all.is_empty() {
             return Step::Create(new);
         }
-        let (at, other) = (self.random.pick(&all), self.random.pick(&all));
+        let at = self.random.pick(&all);
+        let other = self.random.pick(&all);
         let [one, two] = [(); 2].map(|()| self.random.pick(&SNAPSHOTS));
-        let (moved, renamed) =
-            (Place { name: at.name, ..anywhere }, Place { name: new.name, ..at });
+        let moved = Place { name: at.name, ..anywhere };
+        let renamed = Place { name: new.name, ..at };
         match self.random.below(15) {
             0 => Step::Create(new),
             1..=3 => Step::Snapshot(at, one),
@@ -158,7 +160,8 @@ impl Run<'_> {
     }
 
     fn place(&mut self) -> Place {
-        let (member, pool) = (self.random.pick(&[1, 2]), self.random.pick(&["local", "fast"]));
+        let member = self.random.pick(&[1, 2]);
+        let pool = self.random.pick(&["local", "fast"]);
         Place { kind: self.kind, member, pool, name: self.random.pick(&["a", "b", "c", "d"]) }
     }
 
@@ -177,7 +180,8 @@ impl Run<'_> {
     fn compare(&self) -> Result<()> {
         for member in [1, 2] {
             let found = self.rack.hosts[member].sh(FILES)?;
-            let (found, expected) = (lines(&found), self.model.files(member));
+            let found = lines(&found);
+            let expected = self.model.files(member);
             ensure!(found == expected, "member {member} has {found:#?}, not {expected:#?}");
         }
         let query = format!("SELECT * FROM ({ROWS})");

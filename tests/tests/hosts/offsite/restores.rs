@@ -109,7 +109,8 @@ fn a_restore_replaces_a_missing_target_in_the_instance_its_volume_and_its_profil
 }
 
 fn restore_instance(scene: &Scene, driver: Driver, other: Driver) -> Result<()> {
-    let (name, pool) = (driver.name(), other.pool());
+    let name = driver.name();
+    let pool = other.pool();
     scene.launch(name, driver)?;
     scene.run(0, &format!("lxc config set {name} user.note=kept"))?;
     let before = scene.inventory()?;
@@ -151,8 +152,11 @@ fn restore_instance(scene: &Scene, driver: Driver, other: Driver) -> Result<()> 
 }
 
 fn restore_volumes(scene: &Scene, driver: Driver, other: Driver) -> Result<()> {
-    let (name, from, to) = (driver.name(), driver.pool(), other.pool());
-    let (files, disk) = (format!("{name}-files"), format!("{name}-disk"));
+    let name = driver.name();
+    let from = driver.pool();
+    let to = other.pool();
+    let files = format!("{name}-files");
+    let disk = format!("{name}-disk");
     let path = |of: Driver, volume: &str| format!("{}/custom/default_{volume}", of.directory());
     let digest = scene.run(
         0,
@@ -202,7 +206,8 @@ fn replace(scene: &Scene, driver: Driver) -> Result<()> {
     )?;
     scene.set_phase(name, "two")?;
     let state = format!("lxc list {name} --format csv --columns pS,user.phase");
-    let (before, running) = (scene.inventory()?, scene.run(0, &state)?);
+    let before = scene.inventory()?;
+    let running = scene.run(0, &state)?;
 
     let blob = scene.repository.blob("/instance/rootfs/large")?;
     blob.flip()?;

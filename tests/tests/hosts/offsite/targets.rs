@@ -26,8 +26,10 @@ fn sftp_works_from_every_member_that_reaches_it_and_shows_no_secret() -> Result<
     let home = scene.site.rack.add(Flavour::Ours)?.folder.join("home");
     scene.run(2, SSHD)?;
     let repository = Repository::create(&home.join("repository"))?;
-    let (url, key) = (format!("sftp:root@10.0.0.3:{}", repository.url()), home.join("client"));
-    let (host, events) = (scene.host(0), scene.site.rack.folder.join("events"));
+    let url = format!("sftp:root@10.0.0.3:{}", repository.url());
+    let key = home.join("client");
+    let host = scene.host(0);
+    let events = scene.site.rack.folder.join("events");
     let mut monitor = host.client(host.flavour, &["monitor", "--all-projects"])?;
     host.spawn(monitor.stdout(File::create(&events)?))?;
 
@@ -78,7 +80,8 @@ fn sftp_works_from_every_member_that_reaches_it_and_shows_no_secret() -> Result<
 #[test]
 fn unusable_targets_are_reported_and_not_stored() -> Result<()> {
     let scene = Scene::form("unusable", 1, Driver::Dir)?;
-    let (host, url) = (scene.host(0), scene.repository.url());
+    let host = scene.host(0);
+    let url = scene.repository.url();
     let add = format!("echo wrong-horse | lxc backup target add bad {url} --password-file -");
     let error = failure(scene.run(0, &add), "password")?;
     ensure!(

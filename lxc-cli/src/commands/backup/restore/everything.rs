@@ -37,7 +37,8 @@ pub(super) fn print(ui: Ui, plan: &Plan) -> anyhow::Result<()> {
 
 /// Takes all steps, also after a failed one.
 pub(super) async fn apply(repository: &Repository, plan: &Plan) -> anyhow::Result<()> {
-    let (ui, total) = (repository.ui, plan.steps.len());
+    let ui = repository.ui;
+    let total = plan.steps.len();
     let mut failures = Failures::default();
     for (step, number) in plan.steps.iter().zip(1..) {
         ui.note(format_args!("[{number}/{total}] {}", step.description))?;

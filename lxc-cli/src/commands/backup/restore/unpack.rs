@@ -242,7 +242,8 @@ mod tests {
     #[tokio::test]
     async fn an_aborted_or_interrupted_download_leaves_nothing() {
         let folder = tempfile::tempdir().unwrap();
-        let (to, start) = (folder.path().join("new"), tarball(&[FILE])[..1024].to_vec());
+        let to = folder.path().join("new");
+        let start = tarball(&[FILE])[..1024].to_vec();
         let lost = stream::iter([Ok(start.clone()), Err(io::ErrorKind::ConnectionReset.into())]);
         assert!(receive(&to, lost).await.is_err());
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);

@@ -82,7 +82,8 @@ impl Files {
         let asks = purpose == Purpose::Add || is_optional;
         let mut reader = Reader { ui, is_optional, input: None };
         let mut read = async |noun: &str, form, file: &Option<PathBuf>, is_needed: bool| {
-            let (file, is_needed) = (file.as_deref(), asks && is_needed);
+            let file = file.as_deref();
+            let is_needed = asks && is_needed;
             reader.read(Wanted { noun, form, file, is_needed }).await
         };
         let noun = "password of the repository";
@@ -165,7 +166,8 @@ impl Reader {
 }
 
 async fn read_file(path: &Path) -> anyhow::Result<String> {
-    let (failed, mut bytes) = (error::file("read", path), Vec::new());
+    let failed = error::file("read", path);
+    let mut bytes = Vec::new();
     let file = tokio::fs::File::open(path).await.map_err(&failed)?;
     let count = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).await.map_err(&failed)?;
     ensure!(count as u64 <= FILE_BYTES_MAX, "{} is too large for a secret", path.display());

@@ -133,7 +133,8 @@ fn connections(facts: &Facts) -> Vec<Finding> {
         for from in facts.members.iter().map(|member| &member.server_name) {
             let state = facts.observed(from).map(|observed| &observed.state.health);
             if state.is_some_and(|state| state.disconnected.contains(&to.server_name)) {
-                let (name, address) = (&to.server_name, address(to));
+                let name = &to.server_name;
+                let address = address(to);
                 findings.push(Finding::new(
                     format!("{from} cannot connect to {name}"),
                     format!("On {from}, test the network: curl -k https://{address}"),
@@ -223,10 +224,12 @@ fn tasks(facts: &Facts, member: &str) -> Vec<Finding> {
 
 /// Reports addresses and other identities that several instances have.
 fn duplicates(facts: &Facts) -> Vec<Finding> {
-    let (mut first, mut findings) = (BTreeMap::new(), Vec::new());
+    let mut first = BTreeMap::new();
+    let mut findings = Vec::new();
     for instance in &facts.instances {
         let name = format!("{} --project {}", instance.name, instance.project);
-        let (config, devices) = (&instance.expanded_config, &instance.expanded_devices);
+        let config = &instance.expanded_config;
+        let devices = &instance.expanded_devices;
         let project = facts.projects.iter().find(|project| project.name == instance.project);
         let owner = project.filter(|project| has(&project.config, NETWORKS));
         let owner = owner.map_or(DEFAULT, |project| &project.name);

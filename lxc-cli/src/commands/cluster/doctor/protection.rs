@@ -100,7 +100,8 @@ fn failover(facts: &Facts, one: &Protection, last: &Failover) -> Finding {
         format!("To clear this finding: lxc warning acknowledge {}", warning.uuid)
     };
     steps.extend(warning(facts, one, FAILED_OVER).map(clear));
-    let (date, loss) = (clock::minute(last.date), protect::loss(last.loss));
+    let date = clock::minute(last.date);
+    let loss = protect::loss(last.loss);
     let problem = format!("{name} failed over from {from} to {to} on {date} (loss: {loss})");
     Finding::new(problem, steps.join("\n"))
 }

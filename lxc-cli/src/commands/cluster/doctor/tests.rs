@@ -111,7 +111,8 @@ fn members_that_are_down_are_named_with_their_instances() {
     let mut facts = healthy();
     facts.states.insert("node3".to_owned(), Err(Unobserved::Failed("no response".to_owned())));
     let instance = |name: &str, location: &str| {
-        let (name, location) = (name.to_owned(), location.to_owned());
+        let name = name.to_owned();
+        let location = location.to_owned();
         Instance { name, location, ..Instance::default() }
     };
     facts.instances = vec![instance("web", "node3"), instance("db", "node1")];
@@ -217,7 +218,8 @@ fn protected(name: &str) -> Protection {
 #[test]
 fn failovers_are_reported_for_a_day_or_until_they_are_acknowledged() {
     let failed_over = |name, hours: i64| {
-        let (from, to) = ("node1".to_owned(), "node3".to_owned());
+        let from = "node1".to_owned();
+        let to = "node3".to_owned();
         let last = Failover { date: NOW - hours.hours(), from, to, loss: 7, ..Failover::default() };
         Protection { last_failover: Some(last), ..protected(name) }
     };

@@ -52,7 +52,9 @@ struct Replacement<'a> {
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let (client, old) = ctx.object(&arguments.old, "cluster member")?;
-    let (client, old, new) = (&client, old.as_str(), arguments.new.as_str());
+    let client = &client;
+    let old = old.as_str();
+    let new = arguments.new.as_str();
     let replacement = Replacement { ctx, client, old, new };
     let member = replacement.check_members().await?;
     let is_lost =
@@ -105,7 +107,8 @@ impl Replacement<'_> {
             let member = client.get::<Member>(&paths::cluster_member(name)).await;
             member.with_context(|| format!("Failed to get \"{name}\""))
         };
-        let (member, successor) = (get(old).await?, get(new).await?);
+        let member = get(old).await?;
+        let successor = get(new).await?;
         for one in [&member, &successor] {
             let name = &one.server_name;
             ensure!(

@@ -37,7 +37,8 @@ impl Replacement<'_> {
         }
         let stayed_stopped = member.status == "Evacuated" && running.is_empty();
         for found in self.volumes(old).await? {
-            let (name, users) = (found.describe(), &found.volume.used_by);
+            let name = found.describe();
+            let users = &found.volume.used_by;
             ensure!(
                 !users.iter().any(|user| user.starts_with(paths::PROFILES)),
                 "A profile uses {name}; attach it to the instances instead"

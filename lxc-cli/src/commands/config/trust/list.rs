@@ -44,7 +44,8 @@ fn row(certificate: &Certificate) -> Vec<String> {
         None => Default::default(),
     };
     let fingerprint = certificate.fingerprint.to_string()[..FINGERPRINT_SHOWN].to_owned();
-    let (kind, name) = (certificate.kind.clone(), certificate.name.clone());
+    let kind = certificate.kind.clone();
+    let name = certificate.name.clone();
     vec![kind, name, common_name, fingerprint, issued, expires]
 }
 

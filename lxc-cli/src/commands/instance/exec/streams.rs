@@ -155,7 +155,8 @@ pub(in crate::commands::instance) async fn open(
 
 /// Sends stdin until it ends, and returns the rest of the connection.
 async fn copy_input(mut sink: Sink) -> Sink {
-    let (mut stdin, mut buffer) = (tokio::io::stdin(), vec![0; INPUT_MAX]);
+    let mut stdin = tokio::io::stdin();
+    let mut buffer = vec![0; INPUT_MAX];
     while let Ok(count @ 1..) = stdin.read(&mut buffer).await {
         if sink.send(Message::binary(buffer[..count].to_vec())).await.is_err() {
             // The command has closed its input.

@@ -78,6 +78,7 @@ fn addresses(full: &InstanceFull) -> impl Iterator<Item = IpAddr> {
 
 /// Returns whether each part of `short` begins the same part of `key`, as in `s.privileged`.
 fn is_abbreviation(short: &str, key: &str) -> bool {
-    let (short, key): (Vec<_>, Vec<_>) = (short.split('.').collect(), key.split('.').collect());
+    let short: Vec<_> = short.split('.').collect();
+    let key: Vec<_> = key.split('.').collect();
     short.len() == key.len() && key.iter().zip(short).all(|(key, short)| key.starts_with(short))
 }

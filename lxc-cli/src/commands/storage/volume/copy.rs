@@ -44,8 +44,8 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let source = locate(ctx, &arguments.source, arguments.target)?;
     let new = Destination::parse(ctx, &arguments.source, &arguments.copy)?;
-    let (project, member) =
-        (arguments.target_project.as_deref(), arguments.destination_target.as_deref());
+    let project = arguments.target_project.as_deref();
+    let member = arguments.destination_target.as_deref();
     let mut request = describe(&source, &new.name).await?;
     (request.source.volume_only, request.source.refresh) =
         (arguments.volume_only, arguments.refresh);
@@ -57,7 +57,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         transfer::copy(&source, &new, &request, arguments.mode).await?;
         return Ok(ctx.ui.note("Storage volume copied successfully!")?);
     }
-    let (client, pool) = (&source.client, new.pool);
+    let client = &source.client;
+    let pool = new.pool;
     request.source.project = project.map_or("", |_| client.project()).to_owned();
     let mut member = arguments.destination_target;
     if member.is_none() && arguments.refresh {
@@ -73,10 +74,12 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 
 /// Returns the request for a copy of a volume or snapshot.
 pub(super) async fn describe(source: &Located, name: &str) -> anyhow::Result<VolumesPost> {
-    let (client, mut volume) = (&source.client, source.volume.clone());
+    let client = &source.client;
+    let mut volume = source.volume.clone();
     let path = source.at(&paths::storage_volume(&source.pool, CUSTOM, &volume));
     let found: Volume = client.get(&path).await?;
-    let (mut config, mut description) = (found.config, found.description);
+    let mut config = found.config;
+    let mut description = found.description;
     if let Some(snapshot) = &source.snapshot {
         let found: VolumeSnapshot = client.get(&source.path()).await?;
         (config, description) = (found.config, found.description);
@@ -89,7 +92,9 @@ pub(super) async fn describe(source: &Located, name: &str) -> anyhow::Result<Vol
         location: found.location,
         ..VolumeSource::default()
     };
-    let (name, kind, content_type) = (name.to_owned(), CUSTOM.to_owned(), found.content_type);
+    let name = name.to_owned();
+    let kind = CUSTOM.to_owned();
+    let content_type = found.content_type;
     Ok(VolumesPost { config, description, name, kind, source: original, content_type })
 }
 
@@ -128,7 +133,8 @@ impl Destination {
         let new = ctx.destination(&source, argument)?;
         let split = new.name.split_once('/');
         let (pool, name) = split.context("No storage pool for target volume specified")?;
-        let (pool, name) = (pool.to_owned(), name.to_owned());
+        let pool = pool.to_owned();
+        let name = name.to_owned();
         Ok(Self { pool, name, other: Some(new).filter(|new| new.remote != source.remote) })
     }
 

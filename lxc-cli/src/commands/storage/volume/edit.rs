@@ -32,7 +32,8 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let found = arguments.subject.locate(ctx)?;
-    let (client, path) = (&found.client, found.path());
+    let client = &found.client;
+    let path = found.path();
     if found.snapshot.is_none() {
         let shown = |volume: &Volume| format!("{COMMENT}{}", yaml::to_string(volume));
         return editor::change::<Volume, VolumePut>(ctx, client, &path, shown).await;

@@ -166,7 +166,8 @@ impl Located {
             Some((volume, snapshot)) => (volume, Some(snapshot.to_owned())),
             None => (name, None),
         };
-        let (kind, volume) = (kind.to_owned(), volume.to_owned());
+        let kind = kind.to_owned();
+        let volume = volume.to_owned();
         Ok(Self { client, pool, kind, volume, snapshot, target })
     }
 

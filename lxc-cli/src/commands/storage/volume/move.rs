@@ -35,8 +35,8 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let mut source = locate(ctx, &arguments.source, arguments.target)?;
     let new = Destination::parse(ctx, &arguments.source, &arguments.new)?;
-    let (project, member) =
-        (arguments.target_project.as_deref(), arguments.destination_target.as_deref());
+    let project = arguments.target_project.as_deref();
+    let member = arguments.destination_target.as_deref();
     if let Some(new) = new.on_other_remote(ctx, project, member)? {
         transfer::relocate(&source, &new, arguments.mode).await?;
         return Ok(ctx.ui.note("Storage volume moved successfully!")?);

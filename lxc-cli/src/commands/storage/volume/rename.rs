@@ -18,7 +18,8 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    let (old, new) = (arguments.subject.volume.clone(), arguments.new_name);
+    let old = arguments.subject.volume.clone();
+    let new = arguments.new_name;
     let found = arguments.subject.locate(ctx)?;
     let name = match (&found.snapshot, new.split_once('/')) {
         (None, _) => {

@@ -54,7 +54,8 @@ async fn set(
     property: Property,
 ) -> anyhow::Result<()> {
     let found = subject.locate(ctx)?;
-    let (client, path) = (&found.client, found.path());
+    let client = &found.client;
+    let path = found.path();
     if property.is_on {
         return match found.snapshot {
             Some(_) => property::set::<VolumeSnapshotPut>(client, &path, changes).await,

@@ -26,7 +26,8 @@ impl NetworkDriver for Ovn {
     }
 
     async fn complete(&self, config: Map) -> Result<Map, Error> {
-        let (mtu, mut config) = (identity().await?.mtu, address::fill(config).await?);
+        let mtu = identity().await?.mtu;
+        let mut config = address::fill(config).await?;
         config.entry("bridge.mtu".to_owned()).or_insert_with(|| mtu.to_string());
         Ok(config)
     }

@@ -40,7 +40,9 @@ impl Entry {
     }
 
     fn read(message: &NeighbourMessage) -> Option<Self> {
-        let (mut hwaddr, mut host, mut via) = (None, None, None);
+        let mut hwaddr = None;
+        let mut host = None;
+        let mut via = None;
         for attribute in &message.attributes {
             match attribute {
                 NeighbourAttribute::LinkLayerAddress(bytes) => hwaddr = bytes[..].try_into().ok(),

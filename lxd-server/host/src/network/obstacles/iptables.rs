@@ -71,13 +71,15 @@ pub(super) fn parse(variant: Variant, text: &str) -> Option<Table> {
             _ => {}
         }
     }
-    let (tool, family) = (Tool::Iptables(variant.program), Some(variant.family));
+    let tool = Tool::Iptables(variant.program);
+    let family = Some(variant.family);
     (!chains.is_empty()).then_some(Table { tool, family, chains })
 }
 
 /// Splits a line at the spaces outside of quotation marks, which stay part of their words.
 fn words(line: &str) -> Vec<&str> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let separates = |char: char| {
         is_quoted ^= char == '"' && !is_escaped;
         is_escaped = char == '\\' && !is_escaped;

@@ -80,7 +80,8 @@ impl Firewalls {
     async fn tables(&mut self) -> Vec<Table> {
         let generation = ruleset::generation();
         if generation.is_none() || generation != self.generation {
-            let (names, mut tables) = (nftables::foreign_tables(), Vec::new());
+            let names = nftables::foreign_tables();
+            let mut tables = Vec::new();
             for name in names.iter().flatten() {
                 // nft does not show the extensions of iptables.
                 tables.extend(match iptables::behind(name).await {

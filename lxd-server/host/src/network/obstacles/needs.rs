@@ -139,12 +139,14 @@ pub(super) fn port(
 pub(super) fn of_network(plan: &Plan, v4: &Routing, v6: &Routing) -> Vec<Need> {
     let mut packets = Vec::new();
     if let Some(own) = &plan.ipv4 {
-        let (gateway, has_dhcp) = (own.address.into(), own.dhcp.is_some());
+        let gateway = own.address.into();
+        let has_dhcp = own.dhcp.is_some();
         let subnet = Subnet { gateway, has_dhcp, is_routed: own.routing };
         packets.extend(subnet.packets(&plan.name, v4));
     }
     if let Some(own) = &plan.ipv6 {
-        let (gateway, has_dhcp) = (own.address.into(), own.dhcp != Dhcp6::Off);
+        let gateway = own.address.into();
+        let has_dhcp = own.dhcp != Dhcp6::Off;
         let subnet = Subnet { gateway, has_dhcp, is_routed: own.routing };
         packets.extend(subnet.packets(&plan.name, v6));
     }

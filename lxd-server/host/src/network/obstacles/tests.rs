@@ -13,11 +13,14 @@ const ALL_FORWARDED: &str = "outgoing traffic and traffic between instances";
 /// Returns the traffic that a table blocks for the network `br0` and the tunnel from 10.0.0.2.
 fn dropped(table: Table) -> String {
     let config = [("ipv4.address".to_owned(), "10.1.0.1/24".to_owned())].into();
-    let (name, root, traffic) = ("br0".parse().unwrap(), "/lxd".into(), Traffic::default());
+    let name = "br0".parse().unwrap();
+    let root = "/lxd".into();
+    let traffic = Traffic::default();
     let plan = Plan::of(&Network { name, config, root, tunnel: None, traffic }).unwrap();
     let routing = Routing { uplink: Some("eth0".to_owned()), filters_bridges: true };
     let mut needs = needs::of_network(&plan, &routing, &routing);
-    let (peer, own) = ("10.0.0.2".parse().ok(), "10.0.0.1:4789".parse().unwrap());
+    let peer = "10.0.0.2".parse().ok();
+    let own = "10.0.0.1:4789".parse().unwrap();
     needs.push(needs::port("udp", peer, own, routing.uplink));
     let traffic = blocked(&[table], &needs).into_iter().map(|obstacle| {
         let text = obstacle.problem.split_once(" blocks ").unwrap().1;
@@ -116,7 +119,8 @@ fn sets_ranges_and_maps_of_nftables_are_compared() {
 fn the_advice_for_an_encrypted_network_only_opens_the_port_of_wireguard() {
     let key = format!("{}=", "A".repeat(43)).parse().unwrap();
     let encryption = Some(Encryption { port: 4790, key, peers: [].into() });
-    let (segment, local) = (Segment { id: 7, port: 4789 }, [10, 0, 0, 1].into());
+    let segment = Segment { id: 7, port: 4789 };
+    let local = [10, 0, 0, 1].into();
     let tunnel = Tunnel { segment, local, peers: [].into(), address: None, encryption };
     let listing = json!({"nftables": [
         {"chain": {"name": "in", "type": "filter", "hook": "input", "policy": "drop"}},

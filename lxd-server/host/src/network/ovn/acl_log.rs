@@ -31,7 +31,8 @@ pub fn read(acl: i64) -> io::Result<Vec<NetworkAclLogEntry>> {
 
 fn latest(mut log: impl BufRead, acl: i64) -> io::Result<Vec<NetworkAclLogEntry>> {
     let prefix = format!("name=\"{}", acl_log_prefix(acl));
-    let (mut entries, mut line) = (VecDeque::new(), Vec::new());
+    let mut entries = VecDeque::new();
+    let mut line = Vec::new();
     while log.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)? > 0 {
         // The last line can be incomplete.
         let complete = str::from_utf8(&line).ok().and_then(|text| text.strip_suffix('\n'));
@@ -48,7 +49,9 @@ fn latest(mut log: impl BufRead, acl: i64) -> io::Result<Vec<NetworkAclLogEntry>
 /// part from `name` on begins with `prefix`.
 fn parse(line: &str, prefix: &str) -> Option<NetworkAclLogEntry> {
     let mut columns = line.splitn(5, '|');
-    let (time, module, text) = (columns.next()?, columns.nth(1)?, columns.nth(1)?);
+    let time = columns.next()?;
+    let module = columns.nth(1)?;
+    let text = columns.nth(1)?;
     if time.is_empty() || !module.starts_with("acl_log") || !text.starts_with(prefix) {
         return None;
     }

@@ -16,9 +16,12 @@ fn plan(local: &str, peer_keys: Option<&str>, link_mtu: u32) -> Plan {
         let peers = BTreeMap::from_iter(letters.chars().map(|letter| (key(letter), peer)));
         Encryption { port: 4790, key: key('A'), peers }
     });
-    let (segment, local) = (Segment { id: 7, port: 4789 }, local.parse().unwrap());
+    let segment = Segment { id: 7, port: 4789 };
+    let local = local.parse().unwrap();
     let tunnel = Some(Tunnel { segment, local, peers: [peer].into(), address: None, encryption });
-    let (name, root, traffic) = ("blue".parse().unwrap(), "/lxd".into(), Traffic::default());
+    let name = "blue".parse().unwrap();
+    let root = "/lxd".into();
+    let traffic = Traffic::default();
     let network = Network { name, config: Map::new(), root, tunnel, traffic };
     Plan::on_link(&network, Some(link_mtu)).unwrap()
 }

@@ -124,7 +124,8 @@ impl KeyFiles {
 
     /// Writes a new key, which is durable before other members learn of it.
     fn create(&self, name: &str) -> Result<PublicKey, Error> {
-        let (key, path) = (PrivateKey::generate(), self.dir.join(name));
+        let key = PrivateKey::generate();
+        let path = self.dir.join(name);
         let write = || {
             // Temporary files have the mode 0600.
             let mut file = tempfile::NamedTempFile::new_in(&self.dir)?;

@@ -58,7 +58,8 @@ impl Encryption {
     /// Returns the lines for `wg` that follow the private key.
     fn settings(&self) -> String {
         let peer = |(key, host): (&PublicKey, &IpAddr)| {
-            let (endpoint, address) = (SocketAddr::new(*host, self.port), key.address());
+            let endpoint = SocketAddr::new(*host, self.port);
+            let address = key.address();
             format!("[Peer]\nPublicKey={key}\nEndpoint={endpoint}\nAllowedIPs={address}/128\n")
         };
         format!("ListenPort={}\n{}", self.port, String::from_iter(self.peers.iter().map(peer)))

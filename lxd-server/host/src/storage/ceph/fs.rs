@@ -40,7 +40,8 @@ pub(in crate::storage) fn plan(pool: &Pool) -> Result<Map, Error> {
 }
 
 pub(in crate::storage) fn create(pool: &Pool) -> Result<(), Error> {
-    let (path, (name, directory)) = (pool.path(), source(pool));
+    let path = pool.path();
+    let (name, directory) = source(pool);
     dir::make(&pool.root.join("storage-pools"), dir::MODE)?;
     // The user may only have access to this directory, if it exists.
     if attach(pool, directory).is_err() {
@@ -97,7 +98,8 @@ pub(in crate::storage) fn unfinished(pool: &Pool) -> PathBuf {
 pub(in crate::storage) async fn copy_volume(from: &Path, to: &Path) -> Result<(), Error> {
     let snapshot = from.join(SNAPSHOTS).join(format!("{COPIED}{}", Uuid::new_v4().simple()));
     tokio::fs::create_dir(&snapshot).await.map_err(Error::host("create", &snapshot))?;
-    let (copied, from) = (volumes::dir::copy(&snapshot, to).await, from.to_owned());
+    let copied = volumes::dir::copy(&snapshot, to).await;
+    let from = from.to_owned();
     copied.and(blocking(move || delete_snapshots(&from)).await)
 }
 
@@ -155,7 +157,8 @@ fn source(pool: &Pool) -> (&str, &str) {
 
 /// Mounts a directory of the file system as the pool's directory.
 fn attach(pool: &Pool, directory: &str) -> Result<(), Error> {
-    let ((cluster, user), (name, _)) = (login(pool), source(pool));
+    let (cluster, user) = login(pool);
+    let (name, _) = source(pool);
     // The kernel rejects a second mount of the cluster whose cache has the same name.
     let is_cached = Effective::pool(&pool.config).is_on("cephfs.fscache");
     let cache = if is_cached { format!(",fsc={}", member_id(pool)) } else { String::new() };

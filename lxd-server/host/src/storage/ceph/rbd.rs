@@ -172,7 +172,8 @@ impl Manager for Images {
     }
 
     fn limit_volume(&self, id: &str, at: &Path, bytes: Option<u64>) -> Result<(), Error> {
-        let (mapped, image) = (self.map(id)?, self.image(id));
+        let mapped = self.map(id)?;
+        let image = self.image(id);
         let current = serde_json::from_str(&mapped.read("size")).map_err(Error::Output)?;
         let resize = |bytes| {
             let size = format!("--size={bytes}B");

@@ -37,8 +37,10 @@ impl Stranded {
     ///
     /// If its host has just failed, this waits for up to 30 seconds, until Ceph no longer expects an answer from it.
     pub async fn find(pool: &Pool, former: &Pool, volume: &Volume) -> Result<Self, Error> {
-        let (driver, path) = (driver::of(pool)?, volumes::unfinished(pool, &TemporaryId::random()));
-        let (index, volume) = (Images(former.clone()).name(POOL), volume.clone());
+        let driver = driver::of(pool)?;
+        let path = volumes::unfinished(pool, &TemporaryId::random());
+        let index = Images(former.clone()).name(POOL);
+        let volume = volume.clone();
         let found = async {
             // The latest links may only be in the journal, which a read-only mount could not replay.
             driver.clone_volume(index, &path).await?;
@@ -59,7 +61,8 @@ impl Stranded {
         snapshots: &[String],
     ) -> Result<(), Error> {
         let client = self.client(pool).await?;
-        let (shared, address) = (pool.clone(), client.clone());
+        let shared = pool.clone();
+        let address = client.clone();
         let seconds = limits::RBD_BLOCKLIST_DURATION.as_secs().to_string();
         blocking(move || Ok(ceph(&shared, &["osd", "blocklist", "add", &address, &seconds])?))
             .await?;
@@ -76,7 +79,8 @@ impl Stranded {
 
     /// Reads the links of a volume in the directory of a pool.
     fn read(root: &Path, volume: &Volume) -> Result<Self, Error> {
-        let (image, folder) = (managed::volume(&volume.path(root))?.0, volume.snapshots_path(root));
+        let image = managed::volume(&volume.path(root))?.0;
+        let folder = volume.snapshots_path(root);
         let mut snapshots = BTreeMap::new();
         if folder.exists() {
             for entry in fs::read_dir(&folder).map_err(Error::host("read", &folder))? {
@@ -90,7 +94,8 @@ impl Stranded {
 
     /// Returns the address of the client that has last mounted the volume.
     async fn client(&self, pool: &Pool) -> Result<String, Error> {
-        let (images, name) = (Images(pool.clone()), self.image.clone());
+        let images = Images(pool.clone());
+        let name = self.image.clone();
         blocking(move || {
             let record = images.rbd(&["image-meta", "get", &images.image(&name), CLIENT]);
             let record = unless(ENOENT, record)?.unwrap_or_default();
@@ -141,7 +146,8 @@ async fn clone(
     claim: &Claim,
     snapshot: Option<&str>,
 ) -> Result<(), Error> {
-    let (driver, path) = (driver::of(pool)?, volumes::unfinished(pool, &TemporaryId::random()));
+    let driver = driver::of(pool)?;
+    let path = volumes::unfinished(pool, &TemporaryId::random());
     let placed = async {
         driver.clone_volume(image.to_owned(), &path).await?;
         volumes::place(pool, &driver, (claim, snapshot), &path).await
@@ -172,7 +178,8 @@ mod tests {
 
     #[test]
     fn images_are_found_by_links_to_the_paths_of_another_host() {
-        let (root, volume) = (tempfile::tempdir().unwrap(), Volume::custom("default", "data"));
+        let root = tempfile::tempdir().unwrap();
+        let volume = Volume::custom("default", "data");
         let root = root.path();
         let link = |path: &Path, image: &str| {
             fs::create_dir_all(path.parent().unwrap()).unwrap();

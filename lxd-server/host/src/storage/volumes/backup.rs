@@ -71,7 +71,8 @@ pub async fn restore_backup(
     parts: &[Part],
     (quota, id): (Quota, TemporaryId),
 ) -> Result<(), Error> {
-    let (driver, new) = (driver::of(pool)?, unfinished(pool, &id));
+    let driver = driver::of(pool)?;
+    let new = unfinished(pool, &id);
     let layout = match claim.volume_name() {
         Volume::Instance(_) => Layout::Instance,
         _ if parts.iter().any(|part| part.block_bytes.is_some()) => Layout::Block,
@@ -82,7 +83,8 @@ pub async fn restore_backup(
     // The first room is that of the present part.
     let mut rooms = [quota.for_snapshot(pool), quota::of_pool(pool).await?];
     while let Some(number) = backup.advance(&mut rooms[1..]).await? {
-        let (part, snapshot) = (&parts[number], names[number]);
+        let part = &parts[number];
+        let snapshot = names[number];
         rooms[0] =
             if snapshot.is_some() { quota.for_snapshot(pool) } else { quota.for_volume(pool) };
         driver.delete_volume(&new).await?;

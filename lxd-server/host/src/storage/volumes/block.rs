@@ -58,7 +58,8 @@ pub(super) async fn extract(
     (directory, bytes): (&Path, u64),
     rooms: &mut [Room],
 ) -> Result<(), Error> {
-    let (path, limit) = (directory.join(FILE), bytes.next_multiple_of(UNIT_BYTES));
+    let path = directory.join(FILE);
+    let limit = bytes.next_multiple_of(UNIT_BYTES);
     parts.read_block(|data| write(&path, data, limit, rooms)).await
 }
 
@@ -71,7 +72,8 @@ async fn write(
 ) -> Result<(), Error> {
     let failed = |error| Error::host("write", path)(error);
     let mut file = tokio::fs::File::from_std(open(path).map_err(failed)?);
-    let (mut block, mut offset) = (Vec::new(), 0);
+    let mut block = Vec::new();
+    let mut offset = 0;
     while offset <= limit
         && (&mut data).take(BLOCK_BYTES as u64).read_to_end(&mut block).await.map_err(failed)? > 0
     {

@@ -14,7 +14,8 @@ pub(in crate::storage) async fn create(path: &Path) -> Result<(), Error> {
 
 /// Copies a subvolume with those in it, which containers can create. After a crash, the copy may lack some of them.
 pub(in crate::storage) async fn copy(from: &Path, to: &Path) -> Result<(), Error> {
-    let (from, to) = (from.to_owned(), to.to_owned());
+    let from = from.to_owned();
+    let to = to.to_owned();
     blocking(move || subvolume::copy(&from, &to).map_err(Error::host("copy", &from))).await
 }
 

@@ -80,7 +80,9 @@ impl Checksums {
         caching: Caching,
     ) -> Result<Changes, Error> {
         let caching = if has_reliable_versions(root) { caching } else { Caching::Off };
-        let (root, old, stop) = (root.to_owned(), std::mem::take(self), CancellationToken::new());
+        let root = root.to_owned();
+        let old = std::mem::take(self);
+        let stop = CancellationToken::new();
         // Reading can take hours, and a stopping daemon waits for blocking tasks.
         let _stop = stop.clone().drop_guard();
         let used = caching.clone();
@@ -104,10 +106,12 @@ impl Checksums {
             Caching::Update { cache, written } => (cache.load(), Some(*written)),
         };
         let mut shared = Entries::from_iter(earlier.entries());
-        let (mut buffer, is_reliable) = (vec![0; BLOCK_BYTES], has_reliable_versions(root));
+        let mut buffer = vec![0; BLOCK_BYTES];
+        let is_reliable = has_reliable_versions(root);
         let mut read = |(names, version): (Vec<String>, Option<Version>)| {
             let file = patch::open(root, &names[0], OFlags::RDONLY)?;
-            let (found, version) = (file.metadata()?, version.filter(|_| is_reliable));
+            let found = file.metadata()?;
+            let version = version.filter(|_| is_reliable);
             let key = identify(&file, &found, &names, &mut buffer)?;
             let mut entries = shared.remove(&key).into_iter().chain(known.remove(&key));
             let blocks =
@@ -115,7 +119,8 @@ impl Checksums {
                     Some(same) => same.blocks,
                     None => hash_blocks(&file, found.len(), &mut buffer, stop)?,
                 };
-            let (stamp, nanoseconds) = (Stamp::of(&found), found.mtime_nsec());
+            let stamp = Stamp::of(&found);
+            let nanoseconds = found.mtime_nsec();
             io::Result::Ok((key, File { stamp, nanoseconds, blocks, names, version }))
         };
         let inodes = Listing::read(root, Timestamp::MAX).into_inodes(written);
@@ -130,13 +135,15 @@ impl Checksums {
     /// Returns the files that have a version.
     fn entries(&self) -> impl Iterator<Item = (Hash, Entry)> {
         self.0.iter().filter_map(|(key, file)| {
-            let (version, size) = (file.version?, file.stamp.size);
+            let version = file.version?;
+            let size = file.stamp.size;
             Some((*key, Entry { version, size, blocks: file.blocks.clone() }))
         })
     }
 
     fn changes_since(&self, base: &Self) -> Changes {
-        let (mut kept, mut patches) = (Vec::new(), Vec::new());
+        let mut kept = Vec::new();
+        let mut patches = Vec::new();
         for (new, old) in self.0.iter().filter_map(|(key, new)| Some((new, base.0.get(key)?))) {
             let mut blocks = Vec::from_iter(new.blocks_not_in(old));
             if blocks.len() == new.blocks.len() {
@@ -194,7 +201,8 @@ fn hash_blocks(
     buffer: &mut [u8],
     stop: &CancellationToken,
 ) -> io::Result<Vec<(u64, Hash)>> {
-    let (mut blocks, mut offset) = (Vec::with_capacity(1), 0);
+    let mut blocks = Vec::with_capacity(1);
+    let mut offset = 0;
     while offset < size && !stop.is_cancelled() {
         let number = match rustix::fs::seek(file, SeekFrom::Data(offset)) {
             Err(rustix::io::Errno::NXIO) => break,

@@ -54,8 +54,8 @@ pub async fn activate_snapshot(
     }
     let path = volume.path(&pool.path());
     let before = Listing::of(&path).await?;
-    let (source, new) =
-        (super::snapshot_path(pool, volume, snapshot), super::unfinished(pool, &id));
+    let source = super::snapshot_path(pool, volume, snapshot);
+    let new = super::unfinished(pool, &id);
     super::replace_files(pool, volume, (size, id), dir::link(&source, &new)).await?;
     // The deletion changes the versions, too. If it fails, the caller reports that.
     if super::delete_snapshot(pool, volume, snapshot, id).await.is_ok() {
@@ -71,9 +71,11 @@ impl Linked {
         volume: &Volume,
         path: &Path,
     ) -> Result<(Self, Checksums), Error> {
-        let (cache, written) = (Cache::of(pool, volume), clock::now());
+        let cache = Cache::of(pool, volume);
+        let written = clock::now();
         super::write_back(pool, volume).await?;
-        let (volume, mut checksums) = (volume.path(&pool.path()), Checksums::default());
+        let volume = volume.path(&pool.path());
+        let mut checksums = Checksums::default();
         let listing = Listing::of(&volume).await?;
         checksums.advance(&volume, Caching::Update { cache: cache.clone(), written }).await?;
         // Reading can take hours, and the links would hide the changes of that time from the cache.
@@ -95,7 +97,8 @@ impl Linked {
 impl Shared {
     /// Finds the files of a tree that only contains directories and regular files. Blocks.
     pub(super) fn find(root: &Path) -> io::Result<Self> {
-        let (mut shared, mut pending) = (Self::default(), vec![root.to_owned()]);
+        let mut shared = Self::default();
+        let mut pending = vec![root.to_owned()];
         while let Some(directory) = pending.pop() {
             for entry in fs::read_dir(directory)? {
                 let entry = entry?;
@@ -117,7 +120,8 @@ impl Shared {
         let failed = || Error::host("update", &root.join(path));
         let found = patch::open(root, path, OFlags::RDONLY).and_then(|file| file.metadata());
         let Some(names) = self.0.remove(&found.map_err(failed())?.ino()) else { return Ok(()) };
-        let (copy, failed) = (root.join(Uuid::new_v4().to_string()), failed());
+        let copy = root.join(Uuid::new_v4().to_string());
+        let failed = failed();
         dir::copy(&names[0], &copy).await?;
         blocking(move || {
             let relink = |name| fs::remove_file(name).and_then(|()| fs::hard_link(&copy, name));

@@ -180,7 +180,8 @@ pub async fn delete_volume(pool: &Pool, volume: &Volume, id: TemporaryId) -> Res
 pub async fn rename_volume(pool: &Pool, old: &Volume, new: &Volume) -> Result<(), Error> {
     Cache::of(pool, old).delete();
     let root = pool.path();
-    let (from, to) = (old.snapshots_path(&root), new.snapshots_path(&root));
+    let from = old.snapshots_path(&root);
+    let to = new.snapshots_path(&root);
     let has_snapshots = from.exists();
     if has_snapshots {
         // Only an empty directory is removed.
@@ -250,7 +251,8 @@ pub async fn restore_snapshot(
     snapshot: &str,
     (size, id): (Option<u64>, TemporaryId),
 ) -> Result<(), Error> {
-    let (source, new) = (snapshot_path(pool, volume, snapshot), unfinished(pool, &id));
+    let source = snapshot_path(pool, volume, snapshot);
+    let new = unfinished(pool, &id);
     replace_files(pool, volume, (size, id), driver::of(pool)?.copy_volume(&source, &new)).await
 }
 
@@ -262,7 +264,8 @@ async fn replace_files(
     create: impl Future<Output = Result<(), Error>>,
 ) -> Result<(), Error> {
     let driver = driver::of(pool)?;
-    let (path, new) = (volume.path(&pool.path()), unfinished(pool, &id));
+    let path = volume.path(&pool.path());
+    let new = unfinished(pool, &id);
     driver.delete_volume(&new).await?;
     let replaced = async {
         create.await?;
@@ -421,7 +424,8 @@ async fn rename(from: &Path, to: &Path) -> Result<(), Error> {
 }
 
 async fn move_with(from: &Path, to: &Path, flags: RenameFlags) -> Result<(), Error> {
-    let (from, to) = (from.to_owned(), to.to_owned());
+    let from = from.to_owned();
+    let to = to.to_owned();
     blocking(move || {
         let move_entry = |from: &Path, to: &Path| match renameat_with(CWD, from, CWD, to, flags) {
             Err(Errno::INVAL) if ceph::fs::contains(from) => ceph::fs::rename(from, to, flags),

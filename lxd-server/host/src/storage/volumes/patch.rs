@@ -46,7 +46,9 @@ pub(super) async fn send(
         let file = Arc::new(open(root, &patch.path, OFlags::RDONLY).map_err(failed())?);
         frames.send_value(patch).await?;
         for &number in &patch.blocks {
-            let (file, size, failed) = (Arc::clone(&file), patch.stamp.size, failed());
+            let file = Arc::clone(&file);
+            let size = patch.stamp.size;
+            let failed = failed();
             let frame = blocking(move || read_block(&file, number, size).map_err(failed));
             frames.send(frame.await?.into()).await?;
         }
@@ -68,7 +70,9 @@ pub(super) async fn receive(
         let file = Arc::new(open(root, &patch.path, OFlags::WRONLY).map_err(failed())?);
         while let Some(frame) = frames.next().await? {
             Room::take(rooms, 0, frame.len() as u64)?;
-            let (file, size, failed) = (Arc::clone(&file), patch.stamp.size, failed());
+            let file = Arc::clone(&file);
+            let size = patch.stamp.size;
+            let failed = failed();
             blocking(move || write_block(&file, &frame, size).map_err(failed)).await?;
         }
         let failed = failed();

@@ -59,7 +59,8 @@ impl<'a> Incoming<'a> {
     pub async fn reuse(&mut self, id: TemporaryId) -> Result<Checksums, Error> {
         let path = copy_path(self.pool, id, 0);
         self.copies.push(path.clone());
-        let (volume, written) = (self.claim.volume_name(), clock::now());
+        let volume = self.claim.volume_name();
+        let written = clock::now();
         if links_files(self.pool, self.claim) {
             let (linked, checksums) = Box::pin(Linked::create(self.pool, volume, &path)).await?;
             self.linked = Some(linked);
@@ -89,7 +90,8 @@ impl<'a> Incoming<'a> {
         from: impl AsyncRead + Unpin,
     ) -> Result<(), Error> {
         let pool = self.pool;
-        let (mut frames, mut before) = (Reader::new(from), None::<PathBuf>);
+        let mut frames = Reader::new(from);
+        let mut before = None::<PathBuf>;
         for (number, part) in parts.iter().enumerate() {
             let path = copy_path(pool, id, number);
             let is_reused = self.copies.contains(&path);
@@ -212,7 +214,8 @@ impl<'a> Incoming<'a> {
         frames: &mut Reader<impl AsyncRead + Unpin>,
     ) -> Result<(), Error> {
         nested::unlock(&self.driver, root).await?;
-        let (root, mut files) = (root.to_owned(), HashMap::new());
+        let root = root.to_owned();
+        let mut files = HashMap::new();
         let mut bytes = 0;
         while let Some(listed) = frames.next_value::<Vec<(PathBuf, Stamp)>>().await? {
             let sizes = listed.iter().map(|file| size_of_val(file) + file.0.as_os_str().len());

@@ -63,7 +63,8 @@ pub async fn restore_saved(
     saved: &Saved,
     (quota, id): (Quota, TemporaryId),
 ) -> Result<Vec<String>, Error> {
-    let (driver, new) = (driver::of(pool)?, unfinished(pool, &id));
+    let driver = driver::of(pool)?;
+    let new = unfinished(pool, &id);
     let scratch = saved.repository.scratch()?;
     let plan = Arc::new(Plan::download(saved, scratch.path()).await?);
     let mut rooms = [quota.for_volume(pool), quota::of_pool(pool).await?];
@@ -87,7 +88,8 @@ pub async fn restore_saved(
 
 impl Plan {
     async fn download(saved: &Saved, scratch: &Path) -> Result<Self, Error> {
-        let (file, name) = (scratch.join(extras::FILE), saved.tree.clone());
+        let file = scratch.join(extras::FILE);
+        let name = saved.tree.clone();
         let mut copy = File::create_new(&file).map_err(Error::host("create", &file))?;
         let write = move |mut data: BufReader<File>| io::copy(&mut data, &mut copy);
         saved.repository.download(&saved.id, &Path::new("/").join(extras::FILE), write).await?;
@@ -103,7 +105,8 @@ impl Plan {
         if !path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
             return Err(Error::host("restore", path)(ErrorKind::InvalidFilename.into()));
         }
-        let (path, has_room) = (path.to_owned(), self.except.len() < SEPARATE_FILES_MAX);
+        let path = path.to_owned();
+        let has_room = self.except.len() < SEPARATE_FILES_MAX;
         match extra {
             Extra::Subvolume { is_read_only } => {
                 self.subvolumes.push(Nested { path, is_read_only });
@@ -130,7 +133,8 @@ impl Plan {
 
 /// Restores the files of an empty volume.
 async fn fill(saved: &Saved, tree: Arc<Tree>, plan: Arc<Plan>) -> Result<Problems, Error> {
-    let (empty, planned) = (Arc::clone(&tree), Arc::clone(&plan));
+    let empty = Arc::clone(&tree);
+    let planned = Arc::clone(&plan);
     blocking(move || create_subvolumes(&empty, &planned.subvolumes)).await?;
     let target = restic::Tree { name: saved.tree.clone(), directory: tree.path.clone() };
     let mut problems = saved.repository.restore(&saved.id, &target, &plan.except).await?;
@@ -170,7 +174,8 @@ async fn download_sparse(
     tree: Arc<Tree>,
     path: &Path,
 ) -> Result<Option<u64>, Error> {
-    let (source, path) = (Path::new("/").join(&saved.tree).join(path), path.to_owned());
+    let source = Path::new("/").join(&saved.tree).join(path);
+    let path = path.to_owned();
     let write = move |mut data: BufReader<File>| {
         if data.fill_buf()?.is_empty() {
             return Ok(None);

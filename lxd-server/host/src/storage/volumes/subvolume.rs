@@ -62,11 +62,13 @@ pub(super) fn exists(path: &Path) -> bool {
 
 /// Returns the state of a subvolume.
 pub(super) fn state(path: &Path) -> io::Result<State> {
-    let (subvolume, mut info) = (File::open(path)?, argument(&[]));
+    let subvolume = File::open(path)?;
+    let mut info = argument(&[]);
     call::<GET_SUBVOL_INFO>(&subvolume, &mut info)?;
     let uuid = |offset: usize| Uuid::from_slice(&info[offset..][..16]).unwrap_or_default();
     let is_read_only = is_read_only(&subvolume)?;
-    let (id, changed) = (number(&info, 0), number(&info, 344));
+    let id = number(&info, 0);
+    let changed = number(&info, 344);
     Ok(State { id, uuid: uuid(296), parent: uuid(312), changed, is_read_only })
 }
 
@@ -95,7 +97,8 @@ pub(super) fn freeze(from: &Path, to: &Path) -> io::Result<()> {
 /// Returns all subvolumes in a volume, each before those in it.
 pub(super) fn list(volume: &Path) -> io::Result<Vec<Nested>> {
     let root = File::open(volume)?;
-    let (mut pending, mut all) = (children(&root)?, Vec::new());
+    let mut pending = children(&root)?;
+    let mut all = Vec::new();
     while let Some(path) = pending.pop() {
         let subvolume = open(&root, &path)?;
         pending.extend(children(&subvolume)?.into_iter().map(|child| path.join(child)));
@@ -106,7 +109,8 @@ pub(super) fn list(volume: &Path) -> io::Result<Vec<Nested>> {
 
 /// Creates a writable snapshot of a volume, with snapshots of the subvolumes in it. After an error, it does not exist.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let (source, nested) = (File::open(from)?, list(from)?);
+    let source = File::open(from)?;
+    let nested = list(from)?;
     let (parent, name) = split(to)?;
     snapshot(&source, &File::open(parent)?, name, 0)?;
     let filled = fill(&source, to, &nested).and_then(|()| require_nested(from, &nested));
@@ -115,7 +119,8 @@ pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Deletes a volume with the subvolumes in it.
 pub(super) fn delete(volume: &Path) -> io::Result<()> {
-    let (root, nested) = (File::open(volume)?, unlock(volume)?);
+    let root = File::open(volume)?;
+    let nested = unlock(volume)?;
     if !nested.is_empty() {
         set_flags(&root, 0)?;
     }
@@ -123,7 +128,8 @@ pub(super) fn delete(volume: &Path) -> io::Result<()> {
         let (parent, name) = split(path)?;
         destroy(&open(&root, parent)?, name)?;
     }
-    let ((parent, name), id) = (split(volume)?, state(volume)?.id);
+    let (parent, name) = split(volume)?;
+    let id = state(volume)?.id;
     let parent = File::open(parent)?;
     destroy(&parent, name)?;
     // Older kernels keep the quota group, and replicas would leave one in every round. The call fails if quotas are
@@ -172,7 +178,8 @@ fn change_read_only(volume: &Path, nested: &[Nested], flags: u64) -> io::Result<
 /// Returns the relative paths of the subvolumes that are directly in another one.
 fn children(subvolume: &File) -> io::Result<Vec<PathBuf>> {
     // The lowest id to list, 255 pairs of a subvolume's id and the inode of its directory, and the number of pairs.
-    let (mut page, mut paths) = (argument(&[]), Vec::new());
+    let mut page = argument(&[]);
+    let mut paths = Vec::new();
     loop {
         let is_last = match call::<GET_SUBVOL_ROOTREF>(subvolume, &mut page) {
             Err(Errno::OVERFLOW) => false,

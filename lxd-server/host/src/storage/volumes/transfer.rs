@@ -110,7 +110,8 @@ pub async fn prepare(
 ) -> Result<Outgoing, Error> {
     let driver = driver::of(pool)?;
     let is_copy = driver.copies_consistently();
-    let (cache, written) = (Cache::of(pool, volume), clock::now());
+    let cache = Cache::of(pool, volume);
+    let written = clock::now();
     let caching = parts.iter().map(|part| match part {
         Some(_) => Caching::Read(cache.clone()),
         None => Caching::Update { cache: cache.clone(), written },

@@ -74,7 +74,8 @@ pub(super) struct Version {
 impl Listing {
     /// Lists the files whose last change was before `time`. Further changes of newer ones might get the same ctime.
     pub(super) fn read(root: &Path, time: Timestamp) -> Self {
-        let (mut files, mut directories) = (HashMap::new(), vec![(".".to_owned(), None)]);
+        let mut files = HashMap::new();
+        let mut directories = vec![(".".to_owned(), None)];
         while let Some((directory, subvolume)) = directories.pop() {
             for entry in fs::read_dir(root.join(&directory)).into_iter().flatten().flatten() {
                 let (Ok(name), Ok(found)) = (entry.file_name().into_string(), entry.metadata())
@@ -85,7 +86,8 @@ impl Listing {
                 if !tar::can_leave_out(&name) || directory == "." && name == descriptions::FILE {
                     continue;
                 }
-                let (path, file) = (format!("{directory}/{name}"), File::of(&found, subvolume));
+                let path = format!("{directory}/{name}");
+                let file = File::of(&found, subvolume);
                 if found.is_dir() {
                     let own = found.created().ok().filter(|_| found.ino() == ROOT_INODE);
                     directories.push((path, own.or(subvolume)));
@@ -166,13 +168,15 @@ impl Listing {
 /// # Errors
 /// One of the files is missing or different, because its directory was renamed and renamed back while it was sent.
 pub(super) fn keep_only(root: &Path, mut files: HashMap<PathBuf, Stamp>) -> Result<(), Error> {
-    let (mut pending, mut directories) = (vec![PathBuf::from(".")], Vec::new());
+    let mut pending = vec![PathBuf::from(".")];
+    let mut directories = Vec::new();
     while let Some(relative) = pending.pop() {
         let directory = root.join(&relative);
         let pruned = fs::read_dir(&directory).and_then(|entries| {
             for entry in entries {
                 let entry = entry?;
-                let (path, found) = (relative.join(entry.file_name()), entry.metadata()?);
+                let path = relative.join(entry.file_name());
+                let found = entry.metadata()?;
                 if found.is_dir() {
                     pending.push(path);
                 } else if found.is_file() && files.get(&path) == Some(&Stamp::of(&found)) {
@@ -201,9 +205,12 @@ impl File {
         let seconds = found.ctime() + i64::from(found.ctime_nsec() == 0);
         let changed = i128::from(seconds) * 1_000_000_000 + i128::from(found.ctime_nsec());
         let version = Version { subvolume, inode: found.ino(), changed };
-        let (mode, user, group) = (found.mode(), found.uid(), found.gid());
+        let mode = found.mode();
+        let user = found.uid();
+        let group = found.gid();
         let details = Details { nanoseconds: found.mtime_nsec(), mode, user, group };
-        let (device, links) = (found.dev(), found.nlink());
+        let device = found.dev();
+        let links = found.nlink();
         Self { device, version, links, stamp: Stamp::of(found), details }
     }
 

@@ -29,7 +29,8 @@ impl Instance {
 impl Central {
     /// Traces a packet of an instance to a MAC address.
     fn send(&self, from: Instance, next: &str, fields: &str) -> String {
-        let (port, own) = (from.port(), hwaddr(from.1));
+        let port = from.port();
+        let own = hwaddr(from.1);
         let packet = format!(
             "inport == \"{port}\" && eth.src == {own} && eth.dst == {next} && ip.ttl == 64 && {fields}"
         );

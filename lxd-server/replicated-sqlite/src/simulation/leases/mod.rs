@@ -100,7 +100,8 @@ impl World {
         site.open().report_loss = [0.0, 0.5, 0.7][self.rng.random_range(0..3)];
         self.plan.stretch = STRETCH;
         let longest_pause = [6_000, 12_000, 18_000][self.rng.random_range(0..3)];
-        let (mut next, end) = (self.now, self.now + FAULT_TIME);
+        let mut next = self.now;
+        let end = self.now + FAULT_TIME;
         while self.now < end {
             if self.now >= next {
                 self.inject_lease_fault(&site);

@@ -108,7 +108,8 @@ impl Link {
     pub(super) fn contact(&self) -> Contact {
         let silence = self.pace.silence();
         let Report { problem, removed } = lock(&self.report).clone();
-        let (answered, called) = (*lock(&self.answered), *lock(&self.called));
+        let answered = *lock(&self.answered);
+        let called = *lock(&self.called);
         let end = |time: Option<Instant>| time.unwrap_or(self.since) + ONE_WAY_SILENCES * silence;
         Contact {
             last: answered.max(called).map(|last| last.min(end(answered)).min(end(called))),

@@ -76,7 +76,8 @@ impl Task<Context> for ControlLoop {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let replica = ctx.db.replica();
-        let (watched, status) = (replica.watch(), replica.status());
+        let watched = replica.watch();
+        let status = replica.status();
         let upgraded = follow_schema(ctx).await;
         shutdown::report_return(ctx).await;
         let stepped = if status.leads() && member::is_clustered(ctx) {
@@ -129,7 +130,8 @@ async fn run_step(
 ) -> Result<Outcome> {
     // Not a local read, because a new leader may not have applied all committed entries yet.
     let stored = ctx.db.read(stored).await?;
-    let (status, now) = (db.status(), clock::now());
+    let status = db.status();
+    let now = clock::now();
     if joiners.cancel_timed_out(ctx, &stored.joins).await?
         || update_online_state(ctx, &stored, &status, led_since, now).await?
     {

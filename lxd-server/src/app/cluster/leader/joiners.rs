@@ -68,7 +68,8 @@ mod tests {
             // The joiner's clock is decades behind.
             expires_at: Timestamp::from_second(heard).unwrap(),
         };
-        let (mut joiners, start) = (Joiners::default(), Instant::now());
+        let mut joiners = Joiners::default();
+        let start = Instant::now();
         let mut is_silent = |heard, seconds| {
             joiners.timed_out(&[join(heard)], start + Duration::from_secs(seconds)).is_some()
         };

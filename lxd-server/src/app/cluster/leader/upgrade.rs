@@ -9,8 +9,9 @@ use crate::release;
 
 /// Takes the next step of the upgrade, if the schema is older than this version's.
 pub async fn advance(db: &Database) -> Result<()> {
-    let (replica, own, supported) =
-        (db.replica(), db.replica().status(), release::schema_version());
+    let replica = db.replica();
+    let own = db.replica().status();
+    let supported = release::schema_version();
     let present = u64::from(own.schema);
     let recorded = db.read_local(members::schemas).await?.remove(&own.node);
     // The recorded version is too high if this member has returned to its former release.
@@ -50,7 +51,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn upgrades_wait_until_all_members_support_them() {
         let db = testing::with_schema(&SCHEMA[..1]).await;
-        let (name, address) = ("node2".to_owned(), "10.0.0.2:8443".to_owned());
+        let name = "node2".to_owned();
+        let address = "10.0.0.2:8443".to_owned();
         let joiner = Joiner { name, address, architecture: 2 };
         let id = db.write_idempotent(|tx| members::accept(tx, &joiner)).await.unwrap();
         db.write_idempotent(|tx| members::set_schema(tx, id, 1)).await.unwrap();

@@ -30,7 +30,8 @@ pub async fn accept(ctx: &Context, fingerprint: &str, request: &Accept) -> Resul
     let name: MemberName = request.name.parse().map_err(Error::invalid)?;
     check_versions(request.schema, request.api)?;
     let key = STANDARD.decode(&request.public_key).context("read the joiner's key")?;
-    let (until, id) = (expiry(clock::now())?, db::new_id());
+    let until = expiry(clock::now())?;
+    let id = db::new_id();
     let write = ctx.db.write_idempotent(|tx| {
         let name = name.as_str();
         let join = current(tx, fingerprint)?;
@@ -110,7 +111,8 @@ fn insert_joiner(
 /// Turns the joiner into a member. Its certificate becomes trusted, and its token is used up. Repeating the call
 /// changes nothing.
 pub async fn activate(ctx: &Context, fingerprint: &str, node: u64) -> Result<()> {
-    let (now, id) = (clock::now(), db::new_id());
+    let now = clock::now();
+    let id = db::new_id();
     let write = ctx.db.write("activate", |tx| {
         let Some(member) = members::get(tx, node)? else {
             return Err(Error::not_found("Cluster member not found"));

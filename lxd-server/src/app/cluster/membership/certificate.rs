@@ -34,7 +34,8 @@ pub async fn replace_certificate(
 ) -> Result<VoidTokens> {
     member::require_clustered(ctx)?;
     schema::require_step(&ctx.db, schema::CERTIFICATE)?;
-    let (certificate, key) = (&request.cluster_certificate, &request.cluster_certificate_key);
+    let certificate = &request.cluster_certificate;
+    let key = &request.cluster_certificate_key;
     check(certificate, key)?;
     let write = ctx.db.write("replace certificate", |tx| {
         cluster_certificate::set(tx, certificate, key)?;

@@ -83,7 +83,9 @@ async fn change(
     change: &(dyn Fn(&Member) -> MemberPut + Sync),
 ) -> Result<()> {
     require_clustered(ctx)?;
-    let (status, now, domain_id) = (ctx.db.replica().status(), clock::now(), new_id());
+    let status = ctx.db.replica().status();
+    let now = clock::now();
+    let domain_id = new_id();
     let write = ctx.db.write("change", |tx| {
         let members = members::list(tx)?;
         let found = members

@@ -133,7 +133,8 @@ async fn change(
     require_clustered(ctx)?;
     let write = ctx.db.write("change", |tx| {
         let group = find(tx, name)?;
-        let (id, shown) = (group.id, show(group));
+        let id = group.id;
+        let shown = show(group);
         unchanged(&shown)?;
         let ClusterGroupPut { description, members } = change(&shown);
         groups::set_description(tx, id, &description)?;

@@ -46,9 +46,13 @@ pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
     member::require_clustered(ctx)?;
     let name: MemberName = request.server_name.parse().map_err(Error::invalid)?;
     let config = token_config(request)?;
-    let (id, secret, now) = (Uuid::new_v4(), token_view::secret(), clock::now());
+    let id = Uuid::new_v4();
+    let secret = token_view::secret();
+    let now = clock::now();
     let write = ctx.db.write("invite", |tx| {
-        let (name, secret, config) = (name.as_str(), &secret, &config);
+        let name = name.as_str();
+        let secret = &secret;
+        let config = &config;
         Pools::RULES.check_member_config(tx, &request.member_config)?;
         Networks::RULES.check_member_config(tx, &request.member_config)?;
         let mut config = config.clone();

@@ -125,7 +125,8 @@ async fn take_step(ctx: &Context) -> Result<()> {
     }
     // The replica must not be replaced or reopened during the step.
     let _locked = ctx.jobs.lock([MEMBERSHIP]).await;
-    let (replica, node) = (ctx.node.replica(), ctx.node.id());
+    let replica = ctx.node.replica();
+    let node = ctx.node.id();
     // Not a local read, because a replica that replays its log passes through earlier rotations.
     let Some(rotation) = ctx.db.read(key_rotation::get).await? else { return Ok(()) };
     let Rotation { authority: new, members } = &rotation;
@@ -143,7 +144,8 @@ async fn take_step(ctx: &Context) -> Result<()> {
         replica.advance_keys(new, member_keys.collect())?;
         ctx.node.serve_streams(Some(replica.clone()));
     }
-    let (step, key) = (replica.keys().step_towards(new), replica.keys().key_fingerprint()?);
+    let step = replica.keys().step_towards(new);
+    let key = replica.keys().key_fingerprint()?;
     if recorded(node) == Some(step) {
         return Ok(());
     }

@@ -50,7 +50,8 @@ pub async fn remove(ctx: &Context, name: &str, force: bool, caller: &Caller) -> 
     let removal = protection::Removal { force, is_attended: attended };
     Box::pin(protection::before_removal(ctx, name, removal)).await?;
     let history = cluster::history::of_leaving(ctx, name).await;
-    let (now, own) = (clock::now(), ctx.node.id());
+    let now = clock::now();
+    let own = ctx.node.id();
     let share = match schema::require_step(&ctx.db, schema::AFTER_FIRST_RELEASE) {
         Ok(()) => SharedUndo::Present,
         Err(_) => SharedUndo::former,
@@ -165,7 +166,8 @@ fn delete_member(
         .context("encode the pools and networks of a removed member")?;
     if let Some(fingerprint) = certificates::of_member(tx, &member.name)? {
         certificates::delete(tx, &fingerprint)?;
-        let (node, name) = (member.id, member.name.clone());
+        let node = member.id;
+        let name = member.name.clone();
         let removal = removals::Removal { fingerprint, node, name, removed_at, attended, parts };
         removals::insert(tx, &removal)?;
     }
@@ -175,7 +177,8 @@ fn delete_member(
 
 /// Asks the member to leave and waits for it.
 async fn notify_removed_member(ctx: &Context, removed: &RemovedMember) -> Result<()> {
-    let (cluster, own) = (ctx.tls.public(), ctx.tls.server());
+    let cluster = ctx.tls.public();
+    let own = ctx.tls.server();
     let remote = Remote::new(&removed.address, &cluster.fingerprint, &own)?;
     let left = remote.post::<serde_json::Value>(paths::INTERNAL_CLUSTER_LEAVE, &());
     match tokio::time::timeout(REMOVAL_TIMEOUT, left).await {

@@ -136,7 +136,8 @@ fn choose(local: &Map, wanted: &str) -> Result<String> {
 
 /// Gives this member another cluster address. It listens at both addresses until the other members know the new one.
 pub(super) async fn relocate(ctx: &Context, before: &Map, requested: &Map) -> Result<()> {
-    let (from, to) = (member::own(ctx).await?.address, choose(requested, "")?);
+    let from = member::own(ctx).await?.address;
+    let to = choose(requested, "")?;
     let mut local = requested.clone();
     replace_address(&mut local, &from, &to)?;
     let moved = async {
@@ -159,9 +160,11 @@ pub(super) async fn relocate(ctx: &Context, before: &Map, requested: &Map) -> Re
 /// Replaces the address of a member in its configuration. Clients and DNS servers may use the same one with another port.
 pub fn replace_address(config: &mut Map, from: &str, to: &str) -> Result<()> {
     let [from, to] = [from, to].map(|address| address.parse::<Address>().map_err(Error::invalid));
-    let (from, to) = (from?, to?);
+    let from = from?;
+    let to = to?;
     for key in [HTTPS_ADDRESS, CLUSTER_ADDRESS, DNS_ADDRESS, METRICS_ADDRESS] {
-        let (address, port) = (config.get(key), default_port(key));
+        let address = config.get(key);
+        let port = default_port(key);
         let address = address.and_then(|text| Address::with_default_port(text, port).ok());
         if let Some(address) = address.filter(|address| address.host == from.host) {
             let port = if address.port == from.port { to.port } else { address.port };

@@ -27,7 +27,8 @@ pub fn new_address(ctx: &Context) -> Option<NewAddress> {
 /// # Errors
 /// Another member has the address or cannot connect to it.
 pub async fn change_address(ctx: &Context, new: NewAddress) -> Result<()> {
-    let (replica, to) = (ctx.node.replica(), &new.to);
+    let replica = ctx.node.replica();
+    let to = &new.to;
     let members = ctx.db.read(members::list).await?;
     if members.iter().any(|member| member.address == *to) {
         return Err(Error::conflict(format_args!("A cluster member already has address {to}")));
@@ -85,7 +86,8 @@ async fn publish(ctx: &Context, replica: &Replica) -> Result<()> {
     for (id, address) in others {
         let address = replica.moved.address(id, &address);
         let remote = Remote::new(&address, &certificate.fingerprint, &ctx.tls.server())?;
-        let (path, body) = (paths::INTERNAL_CLUSTER_ADDRESS, Some(to.as_str().into()));
+        let path = paths::INTERNAL_CLUSTER_ADDRESS;
+        let body = Some(to.as_str().into());
         outcome = remote.notify(Method::POST, path, body).await.map(drop);
         if outcome.is_ok() {
             break;

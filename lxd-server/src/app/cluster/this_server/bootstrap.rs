@@ -67,7 +67,8 @@ async fn name_first_member(ctx: &Context, name: &MemberName, address: &str) -> R
         address: address.to_owned(),
         architecture: host::facts::architecture_id(),
     };
-    let (node, id) = (ctx.node.id(), db::new_id());
+    let node = ctx.node.id();
+    let id = db::new_id();
     let write = ctx.db.write("name first member", |tx| {
         members::bootstrap(tx, node, &first)?;
         client_tokens::delete_all(tx)?;

@@ -32,7 +32,8 @@ async fn end_cluster(ctx: &Context) -> Result<()> {
     member::require_clustered(ctx)?;
     schema::require_done(&ctx.db)?;
     require_last_member(ctx).await?;
-    let (own, server) = (ctx.node.replica(), ctx.tls.server());
+    let own = ctx.node.replica();
+    let server = ctx.tls.server();
     let settings = tls::public_server(&server)?;
     if let Err(error) = make_standalone_member(ctx).await {
         // If the outcome of the write is unknown, the row shows it.
@@ -71,7 +72,8 @@ pub(super) async fn require_last_member(ctx: &Context) -> Result<()> {
 }
 
 async fn make_standalone_member(ctx: &Context) -> Result<()> {
-    let (own, certificate) = (ctx.node.id(), ctx.tls.server());
+    let own = ctx.node.id();
+    let certificate = ctx.tls.server();
     let write = ctx.db.write("unname", |tx| {
         members::require_last(tx, own)?;
         members::make_standalone(tx, own)?;

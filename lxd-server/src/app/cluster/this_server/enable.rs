@@ -32,7 +32,8 @@ pub async fn enable(ctx: &Context, mut request: ClusterPut) -> Result<Operation>
         return Err(Error::invalid("ServerName is required when enabling clustering"));
     }
     let description = if joins { "Joining cluster" } else { "Creating bootstrap node" };
-    let (description, may_cancel) = (description.to_owned(), joins);
+    let description = description.to_owned();
+    let may_cancel = joins;
     let task = NewOperation { description, may_cancel, ..NewOperation::default() };
     if joins {
         let own = ctx.clone();

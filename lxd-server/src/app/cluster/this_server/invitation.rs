@@ -65,7 +65,8 @@ impl Invitation {
 
     /// Returns the action that undoes [`present`].
     pub(super) fn abandon(&self) -> AbandonJoin {
-        let (addresses, fingerprint) = (self.addresses.clone(), self.fingerprint.clone());
+        let addresses = self.addresses.clone();
+        let fingerprint = self.fingerprint.clone();
         AbandonJoin { addresses, fingerprint }
     }
 }

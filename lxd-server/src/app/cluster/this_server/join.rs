@@ -94,7 +94,8 @@ async fn take_steps(
     invitation::present(ctx, invitation, &cluster).await?;
     reached("join: admitted");
     let keepalives = send_keepalives(cluster.clone());
-    let (name, own) = (invitation.name.as_str(), &request.member_config);
+    let name = invitation.name.as_str();
+    let own = &request.member_config;
     let joiner = preflight::Joiner { name, address: &address, own, kind };
     let keys = preflight::check(ctx, &cluster, &joiner, listening.map(drop)).await?;
     reached("join: checked");

@@ -57,7 +57,8 @@ pub(super) async fn prepare(
             accepted.cluster_key.clone(),
         )?,
     };
-    let (database, directory) = (database_dir(ctx), peers::directory_name());
+    let database = database_dir(ctx);
+    let directory = peers::directory_name();
     job.undo(&RemoveReplica { directory: directory.clone() }).await?;
     Replica::prepare(&database, &directory, &parts)?;
     reached("join: directory created");

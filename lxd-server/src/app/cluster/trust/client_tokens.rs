@@ -31,7 +31,9 @@ pub async fn create(ctx: &Context, request: &CertificatesPost) -> Result<Operati
         return Err(Error::invalid("The name of the client is missing"));
     }
     let addresses = addresses(ctx).await?;
-    let (id, secret, now) = (Uuid::new_v4(), tokens::secret(), clock::now());
+    let id = Uuid::new_v4();
+    let secret = tokens::secret();
+    let now = clock::now();
     let write = ctx.db.write("create token", |tx| {
         let expiry = config::get(tx, EXPIRY)?.filter(|text| !text.is_empty());
         let expiry: Option<Expiry> =
@@ -88,7 +90,8 @@ pub async fn redeem(
     schema::require_step(&ctx.db, schema::CLIENT_TOKENS)?;
     let source = caller.address().map(|address| address.ip());
     ctx.state::<Attempts>().delay(source).await?;
-    let (row, now) = (crate::db::new_id(), clock::now());
+    let row = crate::db::new_id();
+    let now = clock::now();
     let write = ctx.db.write("redeem", |tx| {
         let token = find(tx, presented, now)?;
         let Token { id, name, restricted, projects, .. } = token;

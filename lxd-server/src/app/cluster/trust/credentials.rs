@@ -54,7 +54,8 @@ impl Attempts {
         self.delay(source).await?;
         // One at a time in a blocking task, because a check needs much memory and tens of milliseconds.
         let _turn = self.turn.acquire().await.expect("the semaphore is never closed");
-        let (hash, password) = (hash.to_owned(), password.to_owned());
+        let hash = hash.to_owned();
+        let password = password.to_owned();
         let is_correct = spawn_blocking(move || matches(&hash, &password)).await;
         let is_correct = is_correct.context("check the trust password")??;
         if is_correct {
@@ -119,7 +120,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_correct_password_is_accepted_after_wrong_ones() {
-        let (attempts, hash) = (Attempts::default(), hash("sekret").await.unwrap());
+        let attempts = Attempts::default();
+        let hash = hash("sekret").await.unwrap();
         assert!(hash.starts_with("$argon2id$"), "{hash}");
         let source = Some("10.0.0.1".parse().unwrap());
         for _ in 0..=FAILURES.allowance {

@@ -64,7 +64,8 @@ impl Throttle {
 
     /// Counts an event.
     pub fn count(&self, source: IpAddr) {
-        let (source, now) = (network(source), Instant::now());
+        let source = network(source);
+        let now = Instant::now();
         let mut sources = self.sources();
         if sources.len() >= ADDRESSES_MAX && !sources.contains_key(&source) {
             let oldest = sources.iter().min_by_key(|(_, entry)| entry.last);
@@ -127,8 +128,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn delays_start_after_free_events_and_grow_to_a_limit() {
         let throttle = Throttle::new(POLICY);
-        let (address, neighbour): (IpAddr, IpAddr) =
-            ("2001:db8::1".parse().unwrap(), "2001:db8::2".parse().unwrap());
+        let address: IpAddr = "2001:db8::1".parse().unwrap();
+        let neighbour: IpAddr = "2001:db8::2".parse().unwrap();
         let mut delays = Vec::new();
         for _ in 0..7 {
             delays.push(delay(&throttle, address).await.unwrap());

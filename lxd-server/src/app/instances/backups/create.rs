@@ -44,8 +44,11 @@ pub async fn create_backup(
     // LXD's client reads the name from this URL, although there is nothing at it.
     let url = format!("/1.0/backups/{}", backup.name);
     task.resources.insert("backups".to_owned(), vec![url]);
-    let (project, name) = (project.to_owned(), name.to_owned());
-    let (ctx, who, operations) = (ctx.clone(), who.clone(), ctx.operations.clone());
+    let project = project.to_owned();
+    let name = name.to_owned();
+    let who = who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         store(&ctx, row.id.volume(), &backup, async |new| {
             let (_locked, found) = progress.unless_cancelled(lock_here(&ctx, &row)).await??;
@@ -67,7 +70,8 @@ pub async fn export(
     let row = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row;
     projects::require_allowed(&ctx.db, project, "backup").await?;
     let compression = compression(ctx, &request.compression_algorithm).await?;
-    let (own, task) = (ctx.clone(), task("Backing up instance", project, name));
+    let own = ctx.clone();
+    let task = task("Backing up instance", project, name);
     let started = export::start(ctx, task, move |progress, to| async move {
         let (_locked, found) = progress.unless_cancelled(lock_here(&own, &row)).await??;
         write(&own, &found, request.instance_only, &compression, to).await
@@ -156,7 +160,8 @@ pub(in crate::app) async fn index(
         created_at: NEVER,
     };
     let names = Vec::from_iter(snapshots.iter().map(|snapshot| snapshot.name.clone()));
-    let (kind, name_of) = ("container".to_owned(), row.name.clone());
+    let kind = "container".to_owned();
+    let name_of = row.name.clone();
     Ok(Index {
         name: row.name.clone(),
         backend: driver.to_owned(),

@@ -66,9 +66,11 @@ pub async fn rename_backup(
     check_name(new)?;
     let (backup, _) = get_backup(ctx, project, instance, old).await?;
     let row = ctx.db.read_local(|tx| expand::find(tx, project, instance)).await?.row;
-    let (task, operations) = (task("Renaming instance backup", project, instance), &ctx.operations);
+    let task = task("Renaming instance backup", project, instance);
+    let operations = &ctx.operations;
     let [project, instance, old, new] = [project, instance, old, new].map(str::to_owned);
-    let (ctx, who) = (ctx.clone(), who.clone());
+    let ctx = ctx.clone();
+    let who = who.clone();
     operations.clone().spawn(task, move |_| async move {
         let _locked = lock_here(&ctx, &row).await?;
         rename(&ctx, row.id.volume(), &instance, (backup, &new))?;
@@ -89,9 +91,12 @@ pub async fn delete_backup(
     name: &str,
 ) -> Result<Operation> {
     let (_, file) = get_backup(ctx, project, instance, name).await?;
-    let (task, operations) = (task("Removing instance backup", project, instance), &ctx.operations);
+    let task = task("Removing instance backup", project, instance);
+    let operations = &ctx.operations;
     let source = backup_url(project, instance, name);
-    let (ctx, who, project) = (ctx.clone(), who.clone(), project.to_owned());
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let project = project.to_owned();
     operations.clone().spawn(task, move |_| async move {
         delete(&ctx, file.parent().unwrap_or(&file))?;
         ctx.events.lifecycle_in(&project, "instance-backup-deleted", source, &who, None);

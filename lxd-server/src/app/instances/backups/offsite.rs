@@ -46,7 +46,8 @@ pub(in crate::app) async fn create(
     (id, index): (InstanceId, &Index),
     files: Download,
 ) -> Result<()> {
-    let (name, pool) = (index.name.clone(), index.pool.as_str());
+    let name = index.name.clone();
+    let pool = index.pool.as_str();
     let mut draft = draft(ctx, &place, name, index, (pool, &Overrides::default())).await?;
     draft.id = id;
     let template_event = draft.request.instance.config.remove(APPLY_TEMPLATE);
@@ -225,7 +226,8 @@ impl Finish for ReplaceInstance {
     const NAME: &'static str = "replace instance";
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
-        let (id, node) = (self.instance, ctx.node.id());
+        let id = self.instance;
+        let node = ctx.node.id();
         if let Some(outcome) = failed_over::outcome(ctx, id.volume()).await? {
             return Ok(outcome);
         }

@@ -70,7 +70,8 @@ pub async fn restore_backup(
     let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event }));
     let mut task = task("Restoring backup", place.project, &draft.name);
     task.may_cancel = true;
-    let (ctx, operations) = (ctx.clone(), ctx.operations.clone());
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
         let built = build(&ctx, &draft, &origin).await;
         built.map_err(|error| error.prefix("Create instance from backup"))?;
@@ -124,7 +125,8 @@ pub(super) async fn draft(
         }
         Ok(expand::apply(used.iter(), &Map::new(), &Devices::new()).1)
     });
-    let (mut expanded, original): (Devices, _) = (read.await?, instance.clone());
+    let mut expanded: Devices = read.await?;
+    let original = instance.clone();
     overrides.apply(&mut instance, &expanded);
     check_changes(&original, &instance)?;
     expanded.extend(instance.devices.clone());

@@ -59,7 +59,8 @@ pub(super) async fn check(ctx: &Context, survey: &Survey) -> Result<RecoveryRepo
 
 /// Adopts the volumes of a survey. The failure of one does not affect the others.
 pub(super) async fn adopt(ctx: &Context, mut survey: Survey) -> Result<RecoveryReport> {
-    let (mut report, mut instances) = (left_out(&survey), Vec::new());
+    let mut report = left_out(&survey);
+    let mut instances = Vec::new();
     for one in &survey.unknown {
         match insert(ctx, &survey, one).await {
             Ok(instance) => {
@@ -72,14 +73,16 @@ pub(super) async fn adopt(ctx: &Context, mut survey: Survey) -> Result<RecoveryR
     }
     survey.unlock();
     for (id, one) in instances {
-        let (who, source) = (Caller::Daemon, instance_url(&one.project, &one.name));
+        let who = Caller::Daemon;
+        let source = instance_url(&one.project, &one.name);
         ctx.events.lifecycle_in(&one.project, "instance-created", source, &who, None);
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         // The networks of a running container may have been created again.
         if one.running.is_some()
             && let Err(error) = apply::apply(ctx, id, None).await
         {
-            let (instance, reason) = (one.name, error.chain());
+            let instance = one.name;
+            let reason = error.chain();
             tracing::warn!(instance, "A recovered instance needs a restart: {reason}");
         }
     }
@@ -139,7 +142,8 @@ async fn insert(ctx: &Context, survey: &Survey, one: &Unknown) -> Result<Option<
         saved: (),
     };
     let snapshots = one.found.snapshots.iter().map(snapshot).collect();
-    let (node, now) = (ctx.node.id(), clock::now().to_string());
+    let node = ctx.node.id();
+    let now = clock::now().to_string();
     let chosen = &Chosen { node, id: VolumeId::random(), now, snapshots };
     let custom = match one.kind {
         Kind::Custom => Some(custom_row(one, chosen).await?),

@@ -120,7 +120,8 @@ fn custom(tx: &mut Tx<'_>, row: volumes::Volume) -> Result<Described> {
         });
     let volume_snapshots = snapshots.collect();
     let volumes::Volume { id, pool, project, name, description, config, .. } = row;
-    let (volume, kind) = (on_host(Kind::Custom, &project, &name), CUSTOM.to_owned());
+    let volume = on_host(Kind::Custom, &project, &name);
+    let kind = CUSTOM.to_owned();
     let shown = api::Volume {
         config,
         description,

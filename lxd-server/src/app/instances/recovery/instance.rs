@@ -32,14 +32,15 @@ pub(super) fn missing(
 ) -> Result<Vec<String>> {
     predecessors(tx, node, survey, one)?;
     let Some(described) = described(one) else { return Ok(Vec::new()) };
-    let (home, mut missing) = (projects::home(tx, &one.project)?, Vec::new());
+    let home = projects::home(tx, &one.project)?;
+    let mut missing = Vec::new();
     for name in &described.profiles {
         if profiles::id(tx, home.id, name)?.is_none() {
             missing.push(format!("Profile {name:?} in project {:?}", home.name));
         }
     }
-    let (scope, devices) =
-        (Scope::of(tx, &one.project)?, [&described.expanded_devices, &described.devices]);
+    let scope = Scope::of(tx, &one.project)?;
+    let devices = [&described.expanded_devices, &described.devices];
     for (_, name) in devices.into_iter().flat_map(device::networks) {
         if NETWORKS.by_name(tx, &scope.key(name))?.is_none() {
             missing.push(format!("Network {name:?} in project {:?}", scope.project()));
@@ -102,7 +103,9 @@ fn insert_instance(
     };
     let described = described(one);
     let names = described.map_or(vec![projects::DEFAULT.to_owned()], |it| it.profiles.clone());
-    let (home, mut used, mut ids) = (projects::home(tx, &one.project)?.id, Vec::new(), Vec::new());
+    let home = projects::home(tx, &one.project)?.id;
+    let mut used = Vec::new();
+    let mut ids = Vec::new();
     for name in &names {
         used.extend(profiles::by_name(tx, home, name)?);
         ids.extend(profiles::id(tx, home, name)?);
@@ -136,7 +139,8 @@ fn insert_instance(
 /// Returns the keys and devices of an instance. It also gets those that its profiles no longer have, because these may
 /// have been created again without contents.
 fn settings(one: &Unknown, used: &[profiles::Profile]) -> (Map, Devices) {
-    let (mut config, mut devices) = (Map::new(), Devices::new());
+    let mut config = Map::new();
+    let mut devices = Devices::new();
     if let Some(described) = described(one).cloned() {
         let (inherited, inherited_devices) = expand::apply(used.iter(), &config, &devices);
         (config, devices) = (described.expanded_config, described.expanded_devices);

@@ -81,7 +81,8 @@ pub async fn recover(ctx: &Context, request: Recovery) -> Result<RecoveryReport>
     let _only = ctx.jobs.lock([RECOVERY]).await;
     // The reads of this member's database replica below must see every acknowledged change.
     ctx.db.read(|_| Ok(())).await?;
-    let (mut all, mut new) = (all_on_host(ctx).await?, Vec::new());
+    let mut all = all_on_host(ctx).await?;
+    let mut new = Vec::new();
     for pool in request.pools {
         let pool = pools::open(ctx, pool, &all).await?;
         all.push(pool.clone());

@@ -29,7 +29,8 @@ pub(super) async fn open(ctx: &Context, request: PoolsPost, others: &[Pool]) -> 
         if others.iter().any(|other| other.name == name) {
             return Err(Error::conflict("This server already has a storage pool with this name"));
         }
-        let (driver, config) = (requested.kind, requested.config);
+        let driver = requested.kind;
+        let config = requested.config;
         let mut pool = Pool { name, driver, config, root: ctx.dir.clone() };
         if let Some(stored) = ctx.db.read(|tx| stored(tx, &pool)).await? {
             pool.config.extend(stored.config);
@@ -43,7 +44,9 @@ pub(super) async fn open(ctx: &Context, request: PoolsPost, others: &[Pool]) -> 
 ///
 /// The pool stays pending until all members have their parts, because the others would otherwise create empty ones.
 pub(super) async fn adopt(ctx: &Context, pool: &Pool, survey: &Survey) -> Result<()> {
-    let (name, node, new) = (pool.name.as_str(), ctx.node.id(), new_id());
+    let name = pool.name.as_str();
+    let node = ctx.node.id();
+    let new = new_id();
     let volumes = survey.unknown.iter().filter(|one| one.pool.name == pool.name);
     let described = volumes.filter_map(|one| one.own_description()?.config.pool.clone()).next();
     let described = described.filter(|described| {

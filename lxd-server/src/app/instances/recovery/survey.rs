@@ -100,7 +100,8 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
     let is_any_unknown = !survey.unknown.is_empty();
     let running = ctx.runtime.running(&|_| is_any_unknown);
     for one in &mut survey.unknown {
-        let (path, volume) = (one.path(), &one.found.volume);
+        let path = one.path();
+        let volume = &one.found.volume;
         one.running = running.iter().find(|found| found.volume == path).map(|found| found.id);
         let description = descriptions::read(&one.pool, volume).await;
         one.description = description.map_err(|error| host_error(&error))?;
@@ -142,7 +143,10 @@ impl Survey {
                 None => None,
             };
             let Some((kind, project, name)) = identify(&found.volume) else { continue };
-            let (pool, running, description, ids) = (pool.clone(), None, None, Vec::new());
+            let pool = pool.clone();
+            let running = None;
+            let description = None;
+            let ids = Vec::new();
             let unknown =
                 Unknown { pool, kind, project, name, found, owner, running, description, ids };
             self.unknown.push(unknown);
@@ -198,7 +202,8 @@ impl fmt::Display for Unknown {
             (Kind::Container, Some(_)) => "Snapshots of container",
             (Kind::Custom, Some(_)) => "Snapshots of volume",
         };
-        let (pool, count) = (&self.pool.name, self.found.snapshots.len());
+        let pool = &self.pool.name;
+        let count = self.found.snapshots.len();
         write!(
             f,
             "{noun} \"{name}\" on pool \"{pool}\" in project \"{project}\" (includes {count} snapshots)"

@@ -36,7 +36,8 @@ async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     survey.busy.clear();
     survey.unscanned.clear();
     let report = adopt::check(ctx, &survey).await?;
-    let (node, stored) = (ctx.node.id(), ctx.db.read_local(|tx| POOLS.list(tx)).await?);
+    let node = ctx.node.id();
+    let stored = ctx.db.read_local(|tx| POOLS.list(tx)).await?;
     let is_known = |name: &str| {
         let pool = stored.iter().find(|pool| pool.name == name);
         pool.is_some_and(|pool| pool.state == State::Deleting || pool.part(node).is_some())

@@ -75,7 +75,8 @@ impl Task<Context> for Descriptions {
 async fn reconcile(ctx: &Context, attempts: &mut Attempts) -> Result<bool> {
     let node = ctx.node.id();
     let all = ctx.db.read_local(|tx| describe::all(tx, node)).await?;
-    let (former, mut is_complete) = (std::mem::take(attempts), true);
+    let former = std::mem::take(attempts);
+    let mut is_complete = true;
     let mut available = available_on_host(ctx).await?;
     available.retain(is_supported);
     for pool in &available {
@@ -83,7 +84,8 @@ async fn reconcile(ctx: &Context, attempts: &mut Attempts) -> Result<bool> {
         let volumes = Vec::from_iter(wanted.iter().map(|one| &one.volume));
         let Ok(versions) = descriptions::versions(pool, &volumes).await else { continue };
         for (one, version) in wanted.into_iter().zip(versions) {
-            let (wanted, last) = (hash(&one.config)?, former.get(&one.id).copied());
+            let wanted = hash(&one.config)?;
+            let last = former.get(&one.id).copied();
             let is_current = |last: &Attempt| {
                 (last.wanted, last.version) == (wanted, version)
                     && last.failed_at.is_none_or(|time| time.elapsed() < INTERVAL)
@@ -106,7 +108,8 @@ async fn attempt(ctx: &Context, pool: &Pool, one: &Described, begun: Attempt) ->
     if ctx.stop.is_cancelled() || is_busy(ctx, &one.volume, &[one.id]) {
         return None;
     }
-    let (_locked, node) = (ctx.jobs.lock([lock_of(&one.volume, one.id)]).await, ctx.node.id());
+    let _locked = ctx.jobs.lock([lock_of(&one.volume, one.id)]).await;
+    let node = ctx.node.id();
     let now = ctx.db.read_local(|tx| describe::one(tx, node, one.id)).await.ok()??;
     if now.config != one.config {
         return None;
@@ -114,7 +117,8 @@ async fn attempt(ctx: &Context, pool: &Pool, one: &Described, begun: Attempt) ->
     Some(match write(ctx, pool, now).await {
         Ok(version) => Attempt { version: version.or(begun.version), ..begun },
         Err(error) => {
-            let (volume, reason) = (one.volume.path(&pool.path()), host_error(&error).chain());
+            let volume = one.volume.path(&pool.path());
+            let reason = host_error(&error).chain();
             tracing::warn!(?volume, "The description of a volume is outdated: {reason}");
             Attempt { failed_at: Some(Instant::now()), ..begun }
         }

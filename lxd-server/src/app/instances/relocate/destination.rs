@@ -52,7 +52,8 @@ pub(super) fn arrived(
     node: u64,
 ) -> Result<Expanded> {
     let Overrides { project, config, devices, profiles } = new.overrides.clone();
-    let (name, pool) = (new.name.clone(), new.pool.clone());
+    let name = new.name.clone();
+    let pool = new.pool.clone();
     let mut row = Instance { node, name, pool, ..present.row.clone() };
     row.project = project.unwrap_or(row.project);
     row.profiles = profiles.unwrap_or(row.profiles);
@@ -77,7 +78,8 @@ pub(super) fn check(
     present: &Expanded,
     arrived: &Expanded,
 ) -> Result<()> {
-    let (from, to) = (&present.row, &arrived.row);
+    let from = &present.row;
+    let to = &arrived.row;
     project_limits::require_permanent(from)?;
     let policy = Policy::of(tx, who, &to.project)?;
     if (from.node, &from.project) != (to.node, &to.project) {

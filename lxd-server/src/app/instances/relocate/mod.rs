@@ -131,7 +131,8 @@ pub async fn relocate(
     let must_move = target.is_some() || !new.overrides.is_empty();
     let task =
         NewOperation { may_cancel: true, ..task("Migrating instance", place.project, &row.name) };
-    let (ctx, who) = (ctx.clone(), place.who.clone());
+    let ctx = ctx.clone();
+    let who = place.who.clone();
     ctx.operations.clone().spawn(task, move |progress| async move {
         if is_there && new.name == row.name {
             let text = "Target must be different than instance's current location";
@@ -141,7 +142,9 @@ pub async fn relocate(
             return Err(no_live_migration());
         }
         let source = instance_url(&project, &new.name);
-        let (instance, receiver, progress) = (row.id, member.as_ref(), &progress);
+        let instance = row.id;
+        let receiver = member.as_ref();
+        let progress = &progress;
         let relocation =
             Relocation { who: &who, instance, project: &row.project, receiver, progress };
         relocation.run(&ctx, new).await?;

@@ -35,7 +35,8 @@ impl Sender<'_> {
         id: MoveId,
         moved: impl Future<Output = Result<()>>,
     ) -> Result<()> {
-        let (ctx, ended) = (self.ctx, CancellationToken::new());
+        let ctx = self.ctx;
+        let ended = CancellationToken::new();
         let (sender, mut requests) = mpsc::channel(1);
         ctx.state::<Precopies>().lock().insert(id, sender);
         let moved = async {
@@ -43,7 +44,8 @@ impl Sender<'_> {
             moved.await
         };
         let served = async {
-            let (mut sent, mut served) = (HashMap::<VolumeId, Sent>::new(), Ok(()));
+            let mut sent = HashMap::<VolumeId, Sent>::new();
+            let mut served = Ok(());
             while let Some(Some(request)) = ended.run_until_cancelled(requests.recv()).await {
                 // After an error the stream is incomplete, and the receiver gives up.
                 if served.is_ok() {
@@ -68,7 +70,8 @@ impl Sender<'_> {
         Request { volume, data: request, to }: Request,
         ended: &CancellationToken,
     ) -> Result<()> {
-        let (ctx, id) = (self.ctx, self.instance);
+        let ctx = self.ctx;
+        let id = self.instance;
         let (source, pool) = LocalVolume::find(ctx, volume, &request.parts).await?;
         let round = match request.purpose {
             Purpose::Precopy { is_last: true, .. } => {

@@ -89,7 +89,8 @@ impl Arrival<'_> {
     /// Creates the claimed volumes.
     pub(super) async fn activate(self, ctx: &Context, job: &mut Job) -> Result<()> {
         let Self { place, point, original, claim, companions } = self;
-        let (id, node) = (original.row.id.instance(), ctx.node.id());
+        let id = original.row.id.instance();
+        let node = ctx.node.id();
         let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
         let read = ctx.db.read(|tx| {
             let scope = scope::by_id(tx, id)?;
@@ -140,7 +141,8 @@ impl Undo for UsedReplica {
     const NAME: &'static str = "restore replica";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        let (id, node) = (self.instance, ctx.node.id());
+        let id = self.instance;
+        let node = ctx.node.id();
         self.place.close(ctx).await?;
         let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
         // After a handover, the replica is no longer complete, even if the instance has returned.

@@ -32,12 +32,16 @@ pub async fn rename_snapshot(
     }
     snapshot_names::check(new)?;
     let named = ctx.db.read_local(|tx| find(tx, project, name, old)).await?.0.row;
-    let (id, used) = (named.id, format!("Name '{name}/{new}' already in use"));
+    let id = named.id;
+    let used = format!("Name '{name}/{new}' already in use");
     if ctx.db.read(|tx| table::by_name(tx, id, new)).await?.is_some() {
         return Err(Error::conflict(used));
     }
     let task = task("Renaming snapshot", project, name);
-    let (ctx, who, old, new) = (ctx.clone(), who.clone(), old.to_owned(), new.to_owned());
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let old = old.to_owned();
+    let new = new.to_owned();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
         let (_locked, found) = lock_named(&ctx, &named).await?;
@@ -52,7 +56,8 @@ pub async fn rename_snapshot(
                 Contents::new(&found, &snapshot).rename(&ctx, job, &new).await
             });
         renamed.await?;
-        let (project, name) = (&found.row.project, &found.row.name);
+        let project = &found.row.project;
+        let name = &found.row.name;
         let context = Metadata::from_iter([("old_name".to_owned(), old.into())]);
         let source = snapshot_url(project, name, &new);
         let event = "instance-snapshot-renamed";
@@ -91,7 +96,9 @@ pub async fn delete_snapshot(
 ) -> Result<Operation> {
     let named = ctx.db.read_local(|tx| find(tx, project, name, snapshot)).await?.0.row;
     let task = task("Deleting snapshot", project, name);
-    let (ctx, who, snapshot) = (ctx.clone(), who.clone(), snapshot.to_owned());
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let snapshot = snapshot.to_owned();
     ctx.operations.clone().spawn(task, move |_| async move {
         delete(&ctx, &who, (&named, &snapshot), |_, _| Ok(true)).await
     })
@@ -129,7 +136,8 @@ pub(super) async fn delete_surplus(ctx: &Context, instances: &[Expanded]) -> Res
         surplus(tx, one.row.id.volume(), &one.config, clock::now())
     };
     let read = ctx.db.read_local(|tx| instances.iter().map(|one| of(tx, one)).collect());
-    let (all, mut result): (Vec<_>, _) = (read.await?, Ok(()));
+    let all: Vec<_> = read.await?;
+    let mut result = Ok(());
     for (Expanded { row, .. }, names) in instances.iter().zip(all) {
         // The rules and the snapshots can change while the pass deletes others or waits for a lock.
         let is_surplus = |tx: &mut Tx<'_>, snapshot: &Snapshot| {

@@ -40,8 +40,10 @@ pub async fn create_snapshot(
     let row = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row;
     projects::require_allowed(&ctx.db, project, "snapshot").await?;
     let task = task("Snapshotting instance", project, name);
-    let (ctx, who) = (ctx.clone(), who.clone());
-    let (project, name) = (project.to_owned(), name.to_owned());
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let project = project.to_owned();
+    let name = name.to_owned();
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
         let taken = take(&ctx, &row, &request, TakenBy::Hand).await?;
@@ -58,7 +60,8 @@ pub(super) async fn take(
     request: &InstanceSnapshotsPost,
     taken_by: TakenBy,
 ) -> Result<String> {
-    let (id, _locked) = (row.id, lock_here(ctx, row).await?);
+    let id = row.id;
+    let _locked = lock_here(ctx, row).await?;
     let last_used = ctx.local.last_used().await?.remove(&id).unwrap_or_default();
     let taken = ctx.jobs.run(ctx, "Snapshotting instance", [data_lock(id.volume())], async |job| {
         let known = ctx.db.read(|tx| {
@@ -107,6 +110,7 @@ fn describe(
              This \"instances_snapshots\" entry already exists"
         )));
     }
-    let (id, volume) = (SnapshotId::random(), found.row.id.volume());
+    let id = SnapshotId::random();
+    let volume = found.row.id.volume();
     Ok(Snapshot { id, volume, name, created: now.to_string(), expires, saved })
 }

@@ -67,7 +67,8 @@ pub(super) fn of_instances(
 ) -> Result<HashMap<InstanceId, Vec<InstanceSnapshot>>> {
     let all: Vec<Snapshot> = table::of_all(tx, rows.iter().map(|row| row.id.volume()))?;
     let rows: HashMap<InstanceId, &Instance> = rows.iter().map(|row| (row.id, row)).collect();
-    let (mut saved, mut snapshots) = (Vec::new(), Vec::new());
+    let mut saved = Vec::new();
+    let mut snapshots = Vec::new();
     for snapshot in all {
         if let Some(row) = rows.get(&snapshot.volume.instance()) {
             saved.push(snapshot.saved.applied_to(row));

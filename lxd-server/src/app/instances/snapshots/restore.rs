@@ -41,8 +41,11 @@ pub(in crate::app::instances) async fn restore(
     let named = ctx.db.read_local(|tx| expand::find(tx, place.project, name)).await?.row;
     let id = named.id;
     let task = task("Restoring snapshot", place.project, name);
-    let (ctx, who, operations) = (ctx.clone(), place.who.clone(), ctx.operations.clone());
-    let (project, name) = (place.project.to_owned(), name.to_owned());
+    let who = place.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
+    let project = place.project.to_owned();
+    let name = name.to_owned();
     operations.spawn(task, move |progress| async move {
         let _locked = lock_named(&ctx, &named).await?;
         let check = ctx.db.read(|tx| {

@@ -76,13 +76,15 @@ pub(in crate::app::instances) async fn take_at_startup(ctx: &Context, found: &Ex
 
 /// Takes a snapshot that no client has requested, unless the project forbids snapshots.
 async fn take_scheduled(ctx: &Context, found: &Expanded) {
-    let (project, name) = (&found.row.project, &found.row.name);
+    let project = &found.row.project;
+    let name = &found.row.name;
     if projects::require_allowed(&ctx.db, project, "snapshot").await.is_err() {
         return;
     }
     match take(ctx, &found.row, &InstanceSnapshotsPost::default(), TakenBy::Schedule).await {
         Ok(taken) => {
-            let (source, who) = (snapshot_url(project, name, &taken), Caller::Daemon);
+            let source = snapshot_url(project, name, &taken);
+            let who = Caller::Daemon;
             let event = "instance-snapshot-created";
             ctx.events.lifecycle_in(project, event, source, &who, None);
         }

@@ -129,7 +129,8 @@ async fn switch_off(ctx: &Context, network: &HostObject, files: &KeyFiles) -> Re
 
 /// Publishes a key that the other members do not know. After a failure, the next reconciliation repeats the write.
 async fn publish_first(ctx: &Context, network: &str, key: PublicKey) {
-    let (node, expiry) = (ctx.node.id(), next_expiry());
+    let node = ctx.node.id();
+    let expiry = next_expiry();
     let written = ctx.db.write_idempotent(|tx| match NETWORKS.by_name(tx, network)? {
         Some(object) if !published(&object.config_on(node)).contains(&key) => {
             publish(tx, &object, node, &[key], Some(expiry))

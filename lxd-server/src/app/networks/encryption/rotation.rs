@@ -52,7 +52,8 @@ impl Task<Context> for TunnelKeys {
     const RUNS_AT_START: bool = false;
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let (node, former) = (ctx.node.id(), std::mem::take(&mut self.followed));
+        let node = ctx.node.id();
+        let former = std::mem::take(&mut self.followed);
         let mut networks = stored::<Networks>(ctx).await;
         networks.retain(|one| member::is_clustered(ctx) && encryption::is_enabled(&one.config));
         for network in &networks {
@@ -63,11 +64,13 @@ impl Task<Context> for TunnelKeys {
             }
             self.followed.insert(network.id, keys);
         }
-        let (mut outcome, now) = (Ok(()), clock::now());
+        let mut outcome = Ok(());
+        let now = clock::now();
         networks.retain(|one| exists_on(one, node) && next_to_rotate(one, now) == Some(node));
         for network in &networks {
             if let Err(error) = rotate(ctx, network).await {
-                let (network, reason) = (&network.name, error.chain());
+                let network = &network.name;
+                let reason = error.chain();
                 tracing::warn!(network, "Could not replace the key of the tunnel: {reason}");
                 outcome = Err(error);
             }
@@ -115,7 +118,8 @@ pub fn require_replaced(tx: &mut Tx<'_>) -> Result<()> {
 /// Replaces the key of this member, unless another member is offline, whose host would keep the former one.
 async fn rotate(ctx: &Context, network: &Object) -> Result<()> {
     let Some(peers) = all_peers(ctx, network).await? else { return Ok(()) };
-    let (node, name) = (ctx.node.id(), &network.name);
+    let node = ctx.node.id();
+    let name = &network.name;
     // A replica that replays its log passes through earlier rotations.
     let confirmed = ctx.db.read(|tx| Networks::RULES.find(tx, name)).await?;
     if confirmed != *network {
@@ -203,10 +207,12 @@ mod tests {
 
     #[test]
     fn members_with_expired_keys_take_turns() {
-        let (past, future) = ("2020-01-01T00:00:00Z", "2040-01-01T00:00:00Z");
+        let past = "2020-01-01T00:00:00Z";
+        let future = "2040-01-01T00:00:00Z";
         let next = |parts: &[Part]| {
             let (name, description, kind, config) = Default::default();
-            let (state, parts) = (State::Created, parts.to_vec());
+            let state = State::Created;
+            let parts = parts.to_vec();
             let network = Object { id: 1, name, description, kind, state, config, parts };
             next_to_rotate(&network, "2030-01-01T00:00:00Z".parse().unwrap())
         };
@@ -219,8 +225,9 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_rotation_of_the_cluster_waits_for_the_keys_of_tunnels() {
-        let (db, keys, expiry) =
-            (testing::database().await, [key().parse().unwrap()], next_expiry());
+        let db = testing::database().await;
+        let keys = [key().parse().unwrap()];
+        let expiry = next_expiry();
         let replace = |tx: &mut Tx<'_>| {
             let network = Networks::RULES.find(tx, "blue")?;
             publish(tx, &network, 1, &keys, Some(expiry))

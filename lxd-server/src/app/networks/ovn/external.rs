@@ -166,7 +166,8 @@ impl Claim {
 
     /// Returns whether the subnet is in the routes of an uplink. Administrators can also listen in its own subnet.
     fn is_provided(&self, uplink: &Uplink, scope: &Scope) -> bool {
-        let (address, family) = (self.subnet.addr(), family(self.subnet.addr()));
+        let address = self.subnet.addr();
+        let family = family(self.subnet.addr());
         let routes = subnets(&uplink.network.config, &format!("{family}.routes"));
         let is_neighbour = uplink
             .gateway(family)
@@ -197,7 +198,8 @@ impl Claim {
 
 /// Returns all claims of these networks.
 fn claims(tx: &mut Tx<'_>, networks: &[Object]) -> Result<Vec<Claim>> {
-    let (interfaces, mut all) = (scoped::interfaces(tx)?, Vec::new());
+    let interfaces = scoped::interfaces(tx)?;
+    let mut all = Vec::new();
     for network in networks {
         let mut add = |subnets: Vec<IpNet>, user: External| {
             let claim = |subnet| Claim { subnet, network: network.id, user: user.clone() };
@@ -217,7 +219,8 @@ fn claims(tx: &mut Tx<'_>, networks: &[Object]) -> Result<Vec<Claim>> {
         add(listeners.map(IpNet::from).collect(), External::Listener);
         for one in interfaces.iter().filter(|one| one.network == network.name) {
             let nic = &one.instance.devices[&one.device];
-            let (instance, device) = (Some(one.instance.row.id), one.device.clone());
+            let instance = Some(one.instance.row.id);
+            let device = one.device.clone();
             add(external_routes(nic), External::Interface { instance, device });
         }
     }

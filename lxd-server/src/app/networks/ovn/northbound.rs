@@ -101,7 +101,8 @@ pub(super) fn forget(ctx: &Context) {
 
 /// Returns the topology that the northbound database has afterwards, or `None` without a quorum.
 async fn write(ctx: &Context) -> Result<Option<Topology>> {
-    let (database, mut written) = (database(ctx).await?, None);
+    let database = database(ctx).await?;
+    let mut written = None;
     for _ in 0..ATTEMPTS_MAX {
         let present = database.read().await.map_err(|error| ovn_error(&error))?;
         let revision = ctx.db.revision();

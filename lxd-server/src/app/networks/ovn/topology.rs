@@ -73,7 +73,8 @@ fn gateways(mut members: Vec<Member>, names: &Names) -> Vec<String> {
 /// Returns the port of an interface, unless it has no MAC address yet.
 fn port(network: &Object, attached: &Attached, names: &Names) -> Option<Port> {
     let Attached { instance, device, .. } = attached;
-    let (row, nic) = (&instance.row, instance.devices.get(device)?);
+    let row = &instance.row;
+    let nic = instance.devices.get(device)?;
     let chosen = || device::get(&row.config, &format!("volatile.{device}.hwaddr"));
     let addresses = dns::addresses(&network.config, &row.config, device, nic);
     Some(Port {
@@ -92,6 +93,7 @@ fn port(network: &Object, attached: &Attached, names: &Names) -> Option<Port> {
 }
 
 fn acl((id, acl): (i64, NetworkAcl)) -> Acl {
-    let (scope, name) = (Scope::of_key(&acl.name), name_of(&acl.name).to_owned());
+    let scope = Scope::of_key(&acl.name);
+    let name = name_of(&acl.name).to_owned();
     Acl { id, project: scope.project().to_owned(), acl: NetworkAcl { name, ..acl } }
 }

@@ -98,7 +98,8 @@ pub(in crate::app::networks) fn assign(
     for family in FAMILIES {
         let key = router_key(family);
         let parse = |text: Option<&String>| text.and_then(|text| text.parse().ok());
-        let (given, present) = (parse(config.remove(&key).as_ref()), parse(former.get(&key)));
+        let given = parse(config.remove(&key).as_ref());
+        let present = parse(former.get(&key));
         let wish = match given {
             Some(address) if given != present => Wish::Given(address),
             _ => present.filter(|_| is_kept).map_or(Wish::Any, Wish::Present),
@@ -160,7 +161,8 @@ fn router_address(
     wish: Wish,
 ) -> Result<Option<IpAddr>> {
     let Some(gateway) = uplink.gateway(family) else { return Ok(None) };
-    let (name, ranges) = (&uplink.network.name, uplink.ranges(family));
+    let name = &uplink.network.name;
+    let ranges = uplink.ranges(family);
     let others = users(tx, name)?.into_iter().filter(|other| other.id != network.id);
     let mut used: HashSet<_> =
         others.flat_map(|other| router_addresses(&other.config).collect::<Vec<_>>()).collect();

@@ -34,7 +34,8 @@ fn is_peer(zone: &Map, client: IpAddr) -> bool {
 
 fn content(tx: &mut Tx<'_>, zone: NetworkZone) -> Result<Zone> {
     let mut entries = Vec::new();
-    let (networks, rows) = (NETWORKS.list(tx)?, instances::list(tx, None)?);
+    let networks = NETWORKS.list(tx)?;
+    let rows = instances::list(tx, None)?;
     let instances = expand::expand_all(tx, rows)?;
     let groups = ByNetwork::new(&instances);
     for network in &networks {

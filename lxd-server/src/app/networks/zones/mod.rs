@@ -33,7 +33,8 @@ pub struct Patch {
 /// Returns all zones, sorted by name.
 pub async fn list(ctx: &Context) -> Result<Vec<NetworkZone>> {
     let read = ctx.db.read(|tx| {
-        let (mut all, networks) = (zones::list(tx)?, NETWORKS.list(tx)?);
+        let mut all = zones::list(tx)?;
+        let networks = NETWORKS.list(tx)?;
         for zone in &mut all {
             zone.used_by = users(&networks, &zone.name);
         }
@@ -56,7 +57,8 @@ pub async fn create(ctx: &Context, request: NetworkZonesPost) -> Result<()> {
     let NetworkZonesPost { name, description, config } = request;
     validate_name(&name).map_err(Error::invalid)?;
     let new = NetworkZone { name, ..NetworkZone::default() };
-    let (id, zone) = (new_id(), &with_content(new, NetworkZonePut { description, config })?);
+    let id = new_id();
+    let zone = &with_content(new, NetworkZonePut { description, config })?;
     let write = ctx.db.write("create", |tx| {
         if zones::by_name(tx, &zone.name)?.is_some() {
             return Err(Error::invalid("The network zone already exists"));

@@ -55,7 +55,8 @@ impl<'a> Data<'a> {
         let mut occurrences = Vec::new();
         for saved in saved {
             let Some(object) = saved.instance() else {
-                let (last, source) = (saved.last.clone(), Source::Own(saved));
+                let last = saved.last.clone();
+                let source = Source::Own(saved);
                 occurrences.push(Occurrence { last, saved, source, path: String::new() });
                 continue;
             };

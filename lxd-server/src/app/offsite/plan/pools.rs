@@ -34,7 +34,8 @@ pub(super) fn restore(planner: &mut Planner<'_>, saved: &Objects) {
 
 /// Returns the pool that the default profile has after the restore, or else any that can hold instances.
 fn replacement(planner: &Planner<'_>, saved: &Objects) -> Option<String> {
-    let (site, id) = (planner.site, Object::named(Kind::Profile, DEFAULT, DEFAULT).id());
+    let site = planner.site;
+    let id = Object::named(Kind::Profile, DEFAULT, DEFAULT).id();
     let present = site.objects.get(&id);
     let changes = present.is_some_and(|profile| existing::is_free_profile(site, profile));
     let profiles = saved.get(&id).filter(|_| changes).into_iter().chain(present);

@@ -57,7 +57,8 @@ fn adapt(
 ) -> Result<bool, String> {
     let former = object.clone();
     object.config.retain(|key, _| objects::is_portable(&former, key));
-    let (site, name) = (planner.site, label(object));
+    let site = planner.site;
+    let name = label(object);
     planner.plan.notes.extend(retarget((&mut object.config, &name), &site.targets, &site.target));
     match object.kind {
         Kind::Pool | Kind::Image | Kind::Volume | Kind::Instance => return Ok(false),
@@ -138,7 +139,8 @@ fn adapt_listener(
     listener: &mut Object,
     saved: &[&Object],
 ) -> Result<bool, String> {
-    let (id, members) = (objects::network_id(listener), &planner.site.members);
+    let id = objects::network_id(listener);
+    let members = &planner.site.members;
     let Some(network) = planner.future.get(&id).filter(|found| found.state == State::Ready) else {
         return Err("Its network is missing".to_owned());
     };

@@ -166,7 +166,8 @@ pub(super) fn choose(
     let mut chosen = BTreeMap::new();
     for one in candidates {
         if let Some(Chosen { backup, last }) = chosen.insert(one.last.object.id(), one) {
-            let (id, name) = (backup.id, label(&last.object));
+            let id = backup.id;
+            let name = label(&last.object);
             notes.push(format!("Left out backup {id:.8} of an earlier {name}"));
         }
     }

@@ -45,7 +45,8 @@ impl Restore<'_> {
         request: &RestorePost,
         present: Option<&Expanded>,
     ) -> Result<()> {
-        let (ctx, Place { who, project }) = (self.ctx, self.place);
+        let ctx = self.ctx;
+        let Place { who, project } = self.place;
         let (mut index, mut instance, profiles) = self.described()?;
         index.name = super::restored(self.place, request).name;
         let id = present.map_or_else(InstanceId::random, |found| found.row.id);
@@ -155,7 +156,8 @@ impl Restore<'_> {
         request: &RestorePost,
         (instance, present): (&str, Option<&Expanded>),
     ) -> Result<Vec<Attachment>> {
-        let (node, project) = (self.ctx.node.id(), self.place.project);
+        let node = self.ctx.node.id();
+        let project = self.place.project;
         let mut own = present.map(|found| own_volumes(tx, found)).transpose()?.unwrap_or_default();
         own.retain(|row| row.is_available_on(node));
         let identity = |saved: &SavedVolume| self.lineage.follow(saved.id, self.backup.created_at);
@@ -180,7 +182,8 @@ impl Restore<'_> {
                 (same.or_else(|| own.iter().position(is_named)), present)
             {
                 let row = own.swap_remove(position);
-                let (pool, name) = (row.pool.clone(), row.name.clone());
+                let pool = row.pool.clone();
+                let name = row.name.clone();
                 let is_kept = request.reuse_volumes
                     || !self.place.who.may(Action::Change, Entity::Project(&row.project))
                     || volumes::offsite::has_other_users(tx, row.id, found.row.id)?;
@@ -217,7 +220,8 @@ fn own_volumes(tx: &mut Tx<'_>, found: &Expanded) -> Result<Vec<Volume>> {
 
 /// Returns the devices that the profiles of an instance have in this cluster.
 fn inherited(tx: &mut Tx<'_>, project: &str, instance: &Instance) -> Result<Devices> {
-    let (home, mut used) = (projects::home(tx, project)?.id, Vec::new());
+    let home = projects::home(tx, project)?.id;
+    let mut used = Vec::new();
     for name in &instance.profiles {
         used.extend(profiles::by_name(tx, home, name)?);
     }

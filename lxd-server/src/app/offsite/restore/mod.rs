@@ -96,9 +96,12 @@ pub async fn restore(
     target: &str,
     request: RestorePost,
 ) -> Result<Operation> {
-    let (new, access) = (restored(place, &request), Access::open(ctx, target).await?);
+    let new = restored(place, &request);
+    let access = Access::open(ctx, target).await?;
     let present = ctx.db.read(|tx| present(ctx, tx, place.who, &new, &request)).await?;
-    let (ctx, who, operations) = (ctx.clone(), place.who.clone(), ctx.operations.clone());
+    let who = place.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
     operations.spawn(task("Restoring backup", &new), move |progress| async move {
         let place = Place { project: &new.project, who: &who };
         let replaced = present.as_ref().map(|present| match present {
@@ -216,7 +219,8 @@ impl<'a> Restore<'a> {
     }
 
     fn files(&self, tree: PathBuf) -> Download {
-        let (repository, id) = (self.access.repository.clone(), self.backup.id.clone());
+        let repository = self.access.repository.clone();
+        let id = self.backup.id.clone();
         Download { saved: Saved { repository, id, tree }, notes: self.notes.clone() }
     }
 
@@ -226,7 +230,8 @@ impl<'a> Restore<'a> {
         name: &str,
         present: Option<&Volume>,
     ) -> Result<()> {
-        let (ctx, Place { who, project }) = (self.ctx, self.place);
+        let ctx = self.ctx;
+        let Place { who, project } = self.place;
         let saved = self.manifest.volumes.first().context("find the volume in the backup")?;
         let files = self.files(saved.tree());
         report(self.progress, "Downloading the volume");

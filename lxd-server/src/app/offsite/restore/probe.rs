@@ -33,7 +33,8 @@ pub(super) async fn probe(
     let command = Vec::from(["sh", "-c", &settings.test_command].map(str::to_owned));
     let program =
         exec_program(config, &InstanceExecPost { command, ..InstanceExecPost::default() });
-    let (mut last, mut output) = (None, Vec::new());
+    let mut last = None;
+    let mut output = Vec::new();
     let repeated = timeout(settings.test_timeout, async {
         loop {
             // The instance has to survive the start of its first process.
@@ -50,7 +51,8 @@ pub(super) async fn probe(
             last = Some(describe(exit.failure.unwrap_or(&status), &output));
         }
     });
-    let (repeated, seconds) = (repeated.await, settings.test_timeout.as_secs());
+    let repeated = repeated.await;
+    let seconds = settings.test_timeout.as_secs();
     repeated.unwrap_or_else(|_| {
         let last = last.unwrap_or_else(|| describe("it did not end", &output));
         Err(Error::invalid(format_args!(

@@ -38,8 +38,8 @@ impl Undo for DiscardRestored {
     const NAME: &'static str = "discard restored object";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        let (who, mut objects) =
-            (&Caller::Daemon, vec![instance_lock(self.instance), files_lock(self.instance)]);
+        let who = &Caller::Daemon;
+        let mut objects = vec![instance_lock(self.instance), files_lock(self.instance)];
         if let Created::Volume(id) = self.object {
             objects.push(volume_lock(id));
         }
@@ -52,7 +52,9 @@ impl Undo for DiscardRestored {
             Created::Volume(id) => {
                 let row = ctx.db.read(|tx| volume_table::by_id(tx, *id)).await?;
                 let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
-                let (project, pool, name) = (&row.project, &row.pool, &row.name);
+                let project = &row.project;
+                let pool = &row.pool;
+                let name = &row.name;
                 let subject = volumes::Subject { who, project, pool, kind: volumes::CUSTOM, name };
                 Box::pin(volumes::delete(ctx, subject)).await
             }
@@ -71,7 +73,8 @@ impl Undo for DiscardRestored {
 impl Restore<'_> {
     /// Replaces missing backup targets in the keys of the instance and the volumes.
     pub(super) async fn retarget(&mut self) -> Result<()> {
-        let (known, source) = (self.ctx.db.read(target_names).await?, &self.access.target.name);
+        let known = self.ctx.db.read(target_names).await?;
+        let source = &self.access.target.name;
         let described = self.manifest.instance.as_mut().and_then(|index| index.config.as_mut());
         let instance = described.and_then(|config| config.container.as_mut());
         let instance = instance.map(|one| (format!("instance \"{}\"", one.name), &mut one.config));
@@ -93,7 +96,8 @@ impl Restore<'_> {
         instance: InstanceId,
         saved: &[Profile],
     ) -> Result<()> {
-        let (ctx, project) = (self.ctx, self.place.project);
+        let ctx = self.ctx;
+        let project = self.place.project;
         for profile in saved {
             let name = &profile.name;
             let Some((new, notes)) = ctx.db.read(|tx| self.adapt_profile(tx, profile)).await?
@@ -127,7 +131,8 @@ impl Restore<'_> {
         if profile_table::id(tx, home, &name)?.is_some() {
             return Ok(None);
         }
-        let (object, source) = (format!("profile \"{name}\""), &self.access.target.name);
+        let object = format!("profile \"{name}\"");
+        let source = &self.access.target.name;
         let mut notes =
             Vec::from_iter(targets::retarget((&mut config, &object), &target_names(tx)?, source));
         if let Some(policy) = config.get(POLICY)

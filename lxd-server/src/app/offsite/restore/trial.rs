@@ -94,7 +94,8 @@ fn newest(tx: &mut Tx<'_>, row: &Instance, all: &[Backup]) -> Result<Backup> {
 
 impl Restore<'_> {
     async fn try_out(&self, row: &Instance, settings: &Backups) -> Result<()> {
-        let (ctx, id) = (self.ctx, InstanceId::random());
+        let ctx = self.ctx;
+        let id = InstanceId::random();
         let (mut index, mut instance, _) = self.described()?;
         index.name = names::of_restore_test(id);
         index.pool.clone_from(&row.pool);
@@ -102,8 +103,8 @@ impl Restore<'_> {
         for (number, saved) in self.manifest.volumes.iter().enumerate() {
             let pool =
                 ctx.db.read(|tx| surroundings::pool(tx, &row.project, "", &saved.pool)).await?;
-            let (name, fate) =
-                (format!("{}-{number}", index.name), Fate::Created(VolumeId::random()));
+            let name = format!("{}-{number}", index.name);
+            let fate = Fate::Created(VolumeId::random());
             attachments.push(Attachment { saved: saved.clone(), pool, name, fate });
         }
         isolate(&mut instance);

@@ -62,7 +62,8 @@ impl<'a> LocalHost<'a> {
 
 impl Host for LocalHost<'_> {
     async fn bind_error(&self, address: &Address) -> Option<String> {
-        let (host, port) = (address.host.as_str(), address.port);
+        let host = address.host.as_str();
+        let port = address.port;
         let resolved =
             lookup_host((host, port)).await.ok().and_then(|mut resolved| resolved.next());
         let Some(resolved) = resolved else {

@@ -112,11 +112,13 @@ async fn run<T: Terminal, H: Host>(
     facts: Facts,
     questions: Questions,
 ) -> Result<Preseed> {
-    let (preseed, devices) = (Preseed::default(), Devices::new());
+    let preseed = Preseed::default();
+    let devices = Devices::new();
     let mut dialog = Dialog { terminal, host, facts, questions, preseed, devices };
     dialog.clustering().await?;
     if !dialog.preseed.is_join() {
-        let (name, devices) = ("default".to_owned(), std::mem::take(&mut dialog.devices));
+        let name = "default".to_owned();
+        let devices = std::mem::take(&mut dialog.devices);
         dialog.preseed.profiles = vec![init::Profile { devices, name, ..init::Profile::default() }];
     }
     dialog.offer_preseed()?;

@@ -15,7 +15,8 @@ const FAN: &str = "lxdfan0";
 impl<T: Terminal, H: Host> Dialog<'_, T, H> {
     /// Asks for a new bridge, to which instances will be connected.
     pub(super) async fn bridge(&mut self) -> Result<()> {
-        let (mut default, mut number) = ("lxdbr0".to_owned(), 0);
+        let mut default = "lxdbr0".to_owned();
+        let mut number = 0;
         while self.host.interface(&default).await?.is_some() {
             number += 1;
             default = format!("lxdbr{number}");

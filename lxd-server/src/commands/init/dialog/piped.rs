@@ -145,7 +145,8 @@ mod tests {
     /// Runs the dialog with answers that are separated by commas, and describes its networks and keys.
     async fn outcome(answers: &str) -> String {
         let script: Vec<String> = answers.split(',').map(str::to_owned).collect();
-        let (name, address) = ("node1".to_owned(), Some("10.0.0.1".to_owned()));
+        let name = "node1".to_owned();
+        let address = Some("10.0.0.1".to_owned());
         let drivers = vec!["btrfs".to_owned(), "dir".to_owned()];
         let facts = Facts { name, address, drivers, btrfs: None, file_size: 17 };
         let host = FakeHost { pool: "old" };

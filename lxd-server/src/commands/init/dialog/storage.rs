@@ -18,7 +18,8 @@ impl<T: Terminal, H: Host> Dialog<'_, T, H> {
             return Ok(());
         }
         // A default that is in use would be offered again and again.
-        let (mut default, mut number) = ("default".to_owned(), 0);
+        let mut default = "default".to_owned();
+        let mut number = 0;
         while self.host.has_pool(&default).await? {
             number += 1;
             default = format!("default{number}");

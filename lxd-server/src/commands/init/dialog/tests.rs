@@ -118,7 +118,8 @@ async fn preseed_on(
     btrfs: Option<&str>,
 ) -> Result<Preseed, String> {
     let mut terminal = Transcript { rest: transcript.to_owned() };
-    let (name, address) = ("node1".to_owned(), Some("10.0.0.1".to_owned()));
+    let name = "node1".to_owned();
+    let address = Some("10.0.0.1".to_owned());
     let drivers = drivers.iter().copied().map(str::to_owned).collect();
     let btrfs = btrfs.map(str::to_owned);
     let facts = Facts { name, address, drivers, btrfs, file_size: 17 };
@@ -199,7 +200,8 @@ async fn btrfs_pool_uses_device_file_or_directory() {
     ] {
         let (rest, _) = include_str!("transcripts/declined").rsplit_once("«yes»\n").unwrap();
         let (_, rest) = rest.split_once("«no»\n").unwrap();
-        let (transcript, host) = (format!("{start}{answers}{rest}«»\n"), FakeHost { pool: "old" });
+        let transcript = format!("{start}{answers}{rest}«»\n");
+        let host = FakeHost { pool: "old" };
         let preseed = preseed_on(&transcript, &host, &["btrfs", "dir"], btrfs).await;
         let config = key.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let pool = &preseed.unwrap().storage_pools[0];

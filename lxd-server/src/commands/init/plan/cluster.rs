@@ -90,7 +90,8 @@ fn difference(
     current: &Cluster,
     server: &Server,
 ) -> Option<String> {
-    let (actual, name) = (&current.server_name, &requested.server_name);
+    let actual = &current.server_name;
+    let name = &requested.server_name;
     if actual != name {
         return Some(format!("its name is \"{actual}\", not \"{name}\""));
     }

@@ -26,13 +26,15 @@ pub(in crate::commands::init) fn pool(
     own: &Map,
 ) -> Result<Option<Step>> {
     let name = &pool.name;
-    let (label, object) = (format!("storage pool \"{name}\""), format!("storage_pools/{name}"));
+    let label = format!("storage pool \"{name}\"");
+    let object = format!("storage_pools/{name}");
     let failed = |verb, error: Error| error.prefix(format_args!("Failed to {verb} {label}"));
     let Some(current) = current else {
         let body = storage::PoolsPost::from(pool.clone());
         everywhere::check::<Pools>(body.clone()).map_err(|error| failed("create", error))?;
         let url = paths::storage_pool(name);
-        let (action, collection) = (format!("create {label}"), paths::STORAGE_POOLS);
+        let action = format!("create {label}");
+        let collection = paths::STORAGE_POOLS;
         let new = NewObject { action, object, collection, url };
         return Ok(Some(create(new, &body)));
     };
@@ -76,10 +78,12 @@ pub(in crate::commands::init) fn network(
     current: Option<&Versioned<networks::Network>>,
     own: &Map,
 ) -> Result<Option<Step>> {
-    let (name, project) = (&network.name, project_of(network));
+    let name = &network.name;
+    let project = project_of(network);
     let label = format!("local member network \"{name}\" in project \"{project}\"");
     let key = Scope::named(project).key(name);
-    let (object, url) = (format!("networks/{key}"), network_url(network));
+    let object = format!("networks/{key}");
+    let url = network_url(network);
     let check = |body: networks::NetworksPost| {
         name.parse::<NetworkName>().map_err(Error::invalid)?;
         everywhere::check::<Networks>(networks::NetworksPost { name: key.clone(), ..body })
@@ -117,7 +121,8 @@ pub(in crate::commands::init) fn network(
     if new == old {
         return Ok(None);
     }
-    let (config, kind) = (new.config.clone(), kind.clone());
+    let config = new.config.clone();
+    let kind = kind.clone();
     let body = networks::NetworksPost { config, kind, ..network.clone().into() };
     check(body).map_err(|error| failed("update", error))?;
     let existing = ExistingObject { action: format!("update {label}"), object, url, current };
@@ -133,13 +138,15 @@ pub(in crate::commands::init) fn project(
     current: Option<&Versioned<projects::Project>>,
 ) -> Result<Option<Step>> {
     let name = &project.name;
-    let (label, object) = (format!("local member project \"{name}\""), format!("projects/{name}"));
+    let label = format!("local member project \"{name}\"");
+    let object = format!("projects/{name}");
     let failed = |verb, error: Error| error.prefix(format_args!("Failed to {verb} {label}"));
     let url = paths::project(name);
     let Some(current) = current else {
         let body = projects::ProjectsPost::from(project.clone());
         app::projects::checked(body.clone()).map_err(|error| failed("create", error))?;
-        let (action, collection) = (format!("create {label}"), paths::PROJECTS);
+        let action = format!("create {label}");
+        let collection = paths::PROJECTS;
         let new = NewObject { action, object, collection, url };
         return Ok(Some(create(new, &body)));
     };
@@ -191,13 +198,15 @@ pub(in crate::commands::init) fn profile(
     current: Option<&Versioned<profiles::Profile>>,
 ) -> Result<Option<Step>> {
     let name = &profile.name;
-    let (label, object) = (format!("profile \"{name}\""), format!("profiles/{name}"));
+    let label = format!("profile \"{name}\"");
+    let object = format!("profiles/{name}");
     let failed = |verb, error: Error| error.prefix(format_args!("Failed to {verb} {label}"));
     let url = paths::profile(name);
     let Some(current) = current else {
         let body = profiles::ProfilesPost::from(profile.clone());
         app::profiles::check(&body).map_err(|error| failed("create", error))?;
-        let (action, collection) = (format!("create {label}"), paths::PROFILES);
+        let action = format!("create {label}");
+        let collection = paths::PROFILES;
         let new = NewObject { action, object, collection, url };
         return Ok(Some(create(new, &body)));
     };
@@ -215,7 +224,8 @@ pub(in crate::commands::init) fn profile(
     if new == old {
         return Ok(None);
     }
-    let (config, devices) = (new.config.clone(), new.devices.clone());
+    let config = new.config.clone();
+    let devices = new.devices.clone();
     let body = profiles::ProfilesPost { config, devices, ..profile.clone().into() };
     app::profiles::check(&body).map_err(|error| failed("update", error))?;
     let existing = ExistingObject { action: format!("update {label}"), object, url, current };

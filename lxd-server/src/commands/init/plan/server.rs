@@ -54,7 +54,8 @@ pub(in crate::commands::init) fn server(
         listen_for_members(&mut new);
     }
     let body = |config: &Values| json!({ "config": config });
-    let (object, url) = (CONFIG.to_owned(), paths::API.to_owned());
+    let object = CONFIG.to_owned();
+    let url = paths::API.to_owned();
     let existing = ExistingObject { action, object, url, current };
     Ok((new != old).then(|| update(existing, body(&old), body(&new))))
 }

@@ -265,7 +265,8 @@ fn initial_and_current_source_of_a_pool_are_accepted() {
 fn cluster_is_created_only_once() {
     let wanted = bootstrap();
     let state = |name: &str| {
-        let (enabled, server_name) = (!name.is_empty(), name.to_owned());
+        let enabled = !name.is_empty();
+        let server_name = name.to_owned();
         Cluster { enabled, server_name, ..Cluster::default() }
     };
     let shown = Server::default();
@@ -323,7 +324,8 @@ fn join_request_contains_address_and_token() {
         );
         preseed::parse(&yaml).unwrap()
     };
-    let (standalone, server) = (Cluster::default(), Server::default());
+    let standalone = Cluster::default();
+    let server = Server::default();
     let step = cluster(&read("10.77.0.3:8443"), &standalone, &server).unwrap().unwrap();
     assert_eq!(step.failure, "Failed to join cluster");
     let body = step.request().body;

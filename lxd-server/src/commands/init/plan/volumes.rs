@@ -34,7 +34,8 @@ pub(in crate::commands::init) fn volume(
     let init::Volume { config, description, name, content_type, pool, .. } = volume.clone();
     let label = format!("storage volume \"{name}\" in pool \"{pool}\"");
     check(volume).map_err(|error| error.prefix(format_args!("Invalid {label}")))?;
-    let (object, url) = (format!("storage_volumes/{pool}/{name}"), volume_url(volume, member));
+    let object = format!("storage_volumes/{pool}/{name}");
+    let url = volume_url(volume, member);
     let Some(current) = current else {
         let collection = format!("{}/{CUSTOM}", paths::storage_volumes(&pool));
         let collection = &located(&collection, volume, member);
@@ -59,7 +60,8 @@ pub(in crate::commands::init) fn daemon_storage(
     preseed: &Preseed,
     server: &Server,
 ) -> Option<Step> {
-    let (mut old, mut new) = (Values::new(), Values::new());
+    let mut old = Values::new();
+    let mut new = Values::new();
     for (key, value) in preseed.config.iter().filter(|(key, _)| names_volume(key)) {
         let current = server.config.as_ref().and_then(|config| config.get(key));
         let current = current.and_then(Value::as_str).unwrap_or_default();

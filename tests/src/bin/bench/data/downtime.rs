@@ -28,7 +28,8 @@ impl<'a> Service<'a> {
             "#!{interpreter}\nwhile [ -e {SCRIPT} ]; do echo $EPOCHREALTIME >>{LOG}; sleep 0.02; done &\n"
         );
         let line = format!("lxc file push --mode 755 - web{SCRIPT}; lxc start web");
-        let (host, service) = (subject.owner()?, Self(subject));
+        let host = subject.owner()?;
+        let service = Self(subject);
         host.stdout(&mut shell(host, &line)?, &script)?;
         service.wait_longer_than(0)?;
         Ok(service)
@@ -60,7 +61,8 @@ impl<'a> Service<'a> {
     }
 
     fn during(&self, line: &str) -> Result<f64> {
-        let (host, before) = (self.0.owner()?, self.log()?);
+        let host = self.0.owner()?;
+        let before = self.log()?;
         host.stdout(&mut shell(host, line)?, "")?;
         let after = self.wait_longer_than(self.log()?.len())?;
         ensure!(after.starts_with(&before), "the log of the service has lost lines");

@@ -14,7 +14,8 @@ use super::{
 /// Measures a snapshot and `btrfs send | btrfs receive` into the pool of the next member, for one instance after the
 /// other and without a network.
 pub(super) fn send(stage: &Stage, from: &Host, instances: &[String]) -> Result<f64> {
-    let (to, copies) = (stage.next(from), format!("{}/plain", pool()));
+    let to = stage.next(from);
+    let copies = format!("{}/plain", pool());
     let [sender, receiver] = [from, to]
         .map(|host| format!("nsenter --mount --pid --target {}", host.namespace().init()));
     let on_both = |line: String| [from, to].iter().try_for_each(|host| host.sh(&line).map(drop));
@@ -35,7 +36,8 @@ pub(super) fn send(stage: &Stage, from: &Host, instances: &[String]) -> Result<f
 
 /// Measures `tar | zstd -T0` of the container's volume into a new file.
 pub(super) fn pack(subject: &Subject, archive: &Path) -> Result<f64> {
-    let (host, archive) = (subject.evict()?, archive.display());
+    let host = subject.evict()?;
+    let archive = archive.display();
     host.sh(&format!("rm -f {archive}"))?;
     let tar = format!("tar --create --directory {} .", volume("web"));
     subject.stage.seconds(host, &format!("{tar} | zstd -T0 >{archive}"))
@@ -43,7 +45,8 @@ pub(super) fn pack(subject: &Subject, archive: &Path) -> Result<f64> {
 
 /// Measures `tar -xz` of an export into a new subvolume.
 pub(super) fn unpack(subject: &Subject, export: &Path) -> Result<f64> {
-    let (host, copy) = (subject.owner()?, format!("{}/plain", pool()));
+    let host = subject.owner()?;
+    let copy = format!("{}/plain", pool());
     host.sh(&format!("btrfs subvolume create {copy}"))?;
     let tar = format!("tar -xz --numeric-owner --file {} --directory {copy}", export.display());
     let seconds = subject.stage.seconds(host, &format!("{tar}; sync --file-system {copy}"))?;

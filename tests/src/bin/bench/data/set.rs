@@ -81,7 +81,8 @@ impl Set {
     }
 
     pub(super) fn measure(&mut self, stage: &Stage, recorder: &mut Recorder) -> Result<()> {
-        let (subject, rows) = (&Subject::create(stage, self.content)?, self.rows);
+        let subject = &Subject::create(stage, self.content)?;
+        let rows = self.rows;
         recorder.daemon(rows.relocate, || subject.relocate(Stage::seconds))?;
         recorder
             .plain(&[rows.relocate], || plain::send(stage, subject.evict()?, &["web".into()]))?;
@@ -106,7 +107,9 @@ impl Set {
     }
 
     fn measure_exports(&mut self, subject: &Subject, recorder: &mut Recorder) -> Result<()> {
-        let (rows, content, flavour) = (self.rows, self.content, recorder.flavour);
+        let rows = self.rows;
+        let content = self.content;
+        let flavour = recorder.flavour;
         let archive =
             self.folder.join(format!("{}-{}.tar.gz", flavour.name(), content.directory()));
         recorder.repeat(&[rows.export, rows.size], |recorder| {
@@ -149,7 +152,9 @@ impl Export {
 /// Returns a checksum of the names, types, modes, owners and contents of the container's data.
 fn checksum(stage: &Stage, content: Content) -> Result<String> {
     let tar = "tar --create --sort=name --numeric-owner --mtime=@0";
-    let (volume, directory, host) = (volume("web"), content.directory(), stage.owner("web")?);
+    let volume = volume("web");
+    let directory = content.directory();
+    let host = stage.owner("web")?;
     let line = format!("{tar} --directory {volume}/rootfs {directory} | cksum");
     host.stdout(&mut shell(host, &line)?, "")
 }

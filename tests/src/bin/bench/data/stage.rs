@@ -47,7 +47,8 @@ impl Stage {
     }
 
     fn prepare(&self) -> Result<()> {
-        let (hosts, name) = (&self.rack.hosts, Driver::Btrfs.pool());
+        let hosts = &self.rack.hosts;
+        let name = Driver::Btrfs.pool();
         let first = &hosts[0];
         cluster::wait_voters(first, hosts.len())?;
         for host in hosts {

@@ -85,9 +85,11 @@ impl<'a> Subject<'a> {
 
     /// Fails unless an archive has an entry for each file of the data. `volume` is the path of the volume in it.
     pub(super) fn check_archive(&self, archive: &Path, volume: &str) -> Result<()> {
-        let (archive, directory) = (archive.display(), self.content.directory());
+        let archive = archive.display();
+        let directory = self.content.directory();
         let list = format!("tar --list --file {archive} {volume}/rootfs/{directory}");
-        let (found, entries) = (self.owner()?.sh(&list)?.lines().count(), self.census.entries);
+        let found = self.owner()?.sh(&list)?.lines().count();
+        let entries = self.census.entries;
         ensure!(found as u64 == entries, "{archive} has {found} of {entries} files");
         Ok(())
     }
@@ -134,7 +136,8 @@ impl<'a> Subject<'a> {
         let tar = |enter| format!("{enter} tar -cf - -C / {} | wc -c", self.content.directory());
         let host = self.evict()?;
         let seconds = self.stage.seconds(host, &format!("{} >~/bytes", tar(enter)))?;
-        let (bytes, expected) = (host.sh("cat ~/bytes")?, host.sh(&tar(&chroot()))?);
+        let bytes = host.sh("cat ~/bytes")?;
+        let expected = host.sh(&tar(&chroot()))?;
         ensure!(bytes == expected, "the archive has {bytes:?} instead of {expected:?} bytes");
         Ok(seconds)
     }

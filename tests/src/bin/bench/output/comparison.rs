@@ -20,7 +20,8 @@ pub(super) fn table(figures: &[Figure<'_>], tolerance: f64) -> Table<5> {
 /// Describes each figure that has become worse, with its id for `--only`.
 pub(super) fn regressions(figures: &[Figure<'_>], tolerance: f64) -> Vec<String> {
     let describe = |figure: Figure<'_>| {
-        let (old, new) = (figure.cell(Source::Old), figure.cell(Source::Ours));
+        let old = figure.cell(Source::Old);
+        let new = figure.cell(Source::Ours);
         format!("{} (`{}`): from {old} to {new}", figure.name(), figure.line.row.id(figure.size))
     };
     figures.iter().copied().filter(|figure| is_worse(*figure, tolerance)).map(describe).collect()

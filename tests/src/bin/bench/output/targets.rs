@@ -57,7 +57,8 @@ pub(super) fn missed(figures: &[Figure<'_>]) -> Vec<String> {
 }
 
 fn verdict(figure: Figure<'_>) -> Option<Verdict> {
-    let (line, ours) = (figure.line, figure.median(Source::Ours));
+    let line = figure.line;
+    let ours = figure.median(Source::Ours);
     let judge = |factor: f64, peer: Option<f64>| match ours {
         Some(ours) => peer.map(|peer| line.unit.better().reaches(ours, factor, peer)),
         None => figure.samples(Source::Ours).map(|_| false),

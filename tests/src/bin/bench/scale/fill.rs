@@ -44,7 +44,8 @@ impl Size {
 
 /// Returns a cluster of this size whose members have completed their work. All instances use the default profile.
 pub(super) fn cluster(rack: &Rack, size: Size) -> Result<Cluster> {
-    let (cluster, first) = (Cluster::form(rack)?, &rack.hosts[0]);
+    let cluster = Cluster::form(rack)?;
+    let first = &rack.hosts[0];
     image::busybox()?.import(first)?;
     first.lxc(&["network", "set", BRIDGE, "ipv4.address=10.158.0.1/16"])?;
     let running = size.running;

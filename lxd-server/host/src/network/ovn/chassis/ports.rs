@@ -77,7 +77,8 @@ pub(super) async fn repair(chassis: &Chassis) -> Result<(), Error> {
     // Waiting would delay the instances that start later. The next repair follows soon.
     let Ok(_turn) = TURN.try_write() else { return Ok(()) };
     let wanted = wanted(chassis);
-    let (switch, links) = (Switch::read().await?, Netlink::open()?.links().await?);
+    let switch = Switch::read().await?;
+    let links = Netlink::open()?.links().await?;
     let is_missing = |name: &str| links.iter().all(|link| link.name != name);
     Changes::of(chassis, &switch, &wanted, is_missing).write(chassis).await?;
     all_wanted().entry(chassis.root.clone()).or_default().retain(|_, ports| !ports.is_empty());
@@ -125,7 +126,8 @@ impl Changes {
     }
 
     async fn write(&self, chassis: &Chassis) -> Result<(), Error> {
-        let (mut removal, mut addition) = (Transaction::default(), Transaction::default());
+        let mut removal = Transaction::default();
+        let mut addition = Transaction::default();
         for name in &self.removed {
             removal.add(&["--if-exists", "del-port", name]);
         }

@@ -45,11 +45,14 @@ pub(super) async fn set(
     }
     connector.remove_others(uplinks).await?;
 
-    let (settings, own_key) = (&connector.switch.settings, own_key(chassis));
-    let (present, former) = (Mappings::of(settings, MAPPINGS), Mappings::of(settings, &own_key));
+    let settings = &connector.switch.settings;
+    let own_key = own_key(chassis);
+    let present = Mappings::of(settings, MAPPINGS);
+    let former = Mappings::of(settings, &own_key);
     let mut foreign = present.clone();
     foreign.0.retain(|network, _| !former.0.contains_key(network));
-    let (mut own, mut failures) = (Mappings::default(), Vec::new());
+    let mut own = Mappings::default();
+    let mut failures = Vec::new();
     for uplink @ UplinkInterface { network, .. } in uplinks {
         match connector.connect(uplink, &foreign).await {
             Ok(_) if foreign.0.contains_key(network) => {}

@@ -71,7 +71,8 @@ impl<'a> Diff<'a> {
     fn new(present: &'a Contents, wanted: &BTreeMap<Id, &Row>, mark: &'a Value) -> Self {
         let named = wanted.values().filter_map(|row| Some((name(row.id, &row.columns)?, row.id)));
         let named = BTreeMap::from_iter(named);
-        let (mut adopted, mut obsolete) = (BTreeMap::new(), BTreeSet::new());
+        let mut adopted = BTreeMap::new();
+        let mut obsolete = BTreeSet::new();
         let mut own = BTreeSet::from_iter(wanted.keys().map(|id| id.uuid));
         for (&id, columns) in present.rows.iter().filter(|(id, _)| !wanted.contains_key(id)) {
             match name(id, columns).and_then(|name| named.get(&name)) {
@@ -170,7 +171,9 @@ fn lists(present: &Contents, own: &BTreeSet<Uuid>) -> BTreeMap<Uuid, BTreeSet<Li
 /// Returns at least one step, which may be empty.
 fn write_columns(id: Id, present: Option<&Columns>, wanted: &Columns) -> Vec<Step> {
     let empty = Value::default();
-    let (mut assignments, mut cleared, mut later) = (Vec::new(), Vec::new(), Vec::new());
+    let mut assignments = Vec::new();
+    let mut cleared = Vec::new();
+    let mut later = Vec::new();
     for column in id.table.columns() {
         let old = present.and_then(|columns| columns.get(column)).unwrap_or(&empty);
         let new = wanted.get(column).unwrap_or(&empty);

@@ -110,7 +110,8 @@ fn size(change: &Change) -> usize {
 
 /// Returns the commands of a transaction. Each list is changed at once, because every command copies the whole list.
 fn commands(changes: Vec<Change>) -> Vec<Vec<String>> {
-    let (mut commands, mut deletions) = (Vec::new(), Vec::new());
+    let mut commands = Vec::new();
+    let mut deletions = Vec::new();
     let mut lists = BTreeMap::<(&str, List), Vec<Uuid>>::new();
     for change in changes {
         match change {

@@ -14,7 +14,8 @@ pub(super) const PAGE_BYTES: usize = 4096;
 
 /// Returns the bytes of a file that are outside of holes.
 pub(super) fn count_data(file: &File) -> io::Result<u64> {
-    let (mut end, mut bytes) = (0, 0);
+    let mut end = 0;
+    let mut bytes = 0;
     loop {
         let start = match seek(file, SeekFrom::Data(end)) {
             Err(Errno::NXIO) => return Ok(bytes),
@@ -49,7 +50,8 @@ fn for_each_run(
     mut from: impl Read,
     mut each: impl FnMut(u64, &[u8]) -> io::Result<()>,
 ) -> io::Result<u64> {
-    let (mut block, mut offset) = (Vec::with_capacity(BLOCK_BYTES), 0);
+    let mut block = Vec::with_capacity(BLOCK_BYTES);
+    let mut offset = 0;
     while (&mut from).take(BLOCK_BYTES as u64).read_to_end(&mut block)? > 0 {
         let mut rest = &block[..];
         while let Some(first) = rest.chunks(PAGE_BYTES).next().map(is_zero) {

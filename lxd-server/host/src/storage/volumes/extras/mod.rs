@@ -67,7 +67,8 @@ pub(super) fn read(
     mut each: impl FnMut(&OsStr, Extra) -> Result<(), Error>,
 ) -> Result<Totals, Error> {
     let failed = |error| Error::host("read the backup's file", Path::new(FILE))(error);
-    let (mut from, mut is_inside) = (open(file).map_err(failed)?, false);
+    let mut from = open(file).map_err(failed)?;
+    let mut is_inside = false;
     while let Some(record) = Record::read(&mut from).map_err(failed)? {
         match record {
             Record::Tree(name) => is_inside = Path::new(&name) == tree,
@@ -90,7 +91,8 @@ impl Record {
         if from.fill_buf()?.is_empty() {
             return Ok(None);
         }
-        let (mut length, mut bytes) = ([0; 4], Vec::new());
+        let mut length = [0; 4];
+        let mut bytes = Vec::new();
         from.read_exact(&mut length)?;
         from.take(u32::from_be_bytes(length).into()).read_to_end(&mut bytes)?;
         postcard::from_bytes(&bytes).map(Some).map_err(|_| ErrorKind::InvalidData.into())
@@ -98,7 +100,8 @@ impl Record {
 }
 
 fn open(file: &Path) -> io::Result<BufReader<File>> {
-    let (mut from, mut version) = (BufReader::new(File::open(file)?), [0; VERSION.len()]);
+    let mut from = BufReader::new(File::open(file)?);
+    let mut version = [0; VERSION.len()];
     from.read_exact(&mut version)?;
     if version != VERSION {
         return Err(io::Error::other("a later release has written it; upgrade this member"));
@@ -124,7 +127,8 @@ mod tests {
 
     #[test]
     fn files_of_version_1_stay_readable() {
-        let (mut file, mut found) = (tempfile::NamedTempFile::new().unwrap(), Vec::new());
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        let mut found = Vec::new();
         file.write_all(b"lxd-extras 1\n").unwrap();
         for record in RECORDS {
             file.write_all(&[&[0, 0, 0, record.len().try_into().unwrap()], record].concat())

@@ -65,7 +65,9 @@ struct Linked {
 
 /// Writes the extras of these trees to a new file. Fails if the calling work is cancelled.
 pub(crate) async fn scan(trees: &[restic::Tree], file: &Path) -> Result<Scanned, Error> {
-    let (trees, file, stop) = (trees.to_vec(), file.to_owned(), CancellationToken::new());
+    let trees = trees.to_vec();
+    let file = file.to_owned();
+    let stop = CancellationToken::new();
     let _stopper = stop.clone().drop_guard();
     let work = blocking({
         let stop = stop.clone();
@@ -88,8 +90,8 @@ fn write(trees: &[restic::Tree], file: &Path, stop: &CancellationToken) -> Resul
     for restic::Tree { name, directory } in trees {
         let before = scanned.bytes;
         Record::Tree(name.into()).write(&mut to).map_err(failed)?;
-        let (tree, (totals, pending, linked)) =
-            (Tree::open(&contents(directory), false)?, Default::default());
+        let tree = Tree::open(&contents(directory), false)?;
+        let (totals, pending, linked) = Default::default();
         let mut scan = Scan { tree, to: &mut to, scanned: &mut scanned, totals, pending, linked };
         scan.walk(stop).map_err(Error::host("scan", directory))?;
         Record::End(scan.totals).write(&mut to).map_err(failed)?;

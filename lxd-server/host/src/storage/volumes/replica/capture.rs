@@ -78,7 +78,8 @@ impl Store {
 
     /// Returns whether a volume certainly has the contents of a point that was sent. Reads no contents and pauses nothing.
     pub async fn is_unchanged(&self, volume: &Volume, base: PointId) -> Result<bool, Error> {
-        let (store, path) = (self.clone(), volume.path(&self.pool.path()));
+        let store = self.clone();
+        let path = volume.path(&self.pool.path());
         blocking(move || {
             if store.is_btrfs() && native::is_base(&store.tree(base)) {
                 return native::is_unchanged(&path, &store.tree(base));
@@ -182,7 +183,8 @@ impl Capture {
         if self.is_snapshot || self.store.is_dir() {
             return Ok(());
         }
-        let (path, format) = (self.path.clone(), self.part.format);
+        let path = self.path.clone();
+        let format = self.part.format;
         let written = blocking(move || {
             let time = if format == Format::Files { pass::next_tick() } else { Timestamp::MIN };
             flush::file_system(&path).map(|()| time)
@@ -269,7 +271,8 @@ impl Capture {
     }
 
     async fn take_snapshot(&mut self) -> Result<PathBuf, Error> {
-        let (from, point) = (self.path.clone(), self.part.point);
+        let from = self.path.clone();
+        let point = self.part.point;
         self.temporary = self.is_snapshot.then(|| self.store.temporary(point));
         let to = self.temporary.clone().unwrap_or_else(|| self.store.tree(point));
         let taken = move || subvolume::freeze(&from, &to).map(|()| to);
@@ -279,7 +282,8 @@ impl Capture {
 
     /// Writes the last section to a file without a name, so that the pause does not depend on the network.
     async fn spool(&mut self) -> Result<File, Error> {
-        let (tree, folder) = (self.open()?, self.store.folder.clone());
+        let tree = self.open()?;
+        let folder = self.store.folder.clone();
         let mut manifest = mem::take(&mut self.manifest);
         let spooled = blocking(move || {
             let failed = |error| Error::host("write to", &folder)(error);

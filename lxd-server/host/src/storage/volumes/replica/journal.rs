@@ -74,7 +74,9 @@ pub(super) fn seal(path: &Path) -> Result<(), Error> {
 
 /// Turns the base of a point's journal into the point. Can be repeated after a crash.
 pub(super) fn settle(store: &Store, point: PointId) -> Result<(), Error> {
-    let (path, target, folder) = (store.journal(point), store.tree(point), &store.folder);
+    let path = store.journal(point);
+    let target = store.tree(point);
+    let folder = &store.folder;
     // The thread of an earlier call continues even if its future was dropped.
     let lock = File::open(folder).and_then(|lock| lock.lock().map(|()| lock));
     let _lock = lock.map_err(Error::host("lock", folder))?;
@@ -103,7 +105,8 @@ struct Needs {
 }
 
 fn needs(path: &Path) -> io::Result<Needs> {
-    let (mut sections, mut needs) = (open(path)?.1, Needs::default());
+    let mut sections = open(path)?.1;
+    let mut needs = Needs::default();
     while !sections.fill_buf()?.is_empty() {
         let Some(Change { action, data, .. }) = changes::read(&mut sections)? else { continue };
         needs.bytes += (data.len() as u64).next_multiple_of(PAGE_BYTES);
@@ -119,7 +122,8 @@ fn needs(path: &Path) -> io::Result<Needs> {
 
 /// Returns the base and the sections of a journal.
 fn open(path: &Path) -> io::Result<(PointId, BufReader<File>)> {
-    let (mut file, mut base) = (BufReader::new(File::open(path)?), [0; 8]);
+    let mut file = BufReader::new(File::open(path)?);
+    let mut base = [0; 8];
     file.read_exact(&mut base)?;
     Ok((PointId::new(i64::from_be_bytes(base)), file))
 }

@@ -196,7 +196,9 @@ impl Version {
 impl Listing {
     pub(super) fn read(tree: &Tree) -> Result<Self, Error> {
         let top = tree.root.metadata().map_err(Error::host("read", &tree.path))?;
-        let (mut listing, mut pending, mut bytes) = (Self::default(), vec![(TOP.into(), top)], 0);
+        let mut listing = Self::default();
+        let mut pending = vec![(TOP.into(), top)];
+        let mut bytes = 0;
         let mut inodes = HashMap::<_, Vec<OsString>>::new();
         while let Some((path, found)) = pending.pop() {
             let path: OsString = path;
@@ -206,7 +208,8 @@ impl Listing {
             } else if found.nlink() > 1 {
                 inodes.entry((found.dev(), found.ino())).or_default().push(path.clone());
             }
-            let (kind, version) = (Kind::of(tree, &found), Version::of(&found));
+            let kind = Kind::of(tree, &found);
+            let version = Version::of(&found);
             listing.entries.insert(path, Found { kind, version, links: None });
         }
         inodes.into_values().filter(|names| names.len() > 1).for_each(|names| listing.link(names));

@@ -88,6 +88,7 @@ pub(super) async fn receive(
         }
         received => received?,
     }
-    let (received, target) = (store.folder.entry(&name), store.tree(part.point));
+    let received = store.folder.entry(&name);
+    let target = store.tree(part.point);
     if received == target { Ok(()) } else { rename(&received, &target).await }
 }

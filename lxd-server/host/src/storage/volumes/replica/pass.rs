@@ -96,7 +96,8 @@ impl Pass<'_> {
 
     /// Removes the entries that no longer exist or have another kind.
     fn remove_missing(&mut self, listing: &Listing) -> io::Result<()> {
-        let (mut all, mut topmost) = (HashSet::<OsString>::new(), Vec::new());
+        let mut all = HashSet::<OsString>::new();
+        let mut topmost = Vec::new();
         for (path, entry) in &self.manifest.entries {
             if !all.is_empty() && all.contains(parent(path)) {
                 all.insert(path.clone());
@@ -113,7 +114,8 @@ impl Pass<'_> {
 
     /// Creates the new directories, and then sends the other entries that have changed.
     fn send_entries(&mut self, listing: &Listing) -> Result<(), Error> {
-        let (tree, mut sent) = (self.tree, HashSet::new());
+        let tree = self.tree;
+        let mut sent = HashSet::new();
         for (path, found) in listing.entries.iter().filter(|(_, found)| found.kind.is_directory()) {
             self.create_directory(path, found.kind).map_err(|e| tree.failed("send", path, e))?;
         }
@@ -150,7 +152,8 @@ impl Pass<'_> {
             return Ok(());
         }
         let Some(handle) = self.tree.find_directory(path)? else { return Ok(()) };
-        let (attributes, version) = (handle.attributes()?, self.version(&handle, found));
+        let attributes = handle.attributes()?;
+        let version = self.version(&handle, found);
         let digest = Some(Digest::of_value(&attributes));
         if self.manifest.entries[path].attributes != digest {
             self.confirm(path)?;
@@ -163,7 +166,8 @@ impl Pass<'_> {
 
     /// Sends an entry that is not a directory, with all of its names.
     fn send_inode(&mut self, names: &[OsString], found: &Found) -> io::Result<()> {
-        let (first, tree) = (&names[0], self.tree);
+        let first = &names[0];
+        let tree = self.tree;
         self.effort += ENTRY_EFFORT;
         let handle = tree.find(first)?.filter(|at| Kind::of(tree, &at.metadata) == found.kind);
         let Some(handle) = handle else {
@@ -209,7 +213,8 @@ impl Pass<'_> {
         old: Option<&Entry>,
         new: &mut Entry,
     ) -> io::Result<bool> {
-        let (file, size) = (self.open(handle)?, new.size);
+        let file = self.open(handle)?;
+        let size = new.size;
         // A small file is replaced. Its only block is either known or sent.
         let old = old.filter(|old| old.size == size || size > BLOCK_BYTES);
         let is_patch = old.is_some() && size > BLOCK_BYTES;
@@ -225,7 +230,8 @@ impl Pass<'_> {
         if old.is_none_or(|old| old.size != size) {
             select(self)?;
         }
-        let (mut next, mut data) = (0, Vec::new());
+        let mut next = 0;
+        let mut data = Vec::new();
         while let Some(offset) = read_block(&file, next, size, &mut data)? {
             (next, self.effort) = (offset + BLOCK_BYTES, self.effort + data.len() as u64);
             if is_zero(&data) {
@@ -266,7 +272,8 @@ impl Pass<'_> {
         self.manifest.locked = listing.locked;
         if self.activity != Activity::InUse {
             // A volume is moved away before its files are deleted.
-            let (opened, present) = (self.tree.root.metadata()?, fs::metadata(&self.tree.path)?);
+            let opened = self.tree.root.metadata()?;
+            let present = fs::metadata(&self.tree.path)?;
             if (opened.dev(), opened.ino()) != (present.dev(), present.ino()) {
                 return Err(ErrorKind::NotFound.into());
             }

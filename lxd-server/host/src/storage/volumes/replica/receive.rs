@@ -44,7 +44,8 @@ impl Store {
     /// # Errors
     /// The pool has no room to apply the journal of the point.
     pub async fn seal(&self, point: PointId) -> Result<(), Error> {
-        let (tree, journal) = (self.tree(point), self.journal(point));
+        let tree = self.tree(point);
+        let journal = self.journal(point);
         if exists(&journal) {
             return blocking(move || journal::seal(&journal)).await;
         }
@@ -118,7 +119,8 @@ impl Store {
             Format::Files => {}
         }
         if let Some(base) = part.base.filter(|_| part.replaces_base && self.is_dir()) {
-            let (path, tree) = (self.journal(part.point), Tree::open(&self.tree(base), false)?);
+            let path = self.journal(part.point);
+            let tree = Tree::open(&self.tree(base), false)?;
             if part.number == 0 {
                 journal::create(&path, base)?;
             }
@@ -133,7 +135,8 @@ impl Store {
 
     /// Creates the volume to which the sections of a point are applied.
     async fn create_tree(&self, part: Part) -> Result<(), Error> {
-        let (driver, path) = (driver::of(&self.pool)?, self.tree(part.point));
+        let driver = driver::of(&self.pool)?;
+        let path = self.tree(part.point);
         let Some(base) = part.base else { return driver.create_volume(&path).await };
         driver.copy_volume(&self.tree(base), &path).await?;
         if let Kind::Managed(_) = driver {

@@ -48,7 +48,8 @@ struct Disturbed<'a>(&'a mut Editor, Vec<u8>);
 
 impl Pair {
     fn new() -> Self {
-        let (root, volume) = (tempfile::tempdir().unwrap(), Volume::Instance("web".to_owned()));
+        let root = tempfile::tempdir().unwrap();
+        let volume = Volume::Instance("web".to_owned());
         let [owner, holder] = ["owner", "holder"].map(|name| {
             let pool = Pool::for_test(name, "dir", root.path());
             dir::create(&pool).unwrap();
@@ -104,7 +105,8 @@ impl Editor {
     }
 
     fn try_edit(&mut self) -> io::Result<()> {
-        let (path, other) = (self.path(), self.path());
+        let path = self.path();
+        let other = self.path();
         let random = &mut self.random;
         let open = || {
             let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::NONBLOCK;
@@ -115,8 +117,10 @@ impl Editor {
             1 => random.random_range(0..4) * BLOCK_BYTES,
             _ => random.random_range(0..3 * BLOCK_BYTES),
         };
-        let (offset, size) = (length(), usize::try_from(length()).unwrap());
-        let (byte, name) = (random.random_range(0..3u8), ["user.a", "user.b"][size % 2]);
+        let offset = length();
+        let size = usize::try_from(length()).unwrap();
+        let byte = random.random_range(0..3u8);
+        let name = ["user.a", "user.b"][size % 2];
         match random.random_range(0..16) {
             0..=3 => open()?.write_all_at(&vec![byte; size], offset),
             4 => open()?.set_len(offset),
@@ -176,7 +180,8 @@ async fn record(mut capture: Capture, mut edit: impl FnMut()) -> Sections {
 }
 
 async fn section(capture: &mut Capture) -> Vec<u8> {
-    let ((to, mut from), mut data) = (tokio::io::duplex(1 << 16), Vec::new());
+    let (to, mut from) = tokio::io::duplex(1 << 16);
+    let mut data = Vec::new();
     let (sent, read) = tokio::join!(capture.send(to), from.read_to_end(&mut data));
     sent.unwrap();
     read.unwrap();
@@ -185,8 +190,9 @@ async fn section(capture: &mut Capture) -> Vec<u8> {
 
 /// Returns everything about the entries of a tree that a replica keeps.
 fn describe(root: &Path) -> BTreeMap<PathBuf, String> {
-    let (mut all, mut pending, mut inodes) =
-        (BTreeMap::new(), vec![PathBuf::new()], HashMap::new());
+    let mut all = BTreeMap::new();
+    let mut pending = vec![PathBuf::new()];
+    let mut inodes = HashMap::new();
     while let Some(relative) = pending.pop() {
         let path = root.join(&relative);
         let found = fs::symlink_metadata(&path).unwrap();
@@ -202,7 +208,9 @@ fn describe(root: &Path) -> BTreeMap<PathBuf, String> {
             rustix::fs::lgetxattr(&path, name, &mut value[..]).ok().map(|_| value)
         });
         let first = inodes.entry(found.ino()).or_insert_with(|| relative.clone());
-        let (mode, time, target) = (found.mode(), found.modified(), fs::read_link(&path).ok());
+        let mode = found.mode();
+        let time = found.modified();
+        let target = fs::read_link(&path).ok();
         all.insert(
             relative,
             format!("{mode:o} {time:?} {contents:?} {target:?} {extended:?} {first:?}"),
@@ -230,12 +238,14 @@ proptest! {
 }
 
 async fn interrupted_rounds(seed: u64) {
-    let (pair, mut random) = (Pair::new(), StdRng::seed_from_u64(seed));
+    let pair = Pair::new();
+    let mut random = StdRng::seed_from_u64(seed);
     let mut editor = Editor { root: pair.path.clone(), random: StdRng::from_rng(&mut random) };
     editor.edit(60);
     pair.round(1, None).await;
     for number in 2..7 {
-        let (base, former) = (number - 1, pair.replica(number - 1));
+        let base = number - 1;
+        let former = pair.replica(number - 1);
         editor.edit(random.random_range(0..20));
         let is_unchanged = pair.owner.is_unchanged(&pair.volume, point(base)).await.unwrap();
         assert!(!is_unchanged || describe(&pair.path) == former);
@@ -262,16 +272,19 @@ async fn interrupted_rounds(seed: u64) {
 }
 
 async fn disturbed_passes(seed: u64) {
-    let (pair, mut random) = (Pair::new(), StdRng::seed_from_u64(seed));
+    let pair = Pair::new();
+    let mut random = StdRng::seed_from_u64(seed);
     let mut editor = Editor { root: pair.path.clone(), random: StdRng::from_rng(&mut random) };
-    let (tree, mut manifest) = (Tree::open(&pair.path, false).unwrap(), Manifest::default());
+    let tree = Tree::open(&pair.path, false).unwrap();
+    let mut manifest = Manifest::default();
     let outside = pair.root.path().join("outside");
     fs::create_dir(&outside).unwrap();
     fs::write(outside.join("a"), "a file of the host").unwrap();
     let untouched = describe(&outside);
     editor.edit(40);
     for number in 1..5 {
-        let (base, format) = ((number > 1).then(|| point(number - 1)), Format::Files);
+        let base = (number > 1).then(|| point(number - 1));
+        let format = Format::Files;
         let mut sections = Vec::new();
         for section in 0..3 {
             editor.edit(8);
@@ -389,7 +402,8 @@ async fn committed_journal_keeps_its_base_until_it_is_applied() {
         pair.holder.prune(&[point(number)], &pair.holder.points().unwrap()).await.unwrap();
         assert_eq!(pair.holder.points().unwrap(), [point(number - 1), point(number)]);
     }
-    let (pool, volume) = (&pair.holder.pool, &pair.volume);
+    let pool = &pair.holder.pool;
+    let volume = &pair.volume;
     let claim = Claim::volume(pool, volume).unwrap();
     pair.holder.activate(point(3), &claim, None).await.unwrap();
     assert_eq!(describe(&volume.path(&pool.path())), describe(&pair.path));
@@ -418,7 +432,8 @@ async fn snapshot_that_is_deleted_while_it_is_sent_fails() {
 async fn stores_are_deleted_except_for_the_kept_ones() {
     let pair = Pair::new();
     pair.round(1, None).await;
-    let (pool, custom) = (&pair.holder.pool, Volume::custom("default", "data"));
+    let pool = &pair.holder.pool;
+    let custom = Volume::custom("default", "data");
     let other = Store::new(pool, INSTANCE, &custom);
     other.create_folder().unwrap();
     fs::create_dir(other.tree(point(1))).unwrap();

@@ -100,7 +100,8 @@ impl Handle {
     }
 
     pub(crate) fn attributes(&self) -> io::Result<Attributes> {
-        let (found, path) = (&self.metadata, self.path());
+        let found = &self.metadata;
+        let path = self.path();
         let target = found.is_symlink().then(|| rustix::fs::readlinkat(&self.descriptor, "", []));
         let mut extended = BTreeMap::new();
         for name in extended_names(&path)? {

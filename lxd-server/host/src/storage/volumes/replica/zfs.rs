@@ -33,13 +33,15 @@ pub(super) fn is_unchanged(store: &Store, volume: &Path, base: PointId) -> Resul
 
 /// Returns whether a volume once had the state of `base`, which a stream requires. A restore ends that.
 pub(super) async fn descends(store: &Store, volume: &Path, base: PointId) -> Result<bool, Error> {
-    let (store, volume) = (store.clone(), volume.to_owned());
+    let store = store.clone();
+    let volume = volume.to_owned();
     blocking(move || Ok(written(&store, &volume, base)?.is_some())).await
 }
 
 /// Creates a point with the present state of a volume.
 pub(super) async fn capture(store: &Store, from: &Path, point: PointId) -> Result<(), Error> {
-    let (store, from) = (store.clone(), id(from)?);
+    let store = store.clone();
+    let from = id(from)?;
     blocking(move || {
         let new = managed::reserve(&store.pool, &store.tree(point))?;
         Ok(dataset(&store).capture(&from, &new)?)
@@ -82,7 +84,8 @@ pub(super) async fn manifest(
 ) -> Result<Manifest, Error> {
     let copy = store.temporary(point);
     driver::of(&store.pool)?.copy_volume(&store.tree(base), &copy).await?;
-    let (tree, origin) = (Tree::open(&copy, false)?, contents(&copy));
+    let tree = Tree::open(&copy, false)?;
+    let origin = contents(&copy);
     let read = blocking(move || {
         let mut manifest = Manifest::default().for_origin(origin);
         let activity = Activity::Still { written: Timestamp::MIN };

@@ -271,7 +271,8 @@ fn any_view() -> impl Strategy<Value = (View, BTreeSet<u64>)> {
     let member = (any::<[bool; 7]>(), 0..3u8, 0..3u8);
     (proptest::collection::vec(member, 1..9), 1..3usize, 0..4usize).prop_map(
         |(drawn, half, standbys_max)| {
-            let (mut view, mut live) = (view(&[1], &[], vec![]), BTreeSet::new());
+            let mut view = view(&[1], &[], vec![]);
+            let mut live = BTreeSet::new();
             view.voters_max = 2 * half + 1;
             view.standbys_max = standbys_max;
             for (id, (flags, part, domain)) in (1..).zip(drawn) {

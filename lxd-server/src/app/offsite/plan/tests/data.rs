@@ -5,8 +5,9 @@ use super::*;
 #[test]
 fn a_later_database_renames_and_deletes_objects() {
     let mut repository = Repository::new([]);
-    let (web, gone, late) =
-        (instance(1, "web", "a"), instance(2, "gone", "a"), instance(3, "late", "a"));
+    let web = instance(1, "web", "a");
+    let gone = instance(2, "gone", "a");
+    let late = instance(3, "late", "a");
     repository.save(&web, &[]);
     repository.save(&gone, &[]);
     repository.save(&volume(4, "moved", "a"), &[]);
@@ -61,7 +62,8 @@ fn a_deleted_namesake_does_not_replace_a_renamed_instance() {
 #[test]
 fn a_shared_volume_comes_from_its_newest_copy_despite_the_boot_order() {
     let mut repository = Repository::new([]);
-    let (mut first, data) = (instance(1, "first", "a"), volume(9, "data", "a"));
+    let mut first = instance(1, "first", "a");
+    let data = volume(9, "data", "a");
     first.config.insert("boot.autostart.priority".into(), "5".into());
     repository.save(&data, &[]);
     repository.save(&first, &[&data]);

@@ -186,8 +186,9 @@ fn newer_manifests_override_the_database_and_older_ones_only_fill_gaps() {
         fields: json!({"profiles": [profile]}),
         ..instance(row, name, "a")
     };
-    let (old, other, new) =
-        (with(1, "old", "deleted"), with(2, "other", "kept"), with(3, "new", "changed"));
+    let old = with(1, "old", "deleted");
+    let other = with(2, "other", "kept");
+    let new = with(3, "new", "changed");
     let mut repository = Repository::new([version("deleted", "1"), version("kept", "1")]);
     repository.save(&old, &[]);
     repository.save(&other, &[]);

@@ -93,7 +93,8 @@ pub(super) fn rows(network: &Network<'_>, topology: &Topology) -> Vec<Row> {
 /// Returns the conditions for packets that the network needs: also DHCP, DNS, and pings of the router.
 fn baseline(network: &Network<'_>) -> Vec<String> {
     let router = network.names.switch_port(Side::Internal);
-    let (from, to) = (format!("inport == \"{router}\""), format!("outport == \"{router}\""));
+    let from = format!("inport == \"{router}\"");
+    let to = format!("outport == \"{router}\"");
     let mut conditions = Vec::from(ALWAYS_ALLOWED.map(String::from));
     conditions.push(format!("{from} && nd_ra"));
     conditions.push(format!("{to} && nd_rs"));
@@ -168,7 +169,8 @@ fn rules(
             (Direction::Ingress, None) => acl_group(acl.id),
             _ => network.names.acl_group(acl.id),
         };
-        let (list, action) = (group_list(&group, "acls"), Action::parse(&rule.action));
+        let list = group_list(&group, "acls");
+        let action = Action::parse(&rule.action);
         let log = format!("{}{}-{number}", acl_log_prefix(acl.id), direction.name());
         let log = (rule.state == "logged").then_some(log);
         // Without the higher priority, another rule with the same action could hide packets from the log.

@@ -160,7 +160,8 @@ fn addresses(item: &str, end: End) -> Option<String> {
         return Some(format!("{} == {}", field(subnet.addr()), subnet.trunc()));
     }
     let (first, last) = item.split_once('-')?;
-    let (first, last): (IpAddr, IpAddr) = (first.parse().ok()?, last.parse().ok()?);
+    let first: IpAddr = first.parse().ok()?;
+    let last: IpAddr = last.parse().ok()?;
     (first.is_ipv4() == last.is_ipv4()).then(|| range(&field(first), first, last))
 }
 
