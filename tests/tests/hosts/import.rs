@@ -135,9 +135,13 @@ const FAN: &str = r#"
 for member in node1 node2; do lxc network create lxdfan0 --target $member; done
 lxc network create lxdfan0 ipv4.address=none ipv6.address=none
 lxc init busybox two --target node2 --network lxdfan0 -c volatile.eth0.hwaddr=00:16:3e:00:00:77
+# "lxd sql" does not wait for the lock that the background tasks of LXD take.
 replace() {
-    lxd sql global "UPDATE networks_config SET key = '$2', value = '$3'
-        WHERE key = '$1' AND network_id = (SELECT id FROM networks WHERE name = 'lxdfan0')"
+    until error=$(lxd sql global "UPDATE networks_config SET key = '$2', value = '$3'
+        WHERE key = '$1' AND network_id = (SELECT id FROM networks WHERE name = 'lxdfan0')" 2>&1)
+    do
+        case $error in *"database is locked"*) ;; *) echo "$error" >&2; exit 1 ;; esac
+    done
 }
 replace ipv4.address bridge.mode fan
 replace ipv6.address fan.underlay_subnet 10.0.0.0/24
