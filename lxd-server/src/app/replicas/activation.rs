@@ -35,6 +35,7 @@ impl Activation {
             held.copy_of(volume.id).ok_or_else(|| Error::conflict("The replica lacks a volume"))?;
         let mut rows = snapshots::of::<Value>(tx, volume.id)?;
         rows.retain(|row| copy.snapshots.contains(&row.id));
+
         let snapshots = rows.iter().map(|row| row.id).collect();
         let points = rows.into_iter().map(|row| (row.id.point(), Some(row.name)));
         let volume = Replicated { size: volume.size, snapshots, ..copy.clone() };
@@ -56,6 +57,7 @@ impl Activation {
         for (point, snapshot) in &self.points {
             store.activate(*point, claim, snapshot.as_deref()).await.map_err(store_error)?;
         }
+
         let pool = pool(ctx, &self.volume).await?;
         let size = self.volume.size;
         if size.is_some()
@@ -67,7 +69,7 @@ impl Activation {
         Ok(())
     }
 
-    /// Returns the data to the replica, if the pool has moved it instead of copying it. It can be repeated.
+    /// Returns the data to the replica, if the pool has moved it instead of copying it. The call can be repeated.
     pub(in crate::app) async fn undo(&self, ctx: &Context, claim: &Claim) -> Result<()> {
         let store = store(ctx, self.instance, &self.volume).await?;
         for (point, snapshot) in &self.points {

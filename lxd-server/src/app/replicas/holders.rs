@@ -46,32 +46,46 @@ pub(super) async fn assign(ctx: &Context, scopes: &[Scope]) -> Result<()> {
     let plan = |tx: &mut Tx<'_>, scopes: &[Scope]| {
         let members = members::list(tx)?;
         let mut loads = replicas::counts(tx)?;
+
         let mut planned = Vec::new();
         for scope in scopes {
             let view = View { scope, members: &members, loads: &loads, now };
             let mut changes = choose(view.offers(tx, &candidates)?, scope.settings.count);
             // The row keeps the base for the newer data of a former owner.
             changes.removed.retain(|holder| !scope.has_remains_on(*holder));
-            changes.added.iter().for_each(|holder| *loads.entry(*holder).or_default() += 1);
-            planned.extend((changes != Changes::default()).then(|| (scope.id(), changes)));
+
+            for holder in &changes.added {
+                *loads.entry(*holder).or_default() += 1;
+            }
+            if changes != Changes::default() {
+                planned.push((scope.id(), changes));
+            }
         }
         Ok(planned)
     };
+
+    // The search for last copies asks other members, which a transaction cannot do.
     let planned = ctx.db.read_local(|tx| plan(tx, scopes)).await?;
     let spare = spare(ctx, scopes, &planned).await?;
     if spare.is_empty() && planned.iter().all(|(_, changes)| changes.added.is_empty()) {
         return Ok(());
     }
 
+    // The write plans again with current rows, but only removes replicas that the search has found to be spare.
     let written = ctx.db.write_idempotent(|tx| {
         let rows = instances::on_member(tx, node)?;
         let mut scopes = scope::of(tx, rows)?;
         scopes.retain(Scope::is_protected);
-        for (id, Changes { added, mut removed }) in plan(tx, &scopes)? {
-            removed
-                .retain(|holder| spare.iter().any(|one| one.instance == id && one.node == *holder));
-            added.iter().try_for_each(|holder| replicas::store(tx, &Replica::new(id, *holder)))?;
-            removed.iter().try_for_each(|holder| replicas::delete(tx, id, *holder))?;
+
+        for (id, Changes { added, removed }) in plan(tx, &scopes)? {
+            for holder in added {
+                replicas::store(tx, &Replica::new(id, holder))?;
+            }
+            for holder in removed {
+                if spare.iter().any(|one| one.instance == id && one.node == holder) {
+                    replicas::delete(tx, id, holder)?;
+                }
+            }
         }
         Ok(())
     });
@@ -110,6 +124,7 @@ struct View<'a> {
 }
 
 impl View<'_> {
+    /// Rates the other members that hold a replica of the instance or could receive one.
     fn offers(&self, tx: &mut Tx<'_>, candidates: &Candidates) -> Result<Vec<Offer>> {
         let Self { scope, members, loads, now } = *self;
         let instance = &scope.instance;
@@ -119,22 +134,26 @@ impl View<'_> {
             Needs::of(&instance.scope, &instance.config, &instance.devices).without_memory();
         let needs = needs.with_architecture(row.architecture);
         let able = Vec::from_iter(candidates.able(&needs).filter(|one| one.is_allowed(&policy)));
+
         let owner = members.iter().find(|member| member.id == row.node);
         let offer = |member: &Member| {
             let replica = scope.replicas.iter().find(|replica| replica.node == member.id);
             let is_occupied = scope.occupied.contains(&member.id);
             let is_able = able.iter().any(|one| one.id == member.id) && !is_occupied;
             let has_data = replica.is_some_and(|replica| replica.complete().is_some());
+
             let is_recent = |time: Timestamp| now < time + HOLDER_OFFLINE_MAX;
             let may_return = member.online || member.heartbeat.is_some_and(is_recent);
             let is_failing = replica.is_some_and(|one| {
                 !one.error.is_empty()
                     && !one.taken.is_some_and(|time| is_recent(time + scope.settings.interval))
             });
+
             // An evacuated member gets no new replicas, but it keeps the data that its instances return to.
             let is_evacuated = member.online && member.state == State::Evacuated;
             let is_present =
                 if has_data { may_return && !is_failing } else { is_able || is_evacuated };
+
             (replica.is_some() || is_able).then(|| Offer {
                 is_absent: !is_present || is_occupied || scope.has_remains_on(member.id),
                 shares_domain: owner.is_some_and(|one| one.failure_domain == member.failure_domain),
@@ -144,6 +163,7 @@ impl View<'_> {
                 node: member.id,
             })
         };
+
         Ok(members.iter().filter(|member| member.id != row.node).filter_map(offer).collect())
     }
 }
@@ -154,6 +174,7 @@ fn choose(mut offers: Vec<Offer>, count: usize) -> Changes {
     let (best, others) = offers.split_at(count.min(offers.len()));
     let is_complete = best.iter().all(|offer| !offer.lacks_data);
     let is_unused = |offer: &&Offer| !offer.is_new && (is_complete || offer.lacks_data);
+
     Changes {
         added: best.iter().filter(|offer| offer.is_new).map(|offer| offer.node).collect(),
         removed: others.iter().filter(is_unused).map(|offer| offer.node).collect(),

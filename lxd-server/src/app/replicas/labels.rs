@@ -107,6 +107,7 @@ pub async fn describe_unrecorded(ctx: &Context) -> Result<Vec<String>> {
     Ok(labels.iter().map(Label::to_string).collect())
 }
 
+/// Like [`unrecorded`], for one pool.
 async fn unrecorded_in(ctx: &Context, pool: &Pool, id: InstanceId) -> Result<Option<Label>> {
     if !pool.capabilities().holds_instances {
         return Ok(None);
@@ -129,6 +130,7 @@ async fn read(pool: &Pool, id: InstanceId) -> Result<Option<Label>> {
 }
 
 impl Label {
+    /// Describes a replica, unless it is incomplete or its instance was deleted.
     fn of(tx: &mut Tx<'_>, replica: &Replica, database: &str) -> Result<Option<Self>> {
         let instance = replica.instance;
         let Some((held, taken)) = replica.complete().zip(replica.taken) else { return Ok(None) };

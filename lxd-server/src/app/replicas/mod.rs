@@ -34,13 +34,13 @@ use base::id::InstanceId;
 use host::storage::volumes::replica::Store;
 use host::storage::{self, Pool};
 
-/// Returns what is locked during work on the replica of an instance on the member `holder`. The owner locks it before the
+/// Returns the lock for work on the replica of an instance on the member `holder`. The owner locks it before the
 /// instance, and the holder after it.
 pub(crate) fn replica_lock(id: InstanceId, holder: u64) -> Object {
     Object::named("replica", &format!("{id} on {holder}"))
 }
 
-/// Returns what is locked while a round pauses an instance, which clients still see as running.
+/// Returns the lock that a round holds while it pauses an instance, which clients still see as running.
 pub(in crate::app) fn pause_lock(id: InstanceId) -> Object {
     Object::named("pause of instance", &id.to_string())
 }

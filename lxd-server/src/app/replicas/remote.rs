@@ -25,11 +25,12 @@ impl RemotePools {
         if pools.is_empty() || members::schemas(tx)?.len() < 2 || !reports::are_supported(tx)? {
             return Ok(Self::default());
         }
+
         let heals = Effective::server(&config::all(tx)?).parsed::<u64>(HEALING_THRESHOLD) != 0;
         Ok(Self { names: pools.into_iter().map(|pool| pool.name).collect(), heals })
     }
 
-    /// Returns whether they contain all of these volumes.
+    /// Returns whether all of these volumes are in remote pools.
     pub(super) fn contain(&self, volumes: &[Replicated]) -> bool {
         volumes.iter().all(|volume| self.names.contains(&volume.pool))
     }

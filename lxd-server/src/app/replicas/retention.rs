@@ -128,6 +128,7 @@ async fn is_held(ctx: &Context, volume: VolumeId, replicas: &[Replica]) -> Resul
     Ok(false)
 }
 
+/// Returns the reason why another member lacks the data in question.
 async fn ask(member: &OtherMember, question: Question) -> Result<Option<String>> {
     match member.remote.post(paths::INTERNAL_COPIES, &question).await {
         // A member of an earlier release cannot check its disks.
@@ -136,6 +137,7 @@ async fn ask(member: &OtherMember, question: Question) -> Result<Option<String>>
     }
 }
 
+/// Returns the reason why the data of a volume is not usable on this host.
 async fn damage_of(ctx: &Context, row: &Volume) -> Option<String> {
     let Volume { pool, name, member, .. } = row;
     match mounted_pool(ctx, pool).await {

@@ -59,6 +59,28 @@ pub(in crate::app) struct Outcome {
     pub bytes: u64,
 }
 
+/// A transfer that is pending in the row of the replica.
+struct Pending<'a> {
+    sender: Sender<'a>,
+    /// The instance as the write of that row has read it.
+    scope: Scope,
+}
+
+/// The volumes of an instance at one moment.
+struct Fixed {
+    /// The last section of each volume, which has yet to be sent.
+    parts: Vec<Part>,
+    /// A time just before that moment.
+    taken: Timestamp,
+}
+
+/// A point that the holder has committed.
+struct Committed {
+    contents: Contents,
+    /// The time at which the instance had this data.
+    taken: Timestamp,
+}
+
 /// The limits for concurrent rounds of this member. Those without a base take long, so they have their own.
 struct Turns {
     first: Semaphore,
@@ -71,8 +93,12 @@ struct Turns {
 
 impl Default for Turns {
     fn default() -> Self {
-        let [later, checks, captures] = [ROUNDS_MAX; 3].map(Semaphore::new);
-        Self { first: Semaphore::new(FIRST_ROUNDS_MAX), later, checks, captures }
+        Self {
+            first: Semaphore::new(FIRST_ROUNDS_MAX),
+            later: Semaphore::new(ROUNDS_MAX),
+            checks: Semaphore::new(ROUNDS_MAX),
+            captures: Semaphore::new(ROUNDS_MAX),
+        }
     }
 }
 
@@ -81,6 +107,7 @@ impl Outcome {
     pub(in crate::app) fn confirm(&self, tx: &mut Tx<'_>, owner: u64) -> Result<()> {
         let is_owner = instances::is_on_member(tx, self.instance, owner)?;
         let has_point = |one: &Replica| one.complete().is_some_and(|held| held.point == self.point);
+
         match replicas::get(tx, self.instance, self.holder)?.filter(has_point) {
             Some(replica) if is_owner => {
                 let taken = replica.taken.max(Some(self.taken));
@@ -103,29 +130,36 @@ impl<'a> Round<'a> {
 
     /// Sends the changes of the volumes, and then the missing snapshots. `scope` may be outdated.
     pub(in crate::app) async fn run(&self, scope: &Scope) -> Result<Outcome> {
+        // The time precedes the search for changes, so an unchanged replica has all writes up to it.
         let now = clock::now();
         let replica = self.replica(scope)?;
         self.require_originals(scope, replica).await?;
 
         // After an error, only a round that reaches the holder shows that its replica is intact.
-        let (contents, taken) = match scope.current(replica).filter(|_| replica.error.is_empty()) {
-            Some(held) if self.is_unchanged(scope, held).await? => (held.clone(), now),
+        let current = scope.current(replica).filter(|_| replica.error.is_empty());
+        let Committed { contents, taken } = match current {
+            Some(held) if self.is_unchanged(scope, held).await? => {
+                Committed { contents: held.clone(), taken: now }
+            }
             _ => {
                 let instance = &scope.instance.row.name;
-                let member = &self.holder.name;
                 let send = |usage| self.send_point(usage).boxed();
-                let sent = Base::with_fallback(instance, member, send).await;
+                let sent = Base::with_fallback(instance, &self.holder.name, send).await;
+
                 // The point of a failed round stays pending until the next one.
                 self.prune(scope).await?;
                 sent?
             }
         };
+
         let point = contents.point;
         self.send_snapshots(scope, contents).boxed().await?;
+
         let bytes = self.bytes.load(Ordering::Relaxed);
         Ok(Outcome { instance: self.id, holder: self.holder.id, point, taken, bytes })
     }
 
+    /// Returns the holder's replica, or an error if this member may no longer send rounds to it.
     fn replica<'s>(&self, scope: &'s Scope) -> Result<&'s Replica> {
         let replica = scope.replicas.iter().find(|replica| replica.node == self.holder.id);
         let is_own = scope.instance.row.node == self.ctx.node.id();
@@ -147,16 +181,18 @@ impl<'a> Round<'a> {
         }
     }
 
+    /// Returns whether all volumes still have the data of the point `held`.
     async fn is_unchanged(&self, scope: &Scope, held: &Contents) -> Result<bool> {
         let _turn = self.wait_for(&self.ctx.state::<Turns>().checks).await;
+
         for volume in &scope.volumes {
             let store = store(self.ctx, self.id, volume).await?;
-            if !store.can_send_from(held.point)
-                || !store
-                    .is_unchanged(&volume.name.on_host(), held.point)
-                    .await
-                    .map_err(store_error)?
-            {
+            if !store.can_send_from(held.point) {
+                return Ok(false);
+            }
+
+            let name = volume.name.on_host();
+            if !store.is_unchanged(&name, held.point).await.map_err(store_error)? {
                 return Ok(false);
             }
         }
@@ -164,7 +200,7 @@ impl<'a> Round<'a> {
     }
 
     /// Makes a new round the pending one of the replica, which ends all earlier ones.
-    async fn begin(&self) -> Result<(Sender<'a>, Scope)> {
+    async fn begin(&self) -> Result<Pending<'a>> {
         let Self { ctx, id, holder, .. } = *self;
         let round = Some(PointId::random());
         let begun = ctx.db.write_idempotent(|tx| {
@@ -172,20 +208,31 @@ impl<'a> Round<'a> {
             replicas::store(tx, &Replica { pending: round, ..self.replica(&scope)?.clone() })?;
             Ok(scope)
         });
-        let is_urgent = self.occasion != Occasion::Regular;
-        let bytes = Arc::clone(&self.bytes);
-        Ok((Sender { ctx, instance: id, receiver: holder, round, is_urgent, bytes }, begun.await?))
+        let scope = begun.await?;
+
+        let sender = Sender {
+            ctx,
+            instance: id,
+            receiver: holder,
+            round,
+            is_urgent: self.occasion != Occasion::Regular,
+            bytes: Arc::clone(&self.bytes),
+        };
+        Ok(Pending { sender, scope })
     }
 
     /// Sends and commits a point of all volumes.
-    async fn send_point(&self, usage: Base) -> Result<(Contents, Timestamp)> {
-        let (sender, scope) = &self.begin().await?;
+    async fn send_point(&self, usage: Base) -> Result<Committed> {
+        // The point is pending before it has files, so the `prune` of another holder's round keeps them.
+        let Pending { sender, scope } = &self.begin().await?;
         let held = self.replica(scope)?.contents.as_ref().map(|held| held.point);
-        let base = held.filter(|_| usage == Base::Used);
         let point = sender.round.ok_or_else(replaced)?;
+
+        let begin = Step::Begin { volumes: scope.volumes.clone(), point, base: held };
+        let stocks = sender.request(begin).await?;
+
+        let base = held.filter(|_| usage == Base::Used);
         let mut volumes = scope.volumes.clone();
-        let stocks =
-            sender.request(Step::Begin { volumes: volumes.clone(), point, base: held }).await?;
         let mut captures = Vec::new();
         let mut has_bases = true;
         for (volume, Stock { has_base, snapshots, format }) in volumes.iter_mut().zip(stocks) {
@@ -196,15 +243,18 @@ impl<'a> Round<'a> {
             volume.snapshots.retain(|id| snapshots.contains(id));
             has_bases &= base.is_some();
         }
+
         let turns = self.ctx.state::<Turns>();
         let turns = if has_bases { &turns.later } else { &turns.first };
         let turn = self.wait_for(turns).await;
         for (capture, volume) in captures.iter_mut().zip(&volumes) {
             sender.send_live(capture, volume).await?;
         }
+
         // Another job can lock the instance for a long time.
         drop(turn);
-        let (parts, taken) = self.fix(scope, &mut captures).await?;
+        let Fixed { parts, taken } = self.fix(scope, &mut captures).await?;
+
         let _turn = self.wait_for(turns).await;
         for ((mut capture, volume), part) in captures.into_iter().zip(&volumes).zip(parts) {
             sender.send(&mut capture, volume, part).await?;
@@ -213,36 +263,44 @@ impl<'a> Round<'a> {
 
         // A disk that has failed during the round can look like an empty volume.
         self.require_originals(scope, self.replica(scope)?).await?;
+
+        // If the answer is lost, the database names the point as pending or as complete, and `prune` keeps both.
         let contents = Contents { point, volumes, disks: disks(&scope.instance.devices) };
         sender.request(Step::Commit { contents: contents.clone(), taken: Some(taken) }).await?;
-        Ok((contents, taken))
+        Ok(Committed { contents, taken })
     }
 
+    /// Waits for a turn under one of the limits, which only apply to regular rounds.
     async fn wait_for<'t>(&self, turns: &'t Semaphore) -> Option<SemaphorePermit<'t>> {
         if self.occasion == Occasion::Regular { turns.acquire().await.ok() } else { None }
     }
 
-    /// Captures all volumes at one moment, and returns their last sections and a time before that moment.
-    async fn fix(&self, scope: &Scope, captures: &mut [Capture]) -> Result<(Vec<Part>, Timestamp)> {
+    /// Captures all volumes at one moment. The instance is paused if it has several, or if a pool needs that.
+    async fn fix(&self, scope: &Scope, captures: &mut [Capture]) -> Result<Fixed> {
         let Self { ctx, id, .. } = *self;
         let is_locked = self.occasion == Occasion::Last;
         let _instance = ctx.jobs.lock((!is_locked).then(|| instance_lock(id))).await;
         let customs = scope.volumes.iter().skip(1).filter(|_| !is_locked);
         let _volumes = ctx.jobs.lock(Vec::from_iter(customs.map(|one| volume_lock(one.id)))).await;
+
+        // The turn precedes the check for a stop, so `end_pauses` waits for each regular round that passes it.
         let _turn = self.wait_for(&ctx.state::<Turns>().captures).await;
         let is_revoked = ctx.runtime.mark(id) == Some(Mark::Revoked);
         if self.occasion == Occasion::Regular && (ctx.stop.is_cancelled() || is_revoked) {
             return Err(replaced());
         }
+
         // The paths may belong to other volumes by now.
         let present = ctx.db.read_local(|tx| scope::by_id(tx, id)).await?;
         self.replica(&present)?;
         if !present.has_volumes(&scope.volumes) {
             return Err(replaced());
         }
+
         for capture in captures.iter_mut() {
             capture.prepare().await.map_err(store_error)?;
         }
+
         let needs_pause = captures.len() > 1 || captures.iter().any(Capture::needs_pause);
         let paused = Vec::from_iter((needs_pause && !ctx.runtime.is_frozen(id)).then_some(id));
         let locks = Vec::from_iter(paused.iter().copied().map(pause_lock));
@@ -252,8 +310,9 @@ impl<'a> Round<'a> {
             for capture in captures {
                 parts.push(capture.fix().await.map_err(store_error)?);
             }
-            Ok((parts, taken))
+            Ok(Fixed { parts, taken })
         };
+
         let steps = async |job: &mut Job| pause::during(ctx, job, &paused, fixed).await;
         ctx.jobs.run(ctx, "Reading instance", locks, steps).await
     }
@@ -266,21 +325,26 @@ impl<'a> Round<'a> {
             let Some(index) = held.volumes.iter().position(|copy| copy.id == volume.id) else {
                 continue;
             };
+
             while held.volumes[index].snapshots != volume.snapshots {
                 let present = &held.volumes[index].snapshots;
                 let next = volume.snapshots.iter().rev().find(|id| !present.contains(id)).copied();
                 let is_kept = |id: &&SnapshotId| present.contains(id) || next == Some(**id);
                 let kept = volume.snapshots.iter().filter(is_kept).copied().collect();
+
                 let turn = timeout_at(end, self.wait_for(&self.ctx.state::<Turns>().first));
                 let turn = if next.is_some() { turn.await } else { Ok(None) };
                 if self.occasion == Occasion::Regular && (turn.is_err() || Instant::now() > end) {
                     return Ok(());
                 }
-                let (sender, _) = self.begin().await?;
+
+                // Each snapshot has its own commit, so an interrupted round keeps those that have arrived.
+                let Pending { sender, .. } = self.begin().await?;
                 if let Some(next) = next {
-                    self.send_snapshot(&sender, &held.volumes[index], volume, next, held.point)
-                        .await?;
+                    let copy = &held.volumes[index];
+                    self.send_snapshot(&sender, copy, volume, next, held.point).await?;
                 }
+
                 held.volumes[index].snapshots = kept;
                 sender.request(Step::Commit { contents: held.clone(), taken: None }).await?;
             }
@@ -300,24 +364,27 @@ impl<'a> Round<'a> {
         let ctx = self.ctx;
         // The rounds for other holders would use the same name in the store.
         let _locked = ctx.jobs.lock([Object::named("snapshot", &id.to_string())]).await;
-        let name = async || {
-            let read = ctx.db.read_local(|tx| {
-                Ok((table::by_id(tx, volume.id)?, snapshots::of::<Value>(tx, volume.id)?))
-            });
-            let (row, all) = read.await?;
-            let is_in_place =
-                row.is_some_and(|row| row.pool == volume.pool && row.full_name() == volume.name);
-            all.into_iter()
-                .find(|one| one.id == id && is_in_place)
-                .map(|one| one.name)
-                .ok_or_else(replaced)
-        };
+
         let store = store(ctx, self.id, volume).await?;
-        let before = name().await?;
+        let before = self.snapshot_name(volume, id).await?;
         let source = Source::Snapshot(volume.name.on_host(), before.clone());
         let sent = sender.send_point(&store, source, copy, id.point(), base).await;
+
         // A snapshot that was renamed or deleted in the meantime may have been read in part.
-        if name().await? == before { sent } else { Err(replaced()) }
+        if self.snapshot_name(volume, id).await? == before { sent } else { Err(replaced()) }
+    }
+
+    /// Returns the present name of a snapshot, or an error if it was deleted or its volume has another path.
+    async fn snapshot_name(&self, volume: &Replicated, id: SnapshotId) -> Result<String> {
+        let read = self.ctx.db.read_local(|tx| {
+            let row = table::by_id(tx, volume.id)?;
+            let is_in_place =
+                row.is_some_and(|row| row.pool == volume.pool && row.full_name() == volume.name);
+
+            let all = snapshots::of::<Value>(tx, volume.id)?;
+            Ok(all.into_iter().find(|one| one.id == id && is_in_place))
+        });
+        read.await?.map(|snapshot| snapshot.name).ok_or_else(replaced)
     }
 
     /// Deletes the points of this member that no holder has or receives.
@@ -327,6 +394,7 @@ impl<'a> Round<'a> {
             // A point is in the database before it has files, so the files are listed first.
             let present = store.points().map_err(store_error)?;
             let scope = self.ctx.db.read_local(|tx| scope::by_id(tx, self.id)).await?;
+
             if scope.instance.row.node == self.ctx.node.id() {
                 store.prune(&needed_points(&scope), &present).await.map_err(store_error)?;
             }
@@ -348,10 +416,12 @@ pub async fn end_pauses(ctx: &Context) {
 fn needed_points(scope: &Scope) -> Vec<PointId> {
     let bases = scope.replicas.iter().filter_map(|replica| Some(replica.contents.as_ref()?.point));
     let pending = scope.replicas.iter().filter_map(|replica| replica.pending);
+
     let own = scope.volumes.iter().flat_map(|volume| volume.snapshots.iter().copied());
     let remains = scope.failovers.iter().flat_map(|failover| &failover.remains);
     let expected = remains.flat_map(|one| one.snapshots.iter().chain([&one.lost]));
     let snapshots = own.chain(expected.map(|snapshot| snapshot.id));
+
     bases.chain(pending).chain(snapshots.map(SnapshotId::point)).collect()
 }
 

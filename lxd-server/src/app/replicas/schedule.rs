@@ -30,8 +30,14 @@ type Key = (InstanceId, u64);
 #[derive(Default)]
 pub struct Rounds {
     states: HashMap<Key, State>,
-    /// The instances for which the holders were chosen last, and the time of that.
-    assigned: Option<(Arc<Vec<Scope>>, Instant)>,
+    assigned: Option<Assignment>,
+}
+
+/// The latest choice of holders.
+struct Assignment {
+    /// The instances for which they were chosen.
+    scopes: Arc<Vec<Scope>>,
+    at: Instant,
 }
 
 /// The rounds for one replica.
@@ -40,7 +46,7 @@ struct State {
     running: Option<JoinHandle<Result<Outcome>>>,
     /// The end of the latest round, as time since the start of the daemon.
     ended: Option<Duration>,
-    /// The pause after it, if it has failed.
+    /// The pause after the latest round, if that has failed.
     retry: Option<Duration>,
 }
 
@@ -55,8 +61,10 @@ impl Task<Context> for Rounds {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(1));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
+        // Errors of these two steps are returned last, so that they do not prevent any round.
         let recorded = self.collect(ctx).await;
         let assigned = self.assign(ctx).await;
+
         let scopes = scope::own(ctx).await?;
         let exists = |(id, holder): &Key| {
             let scope = scopes.iter().find(|scope| scope.id() == *id);
@@ -65,6 +73,7 @@ impl Task<Context> for Rounds {
         // A round is not aborted, because it may have paused its instance. It ends at its next request.
         self.states.retain(|key, state| exists(key) || state.running.is_some());
         costs(ctx).retain(|key, _| exists(key));
+
         for (scope, holder) in reachable(ctx, &scopes).await? {
             let state = self.states.entry((scope.id(), holder.id)).or_default();
             let is_revoked = || ctx.runtime.mark(scope.id()) == Some(Mark::Revoked);
@@ -73,19 +82,24 @@ impl Task<Context> for Rounds {
                 state.running = Some(tokio::spawn(round.boxed()));
             }
         }
+
         recorded.and(assigned)
     }
 }
 
 impl Rounds {
+    /// Chooses the holders again if the instances have changed or the latest choice is too old.
     async fn assign(&mut self, ctx: &Context) -> Result<()> {
         let scopes = scope::own(ctx).await?;
-        let is_current =
-            |(seen, at): &(_, Instant)| Arc::ptr_eq(seen, &scopes) && at.elapsed() < ASSIGNMENT;
-        if !scopes.is_empty() && !self.assigned.as_ref().is_some_and(is_current) {
-            holders::assign(ctx, &scopes).boxed().await?;
-            self.assigned = Some((scopes, Instant::now()));
+        let is_current = |last: &Assignment| {
+            Arc::ptr_eq(&last.scopes, &scopes) && last.at.elapsed() < ASSIGNMENT
+        };
+        if scopes.is_empty() || self.assigned.as_ref().is_some_and(is_current) {
+            return Ok(());
         }
+
+        holders::assign(ctx, &scopes).boxed().await?;
+        self.assigned = Some(Assignment { scopes, at: Instant::now() });
         Ok(())
     }
 
@@ -97,12 +111,16 @@ impl Rounds {
                 continue;
             };
             let result = result.unwrap_or_else(|panic| Err(Error::internal(panic)));
-            let retry = state.retry.map_or(RETRY_MIN, |pause| RETRY_MAX.min(pause * 2));
-            let ended = Some(ctx.started.elapsed());
-            let retry = result.is_err().then_some(retry);
-            *state = State { running: None, ended, retry };
+
+            let pause = state.retry.map_or(RETRY_MIN, |pause| RETRY_MAX.min(pause * 2));
+            *state = State {
+                running: None,
+                ended: Some(ctx.started.elapsed()),
+                retry: result.is_err().then_some(pause),
+            };
             results.push((*key, result));
         }
+
         record(ctx, &results).await
     }
 }
@@ -110,14 +128,21 @@ impl Rounds {
 impl State {
     /// Returns whether a new period has begun, or the replica cannot wait for it. Periods that a round has outlasted are skipped.
     fn is_due(&self, now: Duration, scope: &Scope, holder: u64) -> bool {
-        let Some(ended) = self.ended else { return self.running.is_none() };
+        if self.running.is_some() {
+            return false;
+        }
+        let Some(ended) = self.ended else { return true };
+
         let period = |time: Duration| time.as_secs() / scope.settings.interval.as_secs();
+        if period(now) != period(ended) {
+            return true;
+        }
+
         let is_current =
             |replica: &Replica| replica.node == holder && scope.current(replica).is_some();
         let is_missing = !scope.replicas.iter().any(is_current);
         let pause = self.retry.or(is_missing.then_some(RETRY_MIN));
-        self.running.is_none()
-            && (period(now) != period(ended) || pause.is_some_and(|pause| now >= ended + pause))
+        pause.is_some_and(|pause| now >= ended + pause)
     }
 }
 
@@ -125,6 +150,7 @@ impl State {
 pub async fn replicate_now(ctx: &Context, is_selected: impl Fn(InstanceId) -> bool) -> Result<()> {
     let scopes = scope::own(ctx).await?;
     let scopes = Vec::from_iter(scopes.iter().filter(|scope| is_selected(scope.id())).cloned());
+
     let rounds = reachable(ctx, &scopes).await?.into_iter().map(|(scope, holder)| {
         let key = (scope.id(), holder.id);
         run(ctx.clone(), scope.clone(), holder, Occasion::Shutdown)
@@ -132,6 +158,7 @@ pub async fn replicate_now(ctx: &Context, is_selected: impl Fn(InstanceId) -> bo
             .boxed()
     });
     let results = join_all(Vec::from_iter(rounds)).await;
+
     record(ctx, &results).await?;
     results.into_iter().try_for_each(|(_, result)| result.map(drop))
 }
@@ -146,8 +173,9 @@ async fn reachable<'a>(
     ctx: &Context,
     scopes: &'a [Scope],
 ) -> Result<Vec<(&'a Scope, OtherMember)>> {
-    let mut all = Vec::new();
     let members = if scopes.is_empty() { Vec::new() } else { lookup::answering(ctx).await? };
+
+    let mut all = Vec::new();
     for scope in scopes {
         for replica in scope.replicas.iter().filter(|one| !scope.has_remains_on(one.node)) {
             let holder = members.iter().find(|member| member.id == replica.node);
@@ -157,6 +185,7 @@ async fn reachable<'a>(
     Ok(all)
 }
 
+/// Runs one round under the lock of its replica, logs the result and notes the cost.
 async fn run(
     ctx: Context,
     mut scope: Scope,
@@ -164,14 +193,16 @@ async fn run(
     occasion: Occasion,
 ) -> Result<Outcome> {
     let id = scope.id();
-    let lock = replica_lock(scope.id(), holder.id);
-    let _locked = ctx.jobs.lock([lock]).await;
+    let _locked = ctx.jobs.lock([replica_lock(id, holder.id)]).await;
+
     // Another round may have ended in the meantime.
     scope.replicas = ctx.db.read_local(|tx| replicas::of_instance(tx, id)).await?;
-    let instance = &scope.instance.row.name;
-    let member = &holder.name;
+
     let started = Instant::now();
     let outcome = Round::new(&ctx, id, &holder, occasion).run(&scope).await;
+
+    let instance = &scope.instance.row.name;
+    let member = &holder.name;
     match &outcome {
         Ok(Outcome { bytes, .. }) => {
             let duration = started.elapsed();
@@ -197,6 +228,7 @@ async fn record(ctx: &Context, results: &[(Key, Result<Outcome>)]) -> Result<()>
     if results.is_empty() {
         return Ok(());
     }
+
     let owner = ctx.node.id();
     let written = ctx.db.write_idempotent(|tx| {
         for ((id, holder), result) in results {

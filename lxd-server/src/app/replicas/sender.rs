@@ -61,11 +61,11 @@ impl Base {
 }
 
 impl Sender<'_> {
-    /// Asks the receiver to take a step, and waits for it.
+    /// Asks the receiver to begin, continue or commit the transfer. Only `Step::Begin` returns any stock.
     pub(in crate::app) async fn request(&self, step: Step) -> Result<Vec<Stock>> {
         let Self { ctx, instance, round, .. } = *self;
-        self.post(paths::INTERNAL_ROUND, &Request { instance, sender: ctx.node.id(), round, step })
-            .await
+        let request = Request { instance, sender: ctx.node.id(), round, step };
+        self.post(paths::INTERNAL_ROUND, &request).await
     }
 
     /// Sends a request to the receiver, and waits for its answer unless the member is gone.
@@ -94,6 +94,7 @@ impl Sender<'_> {
         Base::with_fallback(self.instance, &self.receiver.name, send).await
     }
 
+    /// Runs one attempt of [`Self::send_point`], and deletes the point from this member's store afterwards.
     async fn send_beside(
         &self,
         store: &Store,
@@ -103,24 +104,28 @@ impl Sender<'_> {
         base: PointId,
         usage: Base,
     ) -> Result<()> {
-        let base = Some(base);
-        let stock =
-            self.request(Step::Begin { volumes: vec![volume.clone()], point, base }).await?;
-        let stock = stock.first().context("read the answer of a member")?;
-        let base =
-            base.filter(|base| usage == Base::Used && stock.has_base && store.can_send_from(*base));
+        let begin = Step::Begin { volumes: vec![volume.clone()], point, base: Some(base) };
+        let stocks = self.request(begin).await?;
+        let stock = stocks.first().context("read the answer of a member")?;
+        let uses_base = usage == Base::Used && stock.has_base && store.can_send_from(base);
+        let base = uses_base.then_some(base);
+
+        // An interrupted attempt can have left a part of the point in the store.
         let discard = async || store.prune(&[], &[point]).await.map_err(store_error);
         discard().await?;
+
         let sent = async {
             let capture = store.begin(source, point, base, stock.format).await;
             let mut capture = capture.map_err(store_error)?;
             capture.keep_base();
             self.send_live(&mut capture, volume).await?;
+
             capture.prepare().await.map_err(store_error)?;
             let part = capture.fix().await.map_err(store_error)?;
             self.send(&mut capture, volume, part).await
         };
         let sent = sent.await;
+
         sent.and(discard().await)
     }
 
@@ -140,14 +145,20 @@ impl Sender<'_> {
         part: Part,
     ) -> Result<()> {
         let ctx = self.ctx;
-        let stream = TemporaryId::random();
         let pool = pool(ctx, volume).await?;
         let is_compressed = pool_config::is_compressed(&pool.driver, &pool.config);
-        let (from, to) = tokio::io::duplex(streams::CHUNK_BYTES);
-        let data: Data = Box::new(from);
-        let data =
-            self.metered(if is_compressed { bandwidth::compress(data) } else { data }).await?;
+
+        let (reader, writer) = tokio::io::duplex(streams::CHUNK_BYTES);
+        let mut data: Data = Box::new(reader);
+        if is_compressed {
+            data = bandwidth::compress(data);
+        }
+        let data = self.metered(data).await?;
+
+        // The receiver fetches the stream while it serves the request, so the offer comes first.
+        let stream = TemporaryId::random();
         streams::offer(ctx, self.receiver.clone(), stream, data);
+
         let received = async {
             let step = Step::Data { volume: volume.clone(), part, stream, is_compressed };
             let received = self.request(step).await;
@@ -155,7 +166,9 @@ impl Sender<'_> {
             ctx.state::<streams::Streams>().close(stream);
             received
         };
-        match tokio::join!(capture.send(to), received) {
+
+        match tokio::join!(capture.send(writer), received) {
+            // A failed receiver interrupts the capture, so its error is the cause.
             (Err(host::storage::Error::Interrupted) | Ok(()), Err(error)) => Err(error),
             (sent, _) => sent.map_err(store_error),
         }
@@ -169,6 +182,7 @@ impl Sender<'_> {
             Some(rate) => self.ctx.state::<Budget>().limit(data, rate),
             None => data,
         };
+
         let bytes = Arc::clone(&self.bytes);
         Ok(Box::new(InspectReader::new(data, move |chunk: &[u8]| {
             bytes.fetch_add(chunk.len() as u64, Ordering::Relaxed);

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 pub async fn serve(ctx: &Context, id: InstanceId) -> Result<()> {
     ctx.db.read(|_| Ok(())).await?;
 
+    // A separate task continues the adoption if the request is dropped.
     let ctx = ctx.clone();
     tokio::spawn(async move { adopt(&ctx, id).await }.boxed()).await.context("keep a replica")?
 }
@@ -28,6 +29,7 @@ pub async fn serve(ctx: &Context, id: InstanceId) -> Result<()> {
 /// Turns the stranded last copies in this member's replica of an instance into volumes. The replica must not be locked.
 pub(in crate::app) async fn adopt(ctx: &Context, id: InstanceId) -> Result<()> {
     let _locked = ctx.jobs.lock([Object::named("stranded copies", &id.to_string())]).await;
+
     let node = ctx.node.id();
     let row = ctx.db.read_local(|tx| replicas::get(tx, id, node)).await?;
     let Some(row) = row.filter(|row| row.volume_ids().len() > 1) else { return Ok(()) };
@@ -85,6 +87,7 @@ impl Undo for AdoptedCopy {
 
     async fn undo(self, ctx: &Context) -> Result<()> {
         let node = ctx.node.id();
+
         // After this write, that of the adoption can no longer take effect.
         let closed = ctx.db.write_idempotent(|tx| {
             replicas::cancel(tx, self.instance, node, self.attempt)?;
@@ -109,9 +112,13 @@ async fn adopt_one(ctx: &Context, id: InstanceId, original: VolumeId) -> Result<
     let begun = ctx.db.write_idempotent(|tx| {
         let row = replicas::get(tx, id, node)?.ok_or_else(changed)?;
         let held = row.complete().ok_or_else(changed)?;
-        let activation = Activation::of(tx, id, held, held.copy_of(original).ok_or_else(changed)?)?;
-        replicas::store(tx, &Replica { pending: Some(attempt), ..row }).map(|()| activation)
+        let copy = held.copy_of(original).ok_or_else(changed)?;
+        let activation = Activation::of(tx, id, held, copy)?;
+
+        replicas::store(tx, &Replica { pending: Some(attempt), ..row })?;
+        Ok(activation)
     });
+
     let activation = begun.await?.without_lost_snapshots(ctx).await?;
     let new = ctx.db.read_local(|tx| with_free_name(tx, &activation.volume)).await?;
 
@@ -124,6 +131,7 @@ async fn adopt_one(ctx: &Context, id: InstanceId, original: VolumeId) -> Result<
         job.undo(&adopted).await?;
         adopted.activation.run(ctx, &adopted.claim).await?;
 
+        // One write takes the copy from the replica and adds the volume, so the data always belongs to one row.
         let written = ctx.db.write_idempotent(|tx| {
             let row = replicas::get(tx, id, node)?.filter(|row| row.pending == Some(attempt));
             let mut row = Replica { pending: None, ..row.ok_or_else(changed)? };
@@ -135,6 +143,7 @@ async fn adopt_one(ctx: &Context, id: InstanceId, original: VolumeId) -> Result<
         });
         written.await
     };
+
     let locks = [name_lock(&new.name.on_host()), place_lock(id)];
     ctx.jobs.run(ctx, "Keeping replica of storage volume", locks, steps).await?;
     Ok(new.name.name)
