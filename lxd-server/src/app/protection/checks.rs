@@ -15,6 +15,7 @@ use std::time::Duration;
 /// The task that plans the failover of this member's instances.
 pub struct FailoverChecks;
 
+/// The result of the latest dry run for one instance.
 struct Checked {
     verdict: Verdict,
     /// Whether the previous run has found problems, too.

@@ -36,19 +36,21 @@ impl Takeover {
     pub(super) async fn run_remote(self, ctx: &Context) -> Result<()> {
         let _locked = ctx.jobs.lock([instance_lock(self.instance)]).await;
         let scope = ctx.db.read(|tx| self.check_owner(tx)).await?;
+
         let steps = async |job: &mut Job| self.clone_volumes(ctx, job, &scope).await;
-        let failover = ctx
-            .jobs
-            .run(ctx, "Taking over instance", job_locks(&scope, &Arrival::unchanged(&scope)), steps)
-            .await?;
+        let locks = job_locks(&scope, &Arrival::unchanged(&scope));
+        let failover = ctx.jobs.run(ctx, "Taking over instance", locks, steps).await?;
+
         announce(ctx, &scope, failover).await
     }
 
+    /// Clones the volumes of the former owner, and then makes this member the owner.
     async fn clone_volumes(self, ctx: &Context, job: &mut Job, scope: &Scope) -> Result<Failover> {
         let mut all = Vec::new();
         for volume in &scope.volumes {
             all.push(Arriving::find(ctx, scope.instance.row.node, volume).await?);
         }
+
         let unchanged = |tx: &mut Tx<'_>| {
             let present = self.check_owner(tx)?;
             match present.volumes == scope.volumes && present.report == scope.report {
@@ -56,14 +58,20 @@ impl Takeover {
                 false => Err(Error::conflict("The instance was changed in the meantime")),
             }
         };
+
         let claims = all.iter().map(|one| (one.pool.name.to_string(), one.claim.clone())).collect();
         job.undo(&ClonedVolumes { instance: self.instance, report: scope.report, claims }).await?;
+
         // The search can take long. An owner that has returned meanwhile must keep its access.
         ctx.db.read(unchanged).await?;
         for Arriving { pool, claim, images, snapshots } in &all {
             images.take(pool, claim, snapshots).await.map_err(claims::error)?;
         }
+
+        // The mark precedes the write, because the leader relies on the guard as soon as this member is the owner.
         prepare_start(ctx, scope).await?;
+
+        // If the answer to this write is lost, the rollback reads the outcome before it deletes the clones.
         let new = Handover::to(ctx.node.id());
         let written = ctx.db.write_idempotent(|tx| {
             let present = unchanged(tx)?;
@@ -78,11 +86,13 @@ impl Arriving {
     async fn find(ctx: &Context, owner: u64, volume: &Replicated) -> Result<Self> {
         let pool = pool(ctx, volume).await?;
         let claim = Claim::volume(&pool, &volume.name.on_host()).map_err(claims::error)?;
+
         let read = ctx.db.read_local(|tx| {
             let object = POOLS.by_name(tx, &volume.pool)?.ok_or_else(no_pool)?;
             Ok((object.config_on(owner), snapshots::names(tx, volume.id)?))
         });
         let (config, snapshots) = read.await?;
+
         let former = Pool { config, ..pool.clone() };
         let images =
             Stranded::find(&pool, &former, &volume.name.on_host()).await.map_err(claims::error)?;
@@ -107,6 +117,7 @@ impl Undo for ClonedVolumes {
         let id = self.instance;
         let node = ctx.node.id();
         let version = new_id();
+
         let closed = ctx.db.write_idempotent(|tx| {
             let owner = instances::by_id(tx, id)?.map(|row| row.node);
             // The instance may already have failed over from this member.
@@ -120,9 +131,11 @@ impl Undo for ClonedVolumes {
         if closed.await? {
             return Ok(());
         }
+
         for (pool, claim) in &self.claims {
             claims::discard(ctx, pool, claim).await?;
         }
+
         ctx.local.forget_instance(id).await?;
         set_mark(ctx, id, None).await
     }

@@ -52,10 +52,12 @@ impl Coverage {
             last_test: latest(Duty::Test),
             ..self.known.clone()
         };
+
         let has_backups =
             shown.last_backup.is_some() && of(Duty::Backup).any(|work| !work.schedule.is_never());
         shown.unprotected =
             shown.kind == Kind::Instance && !self.has_snapshot_schedule && !has_backups;
+
         let problems = self.work.iter().filter_map(|work| work.problem(now, is_online, errors));
         shown.backup_problems.extend(problems);
         shown.backup_problems.extend(self.work.iter().filter_map(Work::finding));
@@ -81,6 +83,7 @@ impl Facts {
         for (key, record) in backup_records::list(tx, node)? {
             records.entry(key.volume).or_default().push((key, record));
         }
+
         Ok(Self {
             targets: backup_targets::list(tx)?,
             policies: policies::list(tx)?.into_iter().map(|policy| policy.name).collect(),
@@ -91,9 +94,14 @@ impl Facts {
     }
 
     /// Returns the coverage of an instance whose configuration includes the keys of its policy.
-    pub(super) fn instance(&self, Expanded { row, config, .. }: &Expanded) -> Coverage {
-        let [project, name, location] = [&row.project, &row.name, &row.member].map(String::clone);
-        let names = Protection { project, name, location, ..Protection::default() };
+    pub(super) fn instance(&self, instance: &Expanded) -> Coverage {
+        let Expanded { row, config, .. } = instance;
+        let names = Protection {
+            project: row.project.clone(),
+            name: row.name.clone(),
+            location: row.member.clone(),
+            ..Protection::default()
+        };
         self.object(names, Subject::Container(&row.name), row.id.volume(), config)
     }
 
@@ -104,10 +112,16 @@ impl Facts {
         all.retain(|Volume { id, config, .. }| {
             config.keys().any(|key| is_protection_key(key)) || self.records.contains_key(&Some(*id))
         });
+
         let coverage = |Volume { id, project, pool, name, member: location, config, .. }| {
-            let kind = Kind::Volume;
-            let default = Protection::default();
-            let names = Protection { kind, project, pool, name: name.clone(), location, ..default };
+            let names = Protection {
+                kind: Kind::Volume,
+                project,
+                pool,
+                name: name.clone(),
+                location,
+                ..Protection::default()
+            };
             self.object(names, Subject::Volume(&name), id, &config)
         };
         Ok(all.into_iter().map(coverage).collect())
@@ -117,22 +131,26 @@ impl Facts {
     pub(super) fn database(&self) -> Vec<Coverage> {
         let coverage = |target: &Target| {
             let records = self.records.get(&None).into_iter().flatten();
-            let work =
-                records.filter(|(key, _)| key.target == target.id).map(|(key, record)| Work {
-                    duty: key.duty,
-                    target: target.name.clone(),
-                    schedule: schedule_of_target(target, key.duty),
-                    record: record.clone(),
-                });
-            let kind = Kind::Database;
-            let target = target.name.clone();
-            let work = Vec::from_iter(work);
-            let known = Protection { kind, target, ..Protection::default() };
-            Coverage { known, snapshot: None, has_snapshot_schedule: false, work }
+            let own = records.filter(|(key, _)| key.target == target.id);
+            let work = own.map(|(key, record)| Work {
+                duty: key.duty,
+                target: target.name.clone(),
+                schedule: schedule_of_target(target, key.duty),
+                record: record.clone(),
+            });
+
+            let known = Protection {
+                kind: Kind::Database,
+                target: target.name.clone(),
+                ..Protection::default()
+            };
+            Coverage { known, snapshot: None, has_snapshot_schedule: false, work: work.collect() }
         };
         self.targets.iter().map(coverage).filter(|one| !one.work.is_empty()).collect()
     }
 
+    /// Returns the coverage of the instance or volume whose names are in `known`. Schedules that its project forbids
+    /// only count as problems.
     fn object(
         &self,
         mut known: Protection,
@@ -147,11 +165,13 @@ impl Facts {
             let forbidden = rules.remove_forbidden_schedules(subject, &mut config);
             known.backup_problems.extend(forbidden.iter().map(ToString::to_string));
         }
+
         let backups = Backups::of(&config);
         known.policy = device::get(&config, POLICY).unwrap_or_default().to_owned();
         known.target.clone_from(&backups.target);
         known.backup_problems.extend(self.missing(&known.policy, &backups));
         known.backup_problems.extend(self.damaged(id));
+
         Coverage {
             known,
             snapshot: self.snapshots.get(&id).and_then(|date| date.parse().ok()),
@@ -181,11 +201,13 @@ impl Facts {
         if !policy.is_empty() && !self.policies.contains(policy) {
             problems.push(format!("Protection policy \"{policy}\" does not exist"));
         }
+
         if target.is_empty() {
-            let schedules = [(SCHEDULE, schedule), (TEST_SCHEDULE, test_schedule)].into_iter();
-            let set = schedules.filter(|(_, schedule)| !schedule.is_never());
-            problems
-                .extend(set.map(|(key, _)| format!("{key} has no effect without backups.target")));
+            for (key, schedule) in [(SCHEDULE, schedule), (TEST_SCHEDULE, test_schedule)] {
+                if !schedule.is_never() {
+                    problems.push(format!("{key} has no effect without backups.target"));
+                }
+            }
         } else if self.targets.iter().all(|known| known.name != *target) {
             problems.push(format!("Backup target \"{target}\" does not exist"));
         }
@@ -196,6 +218,7 @@ impl Facts {
     fn work(&self, id: VolumeId, backups: Backups) -> Vec<Work> {
         let records = self.records.get(&Some(id)).map_or(&[][..], Vec::as_slice);
         let duties = [(Duty::Backup, backups.schedule), (Duty::Test, backups.test_schedule)];
+
         let mut all = Vec::new();
         for Target { id: target, name, .. } in &self.targets {
             for (duty, schedule) in &duties {
@@ -223,6 +246,7 @@ pub(super) fn of_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Coverage>> {
     rows.retain(|row| row.state == State::Ready);
     let mut instances = expand::expand_all(tx, rows)?;
     protect::apply(tx, &mut instances)?;
+
     let volumes = volumes::on_member(tx, node)?;
     let all = instances.iter().map(|one| facts.instance(one));
     Ok(all.chain(facts.volumes(tx, volumes)?).chain(facts.database()).collect())

@@ -14,7 +14,7 @@ const NAMES_MAX: usize = 10;
 pub(super) struct Work {
     pub duty: Duty,
     pub target: String,
-    /// It has no times if only clients start the work.
+    /// The schedule, which has no times if only clients start the work.
     pub schedule: Schedule,
     pub record: Record,
 }
@@ -36,6 +36,7 @@ impl Work {
     ) -> Option<String> {
         let noun = if self.duty == Duty::Test { "restore test" } else { self.duty.name() };
         let subject = format!("{noun} in target \"{}\"", self.target);
+
         // Without a schedule, no retry would ever clear the failure.
         let is_current = |failure: &&Failure| {
             !self.schedule.is_never()
@@ -56,6 +57,7 @@ impl Work {
         if let Some(damage) = &self.record.damage {
             return Some(describe_damage(target, damage));
         }
+
         self.record.sizes.has_shrunk.then(|| {
             format!(
                 "The last backup in target \"{target}\" is much smaller than earlier ones; if no files were lost, \
@@ -64,11 +66,13 @@ impl Work {
         })
     }
 
+    /// Returns whether a scheduled time has passed without a success for longer than the allowed delay.
     fn is_late(&self, now: Timestamp, is_online: bool) -> bool {
         let Some(succeeded) = self.record.succeeded else {
             // The first run begins at once, unless its member is down.
             return !is_online && !self.schedule.is_never();
         };
+
         let is_running = is_online && self.record.run.is_some();
         let delay = if is_running { RUNNING_BACKUP_DELAY_MAX } else { BACKUP_DELAY_MAX };
         let zone = TimeZone::system();
@@ -93,6 +97,7 @@ pub(in crate::app) fn describe_damage(target: &str, damage: &Damage) -> String {
             enumerate(damage.files.iter().cloned())
         ),
     };
+
     format!(
         "The repository of target \"{target}\" is damaged (affected backups: {backups}). To repair it, {repair}"
     )

@@ -62,14 +62,25 @@ impl Request {
     pub(super) const AUTOMATIC: Self = Self { extent: Extent::Guarded, force: false };
 }
 
+/// A [`Selection`] whose names have been looked up.
+struct Resolved {
+    /// The owner of the instances.
+    member: Member,
+    request: Request,
+}
+
 impl Selection<'_> {
-    fn resolve(self, tx: &mut Tx<'_>) -> Result<(Member, Request)> {
+    fn resolve(self, tx: &mut Tx<'_>) -> Result<Resolved> {
         let request = |extent| Request { extent, force: self.force };
         match (self.instance, self.member) {
-            ("", name) if !name.is_empty() => Ok((lookup::target(tx, name)?, request(Extent::All))),
+            ("", name) if !name.is_empty() => {
+                let member = lookup::target(tx, name)?;
+                Ok(Resolved { member, request: request(Extent::All) })
+            }
             (name, "") if !name.is_empty() => {
                 let row = expand::find(tx, self.project, name)?.row;
-                Ok((lookup::target(tx, &row.member)?, request(Extent::Instance(row.id))))
+                let member = lookup::target(tx, &row.member)?;
+                Ok(Resolved { member, request: request(Extent::Instance(row.id)) })
             }
             _ => Err(Error::invalid("Name either an instance or a member")),
         }
@@ -79,7 +90,8 @@ impl Selection<'_> {
 /// Returns what a failover would do now, even if the member is healthy.
 pub async fn dry_run(ctx: &Context, selection: Selection<'_>) -> Result<Vec<PlannedFailover>> {
     member::require_clustered(ctx)?;
-    let (member, request) = ctx.db.read(|tx| selection.resolve(tx)).await?;
+    let Resolved { member, request } = ctx.db.read(|tx| selection.resolve(tx)).await?;
+
     let steps = steps(ctx, member.id, request).await?;
     Ok(steps.iter().map(|step| step.show(step.targets.first())).collect())
 }
@@ -87,10 +99,11 @@ pub async fn dry_run(ctx: &Context, selection: Selection<'_>) -> Result<Vec<Plan
 /// Fails over instances of a member. If it responds, only a forced failover includes those whose data it has.
 pub async fn fail_over(ctx: &Context, selection: Selection<'_>) -> Result<Operation> {
     member::require_clustered(ctx)?;
-    let (member, request) = ctx.db.read(|tx| selection.resolve(tx)).await?;
+    let Resolved { member, request } = ctx.db.read(|tx| selection.resolve(tx)).await?;
     let is_up = member.id == ctx.node.id()
         || lookup::answering(ctx).await?.iter().any(|one| one.id == member.id);
 
+    // This plan only serves to reject the request and to name its instances. The operation plans again.
     let steps = match is_up {
         true => surrender::steps(ctx, member.id, request).await?,
         false => steps(ctx, member.id, request).await?,
@@ -103,6 +116,7 @@ pub async fn fail_over(ctx: &Context, selection: Selection<'_>) -> Result<Operat
     {
         return Err(Error::invalid(reason).prefix("The instance cannot fail over"));
     }
+
     let rows = steps.iter().map(|step| &step.scope.instance.row);
     let urls = rows.map(|row| instance_url(&row.project, &row.name)).collect();
     let task = NewOperation {
@@ -110,6 +124,7 @@ pub async fn fail_over(ctx: &Context, selection: Selection<'_>) -> Result<Operat
         resources: [("instances".to_owned(), urls)].into(),
         ..NewOperation::default()
     };
+
     let ctx = ctx.clone();
     ctx.operations.clone().spawn(task, move |progress| async move {
         let outcomes = match is_up {
@@ -131,7 +146,8 @@ pub(super) async fn run(
     Ok(in_order(&steps, |step| take(ctx, Proof::Fence(fence), request.extent, step).boxed()).await)
 }
 
-/// Takes steps in the order of their priorities, and several of one priority at once.
+/// Calls `take` for each failover, in the order of their priorities. Those of one priority run concurrently, unless one
+/// of them has a boot delay.
 pub(super) async fn in_order<'a>(
     steps: &'a [Step],
     take: impl Fn(&'a Step) -> BoxFuture<'a, PlannedFailover>,
@@ -170,6 +186,7 @@ pub(super) async fn ask_owner(
         outcomes = owner.remote.compute(paths::INTERNAL_FAILOVER_SURRENDER, &request) => outcomes,
         () = lookup::silent(ctx, owner.id) => Err(owner.remote.lost()),
     };
+
     outcomes.map_err(|error| match error.kind {
         Kind::NotFound => Error::conflict(format_args!(
             "Cluster member \"{}\" runs an earlier release; upgrade or evacuate it, or run \"lxd shutdown\" on it",
@@ -182,6 +199,7 @@ pub(super) async fn ask_owner(
 /// Fences a member and waits for the end of its lease. It is an error if the member returns meanwhile.
 pub(super) async fn fence(ctx: &Context, member: &Member) -> Result<ExpiredFence> {
     let fence = ctx.db.replica().fence_member(member.id).await?.wait().await;
+
     let is_back = lookup::answering(ctx).await?.iter().any(|one| one.id == member.id);
     if is_back || !ctx.db.read(|tx| Ok(fence.holds(tx)?)).await? {
         return Err(responds(&member.name));
@@ -201,10 +219,12 @@ pub(super) async fn steps(ctx: &Context, node: u64, request: Request) -> Result<
         Extent::Instance(id) => scope.id() == id,
         Extent::All | Extent::Removal => true,
     });
-    plan::plan(ctx, scopes, if request.force { IfTied::Rescue } else { IfTied::Stay }).await
+
+    let if_tied = if request.force { IfTied::Rescue } else { IfTied::Stay };
+    plan::plan(ctx, scopes, if_tied).await
 }
 
-/// Asks the targets of a step in turn.
+/// Asks the targets of a step in turn until one takes over, and then waits for the instance's boot delay.
 pub(super) async fn take(
     ctx: &Context,
     proof: Proof,
@@ -214,6 +234,9 @@ pub(super) async fn take(
     let mut outcome = step.show(None);
     let instance = step.scope.id();
     let is_automatic = extent == Extent::Guarded;
+
+    // A target whose answer is lost may still take over. Asking the next one is safe, because the write of each
+    // takeover requires that the instance is still on the former owner.
     for target in &step.targets {
         match ask(ctx, target.node, Takeover { instance, proof, is_automatic }).await {
             Ok(()) => {
@@ -223,6 +246,7 @@ pub(super) async fn take(
                     outcome.loss = stored.summary.loss;
                     outcome.lacks = stored.summary.lacks;
                 }
+
                 tokio::time::sleep(delay(step)).await;
                 return outcome;
             }
@@ -242,6 +266,7 @@ pub(super) async fn ask(ctx: &Context, node: u64, request: Takeover) -> Result<(
     if node == ctx.node.id() {
         return take_over(ctx, request).await;
     }
+
     let member = lookup::existing(ctx, node).await?;
     tokio::select! {
         taken = member.remote.work(paths::INTERNAL_FAILOVER, &request) => taken,
@@ -249,6 +274,7 @@ pub(super) async fn ask(ctx: &Context, node: u64, request: Takeover) -> Result<(
     }
 }
 
+/// Returns the pause between the start of an instance and the next takeover.
 fn delay(step: &Step) -> Duration {
     let seconds = Effective::instance(&step.scope.instance.config).parsed("boot.autostart.delay");
     Duration::from_secs(if step.starts() { seconds } else { 0 })

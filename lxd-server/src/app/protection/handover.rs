@@ -19,7 +19,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 use shared_api::protection;
 
-/// A failover to the member `node`, with the values that its write must not choose.
+/// A failover to the member `node`. Its ids and its date are chosen in advance, because its write may run several
+/// times.
 pub(super) struct Handover {
     id: FailoverId,
     date: Timestamp,
@@ -44,6 +45,7 @@ impl Handover {
     ) -> Result<Failover> {
         let row = Instance { devices: arrival.devices.clone(), ..scope.instance.row.clone() };
         let point = replica.and_then(Replica::complete).map(|held| held.point);
+
         let mut ids = self.id.get()..;
         let mut remains = Vec::new();
         let mut arrived = Vec::new();
@@ -77,7 +79,8 @@ impl Handover {
         if row.devices != scope.instance.row.devices {
             instances::set_devices(tx, self.device_id, &row)?;
         }
-        app_instances::follow_move(tx, row.id, &row.config).map(|()| failover)
+        app_instances::follow_move(tx, row.id, &row.config)?;
+        Ok(failover)
     }
 
     /// Describes the snapshot that will have the newer contents of a volume.
@@ -94,6 +97,7 @@ impl Handover {
             let config = volumes::by_id(tx, volume)?.context("read a volume")?.config;
             serde_json::to_value(SavedVolume::new(String::new(), config))
         };
+
         Ok(Snapshot {
             id: SnapshotId::new(id),
             volume,
@@ -116,5 +120,6 @@ fn remainder(
     let mut snapshots = snapshots::of::<Value>(tx, id)?;
     snapshots.retain(|snapshot| !volume.new.snapshots.contains(&snapshot.id));
     snapshots.iter().try_for_each(|snapshot| snapshots::delete(tx, snapshot.id))?;
+
     Ok(Remainder { id, pool, name, point, snapshots, lost, is_deleted: false })
 }

@@ -24,7 +24,7 @@ const REMOTE_CHECKS: usize = 3;
 /// Whether an instance would survive the loss of its member now.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Verdict {
-    /// It is `None` if the instance is not meant to fail over, or if its configuration prevents that.
+    /// `None` if the instance is not meant to fail over, or if its configuration prevents that.
     pub readiness: Option<Readiness>,
     /// The texts contain no times and sizes, so that each is only recorded once.
     pub problems: Vec<String>,
@@ -57,6 +57,7 @@ impl<'a> Outlook<'a> {
             Some((member.id, measured.or_else(|| owned::free_memory(ctx, member.id))?))
         });
         let free = free.collect();
+
         let voters = ctx.db.replica().status().voters;
         Self { members, voters, answers, free, left: HashMap::new() }
     }
@@ -92,14 +93,17 @@ impl<'a> Outlook<'a> {
         step.verdict = self.verdict(step);
     }
 
+    /// Returns the answer of an instance's owner.
     fn owner(&self, scope: &Scope) -> Option<&Answer> {
         self.answers.get(&scope.instance.row.node)
     }
 
+    /// Returns the part of the owner's answer that concerns one instance.
     fn owned(&self, scope: &Scope) -> Option<&Owned> {
         self.owner(scope)?.owned.get(&scope.id())
     }
 
+    /// Returns the forecast of the member `node`, including the effect that the loss of the owner has on OVN.
     fn forecast(&self, scope: &Scope, node: u64, starts: bool) -> Forecast {
         let Some(answer) = self.answers.get(&node) else { return Forecast::Unchecked };
         match answer.forecasts.get(&scope.id()).cloned().unwrap_or_default() {
@@ -129,6 +133,7 @@ impl<'a> Outlook<'a> {
         gateways.map(|one| one.id).eq([row.node]).then(|| Forecast::Impaired(reason("gateway")))
     }
 
+    /// Returns the readiness and the problems of a step whose targets are ranked.
     fn verdict(&self, step: &Step) -> Verdict {
         let scope = &step.scope;
         let outage = self.owner(scope).and_then(|owner| owner.outages.get(&scope.id())).cloned();
@@ -143,6 +148,7 @@ impl<'a> Outlook<'a> {
             let readiness = is_possible.then_some(Readiness::NotReady);
             return Verdict { readiness, problems, outage };
         };
+
         problems.extend(step.loss_of_quorum.clone());
         problems.extend(self.outdated_report(scope));
         problems.extend(best.lacks.iter().map(|volume| {
@@ -159,11 +165,13 @@ impl<'a> Outlook<'a> {
             Forecast::Unchecked => Readiness::NotChecked,
             _ => Readiness::NotReady,
         };
+
         let reported = step.targets.iter().filter(|one| one.node == best.node || !one.has_data());
         problems.extend(reported.filter_map(Target::problem));
         Verdict { readiness: Some(readiness), problems, outage }
     }
 
+    /// Returns the reason why the owner cannot serve an instance now.
     fn failure_of_owner(&self, scope: &Scope) -> Option<String> {
         let row = &scope.instance.row;
         if !self.members.iter().any(|one| one.id == row.node && one.online) {
@@ -174,6 +182,7 @@ impl<'a> Outlook<'a> {
         Some(format!("Its data on \"{}\" is unavailable: {damage}", row.member))
     }
 
+    /// Returns a problem if the responding voters have no majority without the owner of an instance.
     fn loss_of_quorum(&self, scope: &Scope) -> Option<String> {
         let row = &scope.instance.row;
         let votes =
@@ -237,6 +246,7 @@ fn questions(steps: &[Step]) -> BTreeMap<u64, Vec<InstanceId>> {
             nodes.sort_by_key(|node| node ^ id.get().cast_unsigned());
             nodes.truncate(REMOTE_CHECKS);
         }
+
         for node in nodes {
             all.entry(node).or_default().push(id);
         }
@@ -248,6 +258,7 @@ fn questions(steps: &[Step]) -> BTreeMap<u64, Vec<InstanceId>> {
 fn rank(targets: &mut [Target], interval: Duration, free: &HashMap<u64, u64>) {
     let times = targets.iter().filter(|target| target.has_data()).map(|target| target.taken);
     let latest = times.max().unwrap_or(Timestamp::MAX);
+
     targets.sort_by_key(|target| {
         let lag = latest.duration_since(target.taken).max(SAME_PERIOD);
         (

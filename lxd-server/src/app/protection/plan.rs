@@ -93,6 +93,7 @@ pub(super) async fn plan(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) -> 
     let (remote, local): (Vec<_>, Vec<_>) = scopes.into_iter().partition(|scope| scope.is_remote);
     let mut steps = remote::steps(ctx, remote, if_tied).await?;
     steps.extend(local.into_iter().map(|scope| step(scope, &members, if_tied)));
+
     steps.sort_by_cached_key(|step| {
         let row = &step.scope.instance.row;
         (Reverse(step.priority()), row.project.clone(), row.name.clone())
@@ -123,19 +124,18 @@ pub(super) fn seconds_since(earlier: Timestamp, now: Timestamp) -> u64 {
 fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
     let usable = Vec::from_iter(scope.replicas.iter().filter(|one| scope.usable(one).is_some()));
     let targets = usable.iter().filter_map(|replica| {
-        let Member { id, name, state, .. } =
-            members.iter().find(|one| one.id == replica.node && one.online)?;
-        let is_evacuated = *state == State::Evacuated;
+        let member = members.iter().find(|one| one.id == replica.node && one.online)?;
         Some(Target {
-            node: *id,
-            name: name.clone(),
+            node: member.id,
+            name: member.name.clone(),
             taken: replica.taken?,
-            is_evacuated,
+            is_evacuated: member.state == State::Evacuated,
             lacks: scope.lacks(replica),
             forecast: Forecast::Unchecked,
         })
     });
     let targets = Vec::from_iter(targets);
+
     let reason = match scope.obstacle.as_deref().filter(|_| if_tied == IfTied::Stay) {
         _ if !scope.is_protected() => "It has no replicas",
         Some(obstacle) => obstacle,

@@ -32,6 +32,7 @@ pub async fn get(db: &Database, name: &str) -> Result<Policy> {
 pub async fn create(db: &Database, request: PoliciesPost) -> Result<()> {
     let PoliciesPost { name, description, config } = request;
     let _: PolicyName = name.parse().map_err(Error::invalid)?;
+
     let id = new_id();
     let new = Policy { name, description, config, used_by: Vec::new() };
     db.write("create", |tx| {
@@ -55,6 +56,7 @@ pub async fn replace(
     db.write("change", |tx| {
         let old = find(tx, name)?;
         unchanged(&old)?;
+
         let PolicyPut { description, config } = request.clone();
         store(tx, id, &old.config, Policy { description, config, ..old.clone() })
     })
@@ -75,9 +77,11 @@ pub async fn delete(db: &Database, name: &str) -> Result<()> {
 fn store(tx: &mut Tx<'_>, id: i64, former: &Map, mut policy: Policy) -> Result<()> {
     validate_policy(&policy.config).map_err(Error::invalid)?;
     policy.config.retain(|_, value| !value.is_empty());
+
     let changed = usable::changed(former, &policy.config);
     usable::check_keys(&changed).map_err(Error::invalid)?;
     protect::check_names(tx, &changed)?;
+
     policies::store(tx, id, &policy)
 }
 

@@ -28,6 +28,7 @@ impl StrandedInstance {
         if lookup::answering(ctx).await?.iter().any(|member| member.id == owner.id) {
             return Ok(None);
         }
+
         let read = ctx.db.read_local(|tx| {
             let row = instances::by_name(tx, project, name)?;
             scope::of(tx, Vec::from_iter(row))
@@ -45,6 +46,7 @@ impl StrandedInstance {
     ) -> Result<Operation> {
         // As in any manual failover, the caller vouches that the host is off.
         authorize(place.who, Action::Administer, Entity::Server)?;
+
         let row = &self.0.instance.row;
         if !only_moves(&request, row) {
             return Err(Error::invalid(format_args!(
@@ -52,6 +54,7 @@ impl StrandedInstance {
                 row.member
             )));
         }
+
         let other = owned::place_instance(ctx, place, target, &needs(&self.0)).await?;
         let node = other.map_or(ctx.node.id(), |member| member.id);
         if node == row.node {
@@ -64,14 +67,15 @@ impl StrandedInstance {
                 "The target has a volume with the name of one of the instance's volumes",
             ));
         }
+
         let owner = ctx.db.read(|tx| lookup::target(tx, &row.member)).await?;
         let task = task("Migrating instance", &row.project, &row.name);
         let ctx = ctx.clone();
         let instance = row.id;
         ctx.operations.clone().spawn(task, move |_| async move {
-            let fence = fence(&ctx, &owner).await?;
-            ask(&ctx, node, Takeover { instance, proof: Proof::Fence(fence), is_automatic: false })
-                .await
+            // `fence` waits for the end of the lease, and the target checks the proof again in its write.
+            let proof = Proof::Fence(fence(&ctx, &owner).await?);
+            ask(&ctx, node, Takeover { instance, proof, is_automatic: false }).await
         })
     }
 }
@@ -81,12 +85,14 @@ pub(super) async fn steps(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) ->
     if scopes.is_empty() {
         return Ok(Vec::new());
     }
+
     let candidates = Candidates::find(ctx, None).await?;
     let taken = clock::now();
     let step = |tx: &mut Tx<'_>, scope: &Scope| {
         let row = &scope.instance.row;
         let needs = needs(scope);
         let policy = Policy::of(tx, &Caller::Daemon, &row.project)?;
+
         let suits = |one: &&Candidate| {
             one.id != row.node && one.is_allowed(&policy) && has_room(scope, one.id)
         };
@@ -97,6 +103,7 @@ pub(super) async fn steps(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) ->
             ..Target::default()
         };
         let targets = Vec::from_iter(candidates.able(&needs).filter(suits).map(target));
+
         let reason = match scope.obstacle.as_deref().filter(|_| if_tied == IfTied::Stay) {
             Some(obstacle) => obstacle,
             None if targets.is_empty() => "No suitable member responds",
@@ -109,9 +116,9 @@ pub(super) async fn steps(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) ->
 
 /// Returns the requirements for a target. A service on a member with little memory is better than none.
 fn needs(scope: &Scope) -> Needs {
-    let needs = Needs::of(&scope.instance.scope, &scope.instance.config, &scope.instance.devices)
-        .without_memory();
-    needs.with_architecture(scope.instance.row.architecture)
+    let instance = &scope.instance;
+    let needs = Needs::of(&instance.scope, &instance.config, &instance.devices);
+    needs.without_memory().with_architecture(instance.row.architecture)
 }
 
 /// Returns whether the names of an instance's volumes are free on a member.

@@ -34,6 +34,8 @@ pub async fn before_removal(ctx: &Context, name: &str, removal: Removal) -> Resu
     if removal.is_attended {
         require_recorded(&lookup::existing(ctx, member.id).await?).await?;
     }
+
+    // Both checks precede the failovers, so a removal that they reject has moved no instance.
     if removal.force {
         rescue(ctx, &member, removal).await?;
         return rescue_stranded(ctx, &member).await;
@@ -98,16 +100,19 @@ async fn require_other_copies(ctx: &Context, member: &Member) -> Result<()> {
         volumes.retain(|id| responds || left.iter().all(|volume| volume.id != *id));
         copies.push((replica.instance, volumes));
     }
+
     if responds {
-        let former = pending.iter().filter(|one| one.node == member.id);
-        copies
-            .extend(former.map(|one| (one.instance, one.remains.iter().map(|it| it.id).collect())));
+        for failover in pending.iter().filter(|one| one.node == member.id) {
+            let volumes = failover.remains.iter().map(|volume| volume.id).collect();
+            copies.push((failover.instance, volumes));
+        }
     }
 
     for (id, volumes) in copies {
         let others = all.iter().filter(|one| one.instance == id && one.node != member.id);
         let others = Vec::from_iter(others.cloned());
         let Some(reason) = retention::last_copy(ctx, &volumes, &others).await? else { continue };
+
         let Some(row) = ctx.db.read_local(|tx| instances::by_id(tx, id)).await? else { continue };
         return Err(Error::conflict(format_args!(
             "{reason}, so \"{}\" may have the last copy of instance \"{}\". Fail that instance over, or delete it with --force",
@@ -127,6 +132,7 @@ async fn require_recorded(member: &OtherMember) -> Result<()> {
     reject_unrecorded(&unrecorded, &member.name)
 }
 
+/// Returns an error that names the first of a member's unrecorded replicas, if it has any.
 fn reject_unrecorded(replicas: &[String], member: &str) -> Result<()> {
     match replicas.first() {
         Some(replica) => Err(Error::conflict(format_args!(
@@ -142,6 +148,7 @@ async fn rescue(ctx: &Context, member: &Member, removal: Removal) -> Result<()> 
         scope.is_remote && !removal.is_attended
             || scope.replicas.iter().any(|one| one.complete().is_some())
     };
+
     let request = Request { extent: Extent::Removal, force: true };
     let steps = || failover::steps(ctx, member.id, request);
     if !steps().await?.iter().any(has_data) {
@@ -152,6 +159,8 @@ async fn rescue(ctx: &Context, member: &Member, removal: Removal) -> Result<()> 
         true => failover::ask_owner(ctx, member, request).await?,
         false => failover::fence_and_run(ctx, member, request).await?,
     };
+
+    // A new plan shows which instances have stayed, because a takeover can succeed although its answer is lost.
     let Some(left) = steps().await?.into_iter().find(has_data) else { return Ok(()) };
 
     let row = &left.scope.instance.row;
@@ -170,6 +179,7 @@ async fn rescue_stranded(ctx: &Context, member: &Member) -> Result<()> {
         let left = ctx.db.read_local(|tx| stranded::left_behind(tx, &replica)).await?;
         let found = left.into_iter().find(|volume| volume.node == member.id);
         let Some(volume) = found.filter(|_| replica.node != member.id) else { continue };
+
         if replica.node == ctx.node.id() {
             Box::pin(stranded::adopt(ctx, replica.instance)).await?;
             continue;

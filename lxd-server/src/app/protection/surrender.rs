@@ -71,6 +71,7 @@ async fn is_damaged(ctx: &Context, scope: &Scope) -> Result<bool> {
     Ok(retention::last_copy(ctx, &ids, &[]).await?.is_some())
 }
 
+/// Gives up the instances of these steps, and returns the outcomes.
 async fn run(ctx: &Context, steps: &[Step], extent: Extent) -> Vec<PlannedFailover> {
     let outcomes = failover::in_order(steps, |step| give_up(ctx, step, extent).boxed()).await;
 
@@ -79,11 +80,13 @@ async fn run(ctx: &Context, steps: &[Step], extent: Extent) -> Vec<PlannedFailov
     outcomes
 }
 
+/// Ends one instance, and asks its targets to take over.
 async fn give_up(ctx: &Context, step: &Step, extent: Extent) -> PlannedFailover {
     if step.targets.is_empty() {
         return step.show(None);
     }
 
+    // A new report would invalidate the proof, so the lock lasts until the targets have answered.
     let _locked = guarding::lock_report(ctx, step.scope.id()).await;
     match release(ctx, &step.scope, extent).await {
         Ok(proof) => failover::take(ctx, proof, Extent::All, step).await,
@@ -122,9 +125,11 @@ async fn release(ctx: &Context, scope: &Scope, extent: Extent) -> Result<Proof> 
         // The mark kills a container that does not react.
         let _ = timeout(state::STOP_TIMEOUT, shutdown).await;
     }
+
     let proof = guarding::revoke(ctx, id, is_running).await?;
     drop(locked);
 
+    // The last round locks the instance itself. The mark keeps the instance stopped in the meantime.
     if extent == Extent::Removal {
         // A removed member cannot deliver its newer data afterwards.
         let rounds = replicate_now(ctx, |other| other == id);

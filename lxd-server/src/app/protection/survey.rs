@@ -84,6 +84,7 @@ pub(super) async fn ask_all(
         requests.push(timeout(SURVEY_TIMEOUT, ask(ctx, *node, ids).boxed()));
     }
     let answers = join_all(requests).await;
+
     let by_node = questions.keys().zip(answers);
     by_node.filter_map(|(node, answer)| Some((*node, answer.ok()?.ok()?))).collect()
 }
@@ -129,6 +130,7 @@ async fn ask(ctx: &Context, node: u64, ids: &[InstanceId]) -> Result<Answer> {
     }
 }
 
+/// Reads these instances. Without a quorum, the result may be outdated.
 async fn read(ctx: &Context, ids: &[InstanceId]) -> Result<Vec<Scope>> {
     let scopes = |tx: &mut Tx<'_>| {
         let mut rows = Vec::new();
@@ -137,12 +139,14 @@ async fn read(ctx: &Context, ids: &[InstanceId]) -> Result<Vec<Scope>> {
         }
         scope::of(tx, rows)
     };
+
     match ctx.db.replica().status().quorum {
         true => ctx.db.read(scopes).await,
         false => ctx.db.read_local(scopes).await,
     }
 }
 
+/// Examines an instance of this member.
 async fn as_owner(ctx: &Context, rehearsal: &mut Rehearsal<'_>, scope: &Scope) -> Result<Owned> {
     let id = scope.id();
     let usage = ctx.runtime.statistics(id).unwrap_or_default().memory;
@@ -151,6 +155,7 @@ async fn as_owner(ctx: &Context, rehearsal: &mut Rehearsal<'_>, scope: &Scope) -
     let is_active = state::is_active(ctx, id).await?;
     // A restart or a move stops the instance only for a moment.
     let is_settled = is_active || !ctx.jobs.is_locked(&instance_lock(id));
+
     Ok(Owned {
         memory: Some(memory).filter(|bytes| *bytes > 0),
         needs_ovn: needs_ovn(ctx, &scope.instance).await?,
@@ -159,6 +164,7 @@ async fn as_owner(ctx: &Context, rehearsal: &mut Rehearsal<'_>, scope: &Scope) -
     })
 }
 
+/// Returns an error unless the pools of this host contain all volumes of an instance.
 async fn require_volumes(rehearsal: &mut Rehearsal<'_>, scope: &Scope) -> Result<()> {
     for volume in &scope.volumes {
         let pool = rehearsal.pool(&volume.pool).await?;
@@ -167,6 +173,7 @@ async fn require_volumes(rehearsal: &mut Rehearsal<'_>, scope: &Scope) -> Result
     Ok(())
 }
 
+/// Predicts the outcome if this member took over an instance now.
 async fn as_target(
     ctx: &Context,
     rehearsal: &mut Rehearsal<'_>,
@@ -210,6 +217,7 @@ async fn require_replica(rehearsal: &mut Rehearsal<'_>, replica: Option<&Replica
     Ok(())
 }
 
+/// Describes the first network of an instance that is unavailable on this host.
 fn failed_network(ctx: &Context, Scope { instance, .. }: &Scope) -> Option<String> {
     instance.devices.values().find_map(|nic| {
         let key = instance.scope.network_of(nic)?;

@@ -49,43 +49,57 @@ pub(super) enum Proof {
     Revoked { node: u64, version: i64 },
 }
 
+/// A takeover from a replica, as its first write has planned it.
+struct Attempt {
+    scope: Scope,
+    /// The replica of this member, in which the attempt is pending.
+    replica: Replica,
+    arrival: Arrival,
+}
+
 /// Takes over an instance from its replica or from remote pools, and starts it if it ran. That continues if the future is dropped.
 pub async fn take_over(ctx: &Context, request: Takeover) -> Result<()> {
     if !*ctx.ready.borrow() {
         return Err(Error::unavailable("Storage and networks have not been started yet"));
     }
+
     let ctx = ctx.clone();
-    tokio::spawn(async move { request.run(&ctx).await }.boxed())
-        .await
-        .context("take over the instance")?
+    let task = tokio::spawn(async move { request.run(&ctx).await }.boxed());
+    task.await.context("take over the instance")?
 }
 
 impl Takeover {
     async fn run(self, ctx: &Context) -> Result<()> {
         let id = self.instance;
         let node = ctx.node.id();
-        let attempt = PointId::random();
         if ctx.db.read(|tx| self.check_owner(tx)).await?.is_remote {
             return self.run_remote(ctx).boxed().await;
         }
+
         stranded::adopt(ctx, id).boxed().await?;
 
-        // This ends a round that still waits for the owner's data.
+        // A round that still waits for the owner's data holds the lock of the replica. This write ends that round.
+        let pending = Some(PointId::random());
         let begun = ctx.db.write_idempotent(|tx| {
-            let (scope, replica) = self.check(tx, node)?;
-            let replica = Replica { pending: Some(attempt), ..replica };
+            let scope = self.check_owner(tx)?;
+            let replica = Replica { pending, ..usable_replica(tx, &scope, node)? };
             let held = replica.complete().context("read the replica")?;
             let arrival = Arrival::of(tx, &scope, held, node)?;
-            replicas::store(tx, &replica).map(|()| (scope, replica, arrival))
-        });
-        let (scope, replica, arrival) = begun.await?;
 
+            replicas::store(tx, &replica)?;
+            Ok(Attempt { scope, replica, arrival })
+        });
+        let attempt = begun.await?;
+
+        // An earlier job may still have the replica's data. Its rollback can need the lock, so it ends first.
         app_replicas::reclaim(ctx, id).await?;
         let _locked = ctx.jobs.lock([instance_lock(id), replica_lock(id, node)]).await;
-        let steps = async |job: &mut Job| self.activate(ctx, job, &scope, &replica, &arrival).await;
-        let locks = job_locks(&scope, &arrival);
+
+        let steps = async |job: &mut Job| self.activate(ctx, job, &attempt).await;
+        let locks = job_locks(&attempt.scope, &attempt.arrival);
         let failover = ctx.jobs.run(ctx, "Taking over instance", locks, steps).await?;
-        announce(ctx, &scope, failover).await
+
+        announce(ctx, &attempt.scope, failover).await
     }
 
     /// Returns the instance, if the proof still holds.
@@ -106,45 +120,40 @@ impl Takeover {
         Ok(scope)
     }
 
-    /// Returns the instance and its replica on the member `node`, if that member may take over.
-    fn check(self, tx: &mut Tx<'_>, node: u64) -> Result<(Scope, Replica)> {
-        let scope = self.check_owner(tx)?;
-        let replica =
-            replicas::get(tx, self.instance, node)?.filter(|one| scope.usable(one).is_some());
-        Ok((scope, replica.ok_or_else(|| Error::conflict("The replica is incomplete"))?))
-    }
-
-    async fn activate(
-        self,
-        ctx: &Context,
-        job: &mut Job,
-        scope: &Scope,
-        replica: &Replica,
-        arrival: &Arrival,
-    ) -> Result<Failover> {
+    /// Creates the volumes from the locked replica, and then makes this member the owner.
+    async fn activate(self, ctx: &Context, job: &mut Job, attempt: &Attempt) -> Result<Failover> {
+        let Attempt { scope, replica, arrival } = attempt;
         let id = self.instance;
         let node = ctx.node.id();
-        let (held, attempt) =
-            replica.complete().zip(replica.pending).context("read the replica")?;
+        let held = replica.complete().context("read the replica")?;
+        let attempt = replica.pending.context("read the replica")?;
+
+        // A crash can have separated the commit of the last round from the completion of its point.
         holder::settle(ctx, replica).await?;
+
         let mut volumes = Vec::new();
         for Arriving { new: volume, .. } in &arrival.volumes {
             let activation = ctx.db.read_local(|tx| Activation::of(tx, id, held, volume)).await?;
             let pool = app_replicas::pool(ctx, volume).await?;
-            volumes.push((
-                activation,
-                Claim::volume(&pool, &volume.name.on_host()).map_err(claims::error)?,
-            ));
+            let claim = Claim::volume(&pool, &volume.name.on_host()).map_err(claims::error)?;
+            volumes.push((activation, claim));
         }
+
         job.undo(&ActivatedReplica { instance: id, attempt, volumes: volumes.clone() }).await?;
         for (activation, claim) in &volumes {
             activation.run(ctx, claim).await?;
         }
+
+        // The mark precedes the write, because the leader relies on the guard as soon as this member is the owner.
         prepare_start(ctx, scope).await?;
         reached("failover: activated");
+
+        // The write checks everything again, because the owner may have returned or a rollback may have begun. If its
+        // answer is lost, the rollback reads the outcome before it touches the volumes.
         let new = Handover::to(node);
         let written = ctx.db.write_idempotent(|tx| {
-            let (present, row) = self.check(tx, node)?;
+            let present = self.check_owner(tx)?;
+            let row = usable_replica(tx, &present, node)?;
             if row.pending != Some(attempt)
                 || Arrival::of(tx, &present, held, node)? != *arrival
                 || present.report != scope.report
@@ -159,7 +168,14 @@ impl Takeover {
     }
 }
 
-/// Returns what the job of a takeover locks.
+/// Returns the replica on the member `node`, or an error if a failover cannot use it.
+fn usable_replica(tx: &mut Tx<'_>, scope: &Scope, node: u64) -> Result<Replica> {
+    let replica = replicas::get(tx, scope.id(), node)?;
+    let usable = replica.filter(|one| scope.usable(one).is_some());
+    usable.ok_or_else(|| Error::conflict("The replica is incomplete"))
+}
+
+/// Returns the objects that the job of a takeover locks.
 pub(super) fn job_locks(scope: &Scope, arrival: &Arrival) -> Vec<Object> {
     let names = arrival.volumes.iter().map(|volume| name_lock(&volume.new.name.on_host()));
     names.chain([data_lock(scope.id().volume()), place_lock(scope.id())]).collect()
@@ -181,10 +197,12 @@ pub(super) async fn announce(ctx: &Context, scope: &Scope, failover: Failover) -
     if !problem.is_empty() {
         tracing::warn!(instance = row.name, "{problem}");
     }
+
     let context =
         json!({"from": from, "to": to, "loss": loss, "lacks": lacks}).as_object().cloned();
     let source = instance_url(&row.project, &row.name);
     ctx.events.lifecycle_in(&row.project, "instance-failed-over", source, &Caller::Daemon, context);
+
     if ctx.local.is_running(row.id).await? {
         let arrived = ctx.db.read_local(|tx| scope::by_id(tx, row.id)).await?;
         app_instances::start_unattended(ctx, &arrived.instance).await;
@@ -206,6 +224,7 @@ impl Undo for ActivatedReplica {
     async fn undo(self, ctx: &Context) -> Result<()> {
         let id = self.instance;
         let node = ctx.node.id();
+
         // After this write, that of the takeover can no longer take effect.
         let closed = ctx.db.write_idempotent(|tx| {
             replicas::cancel(tx, id, node, self.attempt)?;
@@ -216,10 +235,13 @@ impl Undo for ActivatedReplica {
         if closed.await? {
             return Ok(());
         }
+
+        // The pool may have moved the data out of the replica, so it returns there before the volume is deleted.
         for (activation, claim) in &self.volumes {
             activation.undo(ctx, claim).await?;
             claims::discard(ctx, &activation.volume.pool, claim).await?;
         }
+
         ctx.local.forget_instance(id).await?;
         set_mark(ctx, id, None).await
     }
