@@ -73,6 +73,7 @@ impl Repository {
         Ok(snapshots)
     }
 
+    /// Runs a check of one part. A failure counts as damage if the messages of restic have reported any.
     async fn run_check(&self, run: Run<'_>, part: Part) -> Result<Option<Damage>, Error> {
         // A killed check would leave its temporary cache in the usual one.
         let cache = self.scratch()?;
@@ -87,6 +88,7 @@ impl Repository {
     }
 }
 
+/// Returns the beginnings of the snapshot ids in the output of `restic find`.
 fn parse_matches(stdout: BufReader<File>) -> Result<BTreeSet<String>, Error> {
     let mut snapshots = BTreeSet::new();
     for line in stdout.split(b'\n') {

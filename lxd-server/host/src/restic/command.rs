@@ -41,6 +41,7 @@ impl Repository {
         let folder = self.directory.join(SCRATCH);
         create_directory(&folder)?;
         create_directory(&self.top())?;
+
         let private = Permissions::from_mode(0o700);
         let created = tempfile::Builder::new().permissions(private).tempdir_in(&folder);
         created.map_err(Error::host("create a directory in", &folder))
@@ -60,10 +61,12 @@ impl Repository {
         if [password, access_key, secret_key].iter().any(|secret| secret.contains('\0')) {
             return Err(Error::InvalidSecrets("Passwords and keys must not contain null bytes"));
         }
-        let limits = [("upload", self.upload), ("download", self.download)];
-        let limit = |(name, bytes): (&str, Option<u64>)| {
-            Some(format!("--limit-{name}={}", (bytes? >> 10).clamp(1, i32::MAX as u64)))
+
+        let limit = |name: &str, bytes: Option<u64>| {
+            let kibibytes = (bytes? >> 10).clamp(1, i32::MAX as u64);
+            Some(format!("--limit-{name}={kibibytes}"))
         };
+
         let mut restic = restic
             .without_variables(FOREIGN_VARIABLES)
             .env("TZ", "UTC".to_owned())
@@ -71,13 +74,16 @@ impl Repository {
             .env("RESTIC_REPOSITORY", self.url.clone())
             .args(["--cleanup-cache", "--cache-dir"])
             .arg(self.directory.join(CACHE))
-            .args(limits.into_iter().filter_map(limit));
+            .args(limit("upload", self.upload))
+            .args(limit("download", self.download));
         if !self.ca.is_empty() {
             restic = restic.arg(format!("--cacert={}", write_private(scratch, "ca", &self.ca)?));
         }
+
         self.authenticate(restic, scratch)
     }
 
+    /// Adds the credentials that the kind of the repository needs.
     fn authenticate(&self, restic: Program, scratch: &Path) -> Result<Program, Error> {
         let Secrets { access_key, secret_key, .. } = &self.secrets;
         Ok(match Location::parse(&self.url)? {
@@ -90,8 +96,8 @@ impl Repository {
                 .env("AWS_SECRET_ACCESS_KEY", secret_key.clone())
                 .env("AWS_DEFAULT_REGION", self.region.clone()),
             Location::Rest { scheme, rest } if !access_key.is_empty() => {
-                let [user, password] =
-                    [access_key, secret_key].map(|key| utf8_percent_encode(key, NON_ALPHANUMERIC));
+                let user = utf8_percent_encode(access_key, NON_ALPHANUMERIC);
+                let password = utf8_percent_encode(secret_key, NON_ALPHANUMERIC);
                 restic.env("RESTIC_REPOSITORY", format!("rest:{scheme}://{user}:{password}@{rest}"))
             }
             Location::Sftp { user, server } => {
@@ -101,12 +107,14 @@ impl Repository {
         })
     }
 
+    /// Returns the command with which restic connects to an SFTP server.
     fn ssh(&self, user: Option<&str>, server: &Server, scratch: &Path) -> Result<String, Error> {
         let mut words = vec![format!("sh {} {SSH}", write_private(scratch, "ssh", LOGGED)?)];
         let key = &self.secrets.ssh_key;
         if !key.is_empty() {
             words.push(format!("-o IdentitiesOnly=yes -i {}", write_private(scratch, "key", key)?));
         }
+
         words.extend(user.map(|user| format!("-l {user}")));
         words.extend(server.port.map(|port| format!("-p {port}")));
         words.push(format!("-s -- {} sftp", server.host));
@@ -124,5 +132,6 @@ fn write_private(scratch: &Path, name: &str, text: &str) -> Result<String, Error
     let path = scratch.join(name);
     let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
     file.and_then(|mut file| writeln!(file, "{text}")).map_err(Error::host("write", &path))?;
+
     Ok(format!("../{SCRATCH}/{}/{name}", scratch.file_name().unwrap_or_default().display()))
 }

@@ -72,6 +72,7 @@ pub(super) fn leading_id(text: &str) -> Option<&str> {
     check_id(id).is_ok().then_some(id)
 }
 
+/// Returns the id of the pack that a line in lower case reports as damaged.
 fn damaged_pack(line: &str) -> Option<&str> {
     if let Some(rest) = line.strip_prefix("pack id does not match, want ") {
         return leading_id(rest);
@@ -84,6 +85,7 @@ fn damaged_pack(line: &str) -> Option<&str> {
     faults.iter().any(|fault| rest[id.len()..].starts_with(fault)).then_some(id)
 }
 
+/// Returns whether a line in lower case reports data that cannot be read.
 fn is_unreadable(line: &str) -> bool {
     UNREADABLE.iter().any(|end| line.ends_with(end))
         || line.starts_with("unknown blob ")

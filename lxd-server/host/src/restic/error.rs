@@ -58,6 +58,7 @@ impl Error {
         Self::Failed(Vec::from_iter(chain.map(ToString::to_string)).join(": "))
     }
 
+    /// Returns the error for output of restic that cannot be read or decoded.
     pub(super) fn output(error: impl std::fmt::Display) -> Self {
         Self::Failed(format!("Failed to read the output of restic: {error}"))
     }

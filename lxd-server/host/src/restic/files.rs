@@ -47,10 +47,15 @@ impl Repository {
         check_file(id, path.as_ref())?;
         let run = Run::reading(self, ["ls", "--json", id, path]);
         let mut files = run.args(recursive.then_some("--recursive")).parse(parse_listing).await?;
+
         if Path::new(path).parent().is_none() {
-            let path = "/".to_owned();
-            let kind = FileKind::Directory;
-            files.insert(0, File { path, kind, mode: 0o700, ..File::default() });
+            let top = File {
+                path: "/".to_owned(),
+                kind: FileKind::Directory,
+                mode: 0o700,
+                ..File::default()
+            };
+            files.insert(0, top);
         }
         if files.is_empty() { Err(Error::NoSuchFile) } else { Ok(files) }
     }
@@ -69,6 +74,7 @@ impl Repository {
         let (writer, reader) = tokio::io::duplex(CHUNK_BYTES);
         let restic = self.clone().dump_into(id.to_owned(), path.to_owned(), writer);
         let restic = AbortOnDropHandle::new(tokio::spawn(restic));
+
         let failure = stream::once(restic).filter_map(|ended| async move {
             let error = ended.unwrap_or_else(|error| Err(Error::output(error))).err()?;
             Some(Err(io::Error::other(error)))
@@ -98,8 +104,10 @@ impl From<Node> for File {
             "symlink" => FileKind::Symlink,
             _ => FileKind::Special,
         };
+
         let special = SPECIAL_BITS.iter().filter(|(go, _)| node.mode & go != 0);
         let mode = special.fold(node.mode & 0o777, |mode, (_, linux)| mode | linux);
+
         let Node { path, size, uid, gid, mtime, .. } = node;
         Self { path, kind, size, mode, uid, gid, modified_at: mtime.parse().unwrap_or_default() }
     }
@@ -113,10 +121,12 @@ fn check_file(id: &str, path: &Path) -> Result<(), Error> {
     if is_plain && is_possible { Ok(()) } else { Err(Error::NoSuchFile) }
 }
 
+/// Decodes the output of `restic ls --json`.
 fn parse_listing(stdout: BufReader<fs::File>) -> Result<Vec<File>, Error> {
     let mut nodes = serde_json::Deserializer::from_reader(stdout).into_iter::<Node>();
     // Release 0.14 prints nothing for an unknown snapshot, and succeeds.
     nodes.next().ok_or(Error::NoSuchSnapshot)?.map_err(Error::output)?;
+
     let files = nodes.take(ENTRIES_MAX + 1).map(|node| node.map(File::from));
     let files = files.collect::<Result<Vec<_>, _>>().map_err(Error::output)?;
     if files.len() > ENTRIES_MAX { Err(Error::TooManyFiles(ENTRIES_MAX)) } else { Ok(files) }

@@ -47,11 +47,13 @@ impl<'a> Location<'a> {
 }
 
 impl<'a> Server<'a> {
+    /// Parses `HOST` or `HOST:PORT`, with an IPv6 address in brackets.
     fn parse(text: &'a str) -> Option<Self> {
         let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
             Some((host, port)) => (host, Some(port.parse().ok().filter(|port| *port != 0)?)),
             None => (text, None),
         };
+
         let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
             Some(address) => address.parse::<Ipv6Addr>().is_ok().then_some(address),
             None => is_name(host).then_some(host),
@@ -60,10 +62,12 @@ impl<'a> Server<'a> {
     }
 }
 
+/// Parses the part of a URL after `sftp:`. The error is the advice for the user.
 fn sftp(text: &str) -> Result<Location<'_>, &'static str> {
     let parts = text.strip_prefix("//").map_or(text.split_once(':'), |url| url.split_once('/'));
     let (authority, path) = parts.ok_or(SFTP)?;
     let (user, server) = authority.rsplit_once('@').unzip();
+
     // In the short form, a password would be taken for the beginning of the path.
     let hides_password = user.is_none() && path.contains('@') && !path.starts_with('/');
     if hides_password || user.is_some_and(|user| user.contains(':')) {
@@ -72,6 +76,7 @@ fn sftp(text: &str) -> Result<Location<'_>, &'static str> {
     if path.is_empty() || path.starts_with('~') {
         return Err(SFTP);
     }
+
     let server = Server::parse(server.unwrap_or(authority));
     let server = server.filter(|_| user.is_none_or(|user| user.split('@').all(is_name)));
     Ok(Location::Sftp { user, server: server.ok_or("its user, host or port is invalid")? })

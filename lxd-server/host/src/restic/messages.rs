@@ -76,6 +76,7 @@ pub(super) struct Messages<'a> {
     retries: HashMap<String, Retries>,
 }
 
+/// The times of the first and the latest failure of one request.
 struct Retries {
     first: Instant,
     last: Instant,
@@ -91,8 +92,14 @@ enum Message {
 
 impl<'a> Messages<'a> {
     pub(super) fn new(repository: &'a Repository, takes_lock: bool) -> Self {
-        let (lines, problems, retries) = Default::default();
-        Self { repository, takes_lock, lines, problems, tolerated: 0, retries }
+        Self {
+            repository,
+            takes_lock,
+            lines: VecDeque::new(),
+            problems: Problems::default(),
+            tolerated: 0,
+            retries: HashMap::new(),
+        }
     }
 
     /// Reads the messages to their end. Returns an error as soon as the process cannot succeed.
@@ -124,18 +131,24 @@ impl<'a> Messages<'a> {
         if status.success() || is_incomplete || self.lines.contains(&only_tolerated) {
             return Ok(self.problems);
         }
+
         if let Some(known) = self.lines.iter().find_map(|line| recognise(line)) {
             return Err(known);
         }
+
         // ssh knows why a connection has failed. Without "Fatal", the last line can belong to a stack trace.
         let find = |start: &str| self.lines.iter().rfind(|line| line.starts_with(start));
         let cause = find(FROM_SSH).or(find("Fatal: ")).or(self.lines.front());
-        Err(cause
-            .map_or(Error::Failed(format!("restic failed: {status}")), |line| self.error(line)))
+        match cause {
+            Some(line) => Err(self.error(line)),
+            None => Err(Error::Failed(format!("restic failed: {status}"))),
+        }
     }
 
+    /// Interprets one line, which is JSON or text. Returns an error if the process cannot succeed.
     fn add(&mut self, line: &str) -> Result<(), Error> {
         self.repository.findings.read(line);
+
         match serde_json::from_str(line) {
             Ok(Message::ExitError { message }) => {
                 let cause = message.lines().next().unwrap_or_default();
@@ -150,6 +163,7 @@ impl<'a> Messages<'a> {
         Ok(())
     }
 
+    /// Like [`Self::add`], for a line that is not JSON.
     fn add_text(&mut self, line: &str) -> Result<(), Error> {
         if line.starts_with("ignoring error for ") {
             // All other errors of a restore mean that data is missing.
@@ -175,16 +189,19 @@ impl<'a> Messages<'a> {
     /// Notes a file that a backup cannot read. A file that was deleted in the meantime is not missing.
     fn add_unreadable(&mut self, path: &str, error: &Value) {
         self.tolerated += 1;
+
         let number = error["Err"].as_i64().and_then(|number| i32::try_from(number).ok());
         let cause = number.map(|number| std::io::Error::from_raw_os_error(number).to_string());
         let text = error["message"].as_str().and_then(|text| text.rsplit(": ").next());
         let cause = cause.as_deref().or(text).unwrap_or("restic gives no reason");
+
         if !is_not_found(&cause.to_lowercase()) {
             let path = path.strip_prefix(&*self.repository.top().to_string_lossy()).unwrap_or(path);
             self.problems.push(format!("Failed to back up {:?}: {cause}", shorten(path)));
         }
     }
 
+    /// Notes that restic repeats a request. Returns an error if further attempts are hopeless or have taken too long.
     fn add_retry(&mut self, request: &str, cause: &str) -> Result<(), Error> {
         if is_not_found(cause) && request == OPEN_REQUEST {
             // Recent releases wait for a missing bucket to appear.
@@ -195,14 +212,17 @@ impl<'a> Messages<'a> {
             let is_harmless = self.takes_lock && request.starts_with("Load(<lock/");
             return if is_harmless { Ok(()) } else { Err(self.error(cause)) };
         }
+
         let now = Instant::now();
-        let lower = cause.to_lowercase();
         self.retries.retain(|_, retries| now - retries.last < RETRY_PAUSE_MAX);
+
         // Nothing is lost by giving up while the repository is opened.
         let is_unreachable = request == OPEN_REQUEST && self.retries.contains_key(request);
         let new = Retries { first: now, last: now };
         let retries = self.retries.entry(request.to_owned()).or_insert(new);
         retries.last = now;
+
+        let lower = cause.to_lowercase();
         let is_permanent = PERMANENT.iter().any(|text| lower.contains(text));
         if is_unreachable || is_permanent || now - retries.first >= RETRY_TIME_MAX {
             return Err(self.error(cause));
@@ -210,6 +230,7 @@ impl<'a> Messages<'a> {
         Ok(())
     }
 
+    /// Remembers a line as a possible cause of a later failure.
     fn keep(&mut self, line: &str) {
         if self.lines.len() == LINES_MAX {
             self.lines.pop_front();
@@ -217,6 +238,7 @@ impl<'a> Messages<'a> {
         self.lines.extend((!line.is_empty()).then(|| line.to_owned()));
     }
 
+    /// Returns the error whose cause is this line. Without a lock, a missing file may be the work of a prune.
     fn error(&self, line: &str) -> Error {
         let text = self.clean(line);
         if is_not_found(line) && !self.takes_lock {
@@ -228,10 +250,11 @@ impl<'a> Messages<'a> {
     /// Returns a short form of a line without secrets.
     fn clean(&self, line: &str) -> String {
         let line = PREFIXES.iter().fold(line, |line, start| line.trim_start_matches(start));
-        let secrets = &self.repository.secrets;
         let top = self.repository.top();
         let words = Vec::from_iter(line.split(' ').map(without_credentials));
         let mut text = words.join(" ").replace(&*top.to_string_lossy(), "");
+
+        let secrets = &self.repository.secrets;
         for secret in [&secrets.password, &secrets.secret_key, &secrets.access_key] {
             if secret.len() >= SECRET_BYTES_MIN {
                 text = text.replace(secret, "***");
@@ -241,6 +264,7 @@ impl<'a> Messages<'a> {
     }
 }
 
+/// Returns the specific error that a line reports, if there is one.
 fn recognise(line: &str) -> Option<Error> {
     let has = |text: &str| line.contains(text);
     Some(if has("failed to execute restic") {
@@ -280,6 +304,7 @@ fn shorten(text: &str) -> String {
     if chars.len() <= TEXT_CHARS_MAX {
         return text.to_owned();
     }
+
     let start = &chars[..TEXT_CHARS_MAX / 2];
     let end = &chars[chars.len() - TEXT_CHARS_MAX / 2..];
     start.iter().chain(&['…']).chain(end).collect()

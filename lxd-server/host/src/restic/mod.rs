@@ -103,6 +103,7 @@ impl Repository {
     pub async fn snapshots(&self, tags: &[String]) -> Result<Vec<Snapshot>, Error> {
         let filter = (!tags.is_empty()).then(|| format!("--tag={}", tags.join(",")));
         let run = Run::reading(self, ["snapshots", "--json"]).args(filter);
+
         let mut snapshots = run.json::<Option<Vec<Snapshot>>>().await?.unwrap_or_default();
         snapshots.sort_by_key(|snapshot| snapshot.time);
         Ok(snapshots)
@@ -133,6 +134,7 @@ impl Repository {
                 Err(_) => {}
             }
         }
+
         holders.sort();
         holders.dedup();
         Ok(holders)
@@ -145,6 +147,7 @@ impl Repository {
         Run::writing(&holder, ["unlock"]).without_other_processes().finish().await
     }
 
+    /// Returns the ids of the present locks.
     async fn locks(&self) -> Result<Vec<String>, Error> {
         let ids = Run::reading(self, ["list", "locks"]).output().await?;
         Ok(String::from_utf8_lossy(&ids).lines().map(str::to_owned).collect())

@@ -25,8 +25,9 @@ impl Problems {
     }
 
     pub(crate) fn into_texts(mut self) -> Vec<String> {
-        self.first
-            .extend((self.further > 0).then(|| format!("Further problems: {}", self.further)));
+        if self.further > 0 {
+            self.first.push(format!("Further problems: {}", self.further));
+        }
         self.first
     }
 }
@@ -37,7 +38,8 @@ mod tests {
 
     #[test]
     fn problems_beyond_the_limit_are_counted() {
-        let [mut all, mut other] = [Problems::default(), Problems::default()];
+        let mut all = Problems::default();
+        let mut other = Problems::default();
         all.push("first".to_owned());
         (0..30).for_each(|number| other.push(number.to_string()));
         all.append(other);

@@ -22,14 +22,12 @@ impl Repository {
     ) -> Result<Problems, Error> {
         check_id(id)?;
         let top = self.scratch()?;
-        let access = Access::Writable;
         create_mount_point(top.path(), &tree.name)?;
+
+        let mount = Mount { source: &tree.directory, name: &tree.name, access: Access::Writable };
         let run = Run::reading(self, ["restore", id, "--target=."])
             .args(exclusions(&tree.name, except))
-            .mount(
-                (top.path(), access),
-                &[Mount { source: &tree.directory, name: &tree.name, access }],
-            );
+            .mount(top.path(), Access::Writable, &[mount]);
         Ok(run.run(run::discard).await?.problems)
     }
 
@@ -49,22 +47,33 @@ impl Repository {
 /// Returns the options that select a tree without some of its files. restic cannot combine them with `--include`.
 fn exclusions(tree: &Path, except: &[PathBuf]) -> Vec<OsString> {
     let mut options = Vec::new();
-    let mut parent = PathBuf::from("/");
     let mut add = |start: &str, path: &Path, end: &str| {
         let option = [b"--exclude=", start.as_bytes(), &escape(path), end.as_bytes()].concat();
         options.push(OsString::from_vec(option));
     };
+
+    // On each level, everything is excluded except for the next directory on the way to the tree.
+    let mut parent = PathBuf::from("/");
     for name in tree {
         add("", &parent, "/*");
         parent.push(name);
         add("!", &parent, "");
     }
-    except.iter().for_each(|path| add("", &parent.join(path), ""));
+
+    for path in except {
+        add("", &parent.join(path), "");
+    }
     options
 }
 
 /// Returns the pattern that only matches this path.
 fn escape(path: &Path) -> Vec<u8> {
-    let escaped = |byte: &u8| b"\\*?[]".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
-    path.as_os_str().as_bytes().iter().flat_map(escaped).collect()
+    let mut pattern = Vec::new();
+    for byte in path.as_os_str().as_bytes() {
+        if b"\\*?[]".contains(byte) {
+            pattern.push(b'\\');
+        }
+        pattern.push(*byte);
+    }
+    pattern
 }

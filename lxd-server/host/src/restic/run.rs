@@ -40,6 +40,7 @@ pub(super) struct Run<'a> {
     mounts: Vec<Mount<'a>>,
 }
 
+/// A file or directory of the host that restic sees below its working directory.
 #[derive(Clone, Copy)]
 pub(super) struct Mount<'a> {
     pub(super) source: &'a Path,
@@ -62,15 +63,13 @@ impl<'a> Run<'a> {
 
     /// Creates a command whose locks have the host name of the repository.
     pub(super) fn writing<const N: usize>(repository: &'a Repository, args: [&str; N]) -> Self {
-        let args = args.map(OsString::from).into();
-        let mounts = Vec::new();
         Self {
             repository,
-            args,
+            args: args.map(OsString::from).into(),
             takes_lock: true,
             sees_processes: true,
             patience: PATIENCE,
-            mounts,
+            mounts: Vec::new(),
         }
     }
 
@@ -90,8 +89,8 @@ impl<'a> Run<'a> {
     }
 
     /// Mounts `top` at the working directory, and the others at their places in it, which must exist.
-    pub(super) fn mount(mut self, top: (&'a Path, Access), others: &[Mount<'a>]) -> Self {
-        self.mounts.push(Mount { source: top.0, name: Path::new(""), access: top.1 });
+    pub(super) fn mount(mut self, top: &'a Path, access: Access, others: &[Mount<'a>]) -> Self {
+        self.mounts.push(Mount { source: top, name: Path::new(""), access });
         self.mounts.extend(others);
         self
     }
@@ -144,6 +143,9 @@ impl<'a> Run<'a> {
         let stdout = child.stdout.take().expect("stdout is piped");
         let stderr = child.stderr.take().expect("stderr is piped");
         let pid = child.id().unwrap_or_default();
+
+        // Both pipes are read at once, because a full one would block restic. A failure of either reader kills the
+        // process, which ends the other one.
         let failed = CancellationToken::new();
         let mut messages = Messages::new(self.repository, self.takes_lock);
         let output = async { read(stdout).await.inspect_err(|_| failed.cancel()) };
@@ -158,6 +160,8 @@ impl<'a> Run<'a> {
         };
         let (output, watched, status) =
             Box::pin(async { tokio::join!(output, watched, wait(&mut child, &failed)) }).await;
+
+        // The reason for a kill comes first, because the status and the incomplete output only follow from it.
         watched?;
         let status = status.map_err(Error::output)?;
         let output = match output {
@@ -181,7 +185,10 @@ impl<'a> Run<'a> {
             tokio::time::sleep(CHECK_INTERVAL).await;
             match self.activity(pid) {
                 Some(bytes) if bytes < known + PROGRESS_BYTES => idle += CHECK_INTERVAL,
-                bytes => (known, idle) = (bytes.unwrap_or(0), Duration::ZERO),
+                bytes => {
+                    known = bytes.unwrap_or(0);
+                    idle = Duration::ZERO;
+                }
             }
         }
     }
@@ -191,22 +198,25 @@ impl<'a> Run<'a> {
         let text = fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
         let count =
             |name| text.lines().find_map(|line| line.strip_prefix(name)?.parse::<u64>().ok());
+
         // A stalled backup still writes its status, whereas a download writes repeated data without reading it again.
-        Some(count("rchar: ")? + if self.takes_lock { 0 } else { count("wchar: ")? })
+        let written = if self.takes_lock { 0 } else { count("wchar: ")? };
+        Some(count("rchar: ")? + written)
     }
 
+    /// Starts restic with its mounts and its host name, and with pipes for its output and errors.
     fn start(&self, scratch: &Path) -> Result<Child, Error> {
         let repository = self.repository;
-        let top = self.repository.top();
+        let top = repository.top();
         let mut isolation = Isolation::new(&top).map_err(Error::host("enter", &top))?;
         for Mount { source, name, access } in &self.mounts {
-            isolation
-                .bind(source, &top.join(name), *access)
-                .map_err(Error::host("mount", source))?;
+            let place = top.join(name);
+            isolation.bind(source, &place, *access).map_err(Error::host("mount", source))?;
         }
         if self.takes_lock {
             isolation.set_hostname(&repository.hostname);
         }
+
         let restic = if self.sees_processes {
             Program::worker("restic")
         } else {
@@ -218,12 +228,12 @@ impl<'a> Run<'a> {
         } else {
             restic.arg("--no-lock")
         };
-        restic.args(&self.args).attach([Stdio::null(), Stdio::piped(), Stdio::piped()]).map_err(
-            |failed| {
-                let cause = std::error::Error::source(&failed).map(ToString::to_string);
-                Error::Failed(format!("Failed to start restic: {}", cause.unwrap_or_default()))
-            },
-        )
+
+        let streams = [Stdio::null(), Stdio::piped(), Stdio::piped()];
+        restic.args(&self.args).attach(streams).map_err(|failed| {
+            let cause = std::error::Error::source(&failed).map(ToString::to_string);
+            Error::Failed(format!("Failed to start restic: {}", cause.unwrap_or_default()))
+        })
     }
 }
 
@@ -236,6 +246,7 @@ pub(super) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(move || read(pipe)).await.map_err(Error::output)?
 }
 
+/// Reads the output of a process to its end, and keeps none of it.
 pub(super) async fn discard(mut stdout: ChildStdout) -> Result<(), Error> {
     tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await.map(drop).map_err(Error::output)
 }

@@ -55,6 +55,13 @@ pub struct Stored {
     pub sizes: BTreeMap<PathBuf, u64>,
 }
 
+/// The regular files at the top of a snapshot.
+struct TopFiles {
+    files: Vec<Tree>,
+    /// The sum of their sizes.
+    bytes: u64,
+}
+
 /// A line in the output of a backup.
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -71,7 +78,8 @@ impl Repository {
         mut report: impl FnMut(Transfer) + Send,
     ) -> Result<Stored, Error> {
         let top = self.scratch()?;
-        let (files, file_bytes) = prepare(top.path(), &new)?;
+        let TopFiles { files, bytes: file_bytes } = prepare(top.path(), &new)?;
+
         let scanned = extras::scan(new.trees, &top.path().join(extras::FILE)).await;
         if programs::is_cancelled() {
             return Err(Error::Cancelled);
@@ -79,6 +87,7 @@ impl Repository {
         let extras::Scanned { bytes, sizes, mut problems } =
             scanned.map_err(|e| Error::flatten(&e))?;
         let total = bytes.saturating_add(file_bytes);
+
         let mounts = Vec::from_iter(new.trees.iter().chain(&files).map(|part| Mount {
             source: &part.directory,
             name: &part.name,
@@ -88,9 +97,11 @@ impl Repository {
             .args([format!("--time={}", new.time.strftime("%F %T%.f"))])
             .args(new.tags.iter().map(|tag| format!("--tag={tag}")))
             .args([format!("--tag=bytes={total}")])
-            .mount((top.path(), Access::ReadOnly), &mounts);
+            .mount(top.path(), Access::ReadOnly, &mounts);
+
         let mut report = |done: u64| report(Transfer { done: done.min(total), total });
         report(0);
+
         let mut parent = new.parent.filter(|id| check_id(id).is_ok());
         let finished = loop {
             // By default, restic would compare the files with those of any other volume.
@@ -103,6 +114,7 @@ impl Repository {
             }
         };
         report(total);
+
         problems.append(finished.problems);
         let id = self.complete_id(finished.output).await?;
         Ok(Stored { id, problems: problems.into_texts(), sizes })
@@ -111,6 +123,7 @@ impl Repository {
     /// Completes the short id that release 0.14 reports. The cache saves the half second that another process needs.
     async fn complete_id(&self, start: String) -> Result<String, Error> {
         check_id(&start)?;
+
         let caches = fs::read_dir(self.directory.join(CACHE)).into_iter().flatten().flatten();
         let folders = caches.map(|cache| cache.path().join("snapshots").join(&start[..2]));
         let files = folders.flat_map(fs::read_dir).flatten().flatten();
@@ -119,6 +132,7 @@ impl Repository {
         if let Some(id) = ids.find(|id| id.len() == ID_CHARS && id.starts_with(&start)) {
             return Ok(id);
         }
+
         let run = Run::reading(self, ["snapshots", "--json", &start]);
         Ok(run.json::<Vec<Snapshot>>().await?.pop().ok_or(Error::NoSuchSnapshot)?.id)
     }
@@ -133,9 +147,10 @@ pub(super) fn create_mount_point(top: &Path, name: &Path) -> Result<(), Error> {
     create_directory(&top.join(name))
 }
 
-/// Creates all mount points. Returns the single files and their bytes.
-fn prepare(top: &Path, new: &NewSnapshot) -> Result<(Vec<Tree>, u64), Error> {
+/// Creates the mount points of all trees and single files, and returns these files.
+fn prepare(top: &Path, new: &NewSnapshot) -> Result<TopFiles, Error> {
     new.trees.iter().try_for_each(|tree| create_mount_point(top, &tree.name))?;
+
     let mut files = Vec::new();
     let mut bytes = 0;
     for entry in fs::read_dir(new.files).map_err(Error::host("read", new.files))? {
@@ -148,7 +163,7 @@ fn prepare(top: &Path, new: &NewSnapshot) -> Result<(Vec<Tree>, u64), Error> {
             bytes += found.len();
         }
     }
-    Ok((files, bytes))
+    Ok(TopFiles { files, bytes })
 }
 
 /// Reports the bytes that a backup has read, and returns the id of its snapshot.

@@ -23,10 +23,12 @@ pub(super) struct Access {
 }
 
 impl Access {
+    /// Like [`Self::of`], for the target with this name.
     pub(super) async fn open(ctx: &Context, name: &str) -> Result<Self> {
         Ok(Self::of(ctx, ctx.db.read(|tx| targets::find(tx, name)).await?))
     }
 
+    /// Prepares a use of a target under a new run id. The repository is not contacted yet.
     pub(super) fn of(ctx: &Context, target: Target) -> Self {
         let settings = Settings::of(&target.config);
         let run = Run { node: ctx.node.id(), id: RunId::random() };
@@ -73,9 +75,12 @@ impl Access {
         Ok(ctx.db.read(|tx| backup_records::get(tx, key)).await?.damage)
     }
 
+    /// Reads the description of a backup from the repository.
     pub(super) async fn manifest(&self, backup: &Backup) -> Result<Manifest> {
         let text = self.repository.read(&backup.id, &format!("/{MANIFEST}")).await;
-        serde_json::from_slice(&text.map_err(|error| self.error(&error))?).map_err(|error| {
+        let text = text.map_err(|error| self.error(&error))?;
+
+        serde_json::from_slice(&text).map_err(|error| {
             Error::invalid(format_args!("The backup has an invalid {MANIFEST}: {error}"))
         })
     }

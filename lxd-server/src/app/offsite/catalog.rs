@@ -40,6 +40,7 @@ impl Entry {
             tags.push(PARTIAL.to_owned());
             return tags;
         }
+
         let values = [
             ("type", subject.kind.name()),
             ("project", &subject.project),
@@ -49,6 +50,7 @@ impl Entry {
         ];
         let values = values.into_iter().filter(|(_, value)| !value.is_empty());
         tags.extend(values.map(|(key, value)| format!("{key}={}", escape(value))));
+
         let mount =
             |(path, key): (&String, &String)| format!("{MOUNT}{}={}", escape(path), escape(key));
         tags.extend(self.mounts.iter().map(mount));
@@ -63,11 +65,12 @@ impl Entry {
             let value = tags.iter().find_map(|tag| tag.strip_prefix(key)?.strip_prefix('='));
             value.map(unescape).unwrap_or_default()
         };
-        let kind = get("type");
+
         let is_partial = has(PARTIAL);
-        let kind = Kind::ALL.into_iter().find(|known| known.name() == kind);
+        let kind_name = get("type");
+        let kind = Kind::ALL.into_iter().find(|known| known.name() == kind_name);
         let kind = kind.or(is_partial.then(Kind::default))?;
-        let mounts = tags.iter().filter_map(|tag| tag.strip_prefix(MOUNT)?.split_once('='));
+
         let backup = Backup {
             id,
             subject: Subject {
@@ -85,6 +88,8 @@ impl Entry {
             warning: String::new(),
             current: None,
         };
+
+        let mounts = tags.iter().filter_map(|tag| tag.strip_prefix(MOUNT)?.split_once('='));
         let mounts = mounts.map(|(path, key)| (unescape(path), unescape(key))).collect();
         Some(Self { backup, mounts, is_partial })
     }
@@ -170,7 +175,8 @@ mod tests {
     #[test]
     fn tags_keep_any_text() {
         let mut new = entry("ab", "a,b=c ü%", 7, 1);
-        (new.backup.cluster, new.backup.scheduled) = ("one".into(), true);
+        new.backup.cluster = "one".into();
+        new.backup.scheduled = true;
         new.mounts.insert("/srv/a,b=c".into(), "local/x=y".into());
         let tags = new.tags();
         let time = new.backup.created_at;

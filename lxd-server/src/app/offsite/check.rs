@@ -34,14 +34,16 @@ pub(super) fn has_records(ctx: &Context) -> bool {
     schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE).is_ok()
 }
 
+/// Checks the next part of a repository's data, or all of it on request, and finds the backups that damage affects.
 pub(super) async fn run(
     ctx: &Context,
     access: &Access,
     occasion: Occasion,
     progress: &Progress,
 ) -> Result<Verdict> {
-    let record =
-        ctx.db.read(|tx| backup_records::get(tx, Key::of_checks(access.target.id))).await?;
+    let key = Key::of_checks(access.target.id);
+    let record = ctx.db.read(|tx| backup_records::get(tx, key)).await?;
+
     // Known damage is read first, so that all data is only read once it seems to be repaired.
     let turn = record.damage.as_ref().and_then(|damage| damage.turn).unwrap_or(record.turn);
     let mut part = match occasion.is_scheduled() {
@@ -120,14 +122,15 @@ async fn read(
     part: Part,
     progress: &Progress,
 ) -> Result<Option<restic::Damage>> {
-    let failed = |error| access.error(&error);
     report(progress, "Reading the data");
     if access.repository.check(part).await == Ok(None) {
         return Ok(None);
     }
     progress.check_cancelled()?;
 
+    // Without a lock, a concurrent backup or prune can look like damage.
     report(progress, "Reading the data again, with a lock");
+    let failed = |error| access.error(&error);
     let check = || access.repository.check_exclusively(part).map_err(failed).boxed();
     locks::retry(ctx, access, progress, check).await
 }
@@ -157,6 +160,7 @@ async fn add_affected(
     access.repository.forget(&first_passes).await.map_err(failed)
 }
 
+/// Records that a backup and its object are affected by the damage.
 fn add(damage: &mut Damage, backup: &Backup, lineage: &Lineage) {
     let subject = lineage.owner(backup).map_or(&backup.subject, |owner| &owner.subject);
     damage.backups.insert(backup.id.clone(), subject.to_string());

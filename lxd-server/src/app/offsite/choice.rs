@@ -24,6 +24,7 @@ enum Relation {
     Foreign,
 }
 
+/// The facts that decide which backup a request means.
 struct Choice<'a> {
     selector: &'a Selector,
     lineage: &'a Lineage,
@@ -100,6 +101,7 @@ impl<'a> Choice<'a> {
         all.pop().ok_or_else(|| self.missing())
     }
 
+    /// Returns the relation of a backup to the requested name, or `None` if it has none.
     fn relation(&self, backup: &Backup) -> Option<Relation> {
         let is_own = backup.cluster == self.cluster;
         if backup.subject.kind == Kind::Database {
@@ -137,12 +139,13 @@ impl<'a> Choice<'a> {
         for backup in candidates {
             let owner = self.lineage.owner(backup).filter(|_| backup.cluster == self.cluster);
             let member = owner.map_or(&backup.location, |one| &one.member);
-            places
-                .insert((&backup.cluster, (backup.subject.kind == Kind::Volume).then_some(member)));
+            let is_volume = backup.subject.kind == Kind::Volume;
+            places.insert((&backup.cluster, is_volume.then_some(member)));
         }
         places.len() > 1
     }
 
+    /// Returns the error for a request that no backup matches.
     fn missing(&self) -> Error {
         let Selector { subject, at, id, cluster } = self.selector;
         let mut words = vec![subject.to_string()];
@@ -152,6 +155,7 @@ impl<'a> Choice<'a> {
         Error::not_found(format_args!("No backup of {} was found", words.join(" ")))
     }
 
+    /// Returns the error that asks the user to choose among these backups.
     fn uncertain(&self, candidates: &[&Backup]) -> Error {
         let describe = |backup: &&Backup| {
             let Backup { id, created_at, location, cluster, .. } = backup;

@@ -49,6 +49,14 @@ pub(super) struct Contents {
     customs: Vec<Volume>,
 }
 
+/// The contents of a backup, with the lock under which they were read.
+pub(super) struct LockedContents {
+    /// The lock of the instance. Volumes and the database have none.
+    pub locked: Option<Locked>,
+    pub contents: Contents,
+}
+
+/// A volume on this host, and its directory in the backup.
 struct Source {
     tree: PathBuf,
     pool: Pool,
@@ -73,12 +81,21 @@ impl Item {
     }
 
     pub(super) fn subject(&self) -> Subject {
-        let (kind, [project, pool, name]) = match self {
-            Self::Instance(row) => (Kind::Instance, [row.project.as_str(), "", &row.name]),
-            Self::Volume(row) => (Kind::Volume, [row.project.as_str(), &row.pool, &row.name]),
-            Self::Database => (Kind::Database, [""; 3]),
-        };
-        Subject { kind, project: project.to_owned(), pool: pool.to_owned(), name: name.to_owned() }
+        match self {
+            Self::Instance(row) => Subject {
+                kind: Kind::Instance,
+                project: row.project.clone(),
+                pool: String::new(),
+                name: row.name.clone(),
+            },
+            Self::Volume(row) => Subject {
+                kind: Kind::Volume,
+                project: row.project.clone(),
+                pool: row.pool.clone(),
+                name: row.name.clone(),
+            },
+            Self::Database => Subject { kind: Kind::Database, ..Subject::default() },
+        }
     }
 
     /// Describes a backup that begins now.
@@ -98,51 +115,29 @@ impl Item {
 
 impl Contents {
     /// Describes an object. An instance is locked before that.
-    pub(super) async fn read(ctx: &Context, item: &Item) -> Result<(Option<Locked>, Self)> {
-        let (locked, found) = match item {
-            Item::Instance(row) => {
-                let (locked, _) = instances::lock_named(ctx, row).await?;
-                (Some(locked), Some(read_complete(ctx, row.id).await?))
-            }
-            Item::Volume(_) | Item::Database => (None, None),
-        };
-        let read = ctx.db.read(|tx| {
-            let (objects, customs) = match (item, &found) {
-                (_, Some(found)) => {
-                    let customs = volumes_of(tx, found)?;
-                    (dependencies::of_instance(tx, found, &customs)?, customs)
-                }
-                (Item::Volume(named), None) => {
-                    let volume = reload(ctx, tx, named)?;
-                    (dependencies::of_volume(tx, &volume)?, vec![volume])
-                }
-                (_, None) => (dependencies::of_cluster(tx)?, Vec::new()),
-            };
-            Ok((volume_users::users(tx, &customs)?, objects, customs))
-        });
-        let (users, objects, customs) = read.await?;
-        let users = users.into_values().flatten().filter_map(|user| user.instance);
-        let users = BTreeSet::from_iter(users.chain(found.iter().map(|found| found.row.id)));
-        let mut contents = Self {
-            manifest: Manifest { objects, ..Manifest::default() },
-            mounts: Map::new(),
-            users: Vec::from_iter(users),
-            sources: Vec::new(),
-            customs: customs.clone(),
-        };
+    pub(super) async fn read(ctx: &Context, item: &Item) -> Result<LockedContents> {
+        let mut locked = None;
+        let mut found = None;
+        if let Item::Instance(row) = item {
+            let (lock, _) = instances::lock_named(ctx, row).await?;
+            locked = Some(lock);
+            found = Some(read_complete(ctx, row.id).await?);
+        }
+
+        let mut contents = ctx.db.read(|tx| Self::outline(ctx, tx, item, found.as_ref())).await?;
         if matches!(item, Item::Database) {
             contents.manifest.moves = ctx.db.read(backup_heirs::moves).await?;
         }
         if let Some(found) = &found {
             contents.add_instance(ctx, found).await?;
         }
-        for volume in &customs {
-            contents.add_volume(ctx, volume).await?;
+        for volume in contents.customs.clone() {
+            contents.add_volume(ctx, &volume).await?;
         }
-        Ok((locked, contents))
+        Ok(LockedContents { locked, contents })
     }
 
-    /// Returns what the job locks that pauses the users. As one set, they have the same order as in moves.
+    /// Returns the locks of the job that pauses the users. As one set, they have the same order as in moves.
     pub(super) fn data_locks(&self) -> Vec<Object> {
         let volumes = self.customs.iter().map(|volume| volume_lock(volume.id));
         self.users.iter().map(|id| data_lock(id.volume())).chain(volumes).collect()
@@ -150,19 +145,21 @@ impl Contents {
 
     /// Returns an error if a volume has changed before its lock was taken.
     pub(super) async fn require_unchanged(&self, ctx: &Context) -> Result<()> {
-        ctx.db
-            .read(|tx| self.customs.iter().try_for_each(|one| reload(ctx, tx, one).map(drop)))
-            .await
+        let read = ctx.db.read(|tx| {
+            for volume in &self.customs {
+                reload(ctx, tx, volume)?;
+            }
+            Ok(())
+        });
+        read.await
     }
 
     /// Writes the files of the pools to disk, because writes to a mapped file only change its ctime if the page was there.
     pub(super) async fn flush(&self) -> Result<()> {
-        for source in
-            self.sources.iter().filter(|source| !volumes::copies_consistently(&source.pool))
-        {
-            volumes::write_back(&source.pool, &source.volume)
-                .await
-                .map_err(|error| host_error(&error))?;
+        for Source { pool, volume, .. } in &self.sources {
+            if !volumes::copies_consistently(pool) {
+                volumes::write_back(pool, volume).await.map_err(|error| host_error(&error))?;
+            }
         }
         Ok(())
     }
@@ -179,21 +176,58 @@ impl Contents {
         Ok(view)
     }
 
+    /// Returns contents that only name the custom volumes, their users and the needed objects. `instance` is the item, if
+    /// that is an instance.
+    fn outline(
+        ctx: &Context,
+        tx: &mut Tx<'_>,
+        item: &Item,
+        instance: Option<&Expanded>,
+    ) -> Result<Self> {
+        let mut customs = Vec::new();
+        let objects = if let Some(instance) = instance {
+            customs = volumes_of(tx, instance)?;
+            dependencies::of_instance(tx, instance, &customs)?
+        } else if let Item::Volume(named) = item {
+            customs.push(reload(ctx, tx, named)?);
+            dependencies::of_volume(tx, &customs[0])?
+        } else {
+            dependencies::of_cluster(tx)?
+        };
+
+        let users = volume_users::users(tx, &customs)?.into_values().flatten();
+        let mut users = BTreeSet::from_iter(users.filter_map(|user| user.instance));
+        users.extend(instance.map(|instance| instance.row.id));
+
+        Ok(Self {
+            manifest: Manifest { objects, ..Manifest::default() },
+            mounts: Map::new(),
+            users: Vec::from_iter(users),
+            sources: Vec::new(),
+            customs,
+        })
+    }
+
+    /// Adds the description, the mounts and the root volume of an instance.
     async fn add_instance(&mut self, ctx: &Context, found: &Expanded) -> Result<()> {
         let pool = mounted_pool(ctx, &found.row.pool).await?.ok_or_else(no_pool)?;
         self.manifest.instance = Some(index(ctx, found, &pool.driver, true).await?);
         self.manifest.was_running = ctx.runtime.is_running(found.row.id);
+
         for (name, pool, source) in device::volumes(&found.devices) {
             let path = device::get(&found.devices[name], "path").unwrap_or_default();
             self.mounts.insert(path.to_owned(), format!("{pool}/{source}"));
         }
+
         let volume = instance_volume(&found.row.project, &found.row.name);
         self.sources.push(Source { tree: INSTANCE.into(), pool, volume });
         Ok(())
     }
 
+    /// Adds the description and the files of a custom volume.
     async fn add_volume(&mut self, ctx: &Context, row: &Volume) -> Result<()> {
         daemon_storage::require_unreserved(ctx, row)?;
+
         let Volume { id, project, pool, member, .. } = row.clone();
         let saved = SavedVolume { id, project, pool, member, volume: offsite::describe(row) };
         let pool = mounted_pool(ctx, &row.pool).await?.ok_or_else(no_pool)?;

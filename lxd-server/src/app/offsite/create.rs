@@ -4,7 +4,7 @@
 
 use super::access::Access;
 use super::catalog::{self, Entry};
-use super::contents::{Contents, Item, View};
+use super::contents::{Contents, Item, LockedContents, View};
 use super::duties::{self, Occasion, Work};
 use super::manifest::{DATABASE, MANIFEST, Manifest};
 use super::{PROGRESS, announce, locks, report, shrinkage, volume_of};
@@ -18,7 +18,6 @@ use crate::db::Tx;
 use crate::db::tables::backup_records::{self, Duty, Key, Sizes};
 use crate::db::tables::backup_targets;
 use crate::error::{Error, ErrorContext, Result};
-use crate::jobs::Locked;
 use crate::operations::{Metadata, Notes, Progress};
 use base::failpoint::reached;
 use base::limits::BACKUP_PAUSE_MAX;
@@ -51,11 +50,13 @@ pub(super) async fn find(ctx: &Context, who: &Caller, subject: &Subject) -> Resu
     if *kind == Kind::Database {
         return authorize(who, Action::Administer, Entity::Server).map(|()| Item::Database);
     }
+
     authorize(who, Action::Change, Entity::Project(project))?;
     if *kind == Kind::Instance {
         let row = ctx.db.read(|tx| expand::find(tx, project, name)).await?.row;
         return Ok(Item::Instance(Box::new(row)));
     }
+
     let mut all = ctx.db.read(|tx| volume_of(who, subject).find_all(tx)).await?.into_iter();
     let row = all.find(|volume| volume.is_available_on(ctx.node.id()));
     let row = row.ok_or_else(|| Error::not_found("Storage pool volume not found"))?;
@@ -80,8 +81,10 @@ struct Writer<'a> {
 /// Writes a backup, unless an interrupted run has already written the one that is due.
 pub(super) async fn back_up(
     ctx: &Context,
-    (who, access): (&Caller, &Access),
-    (item, occasion): (&Item, Occasion),
+    who: &Caller,
+    access: &Access,
+    item: &Item,
+    occasion: Occasion,
     progress: &Progress,
 ) -> Result<Written> {
     let subject = item.subject();
@@ -93,9 +96,10 @@ pub(super) async fn back_up(
     let record = ctx.db.read(|tx| backup_records::get(tx, key)).await?;
     let parent = if let Occasion::Retry(due) = occasion {
         report(progress, "Opening the repository");
-        let earlier =
-            access.entries(ctx, &catalog::series(&cluster_id(ctx), item.object())).await?;
+        let series = catalog::series(&cluster_id(ctx), item.object());
+        let earlier = access.entries(ctx, &series).await?;
         let mut earlier = Vec::from_iter(earlier.into_iter().map(|entry| entry.backup));
+
         if let Some(done) = earlier.iter().rfind(|one| one.scheduled && one.created_at >= due) {
             return Ok(Written { id: done.id.clone(), sizes: record.sizes });
         }
@@ -104,12 +108,14 @@ pub(super) async fn back_up(
         // The record saves the listing, which needs half a second to open the repository and then reads every snapshot.
         record.backup
     };
+
     // Reading all files stores the data again that a repair has removed.
     let is_intact = access.damage(ctx).await?.is_none();
     let parent = parent.as_deref().filter(|_| is_intact);
 
     let writer = Writer { ctx, access, item, is_scheduled: occasion.is_scheduled(), progress };
     let mut stored = locks::retry(ctx, access, progress, || writer.write(parent).boxed()).await?;
+
     let sizes = shrinkage::compare(&record.sizes, &mut stored, occasion);
     if !stored.problems.is_empty() {
         let target = access.target.id;
@@ -119,38 +125,49 @@ pub(super) async fn back_up(
         tracing::warn!("The backup of {subject} has a flaw: {warning}");
     }
     reached("backup: stored");
+
     let notes = Notes::new(progress);
-    let source = paths::target_backup(&access.target.name, &stored.id);
-    stored.problems.into_iter().for_each(|problem| notes.add(problem));
+    for problem in stored.problems {
+        notes.add(problem);
+    }
     progress.add_metadata(BACKUP_ID, stored.id.clone().into());
+
+    let source = paths::target_backup(&access.target.name, &stored.id);
     announce(ctx, who, "offsite-backup-created", source, &subject);
     Ok(Written { id: stored.id, sizes })
 }
 
 impl Writer<'_> {
+    /// Stores the object in one pass, or in two if a pool has no snapshots. `parent` is an earlier backup of it.
     async fn write(&self, parent: Option<&str>) -> Result<Stored> {
         let ctx = self.ctx;
-        let (locked, contents) = self.lock().await?;
+        let LockedContents { locked, contents } = self.lock().await?;
         contents.flush().await?;
+
         let view = ctx.jobs.run(ctx, "Backing up", contents.data_locks(), async |job| {
             contents.require_unchanged(ctx).await?;
             pause::during(ctx, job, &contents.users, contents.view()).await
         });
         let view = view.await?;
+
         // The instance can be stopped, moved and deleted during the upload.
         drop(locked);
+
+        // A first pass is tagged as partial, so a crash before the second one leaves no inconsistent backup.
         let entry = Entry { is_partial: !view.is_fixed(), ..self.entry(&contents) };
-        let stored = self.store(view, (&entry, &contents.manifest), parent).await?;
+        let stored = self.store(view, &entry, &contents.manifest, parent).await?;
         if entry.is_partial { self.complete(&stored.id).boxed().await } else { Ok(stored) }
     }
 
     /// Reads the changes since the first pass. A slow repository must not keep the instances paused and locked.
     async fn complete(&self, parent: &str) -> Result<Stored> {
         let ctx = self.ctx;
-        let (locked, contents) = self.lock().await?;
+        let LockedContents { locked, contents } = self.lock().await?;
+
+        // The pass only begins when it is polled during the pause, and it outlives the timeout of that pause.
         let mut pass = Box::pin(async {
             let view = contents.view().await?;
-            self.store(view, (&self.entry(&contents), &contents.manifest), Some(parent)).await
+            self.store(view, &self.entry(&contents), &contents.manifest, Some(parent)).await
         });
         let in_time = ctx.jobs.run(ctx, "Backing up", contents.data_locks(), async |job| {
             contents.require_unchanged(ctx).await?;
@@ -160,13 +177,15 @@ impl Writer<'_> {
         if let Ok(stored) = in_time.await? {
             return stored;
         }
+
         let is_running = || contents.users.iter().any(|id| ctx.runtime.is_running(*id));
         // Stopped instances stay locked, so that their backup has no flaw.
         let was_running = is_running();
         let _locked = locked.filter(|_| !was_running);
         let mut stored = pass.await?;
-        let seconds = BACKUP_PAUSE_MAX.as_secs();
+
         if was_running || is_running() {
+            let seconds = BACKUP_PAUSE_MAX.as_secs();
             stored.problems.push(format!(
                 "The files are not from one moment, because their changes took more than {seconds} seconds to read"
             ));
@@ -174,7 +193,8 @@ impl Writer<'_> {
         Ok(stored)
     }
 
-    async fn lock(&self) -> Result<(Option<Locked>, Contents)> {
+    /// Locks and describes the object, unless the operation is cancelled first.
+    async fn lock(&self) -> Result<LockedContents> {
         report(self.progress, "Taking a snapshot");
         self.progress.unless_cancelled(Contents::read(self.ctx, self.item).boxed()).await?
     }
@@ -187,7 +207,8 @@ impl Writer<'_> {
     async fn store(
         &self,
         view: View,
-        (entry, manifest): (&Entry, &Manifest),
+        entry: &Entry,
+        manifest: &Manifest,
         parent: Option<&str>,
     ) -> Result<Stored> {
         reached("backup: captured");
@@ -200,25 +221,30 @@ impl Writer<'_> {
             fs::set_permissions(files, Permissions::from_mode(0o700))
                 .and_then(|()| fs::write(files.join(MANIFEST), text?))
                 .context("describe the backup")?;
+
             if matches!(self.item, Item::Database) && member::is_clustered(ctx) {
                 cluster::write_backup(ctx, &files.join(DATABASE)).await?;
             }
+
             let tags = &entry.tags();
-            let time = entry.backup.created_at;
-            let new = NewSnapshot { trees: &trees, files, tags, parent, time };
+            let new =
+                NewSnapshot { trees: &trees, files, tags, parent, time: entry.backup.created_at };
             let stored = self.access.repository.store(new, |transfer| self.show(transfer));
             stored.await.map_err(|error| self.access.error(&error))
         };
         let stored = stored.boxed().await;
+
         if let Err(error) = view.delete().await {
             tracing::warn!("A temporary snapshot remains until the next start: {}", error.chain());
         }
         stored
     }
 
+    /// Reports the progress of the upload in the metadata of the operation.
     fn show(&self, transfer: Transfer) {
         let size = |bytes| Size::from_bytes(bytes).unwrap_or(Size::MAX).rounded(1);
         let text = format!("{} of {}", size(transfer.done), size(transfer.total));
+
         let values = [(PROGRESS, text.into()), (TRANSFER, json!(transfer))];
         let values = values.map(|(key, value)| (key.to_owned(), value));
         self.progress.update_metadata(Metadata::from_iter(values));

@@ -85,6 +85,7 @@ fn references(object: &Object, all: &Objects) -> Vec<String> {
     let mut ids = vec![Kind::Project.id(project)];
     ids.extend(device::get(config, protect::POLICY).map(|name| Kind::Policy.id(name)));
     ids.extend(device::pools(devices).map(|(_, name)| Kind::Pool.id(name)));
+
     for device in devices.values() {
         // A parent is a bridge of the host.
         let owner = if device::get(device, "network").is_some() { project } else { DEFAULT };
@@ -93,6 +94,7 @@ fn references(object: &Object, all: &Objects) -> Vec<String> {
     for keys in devices.values().chain([config]) {
         ids.extend(acls::names(keys).map(|name| scoped_id(Kind::Acl, project, name, all)));
     }
+
     match kind {
         Kind::Instance | Kind::Volume => {
             ids.push(Kind::Pool.id(parent));
@@ -105,7 +107,8 @@ fn references(object: &Object, all: &Objects) -> Vec<String> {
         }
         Kind::Acl => ids.extend(selected_acls(object).iter().map(Object::id)),
         Kind::Project => {
-            let [profiles, volumes] = [PROFILES, VOLUMES].map(|feature| home(name, feature, all));
+            let profiles = home(name, PROFILES, all);
+            let volumes = home(name, VOLUMES, all);
             ids.push(Object::named(Kind::Profile, profiles, DEFAULT).id());
             ids.push(Kind::Project.id(volumes));
         }

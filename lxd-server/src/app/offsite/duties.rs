@@ -25,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 #[derive(Default)]
 struct Interruption(CancellationToken);
 
+/// The work of one run in a repository.
 #[derive(Clone, Debug)]
 pub(super) enum Work {
     Backup(Item),
@@ -56,6 +57,7 @@ impl Occasion {
 }
 
 impl Outcome {
+    /// Copies the result into the record of its work.
     fn apply(&self, record: &mut Record) {
         match self {
             Self::Written(written) => {
@@ -79,6 +81,7 @@ impl Outcome {
 }
 
 impl Work {
+    /// Returns the key of this work's record in a target.
     pub(super) fn key(&self, target: TargetId) -> Key {
         let (duty, volume) = match self {
             Self::Backup(item) => (Duty::Backup, item.volume()),
@@ -121,7 +124,7 @@ pub(super) fn request(
     let ctx = ctx.clone();
     operations.spawn(work.task(), move |progress| async move {
         let _turn = Turn::take(&ctx, &access, work.key(access.target.id), &progress).await?;
-        run(&ctx, (&who, &access), (&work, Occasion::Request), &progress).await
+        run(&ctx, &who, &access, &work, Occasion::Request, &progress).await
     })
 }
 
@@ -133,12 +136,17 @@ pub fn interrupt_schedules(ctx: &Context) {
 /// Starts scheduled work, unless another member has changed the record since it was `seen`.
 pub(super) async fn start(
     ctx: &Context,
-    (access, turn): (Access, Turn),
-    (work, occasion): (Work, Occasion),
+    access: Access,
+    turn: Turn,
+    work: Work,
+    occasion: Occasion,
     seen: &Record,
 ) -> Result<()> {
     let interruption = ctx.state::<Interruption>().0.clone();
     let key = work.key(access.target.id);
+
+    // The turn precedes the claim, so a member that reads the claim and asks for the run finds it alive. A claim that a
+    // crash leaves behind turns the next run into a retry.
     let id = new_id();
     let claimed = &Record { run: Some(access.run), ..seen.clone() };
     let claim = ctx.db.write_idempotent(|tx| {
@@ -150,11 +158,12 @@ pub(super) async fn start(
     if interruption.is_cancelled() || !claim.await? {
         return Ok(());
     }
+
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
     let started = operations.spawn(work.task(), move |progress| async move {
         let _turn = turn;
-        let done = run(&ctx, (&Caller::Daemon, &access), (&work, occasion), &progress).await;
+        let done = run(&ctx, &Caller::Daemon, &access, &work, occasion, &progress).await;
         done.inspect_err(|error| {
             let duty = key.duty.name();
             let subject = work.subject();
@@ -164,16 +173,12 @@ pub(super) async fn start(
             if !ctx.state::<Interruption>().0.is_cancelled() {
                 // The event has no error, because restricted clients must not see the address of the target.
                 let source = paths::of_target(paths::BACKUP_TARGET, target);
-                announce(
-                    &ctx,
-                    &Caller::Daemon,
-                    &format!("offsite-{duty}-failed"),
-                    source,
-                    &subject,
-                );
+                let event = format!("offsite-{duty}-failed");
+                announce(&ctx, &Caller::Daemon, &event, source, &subject);
             }
         })
     });
+
     let id = started?.id;
     tokio::spawn(async move {
         if interruption.run_until_cancelled(operations.wait(id, None)).await.is_none() {
@@ -184,26 +189,30 @@ pub(super) async fn start(
     Ok(())
 }
 
+/// Does the work, and stores its success or failure in its record. The caller has taken a [`Turn`].
 async fn run(
     ctx: &Context,
-    (who, access): (&Caller, &Access),
-    (work, occasion): (&Work, Occasion),
+    who: &Caller,
+    access: &Access,
+    work: &Work,
+    occasion: Occasion,
     progress: &Progress,
 ) -> Result<()> {
     let began = clock::now();
     let done = match work {
-        Work::Backup(item) => create::back_up(ctx, (who, access), (item, occasion), progress)
+        Work::Backup(item) => create::back_up(ctx, who, access, item, occasion, progress)
             .map_ok(Outcome::Written)
             .boxed(),
         Work::Test(row) => {
-            restore::run_test(ctx, (who, access), row, progress).map_ok(|()| Outcome::Done).boxed()
+            restore::run_test(ctx, who, access, row, progress).map_ok(|()| Outcome::Done).boxed()
         }
         Work::Prune => {
-            prune::run(ctx, (who, access), occasion, progress).map_ok(|()| Outcome::Done).boxed()
+            prune::run(ctx, who, access, occasion, progress).map_ok(|()| Outcome::Done).boxed()
         }
         Work::Check => check::run(ctx, access, occasion, progress).map_ok(Outcome::Checked).boxed(),
     };
     let done = done.await;
+
     // The client of a failed request sees the error. Only a test says something about the backups.
     let is_result = matches!(work, Work::Test(_)) && progress.check_cancelled().is_ok();
     let is_interrupted = ctx.state::<Interruption>().0.is_cancelled();
@@ -225,6 +234,7 @@ async fn run(
                 record.served = occasion.is_scheduled().then_some(began).or(record.served);
             }
             (Err(error), earlier) => {
+                // A repetition of this write finds its own date, and does not count the failure twice.
                 let count = earlier.map_or(1, |old| old.count + u32::from(old.date != date));
                 record.failure = Some(Failure { date, error: error.message.clone(), count });
             }
@@ -232,5 +242,6 @@ async fn run(
         table::store(tx, id, key, &record)
     });
     let recorded = recorded.await;
+
     done?.conclude(access).and(recorded)
 }

@@ -42,6 +42,7 @@ pub async fn list_files(
     let located = Located::find(ctx, who, target, request).await?;
     let mut files = located.list(ctx, request.recursive).await?;
     files.retain(|file| file.path != located.stored || file.kind != FileKind::Directory);
+
     for file in &mut files {
         let rest =
             Path::new(&file.path).strip_prefix(&located.stored).context("list the backup")?;
@@ -59,6 +60,7 @@ pub async fn download(
 ) -> Result<Downloaded> {
     let located = Located::find(ctx, who, target, request).await?;
     let Located { access, backup, named, stored } = &located;
+
     // Both processes need most of their time to open the repository, so they start together.
     let mut data = located.dump(ctx);
     let file = located.list(ctx, false).await?.into_iter().next().context("find the file")?;
@@ -66,11 +68,12 @@ pub async fn download(
     match file.kind {
         FileKind::File => {}
         FileKind::Directory => {
+            // The tarball starts again after the directories were read, because restic can end it silently at an
+            // unreadable one.
             drop(data);
             let loaded = access.repository.load_directories(&backup.id, stored).await;
-            check::observe(ctx, access, backup, loaded)
-                .await
-                .map_err(|error| access.error(&error))?;
+            let loaded = check::observe(ctx, access, backup, loaded).await;
+            loaded.map_err(|error| access.error(&error))?;
             data = located.dump(ctx);
         }
         _ => {
@@ -83,17 +86,21 @@ pub async fn download(
 }
 
 impl Located {
+    /// Chooses the backup of a request, and translates its path.
     async fn find(ctx: &Context, who: &Caller, target: &str, request: &FilesPost) -> Result<Self> {
         if request.path.contains('\0') {
             return Err(Error::invalid("NUL is not allowed in a path"));
         }
+
         let access = Access::open(ctx, target).await?;
         let entry = choice::select(ctx, who, &access, &request.source, None).await?;
+
         let named = absolute(&request.path);
         let stored = stored_path(&entry, &named).display().to_string();
         Ok(Self { access, backup: entry.backup, named, stored })
     }
 
+    /// Starts the download of the path. Damage that it meets is recorded.
     fn dump(&self, ctx: &Context) -> BoxStream<'static, io::Result<Bytes>> {
         let ctx = ctx.clone();
         let located = self.clone();
@@ -105,6 +112,7 @@ impl Located {
         self.access.repository.dump(&self.backup.id, &self.stored).or_else(observe).boxed()
     }
 
+    /// Returns the entry of the path, followed by those in it. Damage that the listing meets is recorded.
     async fn list(&self, ctx: &Context, is_recursive: bool) -> Result<Vec<File>> {
         let listed = self.access.repository.list(&self.backup.id, &self.stored, is_recursive).await;
         let listed = check::observe(ctx, &self.access, &self.backup, listed).await;
@@ -139,6 +147,8 @@ fn stored_path(Entry { backup, mounts, .. }: &Entry, named: &Path) -> PathBuf {
         Kind::Volume => volume_tree(&format!("{}/{}", subject.pool, subject.name)),
         Kind::Database => DATABASE.into(),
     };
+
+    // The innermost mount leaves the shortest rest of the path.
     let mounts = mounts.iter().map(|(path, key)| (absolute(path), volume_tree(key)));
     let places = mounts
         .chain([("/".into(), root)])

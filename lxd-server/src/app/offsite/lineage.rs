@@ -32,15 +32,18 @@ impl Lineage {
     pub(super) fn read(tx: &mut Tx<'_>) -> Result<Self> {
         let mut existing = BTreeMap::new();
         let mut add = |member: String, item: Item| {
-            existing
-                .extend(item.volume().map(|id| (id, Existing { subject: item.subject(), member })));
+            if let Some(id) = item.volume() {
+                existing.insert(id, Existing { subject: item.subject(), member });
+            }
         };
+
         for row in instances::list(tx, None)?.into_iter().filter(|row| row.state == State::Ready) {
             add(row.member.clone(), Item::Instance(Box::new(row)));
         }
         for row in volumes::list(tx)?.into_iter().filter(|row| row.kind == Kind::Custom) {
             add(row.member.clone(), Item::Volume(Box::new(row)));
         }
+
         Ok(Self { existing, heirs: backup_heirs::list(tx)? })
     }
 

@@ -38,12 +38,14 @@ pub(super) async fn retry<'a, T>(
             Err(error) if error.kind == Kind::Busy => error,
             done => return done,
         };
+
         report(progress, "Waiting for a lock of the repository");
         if remove_stale(ctx, access).await? == Holders::Running {
             since = Instant::now();
         } else if since.elapsed() > limits::REPOSITORY_LOCK_WAIT {
             return Err(error);
         }
+
         // A prune and a backup that begin together can lock each other out.
         progress.unless_cancelled(sleep(pause.mul_f64(rand::random_range(0.5..1.0)))).await?;
         pause = RETRY_MAX.min(pause * 2);
@@ -60,6 +62,7 @@ enum Holders {
     Running,
 }
 
+/// Removes the locks of runs that have ended, and returns the holders of the others.
 async fn remove_stale(ctx: &Context, access: &Access) -> Result<Holders> {
     let repository = &access.repository;
     let failed = |error| access.error(&error);
@@ -71,12 +74,14 @@ async fn remove_stale(ctx: &Context, access: &Access) -> Result<Holders> {
             Some(run) => runs::is_alive(ctx, run).await,
             None => None,
         };
+
         match is_alive {
             Some(false) => repository.unlock(&holder).await.map_err(failed)?,
             Some(true) => remaining = Holders::Running,
             None => remaining = remaining.max(Holders::Unknown),
         }
     }
+
     if remaining == Holders::Unknown {
         // This removes the locks that have not been refreshed for half an hour.
         repository.unlock(&repository.hostname).await.map_err(failed)?;
@@ -89,6 +94,7 @@ fn prefix(ctx: &Context) -> String {
     format!("lxd-{:.8}-{}-", cluster_id(ctx), ctx.node.replica().membership.incarnation)
 }
 
+/// Returns the run that a host name stands for, if it belongs to this cluster.
 fn parse(prefix: &str, hostname: &str) -> Option<Run> {
     let (node, id) = hostname.strip_prefix(prefix)?.split_once('-')?;
     Some(Run { node: node.parse().ok()?, id: id.parse().ok()? })

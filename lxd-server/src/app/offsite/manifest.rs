@@ -14,6 +14,7 @@ pub(super) const DATABASE: &str = "database";
 /// The directory with the volume of an instance.
 pub(super) const INSTANCE: &str = "instance";
 
+/// The description of a backup's contents.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Manifest {
@@ -28,6 +29,7 @@ pub(super) struct Manifest {
     pub moves: BTreeMap<VolumeId, VolumeId>,
 }
 
+/// A custom volume with the id and the place that it had at the time of the backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct SavedVolume {
     pub id: VolumeId,

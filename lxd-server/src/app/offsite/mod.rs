@@ -90,9 +90,11 @@ fn report(progress: &Progress, step: impl Into<String>) {
 
 /// Publishes an event about a backup.
 fn announce(ctx: &Context, who: &Caller, event: &str, source: String, subject: &Subject) {
-    let context = [("type", subject.kind.name()), ("name", &subject.name)];
-    let context = Some(context.map(|(key, value)| (key.to_owned(), value.into())));
-    let context = context.map(Metadata::from_iter);
+    let context = Some(Metadata::from_iter([
+        ("type".to_owned(), subject.kind.name().into()),
+        ("name".to_owned(), subject.name.as_str().into()),
+    ]));
+
     match subject.kind {
         Kind::Database => ctx.events.lifecycle(event, source, who, context),
         _ => ctx.events.lifecycle_in(&subject.project, event, source, who, context),

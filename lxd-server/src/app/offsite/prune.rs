@@ -39,21 +39,25 @@ pub async fn delete(ctx: &Context, who: &Caller, target: &str, id: &str) -> Resu
     let access = Access::open(ctx, target).await?;
     let found = catalog::by_id(access.entries(ctx, &[]).await?, id)?;
     let found = [found.ok_or_else(|| Error::not_found("Backup not found"))?];
+
     let who = who.clone();
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
     let task = task("Deleting backup", &Item::Database.subject());
     operations.spawn(task, move |progress| async move {
         let _turn = Turn::take(&ctx, &access, Work::Prune.key(access.target.id), &progress).await?;
-        locks::retry(&ctx, &access, &progress, || forget(&access, &found, &progress).boxed())
-            .await?;
-        free(&ctx, (&who, &access), &found, &progress).await
+
+        let attempt = || forget(&access, &found, &progress).boxed();
+        locks::retry(&ctx, &access, &progress, attempt).await?;
+        free(&ctx, &who, &access, &found, &progress).await
     })
 }
 
+/// Deletes the backups of this cluster that the keep rules no longer cover, and frees their space.
 pub(super) async fn run(
     ctx: &Context,
-    (who, access): (&Caller, &Access),
+    who: &Caller,
+    access: &Access,
     occasion: Occasion,
     progress: &Progress,
 ) -> Result<()> {
@@ -64,11 +68,13 @@ pub(super) async fn run(
     }
 
     let mut own = access.entries(ctx, &[format!("cluster={}", cluster_id(ctx))]).await?;
+
     // A restored object can have outdated rules, so these only follow moves.
     let moves = ctx.db.read(backup_heirs::moves).await?;
     for Entry { backup, .. } in &mut own {
-        backup.object =
-            moves.get(&VolumeId::new(backup.object)).map_or(backup.object, |id| id.get());
+        if let Some(present) = moves.get(&VolumeId::new(backup.object)) {
+            backup.object = present.get();
+        }
     }
 
     // The rules can change while the prune waits for a lock.
@@ -78,11 +84,12 @@ pub(super) async fn run(
         forget(access, &expired, progress).await.map(|()| expired)
     };
     let expired = locks::retry(ctx, access, progress, || attempt().boxed()).await?;
-    // An interrupted prune may have left data without a backup.
+
+    // A retry or a request frees space in any case, because an interrupted prune may have left data without a backup.
     if expired.is_empty() && occasion == Occasion::Schedule {
         return Ok(());
     }
-    free(ctx, (who, access), &expired, progress).await
+    free(ctx, who, access, &expired, progress).await
 }
 
 /// Returns the keep rules of the objects that use a target, by their ids.
@@ -90,12 +97,14 @@ fn rules(tx: &mut Tx<'_>, target: &str) -> Result<BTreeMap<i64, Rules>> {
     let instances = instances::list(tx, None)?;
     let volumes = volumes::list(tx)?;
     let mut all = schedule::settings(tx, instances, volumes)?;
-    all.retain(|(_, backups)| backups.target == target);
+    all.retain(|one| one.backups.target == target);
+
     let database = Settings::of(&targets::find(tx, target)?.config).database_keep;
-    let all = all.into_iter().map(|(item, backups)| (item.object(), backups.keep));
+    let all = all.into_iter().map(|one| (one.item.object(), one.backups.keep));
     Ok(all.chain([(Item::Database.object(), database)]).collect())
 }
 
+/// Deletes snapshots from the repository. Their data remains until [`free`].
 async fn forget(access: &Access, entries: &[Entry], progress: &Progress) -> Result<()> {
     report(progress, "Deleting backups");
     let ids = Vec::from_iter(entries.iter().map(|entry| entry.backup.id.clone()));
@@ -105,19 +114,20 @@ async fn forget(access: &Access, entries: &[Entry], progress: &Progress) -> Resu
 /// Announces forgotten backups, and frees their space.
 async fn free(
     ctx: &Context,
-    (who, access): (&Caller, &Access),
+    who: &Caller,
+    access: &Access,
     entries: &[Entry],
     progress: &Progress,
 ) -> Result<()> {
-    let repository = &access.repository;
-    let failed = |error| access.error(&error);
     reached("prune: forgotten");
+
     for Entry { backup, .. } in entries.iter().filter(|entry| !entry.is_partial) {
         let target = &access.target;
         let id = &backup.id;
         if !backup.warning.is_empty() {
             ctx.db.write_idempotent(|tx| backup_targets::delete_flaw(tx, target.id, id)).await?;
         }
+
         let source = paths::target_backup(&target.name, id);
         announce(ctx, who, "offsite-backup-deleted", source, &backup.subject);
     }
@@ -126,8 +136,10 @@ async fn free(
     if access.damage(ctx).await?.is_some() {
         return Ok(());
     }
+
     report(progress, "Freeing space");
-    locks::retry(ctx, access, progress, || repository.prune().map_err(failed).boxed()).await
+    let failed = |error| access.error(&error);
+    locks::retry(ctx, access, progress, || access.repository.prune().map_err(failed).boxed()).await
 }
 
 /// Returns the snapshots to delete among those of this cluster, which are sorted by time. `rules` are those of the objects
@@ -144,6 +156,7 @@ fn expired(
     for Entry { backup, .. } in own.iter().filter(counts) {
         series.entry(backup.object).or_default().push(backup);
     }
+
     let mut doomed = BTreeSet::new();
     for (rules, all) in series.iter().filter_map(|(id, all)| Some((rules.get(id)?, all))) {
         doomed.extend(all.iter().map(|backup| backup.id.clone()));
@@ -151,11 +164,14 @@ fn expired(
         let good = Vec::from_iter(all.iter().copied().filter(|backup| backup.warning.is_empty()));
         for backups in [all, &good] {
             let times = Vec::from_iter(backups.iter().map(|backup| backup.created_at));
-            for (backup, _) in backups.iter().zip(rules.keeps(&times, zone)).filter(|kept| kept.1) {
-                doomed.remove(&backup.id);
+            for (backup, is_kept) in backups.iter().zip(rules.keeps(&times, zone)) {
+                if is_kept {
+                    doomed.remove(&backup.id);
+                }
             }
         }
     }
+
     // The newest first pass may be the base of a backup that is running.
     let newest =
         BTreeMap::from_iter(own.iter().map(|one| (one.backup.object, one.backup.id.clone())));

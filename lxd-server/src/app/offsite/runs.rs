@@ -12,6 +12,7 @@ use shared_api::paths;
 use std::collections::{HashMap, HashSet};
 use tokio::sync::watch;
 
+/// The runs in progress on this member, with their work.
 #[derive(Default)]
 struct Runs(watch::Sender<HashMap<RunId, Key>>);
 
@@ -27,6 +28,8 @@ impl Turn {
         let is_job = |other: &Key| {
             other.target == key.target && matches!(other.duty, Duty::Backup | Duty::Test)
         };
+
+        // The check and the insertion share the lock of the channel, so two runs cannot take the last place.
         let mut obstacles = Vec::new();
         let is_taken = ctx.state::<Runs>().0.send_if_modified(|runs| {
             let jobs = runs.values().filter(|other| is_job(other)).count();
@@ -35,6 +38,7 @@ impl Turn {
             obstacles.extend(found.map(|(id, _)| *id));
             obstacles.is_empty() && runs.insert(access.run.id, key).is_none()
         });
+
         is_taken.then(|| Self { ctx: ctx.clone(), id: access.run.id }).ok_or(obstacles)
     }
 
@@ -45,11 +49,13 @@ impl Turn {
         key: Key,
         progress: &Progress,
     ) -> Result<Self> {
+        // The subscription precedes the first attempt, so the end of a run cannot be missed.
         let mut changes = ctx.state::<Runs>().0.subscribe();
         loop {
             if let Ok(turn) = Self::try_take(ctx, access, key) {
                 return Ok(turn);
             }
+
             report(progress, "Waiting for other jobs");
             // The context keeps the sender.
             let _ = progress.unless_cancelled(changes.changed()).await?;
@@ -73,6 +79,7 @@ pub(super) async fn is_alive(ctx: &Context, run: Run) -> Option<bool> {
     if run.node == ctx.node.id() {
         return Some(alive(ctx).contains(&run.id));
     }
+
     let member = lookup::by_id(ctx, run.node).await.ok()??;
     let runs: Vec<RunId> = lookup::ask(ctx, &member, paths::INTERNAL_BACKUP_RUNS).await?;
     Some(runs.contains(&run.id))

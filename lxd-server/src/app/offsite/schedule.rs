@@ -53,6 +53,12 @@ pub struct Schedules {
     has_room: bool,
 }
 
+/// An instance or a custom volume with its settings for backups.
+pub(super) struct Configured {
+    pub item: Item,
+    pub backups: Backups,
+}
+
 /// Work with a schedule.
 struct Planned {
     key: Key,
@@ -91,33 +97,37 @@ impl Task<Context> for Schedules {
 }
 
 impl Schedules {
+    /// Starts the due work for which there is room, and keeps the rest in the queue.
     async fn start_due(&mut self, ctx: &Context) -> Result<()> {
         let is_recent = self.filled.is_some_and(|filled| filled.elapsed() < PERIOD);
         let continues = mem::take(&mut self.has_room) && is_recent;
+
         let targets = ctx.db.read_local(backup_targets::list).await?;
         if targets.is_empty() || member::is_witness(ctx).await {
             return Ok(());
         }
+
         if !continues {
             self.queue = due(ctx, &targets, None).await?.into_iter().map(|one| one.key).collect();
             self.filled = Some(Instant::now());
         }
+
         for key in mem::take(&mut self.queue) {
             let Some(target) = targets.iter().find(|one| one.id == key.target) else { continue };
             let access = Access::of(ctx, target.clone());
-            match Turn::try_take(ctx, &access, key) {
-                // The object may have changed while it was in the queue.
-                Ok(turn) => {
-                    if let Some(Due { work, occasion, record, .. }) =
-                        due(ctx, &targets, Some(key)).await?.pop()
-                    {
-                        duties::start(ctx, (access, turn), (work, occasion), &record).await?;
-                    }
-                }
+            let turn = match Turn::try_take(ctx, &access, key) {
+                Ok(turn) => turn,
                 Err(obstacles) => {
                     self.awaited.extend(obstacles);
                     self.queue.push(key);
+                    continue;
                 }
+            };
+
+            // The object may have changed while it was in the queue.
+            let still_due = due(ctx, &targets, Some(key)).await?.pop();
+            if let Some(Due { work, occasion, record, .. }) = still_due {
+                duties::start(ctx, access, turn, work, occasion, &record).await?;
             }
         }
         Ok(())
@@ -131,6 +141,7 @@ async fn due(ctx: &Context, targets: &[Target], only: Option<Key>) -> Result<Vec
         planned.extend(plan_targets(ctx, targets).await?);
     }
     planned.retain(|one| only.is_none_or(|key| key == one.key));
+
     let now = clock::now();
     let zone = TimeZone::system();
     let read = ctx.db.read(|tx| {
@@ -146,6 +157,7 @@ async fn due(ctx: &Context, targets: &[Target], only: Option<Key>) -> Result<Vec
         }
         Ok(all)
     });
+
     let mut idle = Vec::new();
     for one in read.await? {
         match one.record.run {
@@ -154,6 +166,7 @@ async fn due(ctx: &Context, targets: &[Target], only: Option<Key>) -> Result<Vec
             _ => idle.push(one),
         }
     }
+
     // Objects whose backups take longer than their interval must not keep the others waiting.
     idle.sort_by_key(|one| one.record.served);
     Ok(idle)
@@ -167,22 +180,26 @@ fn plan_objects(
     only: Option<Key>,
 ) -> Result<Vec<Planned>> {
     let node = ctx.node.id();
-    let (mut instances, mut volumes) = match only.map(|key| key.volume) {
-        None => (instances::on_member(tx, node)?, volumes::on_member(tx, node)?),
-        Some(Some(id)) => (
-            Vec::from_iter(instances::by_id(tx, id.instance())?),
-            Vec::from_iter(volumes::by_id(tx, id)?),
-        ),
-        Some(None) => return Ok(Vec::new()),
-    };
+    let mut instances = Vec::new();
+    let mut volumes = Vec::new();
+    if let Some(key) = only {
+        let Some(id) = key.volume else { return Ok(Vec::new()) };
+        instances.extend(instances::by_id(tx, id.instance())?);
+        volumes.extend(volumes::by_id(tx, id)?);
+    } else {
+        instances = instances::on_member(tx, node)?;
+        volumes = volumes::on_member(tx, node)?;
+    }
+
     let allowed =
         project_table::list(tx)?.into_iter().filter(|one| projects::allows(&one.config, "backup"));
     let allowed: HashSet<String> = allowed.map(|one| one.name).collect();
     instances.retain(|row| row.node == node && allowed.contains(&row.project));
     volumes.retain(|row| row.node == node && allowed.contains(&row.project));
     volumes.retain(|row| daemon_storage::require_unreserved(ctx, row).is_ok());
+
     let mut planned = Vec::new();
-    for (item, backups) in settings(tx, instances, volumes)? {
+    for Configured { item, backups } in settings(tx, instances, volumes)? {
         let Some(target) = targets.iter().find(|target| target.name == backups.target) else {
             continue;
         };
@@ -197,8 +214,12 @@ fn plan_objects(
 /// Returns the backups of the database, the prunes and the checks, which belong to the first member that answers.
 async fn plan_targets(ctx: &Context, targets: &[Target]) -> Result<Vec<Planned>> {
     let others = lookup::online(ctx, members::without_witnesses).await?.answering;
+    if others.iter().any(|other| other.id <= ctx.node.id()) {
+        return Ok(Vec::new());
+    }
+
     let mut planned = Vec::new();
-    for target in targets.iter().filter(|_| others.iter().all(|other| other.id > ctx.node.id())) {
+    for target in targets {
         let Settings { database_schedule, prune_schedule, check_schedule, .. } =
             Settings::of(&target.config);
         planned.push(Planned::new(target, Work::Backup(Item::Database), database_schedule));
@@ -221,18 +242,24 @@ pub(super) fn settings(
     tx: &mut Tx<'_>,
     mut instances: Vec<Instance>,
     mut volumes: Vec<Volume>,
-) -> Result<Vec<(Item, Backups)>> {
+) -> Result<Vec<Configured>> {
     instances.retain(|row| row.state == State::Ready);
     volumes.retain(|row| row.state == State::Ready && row.kind == Kind::Custom);
+
     let mut instances = expand::expand_all(tx, instances)?;
     protect::apply(tx, &mut instances)?;
     protect::apply_to_volumes(tx, &mut volumes)?;
-    let instances = instances
-        .into_iter()
-        .map(|one| (Backups::of(&one.config), Item::Instance(Box::new(one.row))));
-    let volumes =
-        volumes.into_iter().map(|one| (Backups::of(&one.config), Item::Volume(Box::new(one))));
-    Ok(instances.chain(volumes).map(|(backups, item)| (item, backups)).collect())
+
+    let mut all = Vec::new();
+    for instance in instances {
+        let backups = Backups::of(&instance.config);
+        all.push(Configured { item: Item::Instance(Box::new(instance.row)), backups });
+    }
+    for volume in volumes {
+        let backups = Backups::of(&volume.config);
+        all.push(Configured { item: Item::Volume(Box::new(volume)), backups });
+    }
+    Ok(all)
 }
 
 /// Returns the reason to run now, if a time of the schedule has not been served.
@@ -247,13 +274,16 @@ fn occasion(
         let minutes = 2_i64.saturating_pow(failure.count.saturating_sub(1)).min(RETRY_MINUTES_MAX);
         failure.date + SignedDuration::from_mins(minutes)
     });
+
     let is_plausible = |time: &Timestamp| *time < now + CLOCK_ERROR_MAX;
     let served = record.served.filter(is_plausible);
     let retry = retry.filter(is_plausible);
+
     // A time that the clocks skip lies in the future when the hour before it has ended.
     if due > now || served >= Some(due) || retry > Some(now) {
         return None;
     }
+
     let is_retry = record.run.is_some() || record.failure.is_some();
     Some(if is_retry { Occasion::Retry(due) } else { Occasion::Schedule })
 }
@@ -276,7 +306,8 @@ mod tests {
             let mut runs = 0;
             for now in (0..4 * 24 * 60).map(|minute| start + SignedDuration::from_mins(minute)) {
                 if occasion(&schedule, &record, now, &zone).is_some() {
-                    (record.served, runs) = (Some(now), runs + 1);
+                    record.served = Some(now);
+                    runs += 1;
                 }
             }
             assert_eq!(runs, 4);

@@ -35,6 +35,7 @@ pub(super) fn compare(former: &Sizes, stored: &mut Stored, occasion: Occasion) -
             size(expected),
             size(bytes)
         ));
+
         next.expected.insert(tree.clone(), expected);
         next.has_shrunk = true;
     }

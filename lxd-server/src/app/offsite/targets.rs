@@ -23,6 +23,7 @@ pub async fn list(ctx: &Context, who: &Caller) -> Result<Vec<offsite::Target>> {
     ctx.db.read(|tx| table::list(tx)?.into_iter().map(|row| show(tx, who, row)).collect()).await
 }
 
+/// Returns a target. Only administrators see its location, keys and users.
 pub async fn get(ctx: &Context, who: &Caller, name: &str) -> Result<offsite::Target> {
     ctx.db.read(|tx| find(tx, name).and_then(|row| show(tx, who, row))).await
 }
@@ -32,6 +33,7 @@ pub async fn create(ctx: &Context, request: TargetsPost) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
+
     let TargetsPost { name, url, settings: TargetPut { description, config, secrets } } = request;
     schema::require_done(&ctx.db)?;
     target::validate_name(&name).map_err(Error::invalid)?;
@@ -39,21 +41,33 @@ pub async fn create(ctx: &Context, request: TargetsPost) -> Result<()> {
     if secrets.password.is_empty() {
         return Err(Error::invalid("The repository needs a password"));
     }
-    let id = TargetId::random();
-    let config = checked(config)?;
-    let repository = String::new();
-    let new = Target { id, name, description, url, repository, config, secrets };
+
+    let new = Target {
+        id: TargetId::random(),
+        name,
+        description,
+        url,
+        repository: String::new(),
+        config: checked(config)?,
+        secrets,
+    };
     ctx.db.read(|tx| require_new(tx, &new)).await?;
+
     let access = Access::of(ctx, new);
     let opened = match access.repository.open().await {
         Err(restic::Error::Missing) => access.repository.create().await,
         opened => opened,
     };
-    let new =
-        &Target { repository: opened.map_err(|error| access.error(&error))?, ..access.target };
-    ctx.db
-        .finish_request(Ok(()), |tx| require_new(tx, new).and_then(|()| table::store(tx, new)))
-        .await
+    let repository = opened.map_err(|error| access.error(&error))?;
+
+    // The check is repeated, because the id of the repository is only known now. After a crash before this write, the
+    // next request opens the repository that this one has created.
+    let new = &Target { repository, ..access.target };
+    let written = ctx.db.finish_request(Ok(()), |tx| {
+        require_new(tx, new)?;
+        table::store(tx, new)
+    });
+    written.await
 }
 
 /// Replaces the settings of a target. New secrets have to open its repository. `unchanged` fails if the client has seen
@@ -70,14 +84,16 @@ pub async fn replace(
         schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE)?;
     }
 
-    let changed = |row: Target| {
-        let description = description.clone();
-        let config = config.clone();
-        Target { description, config, secrets: merge(&secrets, &row.secrets), ..row }
+    let changed = |row: Target| Target {
+        description: description.clone(),
+        config: config.clone(),
+        secrets: merge(&secrets, &row.secrets),
+        ..row
     };
     if secrets != Secrets::default() {
         open(&Access::of(ctx, changed(old))).await?;
     }
+
     let write = ctx.db.write("update", |tx| {
         let row = find(tx, name)?;
         unchanged(&show(tx, &Caller::Daemon, row.clone())?)?;
@@ -103,6 +119,7 @@ pub async fn state(ctx: &Context, name: &str) -> Result<Vec<Reach>> {
     let all = ctx.db.read(|tx| find(tx, name).and_then(|_| members::without_witnesses(tx))).await?;
     let answering = &lookup::answering(ctx).await?;
     let path = &paths::of_target(paths::INTERNAL_BACKUP_TARGET, name);
+
     let reach = async |member: members::Member| {
         let opened = match answering.iter().find(|other| other.id == member.id) {
             Some(other) => other.remote.work(path, &()).await,
@@ -127,7 +144,8 @@ pub(super) fn find(tx: &mut Tx<'_>, name: &str) -> Result<Target> {
 /// Replaces a backup target that is not `known` in restored keys by the `source` of the restore, because the repository may
 /// have been added under another name. Returns a note for the user, in which `object` names the owner of the keys.
 pub(super) fn retarget(
-    (config, object): (&mut Map, &str),
+    config: &mut Map,
+    object: &str,
     known: &[String],
     source: &str,
 ) -> Option<String> {
@@ -136,6 +154,7 @@ pub(super) fn retarget(
     Some(format!("Backup target \"{source}\" replaces the missing \"{old}\" in {object}"))
 }
 
+/// Returns an error unless the repository opens and is the one with which the target was created.
 async fn open(access: &Access) -> Result<()> {
     let found = access.repository.open().await.map_err(|error| access.error(&error))?;
     let other = || Error::invalid("The location of the backup target has another repository");
@@ -157,11 +176,13 @@ fn require_new(tx: &mut Tx<'_>, new: &Target) -> Result<()> {
     Ok(())
 }
 
+/// Validates the keys of a target, and drops the empty ones.
 fn checked(mut config: Map) -> Result<Map> {
     config.retain(|_, value| !value.is_empty());
     target::validate(&config).map(|()| config).map_err(Error::invalid)
 }
 
+/// Returns the new secrets, with the old ones in place of those that are empty.
 fn merge(new: &Secrets, old: &Secrets) -> Secrets {
     Secrets {
         password: given_or(&new.password, &old.password),

@@ -10,6 +10,7 @@ use shared_api::instances::identity::UUID;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The instances and volumes that a plan restores.
 pub(super) struct Data<'a> {
     pub instances: Vec<Instance<'a>>,
     pub volumes: Vec<Volume<'a>>,
@@ -33,6 +34,7 @@ pub(super) struct Volume<'a> {
     pub sources: Vec<Source<'a>>,
 }
 
+/// A backup that contains a volume.
 #[derive(Clone, Copy)]
 pub(super) enum Source<'a> {
     Own(&'a Saved),
@@ -50,6 +52,7 @@ struct Occurrence<'a> {
 }
 
 impl<'a> Data<'a> {
+    /// Collects the instances and volumes of the chosen backups, and notes those that are left out.
     pub(super) fn new(planner: &mut Planner<'_>, database: &Database, saved: &'a [Saved]) -> Self {
         let mut data = Self { instances: Vec::new(), volumes: Vec::new() };
         let mut occurrences = Vec::new();
@@ -60,14 +63,17 @@ impl<'a> Data<'a> {
                 occurrences.push(Occurrence { last, saved, source, path: String::new() });
                 continue;
             };
+
             let present = planner.site.objects.get(&object.id());
             if present.is_some_and(|present| present.config.get(UUID) != object.config.get(UUID)) {
                 planner.leave_out(&object, "Another instance has its name");
                 continue;
             }
+
             occurrences.extend(attached(database, saved, data.instances.len()));
             data.instances.push(Instance { saved, object, volumes: BTreeMap::new() });
         }
+
         for same in by_volume(occurrences) {
             data.add_volume(planner, &same);
         }
@@ -81,6 +87,7 @@ impl<'a> Data<'a> {
         self.instances.iter().map(|instance| &instance.object).chain(volumes)
     }
 
+    /// Adds one volume from its occurrences, of which the best comes first, and links its instances to it.
     fn add_volume(&mut self, planner: &Planner<'_>, same: &[Occurrence<'a>]) {
         let former = same[0].last.object.clone();
         let mut project = former.project.clone();
@@ -91,6 +98,7 @@ impl<'a> Data<'a> {
                 project.clone_from(&user.object.project);
             }
         }
+
         let object = Object {
             project: dependencies::home(&project, VOLUMES, &planner.future).to_owned(),
             parent: planner.pool(&former.parent),
@@ -99,6 +107,7 @@ impl<'a> Data<'a> {
         let new_pool = planner.future.get(&Kind::Pool.id(&object.parent));
         let is_shared =
             new_pool.is_some_and(|new| pool::capabilities(new.text("driver")).shares_volumes);
+
         let sources = same.iter().map(|one| one.source).collect();
         self.volumes.push(Volume { former, object, is_shared, sources });
     }
@@ -109,6 +118,7 @@ impl<'a> Data<'a> {
         known.extend(saved.iter().map(|one| &one.last.object));
         let rows = BTreeSet::from_iter(known.iter().map(|object| object.row));
         let ids = BTreeSet::from_iter(known.iter().map(|object| object.id()));
+
         let is_lost = |row: &&Object| {
             let id = row.id();
             let exists = ids.contains(&id) || planner.site.objects.contains_key(&id);
@@ -116,10 +126,10 @@ impl<'a> Data<'a> {
         };
         let mut lost = Vec::from_iter(database.rows.values().filter(is_lost).map(label));
         lost.sort();
-        planner
-            .plan
-            .notes
-            .extend(lost.iter().map(|name| format!("Left out {name}: It has no backup")));
+
+        for name in lost {
+            planner.note(format!("Left out {name}: It has no backup"));
+        }
     }
 }
 
@@ -143,6 +153,7 @@ fn attached<'a>(database: &Database, saved: &'a Saved, index: usize) -> Vec<Occu
         if object.member == saved.backup.location {
             object.member.clone_from(&user.member);
         }
+
         let seen = Sighting { object, at: saved.backup.created_at };
         let last = database.later(&seen).unwrap_or(seen);
         Occurrence { last, saved, source: Source::Instance(index), path }
@@ -158,11 +169,13 @@ fn by_volume(mut all: Vec<Occurrence<'_>>) -> impl Iterator<Item = Vec<Occurrenc
         Source::Instance(_) => one.last.object.row,
     };
     let latest = BTreeMap::from_iter(all.iter().map(|one| (id(one), one.last.clone())));
+
     let mut groups: BTreeMap<String, Vec<Occurrence<'_>>> = BTreeMap::new();
     for mut one in all {
         one.last = latest[&id(&one)].clone();
         groups.entry(one.last.object.id()).or_default().push(one);
     }
+
     groups.into_values().map(|mut same| {
         same.sort_by_key(|one| Reverse((one.last.at, source::quality(&one.saved.backup))));
         same

@@ -14,6 +14,7 @@ pub(super) fn merge(planner: &Planner<'_>, present: &Object, saved: &Object) -> 
     if objects::is_placeholder(present) {
         return saved.clone();
     }
+
     let mut merged = present.clone();
     let is_free = match present.kind {
         Kind::Config => true,
@@ -21,6 +22,7 @@ pub(super) fn merge(planner: &Planner<'_>, present: &Object, saved: &Object) -> 
         Kind::Profile => is_free_profile(planner.site, present),
         _ => false,
     };
+
     if is_free {
         for (key, value) in saved.config.iter().filter(|(key, _)| !key.starts_with(FEATURES)) {
             merged.config.entry(key.clone()).or_insert_with(|| value.clone());
@@ -34,13 +36,16 @@ pub(super) fn merge(planner: &Planner<'_>, present: &Object, saved: &Object) -> 
 pub(super) fn note_differences(planner: &mut Planner<'_>, present: &Object, saved: &Object) {
     let keys = saved.config.iter().filter(|(key, value)| present.config.get(*key) != Some(value));
     let mut names = Vec::from_iter(keys.map(|(key, _)| key.clone()));
+
     let devices =
         saved.devices.iter().filter(|(name, keys)| present.devices.get(*name) != Some(keys));
     names.extend(devices.map(|(name, _)| format!("device {name}")));
+
     let fields = saved.fields.as_object().into_iter().flatten();
     let fields =
         fields.filter(|(name, value)| *name != "description" && present.fields[name] != **value);
     names.extend(fields.map(|(name, _)| name.clone()));
+
     if !names.is_empty() {
         planner.note(format!(
             "Kept {}, which differs from the backup in: {}",
@@ -63,6 +68,7 @@ pub(super) fn contents<'a>(site: &'a Site, project: &Object) -> impl Iterator<It
     all.filter(|object| object.project == project.name)
 }
 
+/// Returns whether an object has no devices, and no keys except for features.
 fn is_pristine(object: &Object) -> bool {
     object.devices.is_empty() && object.config.keys().all(|key| key.starts_with(FEATURES))
 }
@@ -74,6 +80,7 @@ fn merge_devices(planner: &Planner<'_>, present: &mut Devices, owner: &Object) {
         let old = old.to_owned();
         present.remove(&old);
     }
+
     for (name, keys) in saved {
         let alone = Devices::from([(name.clone(), keys.clone())]);
         let has_network = device::networks(&alone).next().is_some()

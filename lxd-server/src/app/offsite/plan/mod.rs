@@ -36,6 +36,7 @@ const PARALLEL_READS: usize = 4;
 pub async fn plan(ctx: &Context, target: &str, cluster: Option<&str>) -> Result<Plan> {
     let access = Access::open(ctx, target).await?;
     let mut backups = access.backups(ctx).await?;
+
     let mut plan = Plan::default();
     plan.cluster = source::cluster(&backups, cluster, &cluster_id(ctx), &mut plan.notes)?;
     backups.retain(|backup| backup.cluster == plan.cluster);
@@ -52,6 +53,7 @@ pub async fn plan(ctx: &Context, target: &str, cluster: Option<&str>) -> Result<
     for backup in &mut backups {
         backup.object = latest(VolumeId::new(backup.object)).get();
     }
+
     let chosen = source::choose(&backups, &database, &mut plan.notes);
     let mut saved = read(&access, chosen, &mut plan.notes).await;
     for volume in saved.iter_mut().flat_map(|one| &mut one.manifest.volumes) {
@@ -66,13 +68,16 @@ fn complete(plan: Plan, database: &Database, saved: &[Saved], site: &Site) -> Pl
     let mut planner = Planner::new(site, plan);
     let objects = source::objects(database, saved);
     pools::restore(&mut planner, &objects);
+
     // Clients are only trusted again when their projects have their limits.
     let (certificates, others): (Vec<_>, Vec<_>) =
         objects.values().partition(|object| object.kind == Kind::Certificate);
     settings::restore(&mut planner, others);
+
     let mut data = Data::new(&mut planner, database, saved);
     placement::place(&mut planner, &objects, &mut data);
     restores::restore(&mut planner, &data);
+
     projects::confine(&mut planner, &objects, &data);
     settings::restore(&mut planner, certificates);
     planner.plan
@@ -82,6 +87,7 @@ fn complete(plan: Plan, database: &Database, saved: &[Saved], site: &Site) -> Pl
 async fn read(access: &Access, chosen: Vec<Chosen>, notes: &mut Vec<String>) -> Vec<Saved> {
     let read = |chosen: Chosen| async move { (access.manifest(&chosen.backup).await, chosen) };
     let results: Vec<_> = stream::iter(chosen).map(read).buffered(PARALLEL_READS).collect().await;
+
     let mut saved = Vec::new();
     for (result, Chosen { backup, last }) in results {
         match result {
@@ -96,6 +102,7 @@ async fn read(access: &Access, chosen: Vec<Chosen>, notes: &mut Vec<String>) -> 
     saved
 }
 
+/// Describes this cluster as the destination of a restore from `target`.
 async fn site(ctx: &Context, target: &str) -> Result<Site> {
     let drivers = host::storage::supported().await;
     let read = ctx.db.read(|tx| {
@@ -104,6 +111,7 @@ async fn site(ctx: &Context, target: &str) -> Result<Site> {
         if members.iter().any(is_usable) {
             members.retain(is_usable);
         }
+
         Ok(Site {
             objects: inventory::by_id(inventory::read(tx, Schema::Own)?),
             members: members.into_iter().map(|member| member.name).collect(),

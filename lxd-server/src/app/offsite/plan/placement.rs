@@ -19,6 +19,7 @@ pub(super) fn place(planner: &mut Planner<'_>, saved: &Objects, data: &mut Data<
     let site = planner.site;
     let mut groups = groups(data);
     groups.sort_by_key(|group| !site.members.contains(&group.first(data).member));
+
     // Other instances do not count, because they could change the choices of a repeated restore.
     let mut loads: BTreeMap<String, usize> = BTreeMap::new();
     for group in groups {
@@ -29,11 +30,16 @@ pub(super) fn place(planner: &mut Planner<'_>, saved: &Objects, data: &mut Data<
         if allowed.is_empty() {
             allowed.extend(site.members.iter().map(String::as_str));
         }
+
         let former = allowed.iter().copied().find(|member| *member == first.member);
         let emptiest = allowed.iter().copied().min_by_key(|member| loads.get(*member));
-        let chosen = group.member_of_instances(site, data).or(former);
-        let chosen = chosen.or_else(|| group.member_of_volumes(site, data)).or(emptiest);
+        let chosen = group
+            .member_of_instances(site, data)
+            .or(former)
+            .or_else(|| group.member_of_volumes(site, data))
+            .or(emptiest);
         let member = chosen.unwrap_or_default().to_owned();
+
         *loads.entry(member.clone()).or_default() += group.instances.len() + group.volumes.len();
         for index in group.instances {
             data.instances[index].object.member.clone_from(&member);
@@ -42,6 +48,7 @@ pub(super) fn place(planner: &mut Planner<'_>, saved: &Objects, data: &mut Data<
             data.volumes[index].object.member.clone_from(&member);
         }
     }
+
     rename(planner, &mut data.volumes);
 }
 
@@ -54,6 +61,7 @@ pub(super) fn exists(site: &Site, volume: &Volume<'_>) -> bool {
 }
 
 impl Group {
+    /// Returns the object whose project and former member count for the whole group.
     fn first<'a>(&self, data: &'a Data<'_>) -> &'a Object {
         match self.instances.first() {
             Some(index) => &data.instances[*index].object,
@@ -78,6 +86,7 @@ impl Group {
     }
 }
 
+/// Groups the instances that share local volumes, also indirectly. A volume without such users forms its own group.
 fn groups(data: &Data<'_>) -> Vec<Group> {
     // Each instance has the smallest index in its group as a label.
     let mut labels = Vec::from_iter(0..data.instances.len());
@@ -88,6 +97,7 @@ fn groups(data: &Data<'_>) -> Vec<Group> {
             *label = joined.first().copied().unwrap_or(*label);
         }
     }
+
     let mut groups: BTreeMap<usize, Group> = BTreeMap::new();
     for (index, label) in labels.iter().enumerate() {
         groups.entry(*label).or_default().instances.push(index);
@@ -107,12 +117,14 @@ fn rename(planner: &mut Planner<'_>, volumes: &mut [Volume<'_>]) {
     };
     let mut reserved = BTreeSet::from_iter(volumes.iter().map(|one| place(one, &one.object.name)));
     let mut taken = BTreeSet::new();
+
     let mut ordered = Vec::from_iter(volumes);
     ordered.sort_by_key(|volume| volume.object.id() != volume.former.id());
     for volume in ordered {
         if taken.insert(place(volume, &volume.object.name)) {
             continue;
         }
+
         let mut names = (2..).map(|number: u32| format!("{}-{number}", volume.object.name));
         let name = names.find(|name| reserved.insert(place(volume, name))).unwrap_or_default();
         planner.note(format!(

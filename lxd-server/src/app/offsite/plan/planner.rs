@@ -78,13 +78,14 @@ impl<'a> Planner<'a> {
     /// Returns the reason why the networks of this site would reject some devices in a project.
     pub(super) fn obstacle(&self, project: &str, devices: &Devices) -> Option<String> {
         device::networks(devices).find_map(|(name, network)| {
-            let found =
-                self.future.get(&objects::scoped_id(Kind::Network, project, network, &self.future));
-            let Some(found) = found.filter(|found| found.state == State::Ready) else {
+            let id = objects::scoped_id(Kind::Network, project, network, &self.future);
+            let Some(found) = self.future.get(&id).filter(|found| found.state == State::Ready)
+            else {
                 return Some(format!(
                     "Network \"{network}\" is missing. Create it and repeat the restore"
                 ));
             };
+
             let checked = device::validate_on_network(
                 name,
                 &devices[name],
@@ -122,6 +123,7 @@ pub(super) fn label(object: &Object) -> String {
         Kind::Instance => "instance",
         Kind::Unknown => "object",
     };
+
     let has_path = !parent.is_empty() && *kind != Kind::Instance;
     let path = if has_path { format!("{parent}/{name}") } else { name.clone() };
     match project.as_str() {

@@ -8,6 +8,7 @@ use shared_api::config::pool::{self, UNIVERSAL_DRIVER};
 use shared_api::config::{Map, device};
 use shared_api::projects::DEFAULT;
 
+/// Chooses a replacement for each missing pool, or plans its creation if the site has no usable pool.
 pub(super) fn restore(planner: &mut Planner<'_>, saved: &Objects) {
     let replacement = replacement(planner, saved);
     let is_ready = |object: &Object| object.state == State::Ready;
@@ -15,6 +16,7 @@ pub(super) fn restore(planner: &mut Planner<'_>, saved: &Objects) {
         if planner.future.get(&old.id()).is_some_and(is_ready) {
             continue;
         }
+
         let name = label(old);
         if let Some(replacement) = &replacement {
             planner.note(format!(
@@ -23,6 +25,7 @@ pub(super) fn restore(planner: &mut Planner<'_>, saved: &Objects) {
             planner.pools.insert(old.name.clone(), replacement.clone());
             continue;
         }
+
         let new = at_default_source(planner, old);
         planner.note(format!(
             "The new {name} has the driver {} and its default source. To use other storage, create the pool first",
@@ -39,8 +42,10 @@ fn replacement(planner: &Planner<'_>, saved: &Objects) -> Option<String> {
     let present = site.objects.get(&id);
     let changes = present.is_some_and(|profile| existing::is_free_profile(site, profile));
     let profiles = saved.get(&id).filter(|_| changes).into_iter().chain(present);
+
     let roots = profiles.filter_map(|one| device::get(device::root(&one.devices).ok()?.1, "pool"));
     let preferred = roots.filter_map(|name| site.objects.get(&Kind::Pool.id(name)));
+
     let is_usable = |one: &&Object| {
         one.state == State::Ready && pool::capabilities(one.text("driver")).holds_instances
     };
@@ -56,10 +61,12 @@ fn at_default_source(planner: &Planner<'_>, old: &Object) -> Object {
         let alone = Map::from([(key.clone(), value.clone())]);
         !objects::is_volatile(key) && pool::validate(driver, &alone).is_ok()
     };
+
     // The default size of a loop file may be too small for the data.
     let size = old.parts.values().find_map(|keys| keys.get("size"));
     let part = Map::from_iter(size.map(|size| ("size".to_owned(), size.clone())).filter(applies));
     let members = objects::members(&planner.future).into_iter();
+
     let mut new = Object {
         config: old.config.clone().into_iter().filter(applies).collect(),
         parts: members.map(|member| (member.to_owned(), part.clone())).collect(),

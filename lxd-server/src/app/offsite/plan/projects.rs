@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 const CONFINEMENTS: [(&str, &str); 2] =
     [(RESTRICTED, "Set the restrictions of"), ("limits.", "Set the limits of")];
 
+/// Returns whether a key of a project is a limit or a restriction.
 pub(super) fn is_confining(key: &str) -> bool {
     CONFINEMENTS.iter().any(|(start, _)| key.starts_with(start))
 }
@@ -24,6 +25,7 @@ pub(super) fn confine(planner: &mut Planner<'_>, saved: &Objects, data: &Data<'_
     let restored: BTreeSet<String> = data.destinations().map(Object::id).collect();
     for old in saved.values().filter(|object| object.kind == Kind::Project) {
         let Some(mut new) = planner.future.get(&old.id()).cloned() else { continue };
+
         let mut wanted = Object::named(Kind::Project, "", &old.name);
         wanted.config.extend(old.config.clone().into_iter().filter(|(key, _)| is_confining(key)));
         if allowed_members(planner, old).is_empty() {
@@ -33,6 +35,7 @@ pub(super) fn confine(planner: &mut Planner<'_>, saved: &Objects, data: &Data<'_
                 old.name
             ));
         }
+
         let is_free = existing::contents(planner.site, old).all(|one| restored.contains(&one.id()));
         for (start, verb) in CONFINEMENTS.into_iter().filter(|_| is_free) {
             let mut missing = wanted.config.clone();
@@ -44,6 +47,7 @@ pub(super) fn confine(planner: &mut Planner<'_>, saved: &Objects, data: &Data<'_
                 planner.step(format!("{verb} {}", label(&new)), vec![request]);
             }
         }
+
         existing::note_differences(planner, &new, &wanted);
     }
 }
@@ -56,6 +60,7 @@ pub(super) fn allowed_members<'a>(planner: &Planner<'a>, saved: &Object) -> Vec<
         let own = groups.filter(|group| group.names("members").any(|name| name == *member));
         rules.check_member(&Vec::from_iter(own.map(|group| group.name.clone()))).is_ok()
     };
+
     let is_free = |member: &&str| *member == STANDALONE || !project::is_restricted(&saved.config);
     let members = planner.site.members.iter().map(String::as_str);
     members.filter(|member| is_free(member) || is_allowed(member)).collect()

@@ -15,6 +15,7 @@ use shared_api::paths;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+/// The state of the plan while the instances get their steps.
 struct Restores<'a, 'b> {
     planner: &'a mut Planner<'b>,
     data: &'a Data<'a>,
@@ -24,6 +25,7 @@ struct Restores<'a, 'b> {
     visited: BTreeSet<usize>,
 }
 
+/// Adds the steps for all missing volumes, and then those for the missing instances.
 pub(super) fn restore(planner: &mut Planner<'_>, data: &Data<'_>) {
     let site = planner.site;
     let is_missing =
@@ -35,6 +37,7 @@ pub(super) fn restore(planner: &mut Planner<'_>, data: &Data<'_>) {
         let priority: i64 = Effective::instance(&config).parsed("boot.autostart.priority");
         Reverse((priority, source::quality(&saved.backup)))
     });
+
     let providers = restore_volumes(planner, data, is_missing);
     let mut restores = Restores { planner, data, providers, visited: BTreeSet::new() };
     for index in order {
@@ -61,6 +64,7 @@ fn restore_volumes(
         Source::Own(_) => true,
         Source::Instance(index) => is_missing(index),
     };
+
     let mut providers = Vec::new();
     for volume in &data.volumes {
         let mut provider = None;
@@ -87,6 +91,7 @@ impl Restores<'_, '_> {
         let Data { instances, volumes } = self.data;
         let instance = &instances[index];
         self.visited.insert(index);
+
         let mut needed = dependencies::profiles(&instance.object, &self.planner.future);
         for volume in instance.volumes.values() {
             let Some(provider) = self.providers[*volume] else { continue };
@@ -95,6 +100,7 @@ impl Restores<'_, '_> {
             }
             needed.push(instances[provider].object.id());
         }
+
         let planner = &mut *self.planner;
         let lacking = needed.iter().find(|id| planner.left_out.contains(*id));
         let lacking = lacking.map(|id| format!("It needs {id}, which is left out"));
@@ -104,6 +110,7 @@ impl Restores<'_, '_> {
         if let Some(reason) = lacking.or_else(obstacle) {
             return planner.leave_out(&instance.object, &reason);
         }
+
         let name =
             |(path, index): (&String, &usize)| (path.clone(), volumes[*index].object.name.clone());
         let request = RestorePost {
@@ -128,8 +135,9 @@ fn step(planner: &mut Planner<'_>, saved: &Saved, object: &Object, request: Rest
         query.push(("target", &object.member));
         description += &format!(" on {}", object.member);
     }
-    let url =
-        paths::with_query(&paths::of_target(paths::TARGET_RESTORE, &planner.site.target), &query);
+
+    let path = paths::of_target(paths::TARGET_RESTORE, &planner.site.target);
+    let url = paths::with_query(&path, &query);
     let source =
         Selector { subject: backup.subject.clone(), id: backup.id.clone(), ..Selector::default() };
     let body = json!(RestorePost { source, name: object.name.clone(), ..request });

@@ -14,9 +14,11 @@ use shared_api::config::{Scope, server};
 /// The beginning of the server's keys that name the proxies of the former site.
 const PROXIES: &str = "core.proxy_";
 
+/// Adds the steps that create or complete these objects, and notes those that are left out.
 pub(super) fn restore(planner: &mut Planner<'_>, mut saved: Vec<&Object>) {
     // Members keep their forwards before they receive those of missing members.
     saved.sort_by_key(|object| (object.stage(), !planner.site.members.contains(&object.member)));
+
     for object in saved.iter().filter(|object| object.state == State::Ready) {
         let mut wanted = (*object).clone();
         let planned = adapt(planner, &mut wanted, &saved).and_then(|is_wanted| match is_wanted {
@@ -35,15 +37,21 @@ fn store(planner: &mut Planner<'_>, mut wanted: Object) -> Result<(), String> {
     let Some(present) = present.cloned() else {
         check_parents(planner, &wanted)?;
         check_uplink(planner, &wanted)?;
-        planner.obstacle(&wanted.project, &wanted.devices).map_or(Ok(()), Err)?;
+        if let Some(reason) = planner.obstacle(&wanted.project, &wanted.devices) {
+            return Err(reason);
+        }
         planner.store("Create", wanted);
         return Ok(());
     };
+
     let merged = existing::merge(planner, &present, &wanted);
     if merged != present {
-        planner.obstacle(&merged.project, &merged.devices).map_or(Ok(()), Err)?;
+        if let Some(reason) = planner.obstacle(&merged.project, &merged.devices) {
+            return Err(reason);
+        }
         planner.store("Complete", merged.clone());
     }
+
     wanted.config.retain(|key, _| !objects::is_volatile(key));
     existing::note_differences(planner, &merged, &wanted);
     Ok(())
@@ -57,9 +65,11 @@ fn adapt(
 ) -> Result<bool, String> {
     let former = object.clone();
     object.config.retain(|key, _| objects::is_portable(&former, key));
+
     let site = planner.site;
     let name = label(object);
-    planner.plan.notes.extend(retarget((&mut object.config, &name), &site.targets, &site.target));
+    planner.plan.notes.extend(retarget(&mut object.config, &name, &site.targets, &site.target));
+
     match object.kind {
         Kind::Pool | Kind::Image | Kind::Volume | Kind::Instance => return Ok(false),
         Kind::Member => {
@@ -76,10 +86,9 @@ fn adapt(
             return Ok(!planner.future.contains_key(&object.id()));
         }
         Kind::Network => {
-            object
-                .parts
-                .values_mut()
-                .for_each(|keys| keys.retain(|key, _| !objects::is_volatile(key)));
+            for keys in object.parts.values_mut() {
+                keys.retain(|key, _| !objects::is_volatile(key));
+            }
         }
         Kind::Forward | Kind::LoadBalancer | Kind::Peer => {
             return adapt_listener(planner, object, saved);
@@ -110,6 +119,7 @@ fn note_member(planner: &mut Planner<'_>, member: &Object) {
     ));
 }
 
+/// Removes the server's keys that describe a former host or site, and notes their names.
 fn adapt_server(planner: &mut Planner<'_>, object: &mut Object) {
     let is_portable =
         |key: &str| server::scope(key) == Some(Scope::Global) && !key.starts_with(PROXIES);
@@ -120,13 +130,16 @@ fn adapt_server(planner: &mut Planner<'_>, object: &mut Object) {
             others.join(", ")
         ));
     }
+
     object.config.retain(|key, _| is_portable(key));
 }
 
+/// Replaces the missing pools in a profile. It is an error if its project cannot have profiles here.
 fn adapt_profile(planner: &Planner<'_>, profile: &mut Object) -> Result<(), String> {
     if dependencies::home(&profile.project, PROFILES, &planner.future) != profile.project {
         return Err("The existing project uses the profiles of \"default\"".to_owned());
     }
+
     for pool in profile.devices.values_mut().filter_map(|device| device.get_mut("pool")) {
         *pool = planner.pool(pool);
     }
@@ -140,18 +153,21 @@ fn adapt_listener(
     saved: &[&Object],
 ) -> Result<bool, String> {
     let id = objects::network_id(listener);
-    let members = &planner.site.members;
     let Some(network) = planner.future.get(&id).filter(|found| found.state == State::Ready) else {
         return Err("Its network is missing".to_owned());
     };
+
     let key = if listener.name.contains(':') { "ipv6.address" } else { "ipv4.address" };
     let old = saved.iter().find(|object| object.id() == id);
     if old.is_some_and(|old| old.config.get(key) != network.config.get(key)) {
         return Err(format!("Its network has another {key}"));
     }
+
+    let members = &planner.site.members;
     if listener.member.is_empty() || members.contains(&listener.member) {
         return Ok(true);
     }
+
     let is_same = |other: &Object| {
         (other.kind, &other.parent, &other.name)
             == (listener.kind, &listener.parent, &listener.name)
@@ -159,6 +175,7 @@ fn adapt_listener(
     if planner.future.values().any(is_same) {
         return Ok(false);
     }
+
     let old = std::mem::replace(&mut listener.member, members[0].clone());
     planner.note(format!(
         "The member \"{old}\" of {} is missing. Check that its address reaches {}",
@@ -189,6 +206,7 @@ fn check_parents(planner: &Planner<'_>, object: &Object) -> Result<(), String> {
     let is_known = |member: &&str| {
         pending.into_iter().chain([object]).any(|network| network.parts.contains_key(*member))
     };
+
     match !needs_parent || objects::members(&planner.future).iter().all(is_known) {
         true => Ok(()),
         false => {

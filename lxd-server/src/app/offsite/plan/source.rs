@@ -61,6 +61,7 @@ impl Database {
         if self.at <= seen.at {
             return Some(seen);
         }
+
         self.later(&seen).or_else(|| {
             // Restores and moves of volumes change the id. The former time gives way to backups of the new row.
             let namesakes = self.rows.values().filter(|row| is_namesake(row, &seen.object));
@@ -108,6 +109,7 @@ pub(super) fn cluster(
     let is_foreign = |one: &&Backup| one.cluster != own && !is_database(one);
     let foreign = backups.iter().filter(is_foreign).max_by_key(|backup| backup.created_at);
     let wanted = requested.or(foreign.map(|backup| backup.cluster.as_str())).unwrap_or(own);
+
     let all = BTreeSet::from_iter(backups.iter().map(|backup| backup.cluster.as_str()));
     let (matching, mut others): (Vec<&str>, Vec<&str>) =
         all.iter().partition(|id| id.starts_with(wanted));
@@ -120,6 +122,7 @@ pub(super) fn cluster(
             )),
         });
     };
+
     others.retain(|id| *id != own);
     if !others.is_empty() {
         notes.push(format!("Left out the backups of other clusters: {}", others.join(", ")));
@@ -127,6 +130,7 @@ pub(super) fn cluster(
     Ok(chosen.to_owned())
 }
 
+/// Returns the newest backup of the database, and prefers those without a warning.
 pub(super) fn newest_database(backups: &[Backup]) -> Option<&Backup> {
     backups.iter().filter(|backup| is_database(backup)).max_by_key(|backup| quality(backup))
 }
@@ -141,17 +145,20 @@ pub(super) fn choose(
     for backup in backups.iter().filter(|backup| !is_database(backup)) {
         histories.entry(backup.object).or_default().push(backup);
     }
+
     let mut candidates = Vec::new();
     for history in histories.values() {
         let newest = history.iter().max_by_key(|backup| backup.created_at);
         let best = history.iter().max_by_key(|backup| quality(backup));
         let Some((newest, best)) = newest.zip(best) else { continue };
+
         let seen = sighting(newest);
         let name = label(&seen.object);
         let Some(last) = database.follow(seen) else {
             notes.push(format!("Left out {name}: It was deleted after its last backup"));
             continue;
         };
+
         if !newest.warning.is_empty() {
             let which =
                 if best.id == newest.id { "it is restored" } else { "an older one is restored" };
@@ -162,13 +169,14 @@ pub(super) fn choose(
         }
         candidates.push(Chosen { backup: (*best).clone(), last });
     }
+
+    // Of several objects with one name, the one that had it last replaces the others.
     candidates.sort_by_key(|one| one.last.at);
     let mut chosen = BTreeMap::new();
     for one in candidates {
         if let Some(Chosen { backup, last }) = chosen.insert(one.last.object.id(), one) {
-            let id = backup.id;
             let name = label(&last.object);
-            notes.push(format!("Left out backup {id:.8} of an earlier {name}"));
+            notes.push(format!("Left out backup {:.8} of an earlier {name}", backup.id));
         }
     }
     chosen.into_values().collect()
@@ -185,12 +193,14 @@ pub(super) fn objects(database: &Database, saved: &[Saved]) -> Objects {
         let layers = layers.iter().filter(|(at, _)| *at >= start);
         inventory::by_id(layers.flat_map(|(_, objects)| objects.iter().cloned()))
     };
+
     let mut users = Vec::from_iter(saved.iter().filter_map(Saved::instance));
     for one in saved {
         // The project may have changed since the backup.
         let project = &one.last.object.project;
         users.extend(one.volumes().map(|volume| Object { project: project.clone(), ..volume }));
     }
+
     let mut objects = dependencies::needed(&users, &since(Timestamp::MIN));
     objects.extend(since(database.at));
     objects
@@ -211,12 +221,14 @@ pub(super) fn is_namesake(one: &Object, other: &Object) -> bool {
         == (other.kind, &other.name, &other.project, &other.parent)
 }
 
+/// Returns the names and the member that the object of a backup had at its time.
 fn sighting(backup: &Backup) -> Sighting {
     let Backup { subject, object: row, location, created_at, .. } = backup;
     let (kind, pool) = match subject.kind {
         offsite::Kind::Volume => (Kind::Volume, subject.pool.as_str()),
         _ => (Kind::Instance, ""),
     };
+
     let named = Object::named(kind, &subject.project, &subject.name);
     let object = Object { row: *row, parent: pool.to_owned(), member: location.clone(), ..named };
     Sighting { object, at: *created_at }

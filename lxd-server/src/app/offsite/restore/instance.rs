@@ -31,11 +31,26 @@ pub(super) struct Attachment {
     pub fate: Fate,
 }
 
+/// The effect of a restore on a volume of the backup.
 pub(super) enum Fate {
     Created(VolumeId),
     Replaced(Box<Volume>),
     /// An existing volume is attached as it is.
     Reused,
+}
+
+/// The instance in a backup.
+pub(super) struct Described {
+    pub index: Index,
+    pub instance: Instance,
+    pub profiles: Vec<Profile>,
+}
+
+/// The places of a restored instance's data.
+struct Destination {
+    /// The pool of the root volume.
+    pool: String,
+    attachments: Vec<Attachment>,
 }
 
 impl Restore<'_> {
@@ -47,9 +62,10 @@ impl Restore<'_> {
     ) -> Result<()> {
         let ctx = self.ctx;
         let Place { who, project } = self.place;
-        let (mut index, mut instance, profiles) = self.described()?;
+        let Described { mut index, mut instance, profiles } = self.described()?;
         index.name = super::restored(self.place, request).name;
         let id = present.map_or_else(InstanceId::random, |found| found.row.id);
+
         let read = ctx.db.read(|tx| {
             let pool = match present {
                 Some(found) => found.row.pool.clone(),
@@ -57,21 +73,28 @@ impl Restore<'_> {
                     surroundings::pool(tx, project, request.pool_for(&index.pool), &index.pool)?
                 }
             };
-            Ok((pool, self.attachments(tx, request, (&index.name, present))?))
+            let attachments = self.attachments(tx, request, &index.name, present)?;
+            Ok(Destination { pool, attachments })
         });
-        let attachments;
-        (index.pool, attachments) = read.await?;
+        let Destination { pool, attachments } = read.await?;
+        index.pool = pool;
+
+        // The instance comes last, because it needs its volumes and profiles. If a crash follows its creation, the
+        // rollback keeps those that it uses.
         let restored = ctx.jobs.run(ctx, "Restoring backup", [], async |job| {
             self.create_volumes(job, id, &attachments).await?;
             self.create_profiles(job, id, &profiles).await?;
+
             let inherited = ctx.db.read(|tx| inherited(tx, project, &instance)).await?;
             instance.devices = own_devices(&instance, &inherited, &index.pool, &attachments);
             index.config.get_or_insert_default().container = Some(instance);
+
             report(self.progress, "Downloading the instance");
             let files = self.files(INSTANCE.into());
             let Some(found) = present else {
                 return Box::pin(offsite::create(ctx, self.place, (id, &index), files)).await;
             };
+
             let replaced = attachments.iter().filter_map(|one| match &one.fate {
                 Fate::Replaced(row) => Some((Volume::clone(row), self.files(one.saved.tree()))),
                 Fate::Created(_) | Fate::Reused => None,
@@ -118,12 +141,13 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Returns the description of the instance in the backup, the instance itself, and its profiles.
-    pub(super) fn described(&self) -> Result<(Index, Instance, Vec<Profile>)> {
+    /// Returns the instance in the backup, or an error if the manifest has none.
+    pub(super) fn described(&self) -> Result<Described> {
         let index = self.manifest.instance.clone().unwrap_or_default();
         let config = index.config.clone().unwrap_or_default();
         let missing = || Error::invalid("The backup has no configuration of an instance");
-        Ok((index, config.container.ok_or_else(missing)?, config.profiles))
+        let instance = config.container.ok_or_else(missing)?;
+        Ok(Described { index, instance, profiles: config.profiles })
     }
 
     /// Creates the new ones among the volumes of an instance.
@@ -138,6 +162,7 @@ impl Restore<'_> {
             let Fate::Created(id) = *fate else { continue };
             report(self.progress, format!("Downloading volume {name}"));
             job.undo(&DiscardRestored { instance, object: Created::Volume(id) }).await?;
+
             let new = volumes::Subject { who, project, pool, kind: volumes::CUSTOM, name };
             let files = self.files(saved.tree());
             let created = volumes::offsite::create(self.ctx, new, (id, &saved.volume), files).await;
@@ -154,12 +179,14 @@ impl Restore<'_> {
         &self,
         tx: &mut Tx<'_>,
         request: &RestorePost,
-        (instance, present): (&str, Option<&Expanded>),
+        instance: &str,
+        present: Option<&Expanded>,
     ) -> Result<Vec<Attachment>> {
         let node = self.ctx.node.id();
         let project = self.place.project;
         let mut own = present.map(|found| own_volumes(tx, found)).transpose()?.unwrap_or_default();
         own.retain(|row| row.is_available_on(node));
+
         let identity = |saved: &SavedVolume| self.lineage.follow(saved.id, self.backup.created_at);
         let saved_ids = Vec::from_iter(self.manifest.volumes.iter().map(identity));
         let is_own_backup = present
@@ -170,6 +197,7 @@ impl Restore<'_> {
             let wanted = request.volume_names.get(&saved.key()).unwrap_or(&saved.volume.name);
             let prefixed = format!("{instance}-{wanted}");
             let pool = surroundings::pool(tx, project, request.pool_for(&saved.pool), &saved.pool)?;
+
             // A volume that has only taken the name of the saved one keeps its data.
             let is_elsewhere =
                 is_own_backup && self.lineage.existing.contains_key(&identity(saved));
@@ -178,8 +206,10 @@ impl Restore<'_> {
                 has_name && !is_elsewhere && !saved_ids.contains(&row.id)
             };
             let same = own.iter().position(|row| row.id == identity(saved));
-            if let (Some(position), Some(found)) =
-                (same.or_else(|| own.iter().position(is_named)), present)
+            let position = same.or_else(|| own.iter().position(is_named));
+
+            if let Some(position) = position
+                && let Some(found) = present
             {
                 let row = own.swap_remove(position);
                 let pool = row.pool.clone();
@@ -191,6 +221,7 @@ impl Restore<'_> {
                 all.push(Attachment { saved: saved.clone(), pool, name, fate });
                 continue;
             }
+
             let numbered = (2..).map(|number| format!("{prefixed}-{number}"));
             for name in [wanted.clone(), prefixed.clone()].into_iter().chain(numbered) {
                 let is_planned =
@@ -249,11 +280,12 @@ pub(super) fn own_devices(
             devices.insert(name.to_owned(), disk);
         }
     }
+
     let all = |devices: &Devices| {
         Devices::from_iter(inherited.clone().into_iter().chain(devices.clone()))
     };
-    if let (Err(_), Ok((name, root))) =
-        (device::root(&all(&devices)), device::root(&saved.expanded_devices))
+    if device::root(&all(&devices)).is_err()
+        && let Ok((name, root)) = device::root(&saved.expanded_devices)
     {
         devices.insert(name.to_owned(), root.clone());
     }

@@ -99,11 +99,11 @@ pub async fn restore(
     let new = restored(place, &request);
     let access = Access::open(ctx, target).await?;
     let present = ctx.db.read(|tx| present(ctx, tx, place.who, &new, &request)).await?;
+
     let who = place.who.clone();
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
     operations.spawn(task("Restoring backup", &new), move |progress| async move {
-        let place = Place { project: &new.project, who: &who };
         let replaced = present.as_ref().map(|present| match present {
             Present::Instance(found) => found.row.id.volume(),
             Present::Volume(row) => row.id,
@@ -112,7 +112,8 @@ pub async fn restore(
         let backup = choice::select(&ctx, &who, &access, &request.source, replaced).await?.backup;
         progress.add_metadata(SOURCE, json!(backup));
 
-        let restore = Restore::begin(&ctx, place, (&access, backup.clone()), &progress).await?;
+        let place = Place { project: &new.project, who: &who };
+        let restore = Restore::begin(&ctx, place, &access, backup.clone(), &progress).await?;
         let restored = restore.run(&request, present).boxed().await;
         check::observe(&ctx, &access, &backup, restored).await?;
 
@@ -144,6 +145,7 @@ fn present(
             return Err(Error::not_found("Storage pool not found"));
         }
     }
+
     let found = match new.kind {
         Kind::Database => {
             return Err(Error::invalid("The database is restored by \"lxd cluster restore\""));
@@ -157,12 +159,11 @@ fn present(
             new.name.parse::<VolumeName>().map_err(Error::invalid)?;
             let has_pool = surroundings::has_pool(tx, &new.pool)?;
             let all = if has_pool { volume_of(who, new).find_all(tx)? } else { Vec::new() };
-            all.into_iter()
-                .find(|row| row.is_available_on(ctx.node.id()))
-                .map(Box::new)
-                .map(Present::Volume)
+            let here = all.into_iter().find(|row| row.is_available_on(ctx.node.id()));
+            here.map(Box::new).map(Present::Volume)
         }
     };
+
     match &found {
         Some(_) if !request.replace => Err(Error::conflict(format_args!(
             "The {new} already exists; choose another name, or replace it"
@@ -176,10 +177,12 @@ fn present(
 }
 
 impl<'a> Restore<'a> {
+    /// Reads the manifest of a backup, and warns the user if the backup has a flaw.
     async fn begin(
         ctx: &'a Context,
         place: Place<'a>,
-        (access, backup): (&'a Access, Backup),
+        access: &'a Access,
+        backup: Backup,
         progress: &'a Progress,
     ) -> Result<Self> {
         let manifest = check::observe(ctx, access, &backup, access.manifest(&backup).await).await?;
@@ -192,6 +195,7 @@ impl<'a> Restore<'a> {
         Ok(Self { ctx, place, access, backup, manifest, lineage, progress, notes })
     }
 
+    /// Creates the instance or volume of the backup, or replaces the `present` one.
     async fn run(mut self, request: &RestorePost, present: Option<Present>) -> Result<()> {
         self.retarget().await?;
 
@@ -218,12 +222,14 @@ impl<'a> Restore<'a> {
         self.ctx.db.write_idempotent(|tx| backup_heirs::insert(tx, former, heir)).await
     }
 
+    /// Returns a directory of the backup as the source of a volume.
     fn files(&self, tree: PathBuf) -> Download {
         let repository = self.access.repository.clone();
         let id = self.backup.id.clone();
         Download { saved: Saved { repository, id, tree }, notes: self.notes.clone() }
     }
 
+    /// Creates the custom volume of the backup under `name`, or replaces the `present` one.
     async fn volume(
         &self,
         request: &RestorePost,
@@ -234,14 +240,15 @@ impl<'a> Restore<'a> {
         let Place { who, project } = self.place;
         let saved = self.manifest.volumes.first().context("find the volume in the backup")?;
         let files = self.files(saved.tree());
+
         report(self.progress, "Downloading the volume");
         if let Some(present) = present {
             return volumes::offsite::replace(ctx, who, (present, &saved.volume), files).await;
         }
-        let pool = ctx
-            .db
-            .read(|tx| surroundings::pool(tx, project, request.pool_for(&saved.pool), &saved.pool))
-            .await?;
+
+        let wanted = request.pool_for(&saved.pool);
+        let pool = ctx.db.read(|tx| surroundings::pool(tx, project, wanted, &saved.pool)).await?;
+
         let new = volumes::Subject { who, project, pool: &pool, kind: volumes::CUSTOM, name };
         let id = VolumeId::random();
         volumes::offsite::create(ctx, new, (id, &saved.volume), files).await?;

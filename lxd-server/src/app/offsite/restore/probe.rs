@@ -33,6 +33,7 @@ pub(super) async fn probe(
     let command = Vec::from(["sh", "-c", &settings.test_command].map(str::to_owned));
     let program =
         exec_program(config, &InstanceExecPost { command, ..InstanceExecPost::default() });
+
     let mut last = None;
     let mut output = Vec::new();
     let repeated = timeout(settings.test_timeout, async {
@@ -42,16 +43,19 @@ pub(super) async fn probe(
             if !ctx.runtime.is_running(id) {
                 return Err(Error::invalid("The restored instance has stopped"));
             }
+
             output.clear();
             let exit = run(ctx, id, &program, &mut output).await.context("run the command")?;
             if exit.code == 0 {
                 return Ok(());
             }
+
             let status = format!("exit status {}", exit.code);
             last = Some(describe(exit.failure.unwrap_or(&status), &output));
         }
     });
     let repeated = repeated.await;
+
     let seconds = settings.test_timeout.as_secs();
     repeated.unwrap_or_else(|_| {
         let last = last.unwrap_or_else(|| describe("it did not end", &output));
@@ -71,6 +75,7 @@ async fn run(
     let (reader, writer) = io::pipe()?;
     let writer = File::from(OwnedFd::from(writer));
     let mut running = ctx.runtime.access(id)?.run(program, Some([writer.try_clone()?, writer]))?;
+
     let mut parts = ReaderStream::new(pipe::Receiver::from_owned_fd(reader.into())?);
     let mut read = pin!(async {
         while let Some(Ok(part)) = parts.next().await {
@@ -78,6 +83,7 @@ async fn run(
             output.drain(..output.len().saturating_sub(OUTPUT_BYTES_MAX));
         }
     });
+
     let exit = tokio::select! {
         () = &mut read => return running.wait().await,
         exit = running.wait() => exit?,

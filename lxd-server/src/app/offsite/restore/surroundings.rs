@@ -34,17 +34,25 @@ pub(super) enum Created {
     Volume(VolumeId),
 }
 
+/// A profile of a backup that only names pools, targets and policies of this cluster.
+struct AdaptedProfile {
+    new: ProfilesPost,
+    /// Descriptions of the changes for the user.
+    notes: Vec<String>,
+}
+
 impl Undo for DiscardRestored {
     const NAME: &'static str = "discard restored object";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        let who = &Caller::Daemon;
         let mut objects = vec![instance_lock(self.instance), files_lock(self.instance)];
         if let Created::Volume(id) = self.object {
             objects.push(volume_lock(id));
         }
+
         // An interrupted creation or replacement ends first, because it decides whether the instance uses the object.
         ctx.jobs.run(ctx, "Ending restore", objects, async |_| Ok(())).await?;
+
         let deleted = match &self.object {
             Created::Profile { project, name, id } => {
                 profiles::discard(&ctx.db, project, name, *id).await
@@ -52,13 +60,18 @@ impl Undo for DiscardRestored {
             Created::Volume(id) => {
                 let row = ctx.db.read(|tx| volume_table::by_id(tx, *id)).await?;
                 let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
-                let project = &row.project;
-                let pool = &row.pool;
-                let name = &row.name;
-                let subject = volumes::Subject { who, project, pool, kind: volumes::CUSTOM, name };
+
+                let subject = volumes::Subject {
+                    who: &Caller::Daemon,
+                    project: &row.project,
+                    pool: &row.pool,
+                    kind: volumes::CUSTOM,
+                    name: &row.name,
+                };
                 Box::pin(volumes::delete(ctx, subject)).await
             }
         };
+
         match deleted {
             Err(error)
                 if matches!(error.kind, Kind::Invalid | Kind::NotFound | Kind::Forbidden) =>
@@ -75,14 +88,16 @@ impl Restore<'_> {
     pub(super) async fn retarget(&mut self) -> Result<()> {
         let known = self.ctx.db.read(target_names).await?;
         let source = &self.access.target.name;
+
         let described = self.manifest.instance.as_mut().and_then(|index| index.config.as_mut());
         let instance = described.and_then(|config| config.container.as_mut());
         let instance = instance.map(|one| (format!("instance \"{}\"", one.name), &mut one.config));
         let volumes = self.manifest.volumes.iter_mut();
         let volumes =
             volumes.map(|one| (format!("volume \"{}\"", one.key()), &mut one.volume.config));
+
         for (object, config) in volumes.chain(instance) {
-            if let Some(note) = targets::retarget((config, &object), &known, source) {
+            if let Some(note) = targets::retarget(config, &object, &known, source) {
                 self.notes.add(note);
             }
         }
@@ -99,19 +114,22 @@ impl Restore<'_> {
         let ctx = self.ctx;
         let project = self.place.project;
         for profile in saved {
-            let name = &profile.name;
-            let Some((new, notes)) = ctx.db.read(|tx| self.adapt_profile(tx, profile)).await?
-            else {
-                continue;
-            };
-            notes.into_iter().for_each(|note| self.notes.add(note));
+            let adapted = ctx.db.read(|tx| self.adapt_profile(tx, profile)).await?;
+            let Some(AdaptedProfile { new, notes }) = adapted else { continue };
+            for note in notes {
+                self.notes.add(note);
+            }
+
+            // The rollback names the id, so it spares a profile that another request creates with this name.
             let id = new_id();
+            let name = &profile.name;
             let object = Created::Profile { project: project.to_owned(), name: name.clone(), id };
             job.undo(&DiscardRestored { instance, object }).await?;
             let created = profiles::create_with_id(&ctx.db, self.place, id, new).await;
             let home = created.map_err(|error| {
                 error.prefix(format_args!("Failed to restore profile \"{name}\""))
             })?;
+
             let source = projects::url(paths::profile(name), &home);
             ctx.events.lifecycle_in(&home, "profile-created", source, self.place.who, None);
             self.notes.add(format!("Profile \"{name}\" was created from the backup"));
@@ -119,22 +137,19 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Returns a profile that only names pools, targets and policies of this cluster, with notes about the changes. Returns
-    /// `None` if the project has a profile of its name.
-    fn adapt_profile(
-        &self,
-        tx: &mut Tx<'_>,
-        saved: &Profile,
-    ) -> Result<Option<(ProfilesPost, Vec<String>)>> {
+    /// Adapts a saved profile to this cluster. Returns `None` if the project has a profile of its name.
+    fn adapt_profile(&self, tx: &mut Tx<'_>, saved: &Profile) -> Result<Option<AdaptedProfile>> {
         let Profile { mut config, description, devices, name, .. } = saved.clone();
         let home = projects::home(tx, self.place.project)?.id;
         if profile_table::id(tx, home, &name)?.is_some() {
             return Ok(None);
         }
+
         let object = format!("profile \"{name}\"");
         let source = &self.access.target.name;
-        let mut notes =
-            Vec::from_iter(targets::retarget((&mut config, &object), &target_names(tx)?, source));
+        let known = target_names(tx)?;
+        let mut notes = Vec::from_iter(targets::retarget(&mut config, &object, &known, source));
+
         if let Some(policy) = config.get(POLICY)
             && policies::by_name(tx, policy)?.is_none()
         {
@@ -143,8 +158,10 @@ impl Restore<'_> {
             ));
             config.remove(POLICY);
         }
+
         let devices = with_pools(tx, self.place.project, &devices)?;
-        Ok(Some((ProfilesPost { config, description, devices, name }, notes)))
+        let new = ProfilesPost { config, description, devices, name };
+        Ok(Some(AdaptedProfile { new, notes }))
     }
 }
 
@@ -157,6 +174,7 @@ pub(super) fn pool(tx: &mut Tx<'_>, project: &str, wanted: &str, former: &str) -
     if !wanted.is_empty() || has_pool(tx, former)? {
         return Ok(volumes::given_or(wanted, former));
     }
+
     let home = projects::home(tx, project)?.id;
     let devices = profile_table::by_name(tx, home, DEFAULT)?.unwrap_or_default().devices;
     let pool = device::root(&devices).ok().and_then(|(_, root)| device::get(root, "pool"));

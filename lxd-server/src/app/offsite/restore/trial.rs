@@ -1,7 +1,7 @@
 //! Restore tests: the newest backup of an instance runs without a network, executes a command, and is deleted.
 
 use super::Restore;
-use super::instance::{Attachment, Fate, own_devices};
+use super::instance::{Attachment, Described, Fate, own_devices};
 use super::probe::probe;
 use super::surroundings::{self, Created, DiscardRestored};
 use crate::access::Caller;
@@ -54,25 +54,32 @@ pub async fn test(
     duties::request(ctx, who, Access::open(ctx, target).await?, Work::Test(row))
 }
 
+/// Chooses the newest backup of an instance and tests it. Damage that the restore meets is recorded.
 pub(in crate::app::offsite) async fn run_test(
     ctx: &Context,
-    (who, access): (&Caller, &Access),
+    who: &Caller,
+    access: &Access,
     row: &Instance,
     progress: &Progress,
 ) -> Result<()> {
     let read = ctx.db.read(|tx| {
         let mut found = [expand::by_id(tx, row.id)?];
-        protect::apply(tx, &mut found).map(|()| Backups::of(&found[0].config))
+        protect::apply(tx, &mut found)?;
+        Ok(Backups::of(&found[0].config))
     });
     let settings = read.await?;
+
     report(progress, "Opening the repository");
     let all = access.backups(ctx).await?;
     let newest = ctx.db.read(|tx| newest(tx, row, &all)).await?;
     progress.add_metadata(SOURCE, json!(newest));
 
     let place = Place { project: &row.project, who };
-    let mut restore = Restore::begin(ctx, place, (access, newest), progress).await?;
-    restore.manifest.volumes.iter_mut().for_each(|saved| disarm(&mut saved.volume.config, &[]));
+    let mut restore = Restore::begin(ctx, place, access, newest, progress).await?;
+    for saved in &mut restore.manifest.volumes {
+        disarm(&mut saved.volume.config, &[]);
+    }
+
     let tested = Box::pin(restore.try_out(row, &settings)).await;
     check::observe(ctx, access, &restore.backup, tested).await
 }
@@ -93,12 +100,14 @@ fn newest(tx: &mut Tx<'_>, row: &Instance, all: &[Backup]) -> Result<Backup> {
 }
 
 impl Restore<'_> {
+    /// Restores the backup as an isolated temporary instance, runs the test command in it, and deletes it.
     async fn try_out(&self, row: &Instance, settings: &Backups) -> Result<()> {
         let ctx = self.ctx;
         let id = InstanceId::random();
-        let (mut index, mut instance, _) = self.described()?;
+        let Described { mut index, mut instance, .. } = self.described()?;
         index.name = names::of_restore_test(id);
         index.pool.clone_from(&row.pool);
+
         let mut attachments = Vec::new();
         for (number, saved) in self.manifest.volumes.iter().enumerate() {
             let pool =
@@ -107,21 +116,27 @@ impl Restore<'_> {
             let fate = Fate::Created(VolumeId::random());
             attachments.push(Attachment { saved: saved.clone(), pool, name, fate });
         }
+
         isolate(&mut instance);
         instance.devices = own_devices(&instance, &Devices::new(), &index.pool, &attachments);
         index.addresses.clear();
         let config = instance.config.clone();
         index.config.get_or_insert_default().container = Some(instance);
+
         let tested = ctx.jobs.run(ctx, "Testing backup", [], async |job| {
             self.create_volumes(job, id, &attachments).await?;
             job.undo(&DeleteTested(id)).await?;
             report(self.progress, "Downloading the instance");
-            Box::pin(offsite::create(ctx, self.place, (id, &index), self.files(INSTANCE.into())))
-                .await?;
+            let files = self.files(INSTANCE.into());
+            Box::pin(offsite::create(ctx, self.place, (id, &index), files)).await?;
             reached("backup test: restored");
+
             report(self.progress, "Running the command");
             Box::pin(state::start_new(ctx, self.place.who, id)).await?;
             self.progress.unless_cancelled(probe(ctx, id, &config, settings)).await??;
+
+            // The deletion is part of the job, so the rollback completes it after a crash. The instance comes first,
+            // because volumes in use are kept.
             DeleteTested(id).undo(ctx).await?;
             for attachment in &attachments {
                 let Fate::Created(volume) = attachment.fate else { continue };
@@ -138,13 +153,17 @@ fn isolate(instance: &mut instances::Instance) {
     instance.config.extend(instance.expanded_config.clone());
     instance.config.remove("raw.lxc");
     disarm(&mut instance.config, &INSTANCE_KEYS);
+
     let is_stored =
         |disk: &Map| device::get(disk, "type") == Some("disk") && disk.contains_key("pool");
     instance.expanded_devices.retain(|_, disk| is_stored(disk));
     instance.devices = instance.expanded_devices.clone();
-    (instance.profiles, instance.ephemeral) = (Vec::new(), false);
+
+    instance.profiles.clear();
+    instance.ephemeral = false;
 }
 
+/// Replaces the keys for protection by [`VOLUME_KEYS`] and `further` ones, so that no schedule applies to a test.
 fn disarm(config: &mut Map, further: &[(&str, &str)]) {
     config.retain(|key, _| !is_protection_key(key));
     let keys = VOLUME_KEYS.iter().chain(further);
