@@ -59,6 +59,7 @@ pub async fn deleted_by_join<K: ObjectKind>(
     let theirs = of_cluster::<K>(cluster).await?;
     let node = ctx.node.id();
     let own = ctx.db.read_local(|tx| K::RULES.tables.list(tx)).await?;
+
     let mut deleted = BTreeMap::new();
     for stored in own.iter().filter(|object| exists_on(object, node)) {
         let object = HostObject::of(stored, node);
@@ -66,6 +67,7 @@ pub async fn deleted_by_join<K: ObjectKind>(
             K::check_existing(&object, other, Map::new())?;
             continue;
         }
+
         let description = format!("{} {:?}", K::RULES.noun, object.name);
         // A repetition of the deletion must not affect an object that the cluster creates later.
         let delete = Delete::<K>::new(object, Some(stored.id));
@@ -99,6 +101,7 @@ async fn plan_all<K: ObjectKind>(
     keys: &[MemberConfigKey],
 ) -> Result<Vec<(String, Result<Planned>)>> {
     let existing = ctx.db.read_local(|tx| K::RULES.tables.list(tx)).await?;
+
     let mut planned = Vec::new();
     for object in of_cluster::<K>(cluster).await? {
         let name = object.name.clone();
@@ -118,7 +121,7 @@ pub async fn of_cluster<K: ObjectKind>(cluster: &Remotes) -> Result<Vec<HostObje
     Ok(listed.into_iter().map(|listed| listed.object).collect())
 }
 
-/// Returns an error if anything on this host conflicts with the object.
+/// Returns the object as this host would have it, or an error if anything on the host conflicts with it.
 async fn plan<K: ObjectKind>(
     ctx: &Context,
     mut object: HostObject,
@@ -130,9 +133,11 @@ async fn plan<K: ObjectKind>(
     if let Some(existing) = &existing {
         own = K::check_existing(existing, &object, own)?;
     }
+
     object.config.extend(own.clone());
     object.config.remove(INITIAL_SOURCE);
     (rules.check)(&object.name, &object.kind, &object.config).map_err(Error::invalid)?;
+
     if existing.is_some() {
         let checked = K::check_take_over(&object).await;
         checked.map_err(|error| rules.not_created(&object.name, error))?;
@@ -144,12 +149,14 @@ async fn plan<K: ObjectKind>(
     Ok(Planned { object, own, existing })
 }
 
+/// Creates a planned object on this host or takes over the existing one, and returns its member-specific keys.
 async fn create<K: ObjectKind>(ctx: &Context, job: &mut Job, planned: Planned) -> Result<Map> {
     let Planned { object, own, existing } = planned;
     if let Some(existing) = existing {
         K::take_over(ctx, job, existing, &object).await?;
         return Ok(own);
     }
+
     // The plan has no conflicts, so undoing this step deletes only objects that the join has created.
     job.undo(&Delete::<K>::new(object.clone(), None)).await?;
     K::create(ctx, &object).await.map_err(|error| K::RULES.not_created(&object.name, error))?;
@@ -188,6 +195,7 @@ impl Rules {
             if object.state.is_pending() {
                 continue;
             }
+
             let chosen = object.parts.iter().flat_map(|part| part.config.keys());
             let chosen: BTreeSet<&String> =
                 chosen.filter(|key| !key.starts_with("volatile.")).collect();
@@ -207,10 +215,12 @@ impl Rules {
         if keys.iter().all(|key| key.entity != self.entity()) {
             return Ok(());
         }
+
         let objects = self.tables.list(tx)?;
         for key in keys.iter().filter(|key| key.entity == self.entity()) {
             let object = objects.iter().find(|object| object.name == key.name);
             let object = object.ok_or_else(|| Error::not_found(self.missing))?;
+
             let mut config = object.config.clone();
             config.extend(self.own_keys(&key.name, &object.kind, keys)?);
             (self.check)(&object.name, &object.kind, &config).map_err(Error::invalid)?;

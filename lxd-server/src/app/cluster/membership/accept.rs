@@ -30,6 +30,7 @@ pub async fn accept(ctx: &Context, fingerprint: &str, request: &Accept) -> Resul
     let name: MemberName = request.name.parse().map_err(Error::invalid)?;
     check_versions(request.schema, request.api)?;
     let key = STANDARD.decode(&request.public_key).context("read the joiner's key")?;
+
     let until = expiry(clock::now())?;
     let id = db::new_id();
     let write = ctx.db.write_idempotent(|tx| {
@@ -39,15 +40,20 @@ pub async fn accept(ctx: &Context, fingerprint: &str, request: &Accept) -> Resul
             return Err(Error::forbidden("No matching cluster join operation found"));
         }
         key_rotation::require_finished(tx)?;
+
+        // An earlier request, whose answer may have been lost, has already added a row.
         if let Some(former) = join.node {
             members::remove(tx, former)?;
         }
+
         let given = match join.token {
             Some(token) => tokens::config(tx, token)?,
             None => BTreeMap::new(),
         };
-        let domain = given.get(tokens::FAILURE_DOMAIN).map(|domain| (domain.as_str(), id));
-        let node = insert_joiner(tx, request, name, domain)?;
+        let node = insert_joiner(tx, request, name)?;
+        if let Some(domain) = given.get(tokens::FAILURE_DOMAIN) {
+            members::set_failure_domain(tx, node, (domain.as_str(), id))?;
+        }
         if given.contains_key(tokens::WITNESS) {
             members::make_witness(tx, node)?;
         } else {
@@ -55,12 +61,14 @@ pub async fn accept(ctx: &Context, fingerprint: &str, request: &Accept) -> Resul
             Networks::RULES.add_member(tx, node, &request.networks)?;
         }
         groups::assign(tx, node, &tokens::groups(&given))?;
+
         tokens::set_node(tx, fingerprint, node)?;
         tokens::renew(tx, fingerprint, until)?;
         Ok((node, members::list(tx)?))
     });
     let (node, members) = write.await?;
     reached("member: accepted");
+
     acceptance(ctx, node, &key, members)
 }
 
@@ -76,6 +84,7 @@ pub(in crate::app::cluster) fn acceptance(
     let membership = Membership { node, ..replica.membership.clone() };
     let cluster = replica.cluster.as_ref().context("find the cluster's certificate")?;
     let others = members.into_iter().filter(|member| member.state == members::State::Member);
+
     Ok(Accepted {
         node,
         certificate: keys.authority.sign(key, &membership)?,
@@ -90,22 +99,14 @@ pub(in crate::app::cluster) fn acceptance(
     })
 }
 
-fn insert_joiner(
-    tx: &mut Tx<'_>,
-    request: &Accept,
-    name: &str,
-    domain: Option<(&str, i64)>,
-) -> Result<u64> {
+/// Adds the row of a joiner, and returns its new node id.
+fn insert_joiner(tx: &mut Tx<'_>, request: &Accept, name: &str) -> Result<u64> {
     let joiner = members::Joiner {
         name: name.to_owned(),
         address: request.address.clone(),
         architecture: request.architecture,
     };
-    let node = members::accept(tx, &joiner)?;
-    if let Some(domain) = domain {
-        members::set_failure_domain(tx, node, domain)?;
-    }
-    Ok(node)
+    members::accept(tx, &joiner)
 }
 
 /// Turns the joiner into a member. Its certificate becomes trusted, and its token is used up. Repeating the call
@@ -117,18 +118,23 @@ pub async fn activate(ctx: &Context, fingerprint: &str, node: u64) -> Result<()>
         let Some(member) = members::get(tx, node)? else {
             return Err(Error::not_found("Cluster member not found"));
         };
+
+        // A joiner repeats its request after a lost answer or a crash, when its join has already ended.
         if member.state == members::State::Member {
             let own = certificates::get(tx, fingerprint)?;
             let same = own.is_some_and(|own| own.name == member.name);
             return if same { Ok(()) } else { Err(Error::forbidden("not authorized")) };
         }
+
         let join = current(tx, fingerprint)?;
         if join.node != Some(node) {
             return Err(Error::forbidden("not authorized"));
         }
+
         members::activate(tx, node)?;
         let trusted = certificates::Certificate::joined(&join, &member.name);
         certificates::insert(tx, id, &trusted)?;
+
         if let Some(token) = join.token {
             let Member { name, address, .. } = member;
             tokens::end_token(tx, token, &End { name, address, at: now })?;

@@ -46,22 +46,23 @@ pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
     member::require_clustered(ctx)?;
     let name: MemberName = request.server_name.parse().map_err(Error::invalid)?;
     let config = token_config(request)?;
+
     let id = Uuid::new_v4();
     let secret = token_view::secret();
     let now = clock::now();
     let write = ctx.db.write("invite", |tx| {
-        let name = name.as_str();
-        let secret = &secret;
-        let config = &config;
         Pools::RULES.check_member_config(tx, &request.member_config)?;
         Networks::RULES.check_member_config(tx, &request.member_config)?;
         let mut config = config.clone();
         config.extend(groups::ids(tx, &request.groups)?.into_iter().map(tokens::group_setting));
+
+        let name = name.as_str();
         let members = members::list(tx)?;
         if members.iter().any(|member| member.name == name) {
             let taken = format!("The cluster already has a member with name: {name}");
             return Err(Error::invalid(taken));
         }
+
         let online =
             members.iter().filter(|member| member.online && member.state == members::State::Member);
         let addresses = online.map(|member| member.address.clone()).collect();
@@ -75,6 +76,7 @@ pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
             expires_at,
             config,
         };
+
         if let Some(previous) = tokens::by_name(tx, name)? {
             revoke(tx, previous.id, now)?;
         }
@@ -82,6 +84,7 @@ pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
         Ok(token)
     });
     let mut token = write.await?;
+
     if token.secret.is_empty() {
         // A repeated request: recorded results do not contain secrets, so the token is read from its row.
         let stored = ctx.db.read(|tx| tokens::by_name(tx, &token.name)).await?;
@@ -90,15 +93,18 @@ pub async fn invite(ctx: &Context, request: &MembersPost) -> Result<Operation> {
             Error::not_found("The token of this request was used, revoked or replaced")
         })?;
     }
+
     let operation = operation(ctx, token);
     token_view::publish(ctx, &operation);
     Ok(operation)
 }
 
+/// Returns the time at which a new token expires: as requested, or else as the server is configured.
 fn expiry(tx: &mut Tx<'_>, request: &MembersPost, now: Timestamp) -> Result<Timestamp> {
     if let Some(seconds) = request.expires_in {
         return now.checked_add(Duration::from_secs(seconds.into())).map_err(Error::invalid);
     }
+
     let expiry: Expiry = Effective::server(&config::all(tx)?).parsed("cluster.join_token_expiry");
     Ok(expiry.after(now))
 }
@@ -110,12 +116,14 @@ fn token_config(request: &MembersPost) -> Result<BTreeMap<String, String>> {
         check_failure_domain(&request.failure_domain)?;
         config.insert(FAILURE_DOMAIN.to_owned(), request.failure_domain.clone());
     }
+
     if request.witness {
         if !request.member_config.is_empty() {
             return Err(Error::invalid("A witness has no storage pools and networks to configure"));
         }
         config.insert(tokens::WITNESS.to_owned(), String::new());
     }
+
     for given in &request.member_config {
         let entity = &given.entity;
         if !matches!(entity.as_str(), "storage-pool" | "network") {
@@ -160,12 +168,16 @@ pub async fn admit(
 ) -> Result<()> {
     member::require_clustered(ctx)?;
     schema::require_done(&ctx.db)?;
+
     let source = caller.address().map(|address| address.ip());
     if matches!(credential, Credential::Token(_)) {
         ctx.state::<Attempts>().delay(source).await?;
     }
+
     let now = clock::now();
     let expires_at = accept::expiry(now)?;
+
+    // One write verifies the token and records the join, so two servers cannot both be admitted with it.
     let write = ctx.db.write("admit", |tx| {
         let token = match credential {
             Credential::Password => None,
@@ -182,6 +194,7 @@ pub async fn admit(
         tokens::admit(tx, &join)
     });
     let admitted = write.await;
+
     if let Credential::Token(presented) = credential {
         let rejection = admitted.as_ref().err();
         report_token_use(ctx, &presented.server_name, rejection, caller);
@@ -194,6 +207,7 @@ pub async fn admit(
             Some(_) => {}
         }
     }
+
     admitted?;
     reached("member: admitted");
     Ok(())
@@ -215,9 +229,11 @@ fn verify(tx: &mut Tx<'_>, presented: &JoinToken, bearer: &str, now: Timestamp) 
             }
         }));
     };
+
     if stored.expires_at <= now {
         return Err(Error::forbidden("Token has expired"));
     }
+
     let joins = tokens::joins(tx)?;
     let other =
         joins.iter().any(|join| join.token == Some(stored.id) && join.fingerprint != bearer);
@@ -237,10 +253,12 @@ fn report_token_use(ctx: &Context, name: &str, rejection: Option<&Error>, caller
         Some(text) => tracing::warn!(name, address, "A join token was rejected: {text}"),
         None => tracing::info!(name, address, "A server was admitted with a join token"),
     }
+
     let context = text.map(|text| Map::from_iter([("reason".to_owned(), text.into())]));
     ctx.events.lifecycle(action, paths::cluster_member(name), caller, context);
 }
 
+/// Returns a token as the running operation that clients expect.
 fn operation(ctx: &Context, token: Token) -> Operation {
     let presented = JoinTokenMetadata {
         addresses: token.addresses,

@@ -61,9 +61,11 @@ pub(in crate::app::cluster) async fn check(
         kind,
     };
     let found: PreflightReport = cluster.post(paths::INTERNAL_CLUSTER_PREFLIGHT, &request).await?;
+
     let mut keys = found.member_config;
-    keys.retain(|given| !own.iter().any(|own| is_same(own, given)));
+    keys.retain(|given| !own.iter().any(|own| overrides(own, given)));
     keys.extend_from_slice(own);
+
     // An unreachable or duplicate address would be reported again for each tunnel.
     let is_accepted = listening.is_ok() && found.problems.is_empty();
     let mut problems = Vec::from_iter(listening.err().map(|error| error.message));
@@ -77,6 +79,7 @@ pub(in crate::app::cluster) async fn check(
         problems.extend(Box::pin(probe::join_problems(ctx, cluster, name, address, &keys)).await?);
     }
     problems.extend(own.iter().filter_map(unknown_entity));
+
     if problems.is_empty() { Ok(keys) } else { Err(Error::conflict(problems.join("; "))) }
 }
 
@@ -84,13 +87,12 @@ pub(in crate::app::cluster) async fn check(
 pub(in crate::app::cluster) async fn require_no_instances(ctx: &Context) -> Result<()> {
     let node = ctx.node.id();
     let read = ctx.db.read(|tx| {
-        Ok((instances::on_member(tx, node)?.is_empty(), volumes::on_member(tx, node)?.is_empty()))
+        let has_instances = !instances::on_member(tx, node)?.is_empty();
+        let has_volumes = !volumes::on_member(tx, node)?.is_empty();
+        Ok(if has_instances { Some("instances") } else { has_volumes.then_some("custom volumes") })
     });
-    let lost = match read.await? {
-        (true, true) => return Ok(()),
-        (false, _) => "instances",
-        (true, false) => "custom volumes",
-    };
+
+    let Some(lost) = read.await? else { return Ok(()) };
     Err(Error::conflict(format_args!("This server has {lost}, which would be lost")))
 }
 
@@ -101,9 +103,10 @@ fn unknown_entity(key: &MemberConfigKey) -> Option<String> {
     (!is_known).then(|| format!("Invalid entity \"{entity}\" of the member's key \"{key}\""))
 }
 
-fn is_same(one: &MemberConfigKey, other: &MemberConfigKey) -> bool {
-    (&one.entity, &one.name, &one.key) == (&other.entity, &other.name, &other.key)
-        && !one.value.is_empty()
+/// Returns whether a key that the operator has chosen replaces one that the token has `given`.
+fn overrides(own: &MemberConfigKey, given: &MemberConfigKey) -> bool {
+    let is_same = own.entity == given.entity && own.name == given.name && own.key == given.key;
+    is_same && !own.value.is_empty()
 }
 
 /// Returns the reasons why a joiner with this certificate cannot join, and the configuration of its token.
@@ -119,12 +122,14 @@ pub async fn check_joiner(
             Some(token) => tokens::config(tx, token)?,
             None => Default::default(),
         };
+
         let mut members = members::list(tx)?;
         // The row of an earlier attempt of the same joiner is replaced.
         members.retain(|member| Some(member.id) != join.node);
         Ok((members, config))
     });
     let (members, config) = read.await?;
+
     let mut problems = Vec::new();
     if members.iter().any(|member| member.name == joiner.name) {
         problems.push(format!("The cluster already has a member with name: {}", joiner.name));
@@ -133,6 +138,7 @@ pub async fn check_joiner(
         problems.push(format!("The cluster already has a member with address: {}", joiner.address));
     }
     problems.extend(accept::check_versions(joiner.schema, joiner.api).err().map(|no| no.message));
+
     let mismatch = match (joiner.kind, config.contains_key(tokens::WITNESS)) {
         (JoinAs::Member, true) => Some("The token is for a witness, which joins with: lxd witness"),
         (JoinAs::Witness, false) => {
@@ -141,13 +147,16 @@ pub async fn check_joiner(
         _ => None,
     };
     problems.extend(mismatch.map(str::to_owned));
+
     problems.extend(skew(joiner.now, now));
     if joiner.architecture == 0 {
         problems.push("The joiner's architecture is not supported".to_owned());
     }
+
     let reach = Reach { address: joiner.address.clone(), fingerprint: fingerprint.to_owned() };
     problems.extend(connection_failures(ctx, &reach).await?);
     reached("member: preflight");
+
     let keys = config.iter().filter_map(|(path, value)| MemberConfigKey::from_path(path, value));
     Ok(PreflightReport { problems, member_config: keys.collect() })
 }
@@ -166,6 +175,7 @@ pub async fn reach(ctx: &Context, joiner: &Reach) -> Result<Option<String>> {
 pub async fn connection_failures(ctx: &Context, joiner: &Reach) -> Result<Vec<String>> {
     let here = reach(ctx, joiner).await?;
     let own = member::own(ctx).await?.address;
+
     let body = serde_json::to_value(joiner).map_err(Error::internal)?;
     let others = lookup::answering(ctx).await?.into_iter().map(async |member| {
         let path = paths::INTERNAL_CLUSTER_REACH;
@@ -176,13 +186,14 @@ pub async fn connection_failures(ctx: &Context, joiner: &Reach) -> Result<Vec<St
         reason.map(|reason| (member.remote.address, reason))
     });
     let others = join_all(others).await.into_iter().flatten();
+
     let failures = here.map(|reason| (own, reason)).into_iter().chain(others);
     let address = &joiner.address;
-    Ok(failures
-        .map(|(from, reason)| format!("{address} cannot be reached from {from}: {reason}"))
-        .collect())
+    let describe = |(from, reason)| format!("{address} cannot be reached from {from}: {reason}");
+    Ok(failures.map(describe).collect())
 }
 
+/// Returns a problem if the joiner's time (`there`) differs too much from that of this member.
 fn skew(there: Timestamp, here: Timestamp) -> Option<String> {
     let ahead = there.duration_since(here);
     (ahead.unsigned_abs() > SKEW_MAX).then(|| {

@@ -27,7 +27,7 @@ pub struct ActivateMember {
     /// that case, the members are asked until one responds.
     #[serde(skip)]
     deadline: Option<Instant>,
-    /// Delete the storage pools and networks of this server that the cluster does not have.
+    /// The actions that delete the storage pools and networks of this server that the cluster does not have.
     #[serde(default)]
     deleted: Vec<StoredAction>,
 }
@@ -50,6 +50,7 @@ impl ActivateMember {
         let cluster = replica.cluster.as_ref().context("find the cluster's certificate")?;
         let path = paths::internal_cluster_activate(replica.membership.node);
         let attempts = if self.deadline.is_some() { usize::MAX } else { self.addresses.len() };
+
         let mut last = Error::internal("No address of a member is known");
         for address in self.addresses.iter().cycle().take(attempts) {
             let remote = Remote::new(address, &cluster.fingerprint, &ctx.tls.server())?;
@@ -61,10 +62,12 @@ impl ActivateMember {
                 Err(error) => error,
             };
             tracing::info!(address, "The member did not confirm the activation: {}", last.chain());
+
             let received = replica::wait_for_membership(replica);
             if tokio::time::timeout(RETRY, received).await.is_ok() {
                 return Ok(Outcome::Complete);
             }
+
             if ctx.stop.is_cancelled() {
                 break;
             }
@@ -81,6 +84,7 @@ impl ActivateMember {
             // The daemon was killed after it had switched to this replica.
             return Ok(Outcome::Complete);
         }
+
         let replica = match ctx.node.prepared(&self.directory) {
             Some(replica) => replica,
             None => match replica::open_prepared(ctx, &self.directory).await {
@@ -88,6 +92,8 @@ impl ActivateMember {
                 opened => opened?,
             },
         };
+
+        // After a crash before the switch, the request is repeated, and the cluster confirms it again.
         let outcome = self.ask(ctx, &replica).await?;
         if matches!(outcome, Outcome::Complete) {
             reached("join: activated");
@@ -118,6 +124,7 @@ pub(super) fn require_standalone(ctx: &Context) -> Result<()> {
     if !member::is_clustered(ctx) {
         return Ok(());
     }
+
     let status = ctx.db.replica().status();
     let problem = status.problem.clone().filter(|_| status.is_removed());
     let text = "This server is already clustered";

@@ -33,12 +33,14 @@ pub async fn change_address(ctx: &Context, new: NewAddress) -> Result<()> {
     if members.iter().any(|member| member.address == *to) {
         return Err(Error::conflict(format_args!("A cluster member already has address {to}")));
     }
+
     let certificate = replica.cluster.as_ref().context("find the cluster's certificate")?;
     let reach = Reach { address: to.clone(), fingerprint: certificate.fingerprint.clone() };
     let problems = connection_failures(ctx, &reach).await?;
     if !problems.is_empty() {
         return Err(Error::invalid(problems.join("; ")));
     }
+
     replica.move_to(new)?;
     reached("address: verified");
     Ok(())
@@ -55,10 +57,12 @@ impl Task<Context> for AddressPublisher {
                 () = ctx.stop.cancelled() => break,
                 () = tokio::time::sleep(INTERVAL) => {}
             }
+
             if let Err(error) = publish(ctx, &replica).await {
                 tracing::debug!("The new address was not recorded yet: {}", error.chain());
                 continue;
             }
+
             let known = replica.db.status().addresses;
             if replica.moved.all().iter().all(|(id, moved)| known.get(id) != Some(&moved.from)) {
                 replica.forget_moved();
@@ -76,10 +80,12 @@ async fn publish(ctx: &Context, replica: &Replica) -> Result<()> {
     if member::own(ctx).await?.address == to {
         return Ok(());
     }
+
     let mut outcome = ctx.db.write_idempotent(|tx| members::set_address(tx, node, &to)).await;
     if outcome.is_ok() {
         return outcome;
     }
+
     // If the others only know the former address, this member has no quorum, but it can still reach them.
     let certificate = replica.cluster.as_ref().context("find the cluster's certificate")?;
     let others = replica.db.status().addresses.into_iter().filter(|(id, _)| *id != node);

@@ -29,17 +29,21 @@ pub async fn bootstrap(ctx: &Context, name: &MemberName, address: &str) -> Resul
     create.await
 }
 
+/// Runs the steps of [`bootstrap`].
 async fn create(ctx: &Context, job: &mut Job, name: &MemberName, address: &str) -> Result<()> {
     let address = server_config::listen_for_cluster(ctx, job, address).await?;
     reached("create: listening");
+
     let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
     let names = [name.to_string(), host.trim_matches(['[', ']']).to_owned()];
     let cluster = KeyPair::generate(&ctx.host, &names)?;
     let own = ctx.node.replica();
     let clustered = Arc::new(own.with_cluster(Some(cluster)));
     let certificate = replica::PublicCertificate::of(&clustered)?;
+
     clustered.save_cluster()?;
     reached("create: certificate written");
+
     if let Err(error) = name_first_member(ctx, name, &address).await {
         // If the outcome of the write is unknown, the certificate is kept, and the next start checks the row.
         let row = ctx.db.read(|tx| members::get(tx, own.membership.node)).await;
@@ -48,18 +52,22 @@ async fn create(ctx: &Context, job: &mut Job, name: &MemberName, address: &str) 
         }
         return Err(error);
     }
+
     ctx.events.set_location(own.membership.node, name.as_str());
     // The database is the same, so the previous handle is not closed.
     drop(replica::adopt(ctx, clustered, certificate));
+
     // If this fails, the leader's control loop repeats it.
     if let Err(error) = own.db.add_learner(own.membership.node, &address).await {
         tracing::warn!(%error, "The address of this member has not been recorded yet");
     }
+
     // The networks have to be ready for further members.
     everywhere::start_all::<Networks>(ctx).await;
     Ok(())
 }
 
+/// Turns the row of the standalone server into that of the first member, and trusts its certificate.
 async fn name_first_member(ctx: &Context, name: &MemberName, address: &str) -> Result<()> {
     let own = certificates::Certificate::member(&ctx.tls.server(), name.as_str());
     let first = members::Joiner {
@@ -67,6 +75,7 @@ async fn name_first_member(ctx: &Context, name: &MemberName, address: &str) -> R
         address: address.to_owned(),
         architecture: host::facts::architecture_id(),
     };
+
     let node = ctx.node.id();
     let id = db::new_id();
     let write = ctx.db.write("name first member", |tx| {

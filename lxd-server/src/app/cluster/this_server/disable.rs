@@ -28,13 +28,17 @@ pub(super) async fn disable(ctx: &Context) -> Result<()> {
     ctx.jobs.run(ctx, "Disabling clustering", [MEMBERSHIP], async |_| end_cluster(ctx).await).await
 }
 
+/// Runs the steps of [`disable`].
 async fn end_cluster(ctx: &Context) -> Result<()> {
     member::require_clustered(ctx)?;
     schema::require_done(&ctx.db)?;
     require_last_member(ctx).await?;
+
+    // The TLS settings are built before the write, so their failure leaves the cluster as it is.
     let own = ctx.node.replica();
     let server = ctx.tls.server();
     let settings = tls::public_server(&server)?;
+
     if let Err(error) = make_standalone_member(ctx).await {
         // If the outcome of the write is unknown, the row shows it.
         let row = member::own(ctx).await;
@@ -42,8 +46,10 @@ async fn end_cluster(ctx: &Context) -> Result<()> {
             return Err(error);
         }
     }
+
     cluster::history::clear(ctx).await;
     reached("disable: name removed");
+
     own.delete_cluster_certificate();
     tls::KeyPair::remove(&ctx.dir, "cluster");
     ctx.node.set_public(settings);
@@ -51,6 +57,7 @@ async fn end_cluster(ctx: &Context) -> Result<()> {
     ctx.events.set_location(own.membership.node, "none");
     // The database is the same, so the previous handle is not closed.
     drop(replica::exchange(ctx, Arc::new(own.with_cluster(None))));
+
     // This disconnects the networks from those of other members.
     everywhere::start_all::<Networks>(ctx).await;
     tracing::info!("This server is standalone now");
@@ -71,10 +78,12 @@ pub(super) async fn require_last_member(ctx: &Context) -> Result<()> {
     Ok(())
 }
 
+/// Removes the name of this member, and the certificates, tokens and addresses that only a cluster has.
 async fn make_standalone_member(ctx: &Context) -> Result<()> {
     let own = ctx.node.id();
     let certificate = ctx.tls.server();
     let write = ctx.db.write("unname", |tx| {
+        // A server may have begun to join since the first check.
         members::require_last(tx, own)?;
         members::make_standalone(tx, own)?;
         addresses::delete_of_members(tx)?;

@@ -24,6 +24,7 @@ pub async fn enable(ctx: &Context, mut request: ClusterPut) -> Result<Operation>
     if member::is_clustered(ctx) {
         return Err(Error::conflict("This server is already clustered"));
     }
+
     if !request.cluster_token.is_empty() {
         request.cluster_password = std::mem::take(&mut request.cluster_token);
     }
@@ -31,32 +32,40 @@ pub async fn enable(ctx: &Context, mut request: ClusterPut) -> Result<Operation>
     if request.server_name.is_empty() && !joins {
         return Err(Error::invalid("ServerName is required when enabling clustering"));
     }
+
     let description = if joins { "Joining cluster" } else { "Creating bootstrap node" };
-    let description = description.to_owned();
-    let may_cancel = joins;
-    let task = NewOperation { description, may_cancel, ..NewOperation::default() };
+    let task = NewOperation {
+        description: description.to_owned(),
+        may_cancel: joins,
+        ..NewOperation::default()
+    };
+
     if joins {
         let own = ctx.clone();
         let join =
             |progress| async move { join(&own, &request, JoinAs::Member, Some(&progress)).await };
         return ctx.operations.spawn(task, join);
     }
+
     let name: MemberName = request.server_name.parse().map_err(Error::invalid)?;
     let address = server_config::cluster_address(ctx, &request.server_address).await?;
     let own = ctx.clone();
     ctx.operations.spawn(task, |_| async move { bootstrap(&own, &name, &address).await })
 }
 
+/// Starts the operation that makes a removed server or the last member standalone.
 async fn disable_clustering(ctx: &Context) -> Result<Operation> {
     if !member::is_clustered(ctx) {
         return Err(Error::invalid("This server is not clustered"));
     }
+
     let task =
         NewOperation { description: "Disabling clustering".to_owned(), ..NewOperation::default() };
     let own = ctx.clone();
     if let Some(removal) = leave::removal(ctx).await? {
         return ctx.operations.spawn(task, |_| async move { leave::leave(&own, removal).await });
     }
+
     disable::require_last_member(ctx).await?;
     ctx.operations.spawn(task, |_| async move { disable::disable(&own).await })
 }

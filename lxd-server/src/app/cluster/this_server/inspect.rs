@@ -46,14 +46,18 @@ pub async fn inspect_cluster(ctx: &Context, request: &ClusterPut) -> Result<Clus
     if request.cluster_certificate.is_empty() && invitation.is_err() {
         return fetch_certificate(&invitation::member_address(&request.cluster_address)?).await;
     }
+
     let invitation = invitation?;
     let cluster = invitation::connect(ctx, &invitation).await?;
     let seen = fetch_certificate(cluster.address()).await?;
     if seen.fingerprint != invitation.fingerprint {
         return Err(invitation::mismatch(cluster.address()));
     }
+
     let shown = invitation::show(ctx, &invitation, &cluster).await;
     shown.map_err(|error| error.prefix("Failed to setup trust relationship with cluster"))?;
+
+    // An open join keeps other servers from using the token, so it is also abandoned if the preview fails.
     let preview = preview_join(ctx, &cluster, seen).await;
     let abandoned = cluster.delete(paths::INTERNAL_CLUSTER_JOIN).await;
     let preview = preview?;

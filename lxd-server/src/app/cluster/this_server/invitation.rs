@@ -46,11 +46,13 @@ impl Invitation {
                 by_token: true,
             });
         }
+
         if request.cluster_certificate.is_empty() {
             return Err(Error::invalid("No target cluster certificate provided"));
         }
         let der = CertificateDer::from_pem_slice(request.cluster_certificate.as_bytes());
         let der = der.map_err(|_| Error::invalid("The cluster's certificate is malformed"))?;
+
         if request.server_name.is_empty() {
             return Err(Error::invalid("ServerName is required when enabling clustering"));
         }
@@ -65,9 +67,7 @@ impl Invitation {
 
     /// Returns the action that undoes [`present`].
     pub(super) fn abandon(&self) -> AbandonJoin {
-        let addresses = self.addresses.clone();
-        let fingerprint = self.fingerprint.clone();
-        AbandonJoin { addresses, fingerprint }
+        AbandonJoin { addresses: self.addresses.clone(), fingerprint: self.fingerprint.clone() }
     }
 }
 
@@ -106,11 +106,13 @@ pub(super) async fn connect(ctx: &Context, invitation: &Invitation) -> Result<Re
     let Invitation { addresses, fingerprint, .. } = invitation;
     let cluster = Remotes::new(addresses, fingerprint, &ctx.tls.server())?;
     let Err(failures) = cluster.probe().await else { return Ok(cluster) };
+
     let is_other =
         |(_, reason): &&(String, ConnectError)| *reason == ConnectError::WrongCertificate;
     if let Some((address, _)) = failures.iter().find(is_other) {
         return Err(mismatch(address));
     }
+
     let failures = failures.iter().map(|(address, reason)| format!("{address} ({reason})"));
     let failures = failures.collect::<Vec<_>>().join(", ");
     let text = match invitation.by_token {
@@ -135,6 +137,7 @@ pub(super) async fn show(ctx: &Context, invitation: &Invitation, cluster: &Remot
     if invitation.secret.is_empty() {
         return Ok(());
     }
+
     let request = CertificatesPost {
         name: invitation.name.to_string(),
         kind: "server".to_owned(),

@@ -67,17 +67,20 @@ pub(super) async fn join(
             job.follow(progress)?;
         }
         activation::require_standalone(ctx)?;
+
         let invitation = Invitation::of(request)?;
         let joined = take_steps(ctx, job, request, kind, &invitation).await;
         joined.map_err(|error| error.prefix("Failed to join cluster"))
     });
     joined.await?;
+
     // The start connects the networks to those of the other members.
     let connected = everywhere::start_all::<Networks>(ctx);
     tokio::join!(control_loop::wait_until_stable(ctx, SETTLE), connected);
     Ok(())
 }
 
+/// Runs the steps that [`join`] lists, and records their undo actions in `job`.
 async fn take_steps(
     ctx: &Context,
     job: &mut Job,
@@ -87,22 +90,32 @@ async fn take_steps(
 ) -> Result<()> {
     reached("join: started");
     let address = server_config::cluster_address(ctx, &request.server_address).await?;
+
+    // A failure to listen does not end the join yet, because the preflight reports it with all other conflicts.
     let listening = server_config::listen_for_cluster(ctx, job, &request.server_address).await;
     reached("join: listening");
+
+    // The cluster can admit this server although its answer is lost, so the undo action precedes the request.
     let cluster = Arc::new(invitation::connect(ctx, invitation).await?);
     job.undo(&invitation.abandon()).await?;
     invitation::present(ctx, invitation, &cluster).await?;
     reached("join: admitted");
+
     let keepalives = send_keepalives(cluster.clone());
-    let name = invitation.name.as_str();
-    let own = &request.member_config;
-    let joiner = preflight::Joiner { name, address: &address, own, kind };
+    let joiner = preflight::Joiner {
+        name: invitation.name.as_str(),
+        address: &address,
+        own: &request.member_config,
+        kind,
+    };
     let keys = preflight::check(ctx, &cluster, &joiner, listening.map(drop)).await?;
     reached("join: checked");
+
     let Objects { storage_pools, networks, deleted } = match kind {
         JoinAs::Member => create_objects(ctx, job, &cluster, &keys).await?,
         JoinAs::Witness => Objects::default(),
     };
+
     let (key, public_key) = tls::member_key()?;
     let accept = Accept {
         name: invitation.name.to_string(),
@@ -117,14 +130,18 @@ async fn take_steps(
     job.check_cancelled()?;
     let accepted: Accepted = cluster.post(paths::INTERNAL_CLUSTER_ACCEPT, &accept).await?;
     reached("join: accepted");
+
     let replica = replica::prepare(ctx, job, &accepted, key).await?;
     reached("join: replica opened");
     replica::wait_for_own_row(&replica).await?;
     reached("join: replica received");
+
     let mut addresses = vec![cluster.address().to_owned()];
     addresses.extend(accepted.members.into_iter().map(|member| member.address));
-    // One may have been created in the meantime.
+
+    // An instance or a volume may have been created since the preflight.
     preflight::require_no_instances(ctx).await?;
+
     // Without keepalives the join eventually times out in the cluster, so its outcome becomes certain.
     drop(keepalives);
     job.must_finish(ActivateMember::new(&replica, addresses, deleted)).await?;
@@ -139,11 +156,13 @@ async fn create_objects(
     cluster: &Remotes,
     keys: &[MemberConfigKey],
 ) -> Result<Objects> {
+    // These objects are only deleted after the activation, so a failed join keeps them.
     let deleted = inspect::deleted_by_join(ctx, cluster).await?;
     for object in deleted.keys() {
         tracing::info!("The cluster does not have {object}, so the join deletes it");
     }
     let deleted = deleted.into_values().collect();
+
     let storage_pools = everywhere::prepare_join::<Pools>(ctx, job, cluster, keys).await?;
     reached("join: pools created");
     let networks = everywhere::prepare_join::<Networks>(ctx, job, cluster, keys).await?;

@@ -30,6 +30,7 @@ use std::time::Duration;
 /// The task that watches for the removal of this server from its cluster.
 #[derive(Default)]
 pub struct RemovalWatch {
+    /// The problem that was logged last.
     reported: String,
 }
 
@@ -40,12 +41,14 @@ impl Task<Context> for RemovalWatch {
         if !member::is_clustered(ctx) || !ctx.db.replica().status().is_removed() {
             return Ok(());
         }
+
         let problem = check_removal(ctx).await.inspect_err(|error| {
             let reason = error.chain();
             tracing::warn!(
                 "Could not leave the cluster from which this server was removed: {reason}"
             );
         })?;
+
         if let Some(problem) = problem.filter(|problem| *problem != self.reported) {
             tracing::error!("{problem}");
             self.reported = problem;
@@ -63,9 +66,11 @@ async fn check_removal(ctx: &Context) -> Result<Option<String>> {
         }
         return Ok(None);
     };
+
     if removal.attended {
         return leave(ctx, removal).await.map(|()| None);
     }
+
     let problem = describe(&removal);
     ctx.db.replica().set_problem(Some(problem.clone()));
     Ok(Some(problem))
@@ -80,6 +85,7 @@ pub(super) async fn removal(ctx: &Context) -> Result<Option<Removal>> {
     if !replica.is_placeholder() && !status.is_removed() && status.quorum {
         return Ok(None);
     }
+
     match ask(ctx).await {
         Ok(None) | Err(_) if replica.db.status().is_removed() => {
             removal_from_own_replica(ctx).await.map(Some)
@@ -92,11 +98,13 @@ pub(super) async fn removal(ctx: &Context) -> Result<Option<Removal>> {
 pub(super) async fn ask(ctx: &Context) -> Result<Option<Removal>> {
     let replica = ctx.node.replica();
     let cluster = replica.cluster.clone().context("find the cluster's certificate")?;
+
     let status = replica.db.status();
     let own = status.addresses.get(&status.node).cloned();
     let mut addresses: BTreeSet<String> = status.addresses.into_values().collect();
     addresses.extend(ctx.local.members().await?);
     let others = addresses.into_iter().filter(|address| Some(address) != own.as_ref());
+
     let mut errors = Vec::new();
     for address in others.filter(|address| !address.is_empty()) {
         let remote = Remote::new(&address, &cluster.fingerprint, &ctx.tls.server())?;
@@ -105,6 +113,7 @@ pub(super) async fn ask(ctx: &Context) -> Result<Option<Removal>> {
             Err(error) => errors.push(format!("{address}: {}", error.chain())),
         }
     }
+
     tracing::debug!("No member reports a removal: {}", errors.join("; "));
     Ok(None)
 }
@@ -119,6 +128,7 @@ async fn removal_from_own_replica(ctx: &Context) -> Result<Removal> {
                 "No member responds that knows the pools and networks of this server",
             )
         })?;
+
         let mut parts = everywhere::delete_actions::<Pools>(tx, node)?;
         parts.extend(everywhere::delete_actions::<Networks>(tx, node)?);
         let parts = parts.into_iter().map(SharedUndo::Present).collect();
@@ -176,6 +186,7 @@ impl Finish for LeaveCluster {
         if self.is_done(ctx) {
             return Ok(Outcome::Complete);
         }
+
         let server = ctx.tls.server();
         let settings = tls::public_server(&server)?;
 
@@ -189,17 +200,23 @@ impl Finish for LeaveCluster {
             ctx.jobs.undo(ctx, &part.action()).await?;
         }
         reached("leave: pools deleted");
+
         history::clear(ctx).await;
         server_config::forget_cluster_address(ctx).await?;
+
+        // After this switch is recorded, a restarted daemon is standalone and considers the job done. The deletions
+        // therefore come first.
         let own = Arc::new(Replica::create(&database_dir(ctx), &ctx.options).await?);
         ctx.local.use_replica(&own.directory, &[]).await?;
         reached("leave: replica replaced");
+
         tls::KeyPair::remove(&ctx.dir, "cluster");
         ctx.node.set_public(settings);
         ctx.tls.set_public(server);
         ctx.events.set_location(own.membership.node, "none");
         replica::exchange(ctx, own).close().await;
         gate::open(ctx).await;
+
         replica::remove_previous(ctx).await;
         backup::delete_daily_backups(ctx);
         tracing::info!(name = self.0.name, "This server has left its cluster");

@@ -28,8 +28,15 @@ pub struct ReplicaRecovery {
     almost_full: bool,
     /// The addresses of the members in the local database.
     stored: Vec<String>,
-    /// The end of the last attempt to reopen the replica, and the pause before that attempt.
-    reopened: Option<(Instant, Duration)>,
+    reopened: Option<Reopening>,
+}
+
+/// The last attempt to reopen the replica.
+#[derive(Clone, Copy)]
+struct Reopening {
+    ended: Instant,
+    /// The pause before the attempt.
+    pause: Duration,
 }
 
 impl Task<Context> for ReplicaRecovery {
@@ -42,15 +49,18 @@ impl Task<Context> for ReplicaRecovery {
             self.almost_full = check_disk(ctx, self.almost_full).await;
             return store_member_addresses(ctx, &mut self.stored).await;
         };
+
         // A replica that was replaced has been closed.
         if ctx.stop.is_cancelled() || !Arc::ptr_eq(&replica, &ctx.node.replica()) {
             return Ok(());
         }
         tracing::error!(reason, "The database of this server has stopped");
+
         // The pause grows if the replica stops repeatedly.
-        let (opened, pause) = self.reopened.unwrap_or((ctx.started, INTERVAL));
-        let is_repeat = opened.elapsed() < PAUSE_MAX;
-        let pause = if is_repeat { (pause * 2).min(PAUSE_MAX) } else { INTERVAL };
+        let last = self.reopened.unwrap_or(Reopening { ended: ctx.started, pause: INTERVAL });
+        let is_repeat = last.ended.elapsed() < PAUSE_MAX;
+        let pause = if is_repeat { (last.pause * 2).min(PAUSE_MAX) } else { INTERVAL };
+
         let outcome = reopen(ctx, &replica, pause).await;
         match &outcome {
             Ok(()) => {}
@@ -60,7 +70,7 @@ impl Task<Context> for ReplicaRecovery {
             }
             Err(error) => tracing::error!("Could not reopen the database: {}", error.chain()),
         }
-        self.reopened = Some((Instant::now(), pause));
+        self.reopened = Some(Reopening { ended: Instant::now(), pause });
         outcome
     }
 
@@ -80,6 +90,7 @@ async fn store_member_addresses(ctx: &Context, stored: &mut Vec<String>) -> Resu
     if now.is_empty() || now == *stored {
         return Ok(());
     }
+
     ctx.local.set_members(&now).await.inspect_err(|error| tracing::warn!("{}", error.chain()))?;
     *stored = now;
     Ok(())
@@ -103,16 +114,16 @@ async fn reopen(ctx: &Context, replica: &Arc<Replica>, pause: Duration) -> Resul
         let dir = database_dir(ctx);
         let problem = tokio::task::spawn_blocking(move || disk::problem(&dir)).await;
         let problem = problem.context("try the disk")?;
-        if let Some(problem) =
-            problem.as_ref().filter(|problem| reported.as_ref() != Some(*problem))
+        if problem != reported
+            && let Some(problem) = &problem
         {
             tracing::error!("The database has stopped: {problem}");
         }
+
         // If the disk works, only the log contains the reason.
-        let text = problem
-            .clone()
-            .unwrap_or_else(|| "the database has stopped; see the log of this member".to_owned());
-        replica.db.set_problem(Some(text));
+        let unknown = "the database has stopped; see the log of this member";
+        replica.db.set_problem(Some(problem.as_deref().unwrap_or(unknown).to_owned()));
+
         let wait = if problem.is_some() { INTERVAL } else { pause };
         tokio::select! {
             () = ctx.stop.cancelled() => return Ok(()),
@@ -123,13 +134,17 @@ async fn reopen(ctx: &Context, replica: &Arc<Replica>, pause: Duration) -> Resul
         }
         reported = problem;
     }
+
+    // A join or a departure may have replaced the replica during the wait.
     let _locked = ctx.jobs.lock([MEMBERSHIP]).await;
     if !Arc::ptr_eq(replica, &ctx.node.replica()) {
         return Ok(());
     }
+
     // Until now, the stopped replica has still served reads.
     ctx.node.serve_streams(None);
     replica.db.close().await;
+
     let opened = Replica::open(&database_dir(ctx), &replica.directory, &ctx.options).await?;
     replica::exchange(ctx, Arc::new(opened));
     tracing::info!("The database is open again");

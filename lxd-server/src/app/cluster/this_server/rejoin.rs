@@ -29,22 +29,24 @@ pub async fn rejoin(ctx: &Context, lost: &Arc<Replica>) {
     let mut reported = String::new();
     // An operator may make the server standalone in the meantime.
     while Arc::ptr_eq(lost, &ctx.node.replica()) {
-        if let Err(error) = attempt(ctx, lost).await {
-            let reason = error.chain();
-            if reason != reported {
-                tracing::error!("Could not rejoin the cluster: {reason}");
-            }
-            reported = reason;
-            if let Ok(Some(removal)) = leave::ask(ctx).await {
-                let problem = leave::describe(&removal);
-                tracing::error!("{problem}");
-                ctx.db.replica().set_problem(Some(problem));
-                return;
-            }
-            tokio::select! {
-                () = ctx.stop.cancelled() => return,
-                () = tokio::time::sleep(RETRY) => {}
-            }
+        let Err(error) = attempt(ctx, lost).await else { continue };
+
+        let reason = error.chain();
+        if reason != reported {
+            tracing::error!("Could not rejoin the cluster: {reason}");
+        }
+        reported = reason;
+
+        if let Ok(Some(removal)) = leave::ask(ctx).await {
+            let problem = leave::describe(&removal);
+            tracing::error!("{problem}");
+            ctx.db.replica().set_problem(Some(problem));
+            return;
+        }
+
+        tokio::select! {
+            () = ctx.stop.cancelled() => return,
+            () = tokio::time::sleep(RETRY) => {}
         }
     }
 }
@@ -52,9 +54,11 @@ pub async fn rejoin(ctx: &Context, lost: &Arc<Replica>) {
 /// Asks for a new node id and receives the database under it.
 pub(super) async fn attempt(ctx: &Context, lost: &Arc<Replica>) -> Result<()> {
     let rejoined = ctx.jobs.run(ctx, "Rejoining cluster", [MEMBERSHIP], async |job| {
+        // Another job may have replaced the replica while this one waited for the lock.
         if !Arc::ptr_eq(lost, &ctx.node.replica()) {
             return Ok(());
         }
+
         let (key, public_key) = tls::member_key()?;
         let request = Rejoin {
             schema: release::schema_version(),
@@ -62,6 +66,7 @@ pub(super) async fn attempt(ctx: &Context, lost: &Arc<Replica>) -> Result<()> {
             public_key: STANDARD.encode(public_key),
         };
         let accepted = ask(ctx, &request).await?;
+
         let replica = replica::prepare(ctx, job, &accepted, key).await?;
         replica::wait_for_own_row(&replica).await?;
         replica::switch_to(ctx, replica).await?;
@@ -75,6 +80,7 @@ pub(super) async fn attempt(ctx: &Context, lost: &Arc<Replica>) -> Result<()> {
 async fn ask(ctx: &Context, request: &Rejoin) -> Result<Accepted> {
     let cluster = ctx.node.replica().cluster.clone().context("find the cluster's certificate")?;
     let status = ctx.db.replica().status();
+
     // After a recovery, only members that reject this replica belong to the current cluster.
     let rejects = |address: &String| {
         let mut peers = status.peers.iter().filter(|(_, peer)| peer.removed);
@@ -82,6 +88,7 @@ async fn ask(ctx: &Context, request: &Rejoin) -> Result<Accepted> {
     };
     let mut addresses = ctx.local.members().await?;
     addresses.sort_by_key(|address| !rejects(address));
+
     let mut errors = Vec::new();
     for address in addresses {
         let remote = Remote::new(&address, &cluster.fingerprint, &ctx.tls.server())?;
@@ -90,6 +97,7 @@ async fn ask(ctx: &Context, request: &Rejoin) -> Result<Accepted> {
             Err(error) => errors.push(format!("{address}: {}", error.chain())),
         }
     }
+
     Err(Error::unavailable(format_args!(
         "no other member accepted the request ({})",
         errors.join("; ")
@@ -100,16 +108,19 @@ async fn ask(ctx: &Context, request: &Rejoin) -> Result<Accepted> {
 pub async fn readmit(ctx: &Context, fingerprint: &str, request: &Rejoin) -> Result<Accepted> {
     accept::check_versions(request.schema, request.api)?;
     let key = STANDARD.decode(&request.public_key).context("read the member's key")?;
+
     let write = ctx.db.write_idempotent(|tx| {
         let known = certificates::get(tx, fingerprint)?;
         let server = known.filter(|known| known.kind == Kind::Server);
         let name = server.ok_or_else(|| Error::forbidden("not authorized"))?.name;
         let member = members::by_name(tx, &name)?;
         let member = member.ok_or_else(|| Error::not_found("Cluster member not found"))?;
+
         let node = members::replace_id(tx, member.id)?;
         Ok((member.name, node, members::list(tx)?))
     });
     let (name, node, members) = write.await?;
+
     tracing::warn!(name, node, "A member that lost its replica rejoins with a new node id");
     accept::acceptance(ctx, node, &key, members)
 }

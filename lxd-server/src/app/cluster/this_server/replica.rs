@@ -30,6 +30,7 @@ impl Undo for RemoveReplica {
             // The daemon was killed after it had switched to this replica.
             return Ok(());
         }
+
         if let Some(replica) = ctx.node.prepared(&self.directory) {
             ctx.node.serve_streams(None);
             replica.db.close().await;
@@ -45,23 +46,25 @@ pub(super) async fn prepare(
     accepted: &Accepted,
     key: String,
 ) -> Result<Arc<Replica>> {
+    let authority = Authority::from_pem(
+        accepted.authority_certificate.clone(),
+        accepted.authority_key.clone(),
+    )?;
     let parts = peers::Accepted {
-        authority: Authority::from_pem(
-            accepted.authority_certificate.clone(),
-            accepted.authority_key.clone(),
-        )?
-        .also_trusting(accepted.also_trusted.clone()),
+        authority: authority.also_trusting(accepted.also_trusted.clone()),
         member: KeyPair::from_pem(accepted.certificate.clone(), key)?,
         cluster: KeyPair::from_pem(
             accepted.cluster_certificate.clone(),
             accepted.cluster_key.clone(),
         )?,
     };
+
     let database = database_dir(ctx);
     let directory = peers::directory_name();
     job.undo(&RemoveReplica { directory: directory.clone() }).await?;
     Replica::prepare(&database, &directory, &parts)?;
     reached("join: directory created");
+
     open_prepared(ctx, &directory).await
 }
 
@@ -75,12 +78,12 @@ pub(super) async fn open_prepared(ctx: &Context, directory: &str) -> Result<Arc<
 
 /// Waits until a prepared replica has received this member's own row. There is no time limit as long as data arrives.
 pub(super) async fn wait_for_own_row(replica: &Replica) -> Result<()> {
+    // The position is read before the row, so an entry that arrives in between ends the wait.
     let mut applied = replica.db.status().applied;
     while own_state(replica).await.is_none() {
         let more = tokio::time::timeout(limits::JOIN_SILENCE, replica.db.applied_after(applied));
-        applied = more
-            .await
-            .map_err(|_| Error::internal("Timed out while receiving the cluster database"))?;
+        let silent = |_| Error::internal("Timed out while receiving the cluster database");
+        applied = more.await.map_err(silent)?;
     }
     Ok(())
 }
@@ -93,6 +96,7 @@ pub(super) async fn wait_for_membership(replica: &Replica) {
     }
 }
 
+/// Returns the state of this member in a prepared replica, or `None` until its row has arrived.
 async fn own_state(replica: &Replica) -> Option<State> {
     let node = replica.membership.node;
     // The tables do not exist until the first entries have arrived.
@@ -103,13 +107,16 @@ async fn own_state(replica: &Replica) -> Option<State> {
 /// Switches to the prepared replica of a cluster. After the switch is recorded, nothing can fail.
 pub(super) async fn switch_to(ctx: &Context, replica: Arc<Replica>) -> Result<()> {
     let certificate = PublicCertificate::of(&replica)?;
-    let directory = replica.directory.clone();
+
+    // From this record on, a restart opens the new replica and `RemoveReplica` keeps it.
     let members: Vec<String> = replica.db.status().addresses.into_values().collect();
-    ctx.local.use_replica(&directory, &members).await?;
+    ctx.local.use_replica(&replica.directory, &members).await?;
+
     let previous = adopt(ctx, replica, certificate);
     if let Ok(own) = member::own(ctx).await {
         ctx.events.set_location(own.id, &own.name);
     }
+
     previous.close().await;
     remove_previous(ctx).await;
     Ok(())
@@ -142,6 +149,7 @@ pub(in crate::app::cluster) fn adopt(
             error.chain()
         );
     }
+
     ctx.node.set_public(certificate.settings);
     ctx.tls.set_public(certificate.key_pair);
     exchange(ctx, replica)

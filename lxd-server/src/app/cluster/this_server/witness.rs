@@ -32,6 +32,7 @@ pub async fn join_as_witness(ctx: &Context, token: &str, address: Option<&str>) 
     let token = JoinToken::decode(token).map_err(|_| {
         Error::invalid("The first start needs a valid token from: lxc cluster add NAME --witness")
     })?;
+
     let server_address = match address {
         Some(address) => address.to_owned(),
         None => {
@@ -39,6 +40,7 @@ pub async fn join_as_witness(ctx: &Context, token: &str, address: Option<&str>) 
             SocketAddr::new(*all.first().context("find an address of this host")?, PORT).to_string()
         }
     };
+
     let request =
         ClusterPut { server_address, cluster_password: token.encode(), ..ClusterPut::default() };
     join(ctx, &request, JoinAs::Witness, None).await
