@@ -32,6 +32,7 @@ use anyhow::{Context, Result};
 use clap::Parser;
 use tests::flavour::Flavour;
 
+use output::summary;
 use parts::Part;
 use report::{Record, Report};
 use rows::When;
@@ -63,6 +64,9 @@ struct Arguments {
     /// all names
     #[arg(long, value_name = "PARTS")]
     only: Option<String>,
+    /// Measure or print only the rows of the manual, with a chart and without targets
+    #[arg(long, conflicts_with_all = ["quick", "growth", "busy", "only", "against"])]
+    summary: bool,
     /// Measure only this implementation
     #[arg(long, value_parser = ["ours", "debian"], conflicts_with = "against")]
     flavour: Option<String>,
@@ -97,8 +101,14 @@ fn run(arguments: &Arguments) -> Result<ExitCode> {
         Some(path) => Record::read(path)?,
         None => measure(arguments)?,
     };
+
     let tolerance = f64::from(arguments.tolerance) / 100.0;
-    println!("{}", output::markdown(&record, tolerance).trim_end());
+    let text = match arguments.summary {
+        true => summary::markdown(&record),
+        false => output::markdown(&record, tolerance),
+    };
+    println!("{}", text.trim_end());
+
     if output::has_regression(&record, tolerance) {
         return Ok(REGRESSION.into());
     }
@@ -110,13 +120,7 @@ fn measure(arguments: &Arguments) -> Result<Record> {
     let mut flavours = flavours(arguments)?;
     let is_comparison = arguments.against.is_some();
     let record = Record::new(Setup::detect(), arguments.trial, is_comparison);
-    let mut report = Report::of(record, arguments.only.as_deref(), |when| match when {
-        When::Always => true,
-        When::Long => !arguments.quick,
-        When::Growth => arguments.growth,
-        When::Busy => arguments.busy.is_some(),
-        When::Named => false,
-    })?;
+    let mut report = select(arguments, record)?;
     let save = |report: &Report| arguments.json.iter().try_for_each(|to| report.record.write(to));
     save(&report)?;
     for round in 1..=arguments.rounds {
@@ -148,6 +152,21 @@ fn measure(arguments: &Arguments) -> Result<Record> {
         }
     }
     Ok(report.record)
+}
+
+/// Returns a report with the rows that the arguments select.
+fn select(arguments: &Arguments, record: Record) -> Result<Report> {
+    if arguments.summary {
+        return Ok(Report::exactly(record, summary::includes));
+    }
+
+    Report::of(record, arguments.only.as_deref(), |when| match when {
+        When::Always => true,
+        When::Long => !arguments.quick,
+        When::Growth => arguments.growth,
+        When::Busy => arguments.busy.is_some(),
+        When::Named => false,
+    })
 }
 
 /// Returns the implementations to measure, and checks that their programs exist.

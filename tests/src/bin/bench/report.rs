@@ -80,6 +80,12 @@ impl Report {
         Ok(Self { selected: selected.map(|(line, size)| (line.row, size)).collect(), record })
     }
 
+    /// Selects the rows and sizes that `is_selected` accepts, however long they take.
+    pub(crate) fn exactly(record: Record, is_selected: impl Fn(Row, u32) -> bool) -> Self {
+        let all = rows::all().map(|(line, size)| (line.row, size));
+        Self { selected: all.filter(|(row, size)| is_selected(*row, *size)).collect(), record }
+    }
+
     /// Returns whether one of these rows is selected, for any size.
     pub(crate) fn includes(&self, rows: &[Row]) -> bool {
         self.selected.iter().any(|(row, _)| rows.contains(row))

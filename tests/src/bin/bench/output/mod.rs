@@ -1,6 +1,8 @@
-//! The results of a run as Markdown for the manual.
+//! The results of a run as Markdown.
 
+mod chart;
 mod comparison;
+pub(crate) mod summary;
 mod table;
 mod targets;
 
@@ -22,14 +24,7 @@ struct Figure<'a> {
 
 /// Returns the setup, a table for each section, the missed targets or the regressions, and the failures.
 pub(crate) fn markdown(record: &Record, tolerance: f64) -> String {
-    let mut setup = Table::new(["Property", "Value"]);
-    for fact in &record.setup.0 {
-        setup.add([fact.name.clone(), fact.value.clone()]);
-    }
-    let mut text = setup.section("Setup");
-    if record.is_trial {
-        text += "This run is a trial with less data than the rows name, so its figures are invalid.\n\n";
-    }
+    let mut text = setup(record);
     for section in SECTIONS {
         let figures = measured(record, section.rows());
         text += &match record.is_comparison {
@@ -37,18 +32,14 @@ pub(crate) fn markdown(record: &Record, tolerance: f64) -> String {
             false => targets::table(&figures).section(section.title),
         };
     }
+
     let figures = measured(record, rows::all());
     text += &match record.is_comparison {
         true => list("Regressions", comparison::regressions(&figures, tolerance)),
         false => list("Missed targets", targets::missed(&figures)),
     };
-    if record.has_failed() {
-        let attempts = figures.iter().filter_map(|figure| figure.failed_attempts());
-        let first_line = |failure: &String| failure.lines().next().unwrap_or_default().to_owned();
-        let parts = record.failures.iter().map(first_line);
-        text += &list("Failed measurements", parts.chain(attempts).collect());
-    }
-    text
+
+    text + &failures(record)
 }
 
 /// Returns whether our build is worse than the old one in any row.
@@ -92,6 +83,31 @@ fn measured(record: &Record, rows: impl Iterator<Item = (&'static Line, u32)>) -
     rows.map(|(line, size)| Figure { record, line, size })
         .filter(|figure| sources.iter().any(|source| figure.samples(*source).is_some()))
         .collect()
+}
+
+fn setup(record: &Record) -> String {
+    let mut table = Table::new(["Property", "Value"]);
+    for fact in &record.setup.0 {
+        table.add([fact.name.clone(), fact.value.clone()]);
+    }
+
+    let mut text = table.section("Setup");
+    if record.is_trial {
+        text += "This run is a trial with less data than the rows name, so its figures are invalid.\n\n";
+    }
+    text
+}
+
+/// Returns the list of failed parts and attempts, or nothing if all have succeeded.
+fn failures(record: &Record) -> String {
+    if !record.has_failed() {
+        return String::new();
+    }
+
+    let first_line = |failure: &String| failure.lines().next().unwrap_or_default().to_owned();
+    let parts = record.failures.iter().map(first_line);
+    let attempts = measured(record, rows::all()).into_iter().filter_map(Figure::failed_attempts);
+    list("Failed measurements", parts.chain(attempts).collect())
 }
 
 fn list(title: &str, items: Vec<String>) -> String {

@@ -14,6 +14,18 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
         self.rows.push(row);
     }
 
+    /// Omits the columns with these headings.
+    pub(super) fn without(mut self, headings: &[&str]) -> Self {
+        for row in &mut self.rows {
+            for (cell, heading) in row.iter_mut().zip(&self.head) {
+                if headings.contains(&heading.as_str()) {
+                    cell.clear();
+                }
+            }
+        }
+        self
+    }
+
     /// Returns the table below a heading, or nothing if it has no rows.
     pub(super) fn section(&self, title: &str) -> String {
         if self.rows.is_empty() {

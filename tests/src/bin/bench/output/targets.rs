@@ -10,6 +10,11 @@ use crate::{
     rows::{self, Target},
 };
 
+/// The heading of the column of targets.
+pub(super) const TARGET: &str = "Target";
+/// The heading of the column of verdicts.
+pub(super) const MET: &str = "Met";
+
 /// The comparison of a figure with its target.
 struct Verdict {
     target: String,
@@ -26,7 +31,7 @@ pub(super) fn table(figures: &[Figure<'_>]) -> Table<7> {
     let mut plain = shared.unwrap_or("compared with").to_owned();
     plain.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
     let mut table =
-        Table::new(["Measurement", "LXD", "This daemon", "Factor", &plain, "Target", "Met"]);
+        Table::new(["Measurement", "LXD", "This daemon", "Factor", &plain, TARGET, MET]);
     for figure in figures.iter().copied() {
         let plain = tool(figure).map(|tool| match shared {
             Some(_) => figure.cell(Source::Plain),
@@ -104,7 +109,7 @@ fn tool(figure: Figure<'_>) -> Option<&'static str> {
 }
 
 /// Returns how many times better our value is than that of a peer.
-fn gain(figure: Figure<'_>, peer: Option<f64>) -> Option<f64> {
+pub(super) fn gain(figure: Figure<'_>, peer: Option<f64>) -> Option<f64> {
     figure.line.unit.better().factor(figure.median(Source::Ours)?, peer?)
 }
 
