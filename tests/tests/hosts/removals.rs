@@ -221,6 +221,10 @@ fn a_removal_is_completed_after_a_kill_at_any_step() -> Result<()> {
     for (killed, point) in
         [(0, "member: removed"), (2, "leave: pools deleted"), (2, "leave: replica replaced")]
     {
+        let daily_backups = || third.sh("ls /run/lxd/backups/cluster 2>/dev/null || :");
+        run_task(third, "daily-backup")?;
+        ensure!(daily_backups()?.contains(".db"), "{point}: node3 has no daily backup");
+
         let host = &rack.hosts[killed];
         cluster.daemons.remove(killed).stop()?;
         let mut failing = Daemon::start_failing(host, point)?;
@@ -230,6 +234,8 @@ fn a_removal_is_completed_after_a_kill_at_any_step() -> Result<()> {
         failing.wait_end()?;
         cluster.daemons.insert(killed, Daemon::start(host)?);
         wait_until(&format!("{point}: node3 has left"), LIMIT, || check_standalone(third).ok())?;
+        ensure!(!daily_backups()?.contains(".db"), "{point}: node3 has kept a daily backup");
+
         cluster::wait_online(first, 2)?;
         cluster::join(third, &cluster::token(first, "node3")?).with_context(|| point.to_owned())?;
         cluster::wait_online(third, 3)?;

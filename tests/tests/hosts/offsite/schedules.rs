@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
 use tests::{
     cluster,
     daemon::LIMIT,
@@ -50,6 +51,38 @@ fn a_backup_that_a_failover_interrupts_is_written_by_the_new_owner() -> Result<(
 #[test]
 fn a_stored_backup_without_a_record_is_not_repeated_after_a_failover() -> Result<()> {
     fail_over("unrecorded", "backup: stored", Some("node1"))
+}
+
+#[test]
+fn a_backup_without_recorded_checks_displaces_no_other_and_is_repeated() -> Result<()> {
+    let scene = Scene::form("unchecked", 1, Driver::Dir)?;
+    scene.run(0, &format!("lxc init busybox web; lxc config set web {SCHEDULED}"))?;
+    expect_backups(&scene, &[0], &["node1"])?;
+    pass_time(&scene, 0)?;
+    expect_backups(&scene, &[0], &["node1"; 2])?;
+
+    // The record only knows the first backup, as after a failure that follows the upload of the second.
+    let backups = scene.backups(0, "web")?;
+    let past = json!("2001-01-01T00:00:00Z");
+    let set_record = |served: &Value| {
+        let failure = json!({"date": past, "count": 1});
+        let record = json!({"backup": backups[0]["id"], "succeeded": past, "served": served, "failure": failure});
+        let update = format!("UPDATE backup_records SET record = '{record}' WHERE duty = 'backup'");
+        scene.host(0).lxd(&["sql", "global", &update], "")
+    };
+
+    // The retry is not due before the prune has ended.
+    set_record(&backups[1]["created_at"])?;
+    scene.run(0, "lxc config set web backups.keep=last=1; lxc backup prune offsite")?;
+    scene.run(0, "lxc config unset web backups.keep")?;
+    expect_backups(&scene, &[0], &["node1"; 2])?;
+
+    set_record(&past)?;
+    expect_backups(&scene, &[0], &["node1"; 3])?;
+    let all = scene.backups(0, "web")?;
+    let has_warning = |one: &Value| one["warning"].as_str().is_some_and(|text| !text.is_empty());
+    ensure!(all.iter().map(has_warning).eq([false, true, false]), "{all:?}");
+    scene.finish()
 }
 
 #[test]
