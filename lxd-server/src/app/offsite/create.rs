@@ -14,8 +14,8 @@ use crate::app::data::{backups, pause};
 use crate::app::model::member::cluster_id;
 use crate::app::model::{expand, member, projects};
 use crate::context::Context;
-use crate::db::Tx;
-use crate::db::tables::backup_records::{self, Duty, Key, Sizes};
+use crate::db::new_id;
+use crate::db::tables::backup_records::{self, Duty, Key, Record};
 use crate::db::tables::backup_targets;
 use crate::error::{Error, ErrorContext, Result};
 use crate::operations::{Metadata, Notes, Progress};
@@ -24,13 +24,16 @@ use base::limits::BACKUP_PAUSE_MAX;
 use futures::FutureExt;
 use host::restic::{NewSnapshot, Stored};
 use serde_json::json;
-use shared_api::offsite::{BACKUP_ID, Kind, Subject, TRANSFER, Transfer};
+use shared_api::offsite::{BACKUP_ID, Backup, Kind, Subject, TRANSFER, Transfer};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::size::Size;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use tokio::time::timeout;
+
+/// The flaw of a backup whose problems and sizes were never recorded.
+const UNCHECKED: &str = "It was interrupted before it was checked for missing files";
 
 /// Backs up an instance or a volume of this member, or the database.
 pub async fn create(
@@ -63,12 +66,6 @@ pub(super) async fn find(ctx: &Context, who: &Caller, subject: &Subject) -> Resu
     Ok(Item::Volume(Box::new(row)))
 }
 
-/// A complete backup, as its record describes it.
-pub(super) struct Written {
-    pub id: String,
-    pub sizes: Sizes,
-}
-
 /// One backup.
 struct Writer<'a> {
     ctx: &'a Context,
@@ -78,7 +75,7 @@ struct Writer<'a> {
     progress: &'a Progress,
 }
 
-/// Writes a backup, unless an interrupted run has already written the one that is due.
+/// Writes a backup, unless an interrupted run has already written and checked the one that is due.
 pub(super) async fn back_up(
     ctx: &Context,
     who: &Caller,
@@ -86,7 +83,7 @@ pub(super) async fn back_up(
     item: &Item,
     occasion: Occasion,
     progress: &Progress,
-) -> Result<Written> {
+) -> Result<()> {
     let subject = item.subject();
     if subject.kind != Kind::Database {
         projects::require_allowed(&ctx.db, &subject.project, "backup").await?;
@@ -100,8 +97,19 @@ pub(super) async fn back_up(
         let earlier = access.entries(ctx, &series).await?;
         let mut earlier = Vec::from_iter(earlier.into_iter().map(|entry| entry.backup));
 
-        if let Some(done) = earlier.iter().rfind(|one| one.scheduled && one.created_at >= due) {
-            return Ok(Written { id: done.id.clone(), sizes: record.sizes });
+        // Each retry passes here before it writes, so only the newest scheduled backup is in doubt.
+        if let Some(newest) = earlier.iter().rfind(|one| one.scheduled) {
+            let is_due = newest.created_at >= due;
+            if is_due && record.backup.as_ref() == Some(&newest.id) {
+                return Ok(());
+            }
+
+            if is_due || is_unchecked(newest, &record) {
+                let flawed = ctx.db.write_idempotent(|tx| {
+                    backup_targets::add_flaw(tx, key.target, &newest.id, UNCHECKED)
+                });
+                flawed.await?;
+            }
         }
         earlier.pop().map(|backup| backup.id)
     } else {
@@ -117,11 +125,23 @@ pub(super) async fn back_up(
     let mut stored = locks::retry(ctx, access, progress, || writer.write(parent).boxed()).await?;
 
     let sizes = shrinkage::compare(&record.sizes, &mut stored, occasion);
-    if !stored.problems.is_empty() {
-        let target = access.target.id;
-        let warning = stored.problems.join("; ");
-        let flawed = |tx: &mut Tx<'_>| backup_targets::add_flaw(tx, target, &stored.id, &warning);
-        ctx.db.write_idempotent(flawed).await?;
+    let warning = stored.problems.join("; ");
+
+    // One transaction stores the flaw and the id, so the backup that a record names has been checked.
+    let id = new_id();
+    let recorded = ctx.db.write_idempotent(|tx| {
+        if !warning.is_empty() {
+            backup_targets::add_flaw(tx, key.target, &stored.id, &warning)?;
+        }
+
+        let mut record = backup_records::get(tx, key)?;
+        record.backup = Some(stored.id.clone());
+        record.sizes.clone_from(&sizes);
+        backup_records::store(tx, id, key, &record)
+    });
+    recorded.await?;
+
+    if !warning.is_empty() {
         tracing::warn!("The backup of {subject} has a flaw: {warning}");
     }
     reached("backup: stored");
@@ -134,7 +154,14 @@ pub(super) async fn back_up(
 
     let source = paths::target_backup(&access.target.name, &stored.id);
     announce(ctx, who, "offsite-backup-created", source, &subject);
-    Ok(Written { id: stored.id, sizes })
+    Ok(())
+}
+
+/// Returns whether a scheduled backup has followed the latest success in its object's record, which does not name it.
+pub(super) fn is_unchecked(backup: &Backup, record: &Record) -> bool {
+    backup.scheduled
+        && Some(backup.created_at) > record.succeeded
+        && record.backup.as_ref() != Some(&backup.id)
 }
 
 impl Writer<'_> {

@@ -36,7 +36,6 @@ pub(super) enum Work {
 
 /// The result of work that has reached its end.
 enum Outcome {
-    Written(create::Written),
     Checked(check::Verdict),
     Done,
 }
@@ -60,10 +59,6 @@ impl Outcome {
     /// Copies the result into the record of its work.
     fn apply(&self, record: &mut Record) {
         match self {
-            Self::Written(written) => {
-                record.backup = Some(written.id.clone());
-                record.sizes.clone_from(&written.sizes);
-            }
             Self::Checked(verdict) => verdict.apply(record),
             Self::Done => {}
         }
@@ -201,7 +196,7 @@ async fn run(
     let began = clock::now();
     let done = match work {
         Work::Backup(item) => create::back_up(ctx, who, access, item, occasion, progress)
-            .map_ok(Outcome::Written)
+            .map_ok(|()| Outcome::Done)
             .boxed(),
         Work::Test(row) => {
             restore::run_test(ctx, who, access, row, progress).map_ok(|()| Outcome::Done).boxed()

@@ -5,11 +5,12 @@ use super::catalog::{self, Entry};
 use super::contents::Item;
 use super::duties::{self, Occasion, Work};
 use super::runs::Turn;
-use super::{announce, locks, report, schedule, targets, task};
+use super::{announce, create, locks, report, schedule, targets, task};
 use crate::access::Caller;
 use crate::app::model::member::cluster_id;
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::tables::backup_records::{self, Duty, Key};
 use crate::db::tables::{backup_heirs, backup_targets, instances, volumes};
 use crate::error::{Error, Result};
 use crate::operations::Progress;
@@ -67,6 +68,8 @@ pub(super) async fn run(
         return if occasion.is_scheduled() { Ok(()) } else { Err(Error::invalid(text)) };
     }
 
+    // The records are read first, so the entries have the flaws of all backups that the records name.
+    let records = ctx.db.read(|tx| backup_records::list(tx, None)).await?;
     let mut own = access.entries(ctx, &[format!("cluster={}", cluster_id(ctx))]).await?;
 
     // A restored object can have outdated rules, so these only follow moves.
@@ -76,6 +79,14 @@ pub(super) async fn run(
             backup.object = present.get();
         }
     }
+
+    // An unchecked backup may have a flaw, so the rules neither count nor delete it.
+    own.retain(|Entry { backup, .. }| {
+        let is_volume = backup.object != Item::Database.object();
+        let volume = is_volume.then(|| VolumeId::new(backup.object));
+        let key = Key { target: access.target.id, volume, duty: Duty::Backup };
+        !records.get(&key).is_some_and(|record| create::is_unchecked(backup, record))
+    });
 
     // The rules can change while the prune waits for a lock.
     let attempt = || async {
