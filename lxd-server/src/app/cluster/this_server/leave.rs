@@ -207,6 +207,7 @@ impl Finish for LeaveCluster {
         // After this switch is recorded, a restarted daemon is standalone and considers the job done. The deletions
         // therefore come first.
         let own = Arc::new(Replica::create(&database_dir(ctx), &ctx.options).await?);
+        backup::delete_daily_backups(ctx);
         ctx.local.use_replica(&own.directory, &[]).await?;
         reached("leave: replica replaced");
 
@@ -218,7 +219,6 @@ impl Finish for LeaveCluster {
         gate::open(ctx).await;
 
         replica::remove_previous(ctx).await;
-        backup::delete_daily_backups(ctx);
         tracing::info!(name = self.0.name, "This server has left its cluster");
         Ok(Outcome::Complete)
     }
