@@ -40,9 +40,9 @@ async fn end_cluster(ctx: &Context) -> Result<()> {
     let settings = tls::public_server(&server)?;
 
     if let Err(error) = make_standalone_member(ctx).await {
-        // If the outcome of the write is unknown, the row shows it.
-        let row = member::own(ctx).await;
-        if row.map_or(true, |row| row.name != "none") {
+        // If the outcome of the write is unknown, the row shows it. The replica may not have applied the write yet.
+        let row = ctx.db.read(|tx| members::get(tx, own.membership.node)).await;
+        if !row.is_ok_and(|row| row.is_some_and(|row| row.name == member::STANDALONE)) {
             return Err(error);
         }
     }
