@@ -120,6 +120,21 @@ pub(crate) struct Transcript {
     pub(crate) failed: bool,
 }
 
+impl Transcript {
+    /// Returns the approximate size on the wire, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        let of_value = |value: &Value| match value {
+            Value::Text(text) => text.len() + 8,
+            Value::Blob(bytes) => bytes.len() + 8,
+            _ => 9,
+        };
+        let of_step = |step: &Step| {
+            step.sql.len() + 24 + step.params.iter().flatten().map(of_value).sum::<usize>()
+        };
+        self.steps.iter().map(of_step).sum()
+    }
+}
+
 /// A statement and the digest of its result.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Step {

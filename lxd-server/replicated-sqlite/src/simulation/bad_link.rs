@@ -9,7 +9,8 @@ use futures::FutureExt;
 use std::time::Duration;
 
 const LEADER: NodeId = 1;
-/// The member with the bad link. It has no vote, so its link causes no election.
+/// The member with the bad link. It has no vote, but a long outage would still make it ask for an election
+/// (`bypass_bad_link`). These scenarios are too short for that.
 const DISTANT: NodeId = 4;
 
 #[test]

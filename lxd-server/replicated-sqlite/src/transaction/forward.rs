@@ -5,7 +5,7 @@ use crate::transaction::batch::{Close, close, ended_itself};
 use crate::transaction::lease::grant_lease;
 use crate::transaction::queue::Task;
 use crate::transaction::writer::{Writer, reject_one, rejection_reason};
-use crate::types::{Submission, Transcript, Value, Verdict};
+use crate::types::{Submission, Verdict};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -104,7 +104,7 @@ impl Writer {
                 all.push(Progress::Settled(Verdict::Failed));
                 continue;
             };
-            let bytes = size(&transcript);
+            let bytes = transcript.size();
             let base = base.take();
             if bytes > self.member.options.change_bytes_max {
                 all.push(Progress::Settled(Verdict::Refused(rejection_reason(true).to_owned())));
@@ -121,19 +121,4 @@ impl Writer {
         writers.reset();
         Ok(all)
     }
-}
-
-/// Returns the approximate size of a transcript on the wire, in bytes.
-fn size(transcript: &Transcript) -> usize {
-    let value = |value: &Value| match value {
-        Value::Text(text) => text.len() + 8,
-        Value::Blob(bytes) => bytes.len() + 8,
-        _ => 9,
-    };
-    let params = |params: &Vec<Value>| params.iter().map(value).sum::<usize>();
-    transcript
-        .steps
-        .iter()
-        .map(|step| step.sql.len() + 24 + step.params.as_ref().map_or(0, params))
-        .sum()
 }

@@ -21,10 +21,13 @@ const LEVEL: Compression = Compression::new(3);
 
 /// Returns a request in the form in which it is sent to a member that has made the [`OFFER`].
 pub(super) fn pack(request: Request) -> Request {
-    let Request::Submit(_) = request else { return request };
-    let plain = encode(&request).ok().filter(|plain| SIZES.contains(&plain.len()));
-    let Some(plain) = plain else { return request };
+    let Request::Submit(batch) = &request else { return request };
+    let size: usize = batch.iter().map(|submission| submission.transcript.size()).sum();
+    if !SIZES.contains(&size) {
+        return request;
+    }
 
+    let Ok(plain) = encode(&request) else { return request };
     let mut packed = Vec::new();
     match DeflateEncoder::new(plain.as_slice(), LEVEL).read_to_end(&mut packed) {
         Ok(_) => Request::Compressed(packed),
@@ -42,11 +45,12 @@ pub(crate) fn unpack(request: Request) -> Result<Request> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::types::{Step, Submission, Transcript, TxId};
 
-    fn batch(count: u8) -> Request {
+    /// Returns a request with this many transactions.
+    pub(in crate::transport) fn batch(count: u8) -> Request {
         let submission = |number: u8| {
             let sql = "SELECT id, name, description FROM profiles WHERE project = ? AND name = ?";
             let step = Step { sql: sql.to_owned(), params: None, seen: [number; 16] };

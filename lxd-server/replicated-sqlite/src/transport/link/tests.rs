@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::options::Options;
-use crate::types::{Step, Submission, Transcript, TxId};
+use crate::transport::compression::tests::batch;
 use tokio::io::DuplexStream;
 
 /// Returns a connected link, and the other end of its stream.
@@ -31,30 +31,16 @@ async fn exchange(link: &Link, far: &mut DuplexStream, request: Request) -> Vec<
     arrived
 }
 
-fn large_batch() -> Request {
-    let step = Step { sql: "SELECT 1;".repeat(1000), params: None, seen: [0; 16] };
-    let transcript = Transcript { steps: vec![step], failed: false };
-    let id = TxId { node: 1, boot: 1, sequence: 1 };
-    Request::Submit(vec![Submission {
-        id,
-        oldest: 0,
-        attempt: 0,
-        base: None,
-        conflicts: 0,
-        transcript,
-    }])
-}
-
 #[tokio::test(start_paused = true)]
 async fn requests_are_only_compressed_after_an_offer() {
     let (link, mut far) = connect();
     exchange(&link, &mut far, Request::ReadIndex).await;
-    let arrived = exchange(&link, &mut far, large_batch()).await;
+    let arrived = exchange(&link, &mut far, batch(32)).await;
     assert!(matches!(arrived[..], [Request::Submit(_)]));
 
     frame::write(&mut far, &compression::OFFER).await.unwrap();
     exchange(&link, &mut far, Request::ReadIndex).await;
-    let arrived = exchange(&link, &mut far, large_batch()).await;
+    let arrived = exchange(&link, &mut far, batch(32)).await;
     assert!(matches!(arrived[..], [Request::Compressed(_)]));
 }
 
