@@ -25,7 +25,7 @@
 //! | `transaction` | the writer, which runs waiting transactions in batches |
 //! | `group` | leader, quorum and elections as this member sees them, and the tasks that keep the group working |
 //! | `transport` | the protocol between members, on streams that the application provides ([`Network`]) |
-//! | `state` | the replica: applying log entries, snapshots, schema steps, repair |
+//! | `state` | the replica: applying log entries, their history, snapshots, schema steps, repair |
 //! | `log` | the Raft log |
 //! | `sqlite` | connections that run sqlx's queries in place, and changesets |
 //!
@@ -46,6 +46,11 @@
 //!
 //! [`Db::read`] asks the leader for the index of the last committed entry, waits until this member has applied it, and
 //! reads the local replica.
+//!
+//! # Following changes
+//!
+//! A reader takes [`Db::cursor`] before it reads, and learns its tables from [`Tx::record_tables`].
+//! [`Db::wait_for_change`] then waits for these tables, and [`Db::changed_since`] returns the keys of their changed rows.
 //!
 //! # Files
 //!
@@ -86,8 +91,10 @@ pub use sqlite::driver::{
     Sqlite, SqliteColumn, SqliteQueryResult, SqliteRow, SqliteType, SqliteValue,
 };
 pub use sqlite::expected::{ExpectedSchema, MissingStep};
+pub use sqlite::tables::Tables;
 pub use sqlite::tx::{Effort, Select, Table, Tx};
 pub use sqlx;
+pub use state::history::{Changed, Cursor, Rows};
 pub use status::{PeerStatus, Status};
 pub use transport::Network;
 pub use types::{LogEnd, MemberIdentity, NodeId, Value};

@@ -1,5 +1,6 @@
 //! The interface of the crate: a member's handle to the database, with a file for each group of calls.
 
+mod changes;
 pub mod leases;
 mod lifecycle;
 mod members;

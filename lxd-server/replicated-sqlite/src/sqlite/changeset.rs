@@ -1,4 +1,4 @@
-//! Recording and applying changesets, by SQLite's session extension. rusqlite offers it only with libclang, so this
+//! Recording, applying and reading changesets, by SQLite's session extension. rusqlite offers it only with libclang, so this
 //! calls the C interface.
 #![allow(unsafe_code)]
 
@@ -95,6 +95,64 @@ pub(crate) fn apply(connection: &mut Connection, changeset: &[u8]) -> Result<(),
             Err(Failure::Storage(check(code).err().unwrap_or_else(|| io::Error::other("session"))))
         }
     }
+}
+
+/// Calls `each` with the table of each changed row, and with the first column of its key if that is an integer.
+pub(crate) fn for_each_key(
+    changeset: &[u8],
+    mut each: impl FnMut(&str, Option<i64>),
+) -> io::Result<()> {
+    let size = c_int::try_from(changeset.len()).map_err(crate::error::io)?;
+    let mut rows = ptr::null_mut();
+
+    // SAFETY: the buffer outlives the iterator, has `size` bytes and is only read. The iterator is at a row after
+    // SQLITE_ROW, and is not used after it is finalized.
+    unsafe {
+        check(sqlite3changeset_start(&mut rows, size, changeset.as_ptr().cast_mut().cast()))?;
+
+        let mut visited = Ok(());
+        while visited.is_ok() && sqlite3changeset_next(rows) == SQLITE_ROW {
+            visited = visit(rows, &mut each);
+        }
+
+        // The end of the iterator reports an error of its last step.
+        check(sqlite3changeset_finalize(rows)).and(visited)
+    }
+}
+
+/// Passes the table and the key of the current row to `each`.
+///
+/// # Safety
+/// The iterator must be at a row.
+unsafe fn visit(
+    row: *mut sqlite3_changeset_iter,
+    each: &mut impl FnMut(&str, Option<i64>),
+) -> io::Result<()> {
+    let mut table = ptr::null();
+    let mut columns = 0;
+    let mut operation = 0;
+    let mut is_key = ptr::null_mut();
+    let mut value = ptr::null_mut();
+
+    // SAFETY: the name, the flags and the value belong to the iterator until its next step. There is a flag for each
+    // column. SQLite accepts null for the results that are not needed.
+    unsafe {
+        check(sqlite3changeset_op(row, &mut table, &mut columns, &mut operation, ptr::null_mut()))?;
+        check(sqlite3changeset_pk(row, &mut is_key, ptr::null_mut()))?;
+        let first = (0..columns).find(|column| *is_key.add(column.unsigned_abs() as usize) != 0);
+        let first = first.ok_or_else(|| io::Error::other("a table has no primary key"))?;
+
+        // A changeset records the change of a key as a deletion and an insertion.
+        check(match operation {
+            SQLITE_INSERT => sqlite3changeset_new(row, first, &mut value),
+            _ => sqlite3changeset_old(row, first, &mut value),
+        })?;
+        let is_integer = !value.is_null() && sqlite3_value_type(value) == SQLITE_INTEGER;
+        let key = is_integer.then(|| sqlite3_value_int64(value));
+
+        each(&CStr::from_ptr(table).to_string_lossy(), key);
+    }
+    Ok(())
 }
 
 fn raw(connection: &mut Connection) -> *mut sqlite3 {

@@ -6,6 +6,7 @@
 
 use crate::sqlite::connection::Connection;
 use crate::sqlite::driver::error;
+use crate::sqlite::tables::words;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
@@ -68,8 +69,7 @@ impl ExpectedSchema {
         connection: &Connection,
         sql: &str,
     ) -> sqlx::Result<Option<Adapted>> {
-        let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
-        let words: Vec<&str> = sql.split(is_separator).filter(|word| !word.is_empty()).collect();
+        let words: Vec<&str> = words(sql).collect();
         let mut definitions = Vec::new();
         for (table, expected) in self.tables()? {
             if !words.contains(&table.as_str()) {

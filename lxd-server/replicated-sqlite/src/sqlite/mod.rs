@@ -6,5 +6,6 @@ pub(crate) mod connection;
 pub(crate) mod driver;
 pub(crate) mod expected;
 mod sqlx_stubs;
+pub(crate) mod tables;
 pub(crate) mod transcript;
 pub(crate) mod tx;

@@ -5,6 +5,7 @@ use crate::error::Error;
 use crate::sqlite::connection::{Connection, Item, run_blocking};
 use crate::sqlite::driver::{Sqlite, SqliteQueryResult, SqliteRow};
 use crate::sqlite::expected::{Adapted, ExpectedSchema, MissingStep, SCHEMA_SIZE, is_unknown_name};
+use crate::sqlite::tables::Tables;
 use crate::sqlite::transcript::{digest, is_reserved};
 use crate::types::{Step, Transcript, Value};
 use sqlx::query::{Query, QueryAs, QueryScalar};
@@ -22,6 +23,8 @@ pub struct Tx<'c> {
     interrupted: bool,
     expected: Option<&'static ExpectedSchema>,
     effort: Effort,
+    /// The tables of the statements, while they are being recorded.
+    tables: Option<Tables>,
 }
 
 /// The work of a transaction so far, which does not depend on the speed of the machine.
@@ -148,7 +151,14 @@ impl<'c> Tx<'c> {
     }
 
     fn new(connection: &'c mut Connection, user: User) -> Self {
-        Self { connection, user, interrupted: false, expected: None, effort: Effort::default() }
+        Self {
+            connection,
+            user,
+            interrupted: false,
+            expected: None,
+            effort: Effort::default(),
+            tables: None,
+        }
     }
 }
 
@@ -162,6 +172,18 @@ impl Tx<'_> {
     #[must_use]
     pub fn effort(&self) -> Effort {
         self.effort
+    }
+
+    /// Runs `work`, and also returns the tables of its statements, including those of statements that have failed.
+    pub fn record_tables<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> (T, Tables) {
+        let outer = self.tables.replace(Tables::default());
+        let result = work(self);
+        let tables = std::mem::replace(&mut self.tables, outer).unwrap_or_default();
+
+        if let Some(outer) = &mut self.tables {
+            outer.include(&tables);
+        }
+        (result, tables)
     }
 
     /// Runs a statement, or several as plain text.
@@ -278,6 +300,10 @@ impl Tx<'_> {
         if !matches!(self.user, User::Owner) && is_reserved(sql) {
             return Err(sqlx::Error::Protocol("this statement is reserved".to_owned()));
         }
+        if let Some(tables) = &mut self.tables {
+            tables.add_statement(sql);
+        }
+
         let outcome = self.connection.run(sql, arguments);
         self.interrupted |= outcome.as_ref().is_err_and(is_interruption);
         self.effort.statements += 1;

@@ -120,6 +120,13 @@ async fn apply_all(store: &Store, log: &LogStore, entries: &[Entry]) -> Result<V
     match result {
         Ok(all) => {
             writers.apply.commit().await.map_err(io)?;
+
+            // The history comes before the progress, for which writes and linearizable reads wait.
+            store.history().send_modify(|history| {
+                for (entry, outcome) in entries.iter().zip(&all) {
+                    history.add(entry, outcome);
+                }
+            });
             store.set_progress(progress);
             Ok(all)
         }

@@ -1,6 +1,7 @@
 //! The state: the SQLite database `state-<generation>.db` that committed log entries are applied to.
 
 pub(crate) mod apply;
+pub(crate) mod history;
 pub(crate) mod migration;
 pub(crate) mod progress;
 mod readers;

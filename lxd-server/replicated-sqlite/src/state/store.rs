@@ -5,6 +5,7 @@ use crate::files;
 use crate::sqlite::authorizer::{Author, Authorizer};
 use crate::sqlite::connection::{Connection, OpenOptions};
 use crate::sqlite::transcript::ORIGIN;
+use crate::state::history::History;
 use crate::state::progress::{self, Progress};
 use crate::state::readers::Readers;
 use crate::state::schema;
@@ -58,6 +59,7 @@ struct Inner {
     writers: Arc<Mutex<Option<Writers>>>,
     readers: RwLock<Readers>,
     progress: watch::Sender<Progress>,
+    history: watch::Sender<History>,
     /// The removed members of the progress, for tasks that wait for nothing else.
     removed: watch::Sender<BTreeSet<NodeId>>,
 }
@@ -72,6 +74,7 @@ impl Store {
             readers: RwLock::new(readers),
             removed: watch::Sender::new(progress.removed.clone()),
             progress: watch::Sender::new(progress),
+            history: watch::Sender::new(History::new()),
         };
         Ok(Self(Arc::new(inner)))
     }
@@ -92,6 +95,10 @@ impl Store {
     /// Returns the index of the last applied entry.
     pub(crate) fn index(&self) -> u64 {
         self.0.progress.borrow().index()
+    }
+
+    pub(crate) fn history(&self) -> &watch::Sender<History> {
+        &self.0.history
     }
 
     pub(crate) fn set_progress(&self, progress: Progress) {
@@ -153,8 +160,12 @@ impl Store {
                 self.0.readers.write().unwrap_or_else(std::sync::PoisonError::into_inner);
             std::mem::replace(&mut *current, readers)
         };
+
+        // The readers were replaced first, so a cursor of the new history is never used with the old state.
+        self.0.history.send_replace(History::new());
         self.set_progress(progress);
         drop(slot);
+
         // Not awaited, because a long read must not delay the next entries.
         tokio::spawn(close(old, pool));
         Ok(())
