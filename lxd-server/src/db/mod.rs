@@ -2,6 +2,7 @@
 //! module.
 
 pub mod backup;
+mod changes;
 pub mod inventory;
 mod local;
 mod outage;
@@ -12,6 +13,7 @@ pub mod tables;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use changes::{Changes, Revision};
 pub use local::Local;
 pub use replicated_sqlite::Tx;
 
@@ -44,35 +46,6 @@ pub fn upgrade_unfinished() -> Error {
     )
 }
 
-/// Notifications of changes of this member's copy of the database, also when another replica takes its place.
-pub struct Changes {
-    replicas: watch::Receiver<Db>,
-    applied: u64,
-}
-
-impl Changes {
-    /// Waits until something has changed since the last call.
-    pub async fn next(&mut self) {
-        let replica = {
-            let current = self.replicas.borrow_and_update();
-            // The indexes of different replicas are unrelated.
-            self.applied = if current.has_changed() { 0 } else { self.applied };
-            current.clone()
-        };
-        tokio::select! {
-            applied = replica.applied_after(self.applied) => self.applied = applied,
-            _ = self.replicas.changed() => self.applied = 0,
-        }
-    }
-}
-
-/// A state of this member's copy of the database. Equal revisions have the same contents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Revision {
-    node: u64,
-    applied: u64,
-}
-
 /// The cluster database, accessed through this member's replica. Errors of the replica are converted into messages for
 /// users.
 ///
@@ -81,12 +54,17 @@ pub struct Database {
     replicas: watch::Sender<Db>,
     /// The reason why this release must not change the database.
     unsupported: watch::Sender<Option<String>>,
+    written: watch::Sender<()>,
 }
 
 impl Database {
     /// Creates a database that uses this replica.
     pub fn new(db: Db) -> Self {
-        let new = Self { replicas: watch::Sender::new(db), unsupported: watch::Sender::new(None) };
+        let new = Self {
+            replicas: watch::Sender::new(db),
+            unsupported: watch::Sender::new(None),
+            written: watch::Sender::new(()),
+        };
         new.check_schema();
         new
     }
@@ -131,15 +109,9 @@ impl Database {
         self.replicas.send_replace(db)
     }
 
-    /// Returns the present state of this member's copy of the database. Later reads see at least that state.
-    pub fn revision(&self) -> Revision {
-        let replica = self.replicas.borrow();
-        Revision { node: replica.node(), applied: replica.last_applied() }
-    }
-
-    /// Returns the changes of this member's copy of the database. The first one is the present state.
-    pub fn changes(&self) -> Changes {
-        Changes { replicas: self.replicas.subscribe(), applied: 0 }
+    /// Returns a notification of the writes of this member, also of those that change no row.
+    pub fn own_writes(&self) -> watch::Receiver<()> {
+        self.written.subscribe()
     }
 
     /// Runs a transaction and replicates its changes. `step` names it within its request.
@@ -201,7 +173,10 @@ impl Database {
         match db.write(work).await {
             Err(error) if needs_missing_step(&error) => Err(upgrade_unfinished()),
             Err(error) => Err(outage::explain(&db, error, Action::Write).await),
-            done => done,
+            Ok(result) => {
+                self.written.send_replace(());
+                Ok(result)
+            }
         }
     }
 
@@ -273,7 +248,7 @@ type Work<'a> = dyn Fn(&mut Tx<'_>) -> Result<Erased> + Send + Sync + 'a;
 fn erase<T: Send + 'static>(
     work: &(impl Fn(&mut Tx<'_>) -> Result<T> + Send + Sync),
 ) -> impl Fn(&mut Tx<'_>) -> Result<Erased> + Send + Sync {
-    move |tx| work(tx).map(|result| Box::new(result) as Erased)
+    move |tx| changes::record(tx, work).map(|result| Box::new(result) as Erased)
 }
 
 fn needs_missing_step(error: &Error) -> bool {
@@ -302,22 +277,5 @@ impl From<replicated_sqlite::Error> for Error {
             _ => Kind::Internal,
         };
         Self::new(kind, "The cluster's database could not be used").caused_by(error)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::testing::{database, with_schema};
-    use futures::FutureExt;
-
-    #[tokio::test]
-    async fn changes_follow_a_replica_that_was_exchanged_between_two_calls() {
-        let old = database().await;
-        let young = with_schema(&[]).await;
-        let mut changes = old.changes();
-        changes.next().await;
-        old.exchange(young.replica());
-        assert!(changes.next().now_or_never().is_some());
-        assert!(changes.next().now_or_never().is_none());
     }
 }

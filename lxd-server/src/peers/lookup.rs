@@ -86,7 +86,13 @@ pub async fn answering(ctx: &Context) -> Result<Vec<OtherMember>> {
 
 /// Returns another member, if it is connected.
 pub async fn if_answering(ctx: &Context, id: u64) -> Result<Option<OtherMember>> {
-    Ok(answering(ctx).await?.into_iter().find(|member| member.id == id))
+    if !ctx.node.is_clustered() || !is_connected(&ctx.db.replica().status(), id) {
+        return Ok(None);
+    }
+
+    let member = ctx.db.read_local(|tx| members::get(tx, id)).await?;
+    let member = member.filter(|member| member.online && has_joined(member));
+    member.map(|member| other(ctx, member)).transpose()
 }
 
 /// Reads an object from a member. Returns `None` if the member does not answer in time.
@@ -103,8 +109,8 @@ pub async fn ask<T: DeserializeOwned>(
 
 /// Returns the leader, if it is another member and connected.
 pub async fn leader(ctx: &Context) -> Result<Option<OtherMember>> {
-    let leader = ctx.db.replica().status().leader;
-    Ok(answering(ctx).await?.into_iter().find(|member| Some(member.id) == leader))
+    let Some(leader) = ctx.db.replica().status().leader else { return Ok(None) };
+    if_answering(ctx, leader).await
 }
 
 /// Returns any connected member.

@@ -27,6 +27,8 @@ pub const POOL_PROBES: &str = "pool-probes";
 pub const WARNINGS: &str = "warnings";
 /// The task that reconciles the networks of this host.
 pub const NETWORKS: &str = "networks";
+/// The task that writes the names of all instances for the DNS servers of this host.
+pub const DNS_NAMES: &str = "dns-names";
 /// The task that follows and replaces the keys of encrypted networks.
 pub const TUNNEL_KEYS: &str = "tunnel-keys";
 /// The task that guards protected instances, and reports whether they run.

@@ -50,9 +50,9 @@ pub(super) fn lease_line(lease: &Lease) -> String {
 }
 
 /// Returns lines as in hosts(5), for `--hostsdir`.
-pub(super) fn host_lines(domain: &Word, hosts: &[(Word, IpAddr)]) -> String {
+pub(super) fn host_lines(domain: &Word, hosts: &[&names::HostName]) -> String {
     let mut lines = String::new();
-    for (host, address) in hosts {
+    for names::HostName { name: host, address } in hosts {
         // Only instances in the default project have names without a domain.
         let short = if host.0.contains('.') { String::new() } else { format!(" {host}") };
         writeln!(lines, "{address} {host}.{domain}{short}").expect("strings accept all text");
@@ -186,7 +186,7 @@ mod tests {
                           --dhcp-leasefile=/lxd/networks/br0/dnsmasq.leases \
                           --dhcp-hostsdir=/lxd/networks/br0/dnsmasq.hosts";
     const NAMES: &str = "-s lxd --interface-name _gateway.lxd,br0 -S /lxd/ \
-                         --hostsdir=/lxd/networks/br0/dnsmasq.names";
+                         --hostsdir=/lxd/networks/br0/dnsmasq.records";
 
     #[test]
     fn command_line_matches_lxd() {
@@ -214,7 +214,7 @@ mod tests {
                 "--listen-address=10.99.1.1 LEASES --dhcp-option-force=119,a.b,c.d \
                  --dhcp-range 10.99.1.2,10.99.1.254,1h \
                  -s foo.test --interface-name _gateway.foo.test,br0 -S /foo.test/ \
-                 --hostsdir=/lxd/networks/br0/dnsmasq.names",
+                 --hostsdir=/lxd/networks/br0/dnsmasq.records",
             ),
             (
                 format!("{v4} dns.mode=none"),

@@ -52,7 +52,7 @@ pub use instance_rules::{Filter, Forward, InstanceFirewall, InstanceRules};
 pub use interfaces::{Address, Bridge, Counters, Interface, State, addresses, interfaces, state};
 pub use leases::{Lease, remove_leases, set_leases};
 pub use load_balancers::{CheckedPort, all_backends, checked_ports};
-pub use names::set_names;
+pub use names::{HostName, Outdated, set_names};
 pub use obstacles::Obstacle;
 pub use plan::{address_ranges, has_dynamic_names};
 pub use supervisor::Networks;

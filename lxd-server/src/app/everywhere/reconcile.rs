@@ -11,7 +11,7 @@ use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
 use crate::peers::notify::{self, Notice};
 use crate::tasks::{LastRun, Task};
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use shared_api::config::Map;
 use shared_api::config::pool::WIPE;
 use std::collections::BTreeMap;
@@ -131,10 +131,10 @@ pub struct Reconciliation<K> {
 }
 
 /// Everything that can give the reconciliation new work.
-#[derive(Clone, Copy, PartialEq)]
 struct Inputs {
     database: Revision,
     disturbances: u64,
+    is_clustered: bool,
 }
 
 impl<K> Default for Reconciliation<K> {
@@ -146,6 +146,15 @@ impl<K> Default for Reconciliation<K> {
 }
 
 impl<K: ObjectKind> Reconciliation<K> {
+    /// Reads and applies the objects. Returns whether nothing is left to do.
+    async fn reconcile(&mut self, ctx: &Context) -> bool {
+        let Some(objects) = read::<K>(ctx).await else { return false };
+        let is_applied = self.apply(ctx, &objects).await;
+
+        // Starts are skipped while the gate is closed.
+        is_applied && !objects.iter().any(has_recovered) && gate::enter(ctx).await.is_ok()
+    }
+
     /// Applies the stored objects to this host, and reports the failures. Returns whether there were none.
     async fn apply(&mut self, ctx: &Context, objects: &[Object]) -> bool {
         let deleting =
@@ -193,20 +202,26 @@ impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let former = std::mem::replace(&mut self.addresses, ctx.db.replica().status().addresses);
-        let inputs =
-            Inputs { database: ctx.db.revision(), disturbances: K::disturbances(ctx).await };
+        // The inputs are taken before the work, so that a change during it causes another run.
+        let disturbances = K::disturbances(ctx).await;
+        let is_clustered = ctx.node.is_clustered();
+        let is_settled = self.settled.as_ref().is_some_and(|settled| {
+            settled.disturbances == disturbances
+                && settled.is_clustered == is_clustered
+                && ctx.db.is_current(&settled.database)
+        });
         let has_failures =
             problems::of(ctx).objects().get(K::RULES.url).is_some_and(|all| !all.is_empty());
-        if self.settled == Some(inputs) && !has_failures {
+        if is_settled && !has_failures {
             return Ok(());
         }
+
         if !former.is_empty() && former != self.addresses {
             K::start_together(ctx).await;
         }
-        self.settled = None;
-        let Some(objects) = read::<K>(ctx).await else { return Ok(()) };
-        let is_complete = self.apply(ctx, &objects).await;
-        self.settled = (is_complete && !objects.iter().any(has_recovered)).then_some(inputs);
+
+        let (is_complete, database) = ctx.db.track(self.reconcile(ctx).boxed()).await;
+        self.settled = is_complete.then_some(Inputs { database, disturbances, is_clustered });
         Ok(())
     }
 
@@ -281,11 +296,12 @@ struct SharedLookups<L>(std::sync::Mutex<(Option<Revision>, Arc<L>)>);
 impl<L: Default> SharedLookups<L> {
     fn current(&self, ctx: &Context) -> Arc<L> {
         let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let revision = Some(ctx.db.revision());
-        if shared.0 != revision {
-            *shared = (revision, Arc::default());
+        let (revision, lookups) = &mut *shared;
+        if !revision.as_ref().is_some_and(|revision| ctx.db.is_current(revision)) {
+            *revision = Some(ctx.db.revision());
+            *lookups = Arc::default();
         }
-        shared.1.clone()
+        lookups.clone()
     }
 }
 

@@ -7,6 +7,7 @@ use crate::db::tables::{config, images, members};
 use crate::error::Result;
 use crate::peers::lookup::{self, OtherMember};
 use crate::tasks::{LastRun, Task};
+use futures::FutureExt;
 use futures::future::join_all;
 use shared_api::config::server;
 use shared_api::paths;
@@ -27,11 +28,13 @@ impl Copies {
 }
 
 impl Task<Context> for Copies {
+    /// The choice of the members also depends on their connections, which are not in the database.
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(30));
     const RETRY: Option<Duration> = Some(Duration::from_secs(30));
     const RUNS_AT_START: bool = false;
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let copied = copy_missing(ctx).await;
+        let copied = self.0.follow(copy_missing(ctx).boxed()).await;
         copied.inspect_err(|error| tracing::warn!("Images have too few copies: {}", error.chain()))
     }
 

@@ -1,13 +1,15 @@
 //! Results of queries that background tasks repeat, although the database rarely changes.
 
+use super::instance_view::{Derive, InstanceView, Selection};
 use crate::context::Context;
 use crate::db::{Revision, Tx};
 use crate::error::Result;
+use futures::FutureExt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
-/// The list that the function `F` has read, and the state of the replica at that time.
+/// The list that the function `F` has read, and the state of its tables at that time.
 struct Cache<F, T> {
     revision: Option<Revision>,
     items: Arc<Vec<T>>,
@@ -20,8 +22,8 @@ impl<F, T> Default for Cache<F, T> {
     }
 }
 
-/// Returns a list from this member's replica of the database, and only reads it again after a change. `read` receives the
-/// node id. Its type identifies the list, so it must not capture anything.
+/// Returns a list from this member's replica of the database, and only reads it again after a change of its tables.
+/// `read` receives the node id. Its type identifies the list, so it must not capture anything.
 pub(in crate::app) async fn list<F, T>(ctx: &Context, read: F) -> Result<Arc<Vec<T>>>
 where
     F: Fn(&mut Tx<'_>, u64) -> Result<Vec<T>> + Send + Sync + 'static,
@@ -29,11 +31,28 @@ where
 {
     const { assert!(size_of::<F>() == 0) };
     let mut cache = ctx.state::<Mutex<Cache<F, T>>>().lock().await;
-    let revision = Some(ctx.db.revision());
-    if cache.revision != revision {
-        let node = ctx.db.replica().node();
-        cache.items = Arc::new(ctx.db.read_local(|tx| read(tx, node)).await?);
-        cache.revision = revision;
+
+    if !cache.revision.as_ref().is_some_and(|revision| ctx.db.is_current(revision)) {
+        let items = ctx.db.read_local(|tx| read(tx, ctx.db.replica().node()));
+        let (items, revision) = ctx.db.track(items.boxed()).await;
+        cache.items = Arc::new(items?);
+        cache.revision = Some(revision);
     }
     Ok(Arc::clone(&cache.items))
+}
+
+/// Like [`list`], for the values of an [`InstanceView`]. Their type identifies the view, so it must be private to the caller.
+pub(in crate::app) async fn of_instances<T>(
+    ctx: &Context,
+    selection: Selection,
+    derive: Derive<T>,
+) -> Result<Vec<T>>
+where
+    T: Clone + PartialEq + Send + Sync + 'static,
+{
+    let mut view = ctx.state::<Mutex<Option<InstanceView<T>>>>().lock().await;
+    let view = view.get_or_insert_with(|| InstanceView::new(selection, derive));
+
+    view.update(&ctx.db).await?;
+    Ok(view.values().values().cloned().collect())
 }

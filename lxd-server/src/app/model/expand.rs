@@ -6,13 +6,13 @@ use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::profiles::{self, Profile};
 use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
-use base::id::InstanceId;
+use base::id::{InstanceId, ProjectId};
 use shared_api::config::{Devices, Map, device};
 use shared_api::size::Size;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// An instance with the configuration and the devices that apply to it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::app) struct Expanded {
     pub row: Instance,
     pub config: Map,
@@ -43,6 +43,15 @@ pub(in crate::app) fn expand_all(tx: &mut Tx<'_>, rows: Vec<Instance>) -> Result
     Ok(rows.into_iter().map(|row| used.expand(row)).collect())
 }
 
+/// Like [`expand_all`], but leaves out the keys of the profiles, so that the caller does not follow their changes.
+pub(in crate::app) fn expand_devices(
+    tx: &mut Tx<'_>,
+    rows: Vec<Instance>,
+) -> Result<Vec<Expanded>> {
+    let used = UsedProfiles::read_with(tx, &rows, profiles::only_devices)?;
+    Ok(rows.into_iter().map(|row| used.expand(row)).collect())
+}
+
 impl Expanded {
     /// Returns whether one of the disks names a custom volume.
     pub(in crate::app) fn uses_volume(&self, pool: &str, name: &str) -> bool {
@@ -53,16 +62,25 @@ impl Expanded {
 impl UsedProfiles {
     /// Reads each profile once that any of the instances uses.
     pub(in crate::app) fn read(tx: &mut Tx<'_>, rows: &[Instance]) -> Result<Self> {
+        Self::read_with(tx, rows, profiles::by_name)
+    }
+
+    fn read_with(
+        tx: &mut Tx<'_>,
+        rows: &[Instance],
+        by_name: impl Fn(&mut Tx<'_>, ProjectId, &str) -> Result<Option<Profile>>,
+    ) -> Result<Self> {
         let mut names: BTreeMap<&String, BTreeSet<&String>> = BTreeMap::new();
         for row in rows {
             names.entry(&row.project).or_default().extend(&row.profiles);
         }
+
         let mut all = HashMap::new();
         for (project, names) in names {
             let home = projects::home(tx, project)?.id;
             let mut used = HashMap::new();
             for name in names {
-                used.extend(profiles::by_name(tx, home, name)?.map(|found| (name.clone(), found)));
+                used.extend(by_name(tx, home, name)?.map(|found| (name.clone(), found)));
             }
             all.insert(project.clone(), (used, Scope::of(tx, project)?));
         }

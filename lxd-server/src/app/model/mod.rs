@@ -5,6 +5,7 @@ pub mod delete_protection;
 pub mod errors;
 pub mod expand;
 pub mod grants;
+pub mod instance_view;
 pub mod links;
 pub mod locks;
 pub mod member;

@@ -2,39 +2,67 @@
 
 use super::scoped::{self, ByNetwork};
 use crate::app::model::expand::{self, Expanded};
-use crate::app::model::{member, projects};
+use crate::app::model::instance_view::{Difference, InstanceView, Selection, Values};
+use crate::app::model::{cache, member, projects};
 use crate::context::Context;
-use crate::db::Changes;
-use crate::db::tables::instances;
+use crate::db::tables::instances::{Instance, State};
 use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::{Changes, Tx};
 use crate::error::{ErrorContext, Result};
 use crate::tasks::{LastRun, Task};
-use base::id::InstanceId;
-use host::network::{self, Word, autoconfigured, parse_hwaddr};
+use futures::FutureExt;
+use host::network::{self, HostName, Outdated, autoconfigured, parse_hwaddr};
 use shared_api::config::{Effective, Map, device};
-use std::collections::HashMap;
-use std::net::{IpAddr, Ipv6Addr};
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+use std::sync::Arc;
 use std::time::Duration;
 
-/// Shortest time in which changes are collected. It is longer if there are many instances.
+/// Shortest time in which changes are collected. It is longer after a change of many instances.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// The task that writes the names of all instances for the DNS servers of this host whenever the database changes.
+/// The task that writes the names of all instances for the DNS servers of this host whenever they change.
 pub struct Names {
     changes: Changes,
-    owners: HashMap<InstanceId, u64>,
+    publisher: Publisher,
+}
+
+struct Publisher {
+    instances: InstanceView<Presence>,
+    /// The networks of the last run, if it has written all their changes.
+    written: Option<Arc<Vec<Object>>>,
+}
+
+/// A ready instance, as the networks of this host know it.
+#[derive(PartialEq)]
+struct Presence {
+    /// The node id of its owner.
+    node: u64,
+    hwaddrs: Vec<[u8; 6]>,
+    records: Vec<Record>,
+}
+
+#[derive(PartialEq)]
+struct Record {
+    /// The id of the network.
+    network: i64,
+    host: HostName,
 }
 
 impl Names {
     /// Creates the task.
     pub fn new(ctx: &Context) -> Self {
-        Self { changes: ctx.db.changes(), owners: HashMap::new() }
+        let instances = InstanceView::new(Selection::All, presences);
+        Self { changes: ctx.db.changes(), publisher: Publisher { instances, written: None } }
     }
 }
 
 impl Task<Context> for Names {
+    /// The period serves networks that have started late, and repeats failed writes.
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(15));
+
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        publish(ctx, &mut self.owners).await.inspect_err(|error| {
+        self.changes.follow(self.publisher.publish(ctx).boxed()).await.inspect_err(|error| {
             tracing::warn!("Names of instances may be outdated: {}", error.chain());
         })
     }
@@ -45,50 +73,124 @@ impl Task<Context> for Names {
     }
 }
 
-/// Writes the present names, and follows moves. `owners` has the member of each instance at the previous call.
-async fn publish(ctx: &Context, owners: &mut HashMap<InstanceId, u64>) -> Result<()> {
-    // A witness has no networks, and should not need the memory for all instances.
-    if member::is_witness(ctx).await {
-        return Ok(());
-    }
-    let read = ctx.db.read_local(|tx| {
-        let mut networks = NETWORKS.list(tx)?;
-        // Other networks have neither a DNS server nor a tunnel on this host.
-        networks.retain(|one| network::capabilities(&one.kind).has_interface);
-        let all = if networks.is_empty() { Vec::new() } else { instances::list(tx, None)? };
-        Ok((expand::expand_all(tx, all)?, networks))
-    });
-    let (instances, networks) = read.await?;
-    let groups = ByNetwork::new(&instances);
-    for network in &networks {
-        let name = network.name.parse().context("read the name of a network")?;
-        let hosts = names(network, &groups, ctx.node.id());
-        network::set_names(&ctx.dir, &name, &network.config, &hosts)
-            .context(format_args!("write the names of network {}", network.name))?;
-    }
-    let present = instances.iter().map(|one| (one.row.id, one.row.node)).collect();
-    let former = std::mem::replace(owners, present);
-    let mut moved = Vec::new();
-    for Expanded { row, devices, .. } in &instances {
-        if former.get(&row.id).is_none_or(|node| *node == row.node) {
-            continue;
+impl Publisher {
+    /// Writes the changed names, and follows moves.
+    async fn publish(&mut self, ctx: &Context) -> Result<()> {
+        // A witness has no networks, and should not need the memory for all instances.
+        if member::is_witness(ctx).await {
+            return Ok(());
         }
-        let hwaddrs =
-            devices.iter().filter_map(|(name, nic)| value(&row.config, name, nic, "hwaddr"));
-        moved.extend(hwaddrs.filter_map(parse_hwaddr));
+
+        // The view reports each difference once, so no early return follows its update.
+        let networks = cache::list(ctx, |tx, _| networks_on_host(tx)).await?;
+        let differences = self.instances.update(&ctx.db).await?;
+
+        let written = self.write(ctx, &networks, &differences);
+        self.written = written.is_ok().then_some(networks);
+
+        // A member that has missed the first packets from the new owner would still send to the former one.
+        let moved = self.moved(&differences);
+        network::forget_locations(&moved).await.context("follow moved instances").and(written)
     }
-    // A member that has missed the first packets from the new owner would still send to the former one.
-    network::forget_locations(&moved).await.context("follow moved instances")
+
+    /// Writes the names that differ. After a failure or a change of the networks, all names are compared.
+    fn write(
+        &self,
+        ctx: &Context,
+        networks: &Arc<Vec<Object>>,
+        differences: &[Difference<Presence>],
+    ) -> Result<()> {
+        let instances = self.instances.values();
+        let former = differences.iter().filter_map(|one| one.former.as_ref());
+        let present = differences.iter().filter_map(|one| instances.get(&one.id));
+        let mut changed = by_network(former.chain(present));
+        let mut all = by_network(instances.values());
+
+        let is_incremental = self.written.as_ref().is_some_and(|last| Arc::ptr_eq(last, networks));
+        for network in networks.iter() {
+            let hosts = all.remove(&network.id).unwrap_or_default();
+            let changed = changed.remove(&network.id).unwrap_or_default();
+            if is_incremental && hosts.is_empty() && changed.is_empty() {
+                continue;
+            }
+
+            let outdated = if is_incremental { Outdated::Only(&changed) } else { Outdated::All };
+            let name = network.name.parse().context("read the name of a network")?;
+            network::set_names(&ctx.dir, &name, &network.config, &hosts, outdated)
+                .context(format_args!("write the names of network {}", network.name))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the MAC addresses of the instances that have another owner.
+    fn moved(&self, differences: &[Difference<Presence>]) -> Vec<[u8; 6]> {
+        let mut moved = Vec::new();
+        for Difference { id, former } in differences {
+            if let Some(former) = former
+                && let Some(present) = self.instances.values().get(id)
+                && present.node != former.node
+            {
+                moved.extend_from_slice(&present.hwaddrs);
+            }
+        }
+        moved
+    }
 }
 
-/// Returns the names and addresses for the DNS server of the member `node`. Instances are left out if the name of their
-/// project cannot be part of a domain.
-fn names(network: &Object, instances: &ByNetwork<'_>, node: u64) -> Vec<(Word, IpAddr)> {
-    // dnsmasq ignores the name that a client sends if its address already has one.
-    let is_dynamic = network::has_dynamic_names(&network.config);
-    let instances = instances.on(network).filter(|one| !is_dynamic || one.row.node != node);
-    let parse = |(host, address): (String, String)| host.parse().ok().zip(address.parse().ok());
-    hosts(network, instances).into_iter().filter_map(parse).collect()
+/// Returns the networks that can have a DNS server on this host, without their parts.
+fn networks_on_host(tx: &mut Tx<'_>) -> Result<Vec<Object>> {
+    let networks = NETWORKS.list(tx)?.into_iter().filter(has_interface);
+    Ok(networks.map(|network| Object { parts: Vec::new(), ..network }).collect())
+}
+
+fn has_interface(network: &Object) -> bool {
+    network::capabilities(&network.kind).has_interface
+}
+
+/// Returns the names of instances by the ids of their networks.
+fn by_network<'a>(
+    instances: impl Iterator<Item = &'a Presence>,
+) -> BTreeMap<i64, Vec<&'a HostName>> {
+    let mut hosts = BTreeMap::<_, Vec<_>>::new();
+    for record in instances.flat_map(|instance| &instance.records) {
+        hosts.entry(record.network).or_default().push(&record.host);
+    }
+    hosts
+}
+
+/// Returns the ready ones among these instances, as the member `node` needs them.
+fn presences(tx: &mut Tx<'_>, mut rows: Vec<Instance>, node: u64) -> Result<Values<Presence>> {
+    rows.retain(|row| row.state == State::Ready);
+    let instances = expand::expand_devices(tx, rows)?;
+    let groups = ByNetwork::new(&instances);
+
+    let mut named = Values::<Vec<Record>>::new();
+    for network in groups.networks(tx)?.into_iter().filter(has_interface) {
+        // dnsmasq ignores the name that a client sends if its address already has one.
+        let is_dynamic = network::has_dynamic_names(&network.config);
+        for instance in groups.on(&network).filter(|one| !is_dynamic || one.row.node != node) {
+            named.entry(instance.row.id).or_default().extend(records(&network, instance));
+        }
+    }
+
+    let mut all = Values::new();
+    for Expanded { row, devices, .. } in &instances {
+        let hwaddrs =
+            devices.iter().filter_map(|(name, nic)| value(&row.config, name, nic, "hwaddr"));
+        let hwaddrs = hwaddrs.filter_map(parse_hwaddr).collect();
+        let records = named.remove(&row.id).unwrap_or_default();
+        all.insert(row.id, Presence { node: row.node, hwaddrs, records });
+    }
+    Ok(all)
+}
+
+/// Returns the records of an instance on a network. It has none if the name of its project cannot be part of a domain.
+fn records(network: &Object, instance: &Expanded) -> Vec<Record> {
+    let records = hosts(network, [instance]).into_iter().filter_map(|(name, address)| {
+        let host = HostName { name: name.parse().ok()?, address: address.parse().ok()? };
+        Some(Record { network: network.id, host })
+    });
+    records.collect()
 }
 
 /// Returns the names of these instances on a network, each with one of its addresses.

@@ -1,12 +1,14 @@
 //! The queries about the whole cluster that the start of a network needs. The starts of many networks share them.
 
 use super::host_names::{self, Hosts};
-use super::scoped;
+use super::scoped::{self, ByNetwork};
+use crate::app::model::cache;
 use crate::app::model::expand::{self, Expanded};
+use crate::app::model::instance_view::{Selection, Values};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::addresses::{self, Owner};
-use crate::db::tables::instances::{self, State};
+use crate::db::tables::instances::{self, Instance, State};
 use crate::db::tables::members;
 use crate::error::Result;
 use shared_api::config::nic;
@@ -18,6 +20,7 @@ use tokio::sync::OnceCell;
 #[derive(Default)]
 pub struct Lookups {
     hosts: OnceCell<Hosts>,
+    fixed_addresses: OnceCell<HashSet<IpAddr>>,
     used_addresses: OnceCell<HashSet<IpAddr>>,
     own_instances: OnceCell<Vec<Expanded>>,
     vlans: OnceCell<Vlans>,
@@ -25,6 +28,10 @@ pub struct Lookups {
 
 /// The VLANs that instances choose, by the keys of their networks.
 type Vlans = HashMap<String, BTreeSet<u16>>;
+
+/// The VLANs that one instance chooses.
+#[derive(Clone, Default, PartialEq)]
+struct ChosenVlans(Vlans);
 
 impl Lookups {
     /// Returns the IP addresses of the members, except witnesses.
@@ -34,6 +41,11 @@ impl Lookups {
             Ok(host_names::resolve_all(ctx, &addresses, ctx.node.id()).await)
         };
         self.hosts.get_or_try_init(resolve).await
+    }
+
+    /// Returns the IPv4 addresses of devices, routers and other members, without those that were assigned to instances.
+    pub(super) async fn fixed_addresses(&self, ctx: &Context) -> Result<&HashSet<IpAddr>> {
+        once(ctx, &self.fixed_addresses, addresses::fixed).await
     }
 
     /// Returns the IPv4 addresses on bridges, except those of this member.
@@ -58,7 +70,7 @@ impl Lookups {
         ctx: &Context,
         network: &str,
     ) -> Result<Option<BTreeSet<u16>>> {
-        Ok(once(ctx, &self.vlans, |tx, _| vlans(tx)).await?.get(network).cloned())
+        Ok(self.vlans.get_or_try_init(|| vlans(ctx)).await?.get(network).cloned())
     }
 }
 
@@ -78,16 +90,34 @@ async fn once<'a, T: Send + Sync + 'static>(
     cell.get_or_try_init(|| ctx.db.read_local(move |tx| read(tx, node))).await
 }
 
-fn vlans(tx: &mut Tx<'_>) -> Result<Vlans> {
+async fn vlans(ctx: &Context) -> Result<Vlans> {
     let mut all = Vlans::new();
-    // Expanding all instances costs much more.
-    if !addresses::has_vlans(tx)? {
+    // Without VLANs, the networks need not follow the instances.
+    if !ctx.db.read_local(addresses::has_vlans).await? {
         return Ok(all);
     }
-    for attached in scoped::interfaces(tx)? {
-        let nic = &attached.instance.devices[&attached.device];
-        if nic::has_vlans(nic) {
-            all.entry(attached.network).or_default().extend(nic::all_vlans(nic));
+
+    for chosen in cache::of_instances(ctx, Selection::All, chosen_vlans).await? {
+        for (network, ids) in chosen.0 {
+            all.entry(network).or_default().extend(ids);
+        }
+    }
+    Ok(all)
+}
+
+fn chosen_vlans(tx: &mut Tx<'_>, mut rows: Vec<Instance>, _: u64) -> Result<Values<ChosenVlans>> {
+    rows.retain(|row| row.state != State::Deleting);
+    let instances = expand::expand_devices(tx, rows)?;
+    let groups = ByNetwork::new(&instances);
+
+    let mut all = Values::<ChosenVlans>::new();
+    for network in groups.networks(tx)? {
+        for instance in groups.on(&network) {
+            let nics = scoped::interfaces_on(instance, &network).map(|(_, nic)| nic);
+            for nic in nics.filter(|nic| nic::has_vlans(nic)) {
+                let chosen = all.entry(instance.row.id).or_default();
+                chosen.0.entry(network.name.clone()).or_default().extend(nic::all_vlans(nic));
+            }
         }
     }
     Ok(all)

@@ -43,6 +43,7 @@ use crate::db::tables::references;
 use crate::db::tables::scope::{Scope, name_of};
 use crate::error::{Error, Kind, Result};
 use crate::jobs::{Job, Undo};
+use crate::tasks;
 use base::failpoint::reached;
 use host::network::{self, Interface, NetworkDriver, Traffic, Tunnel, Vlan};
 use lookups::Lookups;
@@ -220,6 +221,8 @@ impl ObjectKind for Networks {
         let started = driver.start(&ctx.networks, &planned).await;
         if started.map_err(|error| host_error(&error))? {
             changed::add(ctx, &network.name);
+            // The network may have got its first DNS server.
+            ctx.tasks.wake(tasks::DNS_NAMES);
         }
         ovn::connect(ctx, network, ovn::Reuse::AlsoRecentFailure).await?;
         driver.check_connection(&planned).await.map_err(|error| host_error(&error))

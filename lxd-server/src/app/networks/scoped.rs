@@ -19,7 +19,7 @@ use shared_api::config::project_networks::{LIMIT, NetworkRules, SUBNETS, UPLINKS
 use shared_api::config::restrictions::RESTRICTED;
 use shared_api::config::{Map, device, ovn as keys};
 use shared_api::networks::NetworksPost;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 pub use crate::app::model::names::network_url as url;
@@ -78,11 +78,9 @@ pub async fn define(ctx: &Context, target: &str, request: NetworksPost) -> Resul
 pub(in crate::app) fn interfaces(tx: &mut Tx<'_>) -> Result<Vec<Attached>> {
     let networks = NETWORKS.list(tx)?;
     let networks: HashMap<_, _> = networks.iter().map(|one| (&one.name, one)).collect();
-    let mut rows = Vec::new();
-    for project in crate::db::tables::projects::list(tx)? {
-        rows.extend(instances::in_project(tx, &project.name)?);
-    }
+    let mut rows = instances::in_cluster(tx)?;
     rows.retain(|row| row.state != State::Deleting);
+
     let mut all = Vec::new();
     for instance in expand::expand_all(tx, rows)?.into_iter().map(Arc::new) {
         for (device, nic) in &instance.devices {
@@ -96,11 +94,11 @@ pub(in crate::app) fn interfaces(tx: &mut Tx<'_>) -> Result<Vec<Attached>> {
 }
 
 /// Instances, grouped by the networks that their devices name.
-pub(in crate::app) struct ByNetwork<'a>(HashMap<String, Vec<&'a Expanded>>);
+pub(in crate::app) struct ByNetwork<'a>(BTreeMap<String, Vec<&'a Expanded>>);
 
 impl<'a> ByNetwork<'a> {
     pub(in crate::app) fn new(instances: &'a [Expanded]) -> Self {
-        let mut groups = HashMap::<_, Vec<&Expanded>>::new();
+        let mut groups = BTreeMap::<_, Vec<&Expanded>>::new();
         for instance in instances {
             for network in
                 instance.devices.values().filter_map(|nic| instance.scope.network_of(nic))
@@ -112,6 +110,11 @@ impl<'a> ByNetwork<'a> {
             }
         }
         Self(groups)
+    }
+
+    /// Returns the managed networks that the instances name, sorted by their keys.
+    pub(in crate::app) fn networks(&self, tx: &mut Tx<'_>) -> Result<Vec<Object>> {
+        self.0.keys().filter_map(|key| NETWORKS.by_name(tx, key).transpose()).collect()
     }
 
     /// Returns the instances that name a network, in their original order.

@@ -105,11 +105,19 @@ async fn own_address(
         Some(IpAddr::V4(address)) => Some(address),
         _ => None,
     };
-    let used = lookups.used_addresses(ctx).await?;
-    let valid = stored.and_then(|stored| choice(&stored.config, used));
-    if valid.map(|address| address.to_string()).as_deref() == present {
-        return Ok(valid);
+    let is_kept = |used: &HashSet<IpAddr>| {
+        let valid = stored.and_then(|stored| choice(&stored.config, used));
+        valid.map(|address| address.to_string()).as_deref() == present
+    };
+
+    // An address that a member has is never assigned to an instance, so only a fixed one can take it. Reading the assigned
+    // ones would make each new instance start all networks again.
+    let is_uncontested = present.is_some() && is_kept(lookups.fixed_addresses(ctx).await?);
+    let has_no_range = present.is_none() && is_kept(&HashSet::new());
+    if is_uncontested || has_no_range || is_kept(lookups.used_addresses(ctx).await?) {
+        return Ok(present.and_then(|address| address.parse().ok()));
     }
+
     let chosen = ctx.db.write_idempotent(|tx| {
         let Some(object) = NETWORKS.by_name(tx, name)? else { return Ok(None) };
         // Clustering may have been disabled since the caller looked.

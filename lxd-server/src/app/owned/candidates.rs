@@ -4,11 +4,11 @@ use super::memory;
 use crate::app::model::names::network_url;
 use crate::app::model::policy::Policy;
 use crate::app::model::problems::unavailable;
-use crate::app::model::schema;
+use crate::app::model::{cache, schema};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::members::{self, Member};
-use crate::db::tables::objects::{NETWORKS, POOLS};
+use crate::db::tables::objects::{Absence, NETWORKS, POOLS};
 use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::volumes::Volume;
 use crate::db::tables::{instances, warnings};
@@ -18,7 +18,6 @@ use shared_api::config::limits::Memory;
 use shared_api::config::{Devices, Effective, Map, device};
 use shared_api::size::Size;
 use shared_api::{architecture, paths};
-use std::collections::BTreeMap;
 
 /// The percentage by which the free memory of members may differ and still count as equal. It changes all the time.
 const MEMORY_TOLERANCE: u64 = 5;
@@ -149,11 +148,13 @@ impl Candidates {
             let is_online = member.id == own || online.iter().any(|other| other.id == member.id);
             is_online && member.state == members::State::Member && is_scheduled(member, group)
         };
+
         let outdated = outdated(ctx).await?;
+        let pools = cache::list(ctx, |tx, _| POOLS.absences(tx)).await?;
+        let networks = cache::list(ctx, |tx, _| NETWORKS.absences(tx)).await?;
+
         let read = ctx.db.read_local(|tx| {
             let counts = instances::counts(tx)?;
-            let pools = POOLS.absences(tx)?;
-            let networks = NETWORKS.absences(tx)?;
             let mut all = Vec::new();
             for member in members::without_witnesses(tx)?.into_iter().filter(accepts) {
                 let Member { id, name, groups, architecture, .. } = member;
@@ -244,17 +245,16 @@ fn missing(
     tx: &mut Tx<'_>,
     node: u64,
     collection: &str,
-    absences: &BTreeMap<String, Vec<u64>>,
+    absences: &[Absence],
 ) -> Result<Vec<String>> {
     let urls = warnings::unresolved(tx, node, unavailable(collection))?;
     let url_of = |name: &String| match collection {
         paths::NETWORKS => network_url(name),
         _ => paths::storage_pool(name),
     };
-    let has_warning = |name| !urls.is_empty() && urls.contains(&url_of(name));
-    let missing =
-        absences.iter().filter(|(name, absent)| absent.contains(&node) || has_warning(*name));
-    Ok(missing.map(|(name, _)| name.clone()).collect())
+    let has_warning = |name: &String| !urls.is_empty() && urls.contains(&url_of(name));
+    let missing = absences.iter().filter(|one| one.nodes.contains(&node) || has_warning(&one.name));
+    Ok(missing.map(|one| one.name.clone()).collect())
 }
 
 fn none_suits(obstacles: &[String]) -> Error {

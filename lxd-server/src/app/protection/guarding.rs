@@ -17,6 +17,7 @@ use crate::jobs::{Locked, Object};
 use crate::tasks::{GUARDED_STARTS, LastRun, Task};
 use base::id::InstanceId;
 use base::limits::LAST_ROUNDS_TIMEOUT;
+use futures::FutureExt;
 use host::instance::Mark;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -53,24 +54,7 @@ impl Task<Context> for Guarding {
     }
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let _locked = ctx.jobs.lock([GUARDING]).await;
-        if ctx.stop.is_cancelled() {
-            return Ok(());
-        }
-        let scopes = scope::own(ctx).await?;
-        let marks = ctx.runtime.marks();
-        let mut changes = Vec::new();
-        for scope in scopes.iter() {
-            changes.extend(change(ctx, scope, marks.get(&scope.id()).copied()).await?);
-        }
-        let mut result = report(ctx, &changes).await;
-        for (id, mark) in marks {
-            let is_guarded = |scope: &Scope| scope.id() == id && scope.needs_guard();
-            if mark == Mark::Revoked || !scopes.iter().any(is_guarded) {
-                result = result.and(release_unused(ctx, id).await);
-            }
-        }
-        result
+        self.0.follow(reconcile(ctx).boxed()).await
     }
 }
 
@@ -151,6 +135,31 @@ pub(super) async fn revoke(ctx: &Context, id: InstanceId, is_running: bool) -> R
 
 pub(super) async fn set_mark(ctx: &Context, id: InstanceId, mark: Option<Mark>) -> Result<()> {
     ctx.runtime.set_mark(id, mark).await.context("change the guard of an instance")
+}
+
+/// Corrects the marks and the reports of all instances of this member.
+async fn reconcile(ctx: &Context) -> Result<()> {
+    let _locked = ctx.jobs.lock([GUARDING]).await;
+    if ctx.stop.is_cancelled() {
+        return Ok(());
+    }
+
+    let scopes = scope::own(ctx).await?;
+    let marks = ctx.runtime.marks();
+    let mut changes = Vec::new();
+    for scope in scopes.iter() {
+        changes.extend(change(ctx, scope, marks.get(&scope.id()).copied()).await?);
+    }
+    let mut result = report(ctx, &changes).await;
+
+    // A release writes its own report before it removes the mark, so it is safe after a failed report.
+    for (id, mark) in marks {
+        let is_guarded = |scope: &Scope| scope.id() == id && scope.needs_guard();
+        if mark == Mark::Revoked || !scopes.iter().any(is_guarded) {
+            result = result.and(release_unused(ctx, id).await);
+        }
+    }
+    result
 }
 
 /// Returns the new report on an instance, unless the present one and its mark are correct.

@@ -47,40 +47,48 @@ impl Task<Context> for StoreCleanup {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         self.is_delayed = false;
-        let node = ctx.node.id();
-        let pools = available_on_host(ctx).await?;
-        let mut ids = BTreeSet::new();
-        for pool in &pools {
-            // A pool that is not mounted has no stores.
-            ids.extend(replica::instances(pool).await.unwrap_or_default());
-        }
-        let rows = ctx.db.read_local(replicas::list).await?;
-        ids.extend(rows.iter().filter(|row| row.node == node).map(|row| row.instance));
-        if ids.is_empty() || !ctx.node.is_clustered() {
-            return Ok(());
-        }
-        // The local reads below then see all replicas that have data.
-        ctx.db.read(|_| Ok(())).await?;
-        let mut result = Ok(());
-        for id in ids {
-            if ctx.jobs.is_locked(&replica_lock(id, node)) || is_lent(ctx, id) {
-                self.is_delayed = true;
-                continue;
-            }
-            if let Err(error) = stranded::adopt(ctx, id).boxed().await {
-                result = Err(error);
-                continue;
-            }
-
-            let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
-            if is_lent(ctx, id) {
-                self.is_delayed = true;
-                continue;
-            }
-            result = result.and(compare(ctx, &pools, id).await);
-        }
-        result.inspect_err(|error| tracing::warn!("Replicas were not checked: {}", error.chain()))
+        self.changes.follow(compare_all(ctx, &mut self.is_delayed).boxed()).await
     }
+}
+
+/// Compares all stores with the database. Sets `is_delayed` if one of them is in use.
+async fn compare_all(ctx: &Context, is_delayed: &mut bool) -> Result<()> {
+    let node = ctx.node.id();
+    let pools = available_on_host(ctx).await?;
+    let mut ids = BTreeSet::new();
+    for pool in &pools {
+        // A pool that is not mounted has no stores.
+        ids.extend(replica::instances(pool).await.unwrap_or_default());
+    }
+
+    let rows = ctx.db.read_local(replicas::list).await?;
+    ids.extend(rows.iter().filter(|row| row.node == node).map(|row| row.instance));
+    if ids.is_empty() || !ctx.node.is_clustered() {
+        return Ok(());
+    }
+
+    // The local reads below then see all replicas that have data.
+    ctx.db.read(|_| Ok(())).await?;
+
+    let mut result = Ok(());
+    for id in ids {
+        if ctx.jobs.is_locked(&replica_lock(id, node)) || is_lent(ctx, id) {
+            *is_delayed = true;
+            continue;
+        }
+        if let Err(error) = stranded::adopt(ctx, id).boxed().await {
+            result = Err(error);
+            continue;
+        }
+
+        let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
+        if is_lent(ctx, id) {
+            *is_delayed = true;
+            continue;
+        }
+        result = result.and(compare(ctx, &pools, id).await);
+    }
+    result.inspect_err(|error| tracing::warn!("Replicas were not checked: {}", error.chain()))
 }
 
 /// Compares the stores of a locked replica with the database.

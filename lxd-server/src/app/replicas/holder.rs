@@ -204,7 +204,11 @@ impl Receiver<'_> {
         let replaced = async move {
             let receiver = Receiver { ctx: &ctx, instance, round };
             let mut changes = ctx.db.changes();
-            while ctx.db.read_local(|tx| receiver.replica(tx)).await.is_ok() {
+            while changes
+                .follow(Box::pin(ctx.db.read_local(|tx| receiver.replica(tx))))
+                .await
+                .is_ok()
+            {
                 changes.next().await;
             }
         };

@@ -1,12 +1,13 @@
 //! Warnings about fixed addresses that no DHCP server passes to their instances.
 
 use crate::app::model::expand::{self, Expanded};
+use crate::app::model::instance_view::{Selection, Values};
 use crate::app::model::{cache, names};
-use crate::app::networks::scoped;
+use crate::app::networks::scoped::{self, ByNetwork};
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::instances;
-use crate::db::tables::objects::{NETWORKS, Object};
+use crate::db::tables::instances::{Instance, State};
+use crate::db::tables::objects::Object;
 use crate::db::tables::warnings::Condition;
 use crate::error::Result;
 use shared_api::config::{Effective, device};
@@ -15,21 +16,25 @@ use shared_api::warnings::Severity;
 /// The type of the warnings.
 pub(super) const WITHOUT_DHCP: &str = "Fixed address without DHCP";
 
+/// The condition of one instance.
+#[derive(Clone, PartialEq)]
+struct Finding(Condition);
+
 /// Returns a condition for each instance with such addresses.
 pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
-    cache::list(ctx, |tx, _| read(tx)).await.map(|all| all.to_vec()).unwrap_or_default()
+    let findings = cache::of_instances(ctx, Selection::All, findings).await.unwrap_or_default();
+    findings.into_iter().map(|finding| finding.0).collect()
 }
 
-fn read(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
-    let mut networks = NETWORKS.list(tx)?;
-    networks.retain(|network| !Effective::network(&network.config).is_on("ipv4.dhcp"));
-    if networks.is_empty() {
-        return Ok(Vec::new());
-    }
+fn findings(tx: &mut Tx<'_>, mut rows: Vec<Instance>, _: u64) -> Result<Values<Finding>> {
+    rows.retain(|row| row.state == State::Ready);
+    let all = expand::expand_devices(tx, rows)?;
 
-    let rows = instances::list(tx, None)?;
-    let all = expand::expand_all(tx, rows)?;
-    Ok(all.iter().filter_map(|instance| condition(instance, &networks)).collect())
+    let mut networks = ByNetwork::new(&all).networks(tx)?;
+    networks.retain(|network| !Effective::network(&network.config).is_on("ipv4.dhcp"));
+
+    let finding = |one: &Expanded| Some((one.row.id, Finding(condition(one, &networks)?)));
+    Ok(all.iter().filter_map(finding).collect())
 }
 
 fn condition(instance: &Expanded, networks: &[Object]) -> Option<Condition> {

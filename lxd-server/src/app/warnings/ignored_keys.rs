@@ -1,9 +1,11 @@
 //! Warnings about configuration keys that are accepted but have no effect.
 
+use crate::app::model::instance_view::{Selection, Values};
 use crate::app::model::{cache, names, projects};
 use crate::app::volumes;
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::tables::instances::{Instance, State};
 use crate::db::tables::objects::POOLS;
 use crate::db::tables::warnings::Condition;
 use crate::db::tables::{self, config};
@@ -18,12 +20,28 @@ use std::borrow::Borrow;
 /// The type of the warnings.
 pub(super) const IGNORED_KEYS: &str = "Configuration key without effect";
 
+/// The condition of one instance.
+#[derive(Clone, PartialEq)]
+struct Finding(Condition);
+
 /// Returns a condition for each object with such keys.
 pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
-    cache::list(ctx, |tx, _| read(tx)).await.map(|all| all.to_vec()).unwrap_or_default()
+    let others = cache::list(ctx, |tx, _| of_other_objects(tx)).await.unwrap_or_default();
+    let instances = cache::of_instances(ctx, Selection::All, |_, rows, _| Ok(of_instances(&rows)));
+    let instances = instances.await.unwrap_or_default().into_iter().map(|finding| finding.0);
+    others.iter().cloned().chain(instances).collect()
 }
 
-fn read(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
+fn of_instances(rows: &[Instance]) -> Values<Finding> {
+    let finding = |row: &Instance| {
+        let url = names::instance_url(&row.project, &row.name);
+        let condition = about(&effect::ignored(&row.config, &row.devices), &row.project, url)?;
+        Some((row.id, Finding(condition)))
+    };
+    rows.iter().filter(|row| row.state == State::Ready).filter_map(finding).collect()
+}
+
+fn of_other_objects(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
     let mut all = Vec::new();
     all.extend(condition(&[server::KEYS], &config::all(tx)?, "", paths::API.to_owned()));
     for one in tables::projects::list(tx)? {
@@ -47,10 +65,6 @@ fn read(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
             let url = projects::url(paths::profile(&one.name), &project.name);
             all.extend(about(&effect::ignored(&one.config, &one.devices), &project.name, url));
         }
-    }
-    for one in tables::instances::list(tx, None)? {
-        let url = names::instance_url(&one.project, &one.name);
-        all.extend(about(&effect::ignored(&one.config, &one.devices), &one.project, url));
     }
     Ok(all)
 }

@@ -2,16 +2,24 @@
 
 use crate::app::model::cache;
 use crate::app::model::expand::{self, root_size};
+use crate::app::model::instance_view::{Selection, Values};
 use crate::app::pools;
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::tables::instances::{Instance, State};
+use crate::db::tables::volumes;
 use crate::db::tables::warnings::Condition;
-use crate::db::tables::{instances, volumes};
 use crate::error::Result;
 use host::storage::volumes::enforces_sizes;
 use shared_api::config::device::get;
 use shared_api::paths;
 use shared_api::warnings::Severity;
+
+/// A root disk that has a size.
+#[derive(Clone, PartialEq)]
+struct SizedRoot {
+    pool: String,
+}
 
 /// Returns a condition for each pool of this member that ignores the size of one of its volumes.
 pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
@@ -20,9 +28,13 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     if all.is_empty() {
         return Vec::new();
     }
-    let sized = cache::list(ctx, pools_with_sizes).await.unwrap_or_default();
+
+    let roots = cache::of_instances(ctx, Selection::Own, sized_roots).await.unwrap_or_default();
+    let custom = cache::list(ctx, pools_of_sized_volumes).await.unwrap_or_default();
     let names = all.iter().map(|pool| pool.name.to_string());
-    let names = names.filter(|name| sized.contains(name));
+    let names =
+        names.filter(|name| custom.contains(name) || roots.iter().any(|root| root.pool == *name));
+
     let condition = |name: String| Condition {
         kind: "Volume size not enforced",
         severity: Severity::Moderate,
@@ -36,15 +48,17 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     names.map(condition).collect()
 }
 
-/// Returns the pool of each root disk and file system volume of a member that has a size.
-fn pools_with_sizes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<String>> {
-    let rows = instances::on_member(tx, node)?;
-    let mut roots = expand::expand_all(tx, rows)?;
-    roots.retain(|one| root_size(&one.devices).is_some());
-    let mut custom = volumes::on_member(tx, node)?;
-    custom.retain(|one| {
-        one.state == instances::State::Ready && !one.is_block && get(&one.config, "size").is_some()
+fn sized_roots(tx: &mut Tx<'_>, rows: Vec<Instance>, _: u64) -> Result<Values<SizedRoot>> {
+    let mut all = expand::expand_devices(tx, rows)?;
+    all.retain(|one| root_size(&one.devices).is_some());
+    Ok(all.into_iter().map(|one| (one.row.id, SizedRoot { pool: one.row.pool })).collect())
+}
+
+/// Returns the pool of each file system volume of a member that has a size.
+fn pools_of_sized_volumes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<String>> {
+    let mut all = volumes::on_member(tx, node)?;
+    all.retain(|one| {
+        one.state == State::Ready && !one.is_block && get(&one.config, "size").is_some()
     });
-    let roots = roots.into_iter().map(|one| one.row.pool);
-    Ok(roots.chain(custom.into_iter().map(|one| one.pool)).collect())
+    Ok(all.into_iter().map(|one| one.pool).collect())
 }

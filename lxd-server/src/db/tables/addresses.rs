@@ -80,6 +80,17 @@ pub fn used_on(
     Ok(rows.iter().filter_map(|row| row.get::<&str, _>(0).parse().ok()).collect())
 }
 
+/// Returns the IPv4 addresses that devices have fixed on any network, and those of routers and of other members than `node`.
+pub fn fixed(tx: &mut Tx<'_>, node: u64) -> Result<HashSet<IpAddr>> {
+    let select = sqlx::query(AssertSqlSafe(format!(
+        "SELECT value FROM instances_devices_config WHERE key = 'ipv4.address'
+        UNION ALL SELECT value FROM profiles_devices_config WHERE key = 'ipv4.address'
+        UNION ALL SELECT value FROM networks_config WHERE key = '{MEMBER_KEY}' AND node_id <> ?"
+    )));
+    let rows = tx.fetch_all(select.bind(node.cast_signed())).context("read the addresses")?;
+    Ok(rows.iter().filter_map(|row| row.get::<&str, _>(0).parse().ok()).collect())
+}
+
 /// Deletes the addresses of members in networks. Routers keep theirs.
 pub fn delete_of_members(tx: &mut Tx<'_>) -> Result<()> {
     let delete = sqlx::query("DELETE FROM networks_config WHERE key = ? AND node_id <> 0");

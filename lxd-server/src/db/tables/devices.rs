@@ -45,9 +45,18 @@ impl Tables {
     /// With these columns, a list needs only one query.
     pub(super) fn columns(&self) -> String {
         let Self { table, column } = self;
+        let devices = self.devices_column();
         format!(
             "(SELECT json_group_object(key, value) FROM {table}_config WHERE {column}_id = {table}.id),
-            (SELECT json_group_object(name, json_object('type', type, 'config',
+            {devices}"
+        )
+    }
+
+    /// Returns the second of the [`Self::columns`].
+    pub(super) fn devices_column(&self) -> String {
+        let Self { table, column } = self;
+        format!(
+            "(SELECT json_group_object(name, json_object('type', type, 'config',
                 (SELECT json_group_object(key, value) FROM {table}_devices_config
                 WHERE {column}_device_id = {table}_devices.id)))
             FROM {table}_devices WHERE {column}_id = {table}.id)"
@@ -93,22 +102,42 @@ impl Tables {
         config: &Map,
         devices: &Devices,
     ) -> Result<()> {
-        let Self { table, column } = self;
-        for part in ["config", "devices"] {
-            let delete = format!("DELETE FROM {table}_{part} WHERE {column}_id = ?");
-            let delete = sqlx::query(AssertSqlSafe(delete)).bind(object);
-            tx.execute(delete).context("delete the old configuration")?;
+        self.delete(tx, object, "config")?;
+
+        // With new ids, equal devices would be a change for all work that follows devices.
+        if self.devices(tx, object)? == *devices {
+            return self.insert(tx, object, first, config, &Devices::new());
         }
+
+        self.delete(tx, object, "devices")?;
         self.insert(tx, object, first, config, devices)
+    }
+
+    /// Returns the devices of an object. A missing object has none.
+    pub(super) fn devices(&self, tx: &mut Tx<'_>, object: i64) -> Result<Devices> {
+        let select = format!("SELECT {} FROM {} WHERE id = ?", self.devices_column(), self.table);
+        let row = tx.fetch_optional(sqlx::query(AssertSqlSafe(select)).bind(object));
+        row.context("read the devices")?.map_or(Ok(Devices::new()), |row| read_devices(&row, 0))
+    }
+
+    /// Deletes the rows of an object in the table with this suffix.
+    fn delete(&self, tx: &mut Tx<'_>, object: i64, suffix: &str) -> Result<()> {
+        let Self { table, column } = self;
+        let delete = format!("DELETE FROM {table}_{suffix} WHERE {column}_id = ?");
+        let delete = sqlx::query(AssertSqlSafe(delete)).bind(object);
+        tx.execute(delete).map(drop).context("delete the old configuration")
     }
 }
 
 /// Returns the keys and the devices from a row of a query with [`Tables::columns`], which are at `column` and `column +
 /// 1`.
 pub(super) fn read(row: &SqliteRow, column: usize) -> Result<(Map, Devices)> {
-    let devices: BTreeMap<String, Device> = json(row, column + 1)?;
-    let devices = devices.into_iter().map(|(name, device)| (name, device.into_map())).collect();
-    Ok((json(row, column)?, devices))
+    Ok((json(row, column)?, read_devices(row, column + 1)?))
+}
+
+fn read_devices(row: &SqliteRow, column: usize) -> Result<Devices> {
+    let devices: BTreeMap<String, Device> = json(row, column)?;
+    Ok(devices.into_iter().map(|(name, device)| (name, device.into_map())).collect())
 }
 
 /// A device in the JSON that the query aggregates.

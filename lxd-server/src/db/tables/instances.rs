@@ -2,13 +2,13 @@
 
 use super::signed;
 use crate::db::Tx;
-use crate::db::tables::{devices, insert_keys, json};
+use crate::db::tables::{devices, insert_keys, json, json_list};
 use crate::error::{Error, ErrorContext, Result};
 use base::id::{InstanceId, ProjectId};
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::{Devices, Map};
 use sqlx::{AssertSqlSafe, Row};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of the row of an instance or custom volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +102,46 @@ fn select(condition: &str) -> String {
 pub fn list(tx: &mut Tx<'_>, project: Option<&str>) -> Result<Vec<Instance>> {
     let query = select("instances.state = 1 AND projects.name = ifnull(?, projects.name)");
     all(tx, sqlx::query(AssertSqlSafe(query)).bind(project))
+}
+
+/// Returns the instances of all projects, in every state.
+pub fn in_cluster(tx: &mut Tx<'_>) -> Result<Vec<Instance>> {
+    all(tx, sqlx::query(AssertSqlSafe(select("TRUE"))))
+}
+
+/// Returns the instances with these ids, in every state, on the member `node` or on all members.
+pub fn by_ids(
+    tx: &mut Tx<'_>,
+    ids: &BTreeSet<InstanceId>,
+    node: Option<u64>,
+) -> Result<Vec<Instance>> {
+    let query =
+        select("instances.id IN (SELECT value FROM json_each(?)) AND node_id = ifnull(?, node_id)");
+    let node = node.map(signed).transpose()?;
+    all(tx, sqlx::query(AssertSqlSafe(query)).bind(json_list(ids)?).bind(node))
+}
+
+/// Groups the instances of a project, in every state and without the one called `except`, by their profiles, devices and
+/// `limits.*` keys. Returns the size of each group by the id of the instance with the first name.
+pub fn count_by_limits(
+    tx: &mut Tx<'_>,
+    project: ProjectId,
+    except: &str,
+) -> Result<BTreeMap<InstanceId, u64>> {
+    let devices = devices::INSTANCES.devices_column();
+    // SQLite takes the id from the row that has the minimum.
+    let query = format!(
+        "SELECT id, count(*), min(name) FROM instances WHERE project_id = ? AND name <> ? GROUP BY
+            (SELECT json_group_object(CAST(apply_order AS TEXT), profile_id) FROM instances_profiles
+                WHERE instance_id = instances.id),
+            (SELECT json_group_object(key, value) FROM instances_config
+                WHERE instance_id = instances.id AND key GLOB 'limits.*'),
+            {devices}"
+    );
+
+    let query = sqlx::query(AssertSqlSafe(query)).bind(project).bind(except);
+    let rows = tx.fetch_all(query).context("group the instances")?;
+    Ok(rows.iter().map(|row| (row.get(0), row.get::<i64, _>(1).cast_unsigned())).collect())
 }
 
 /// Returns the instances of a project, in every state.

@@ -5,6 +5,7 @@ pub mod backup_heirs;
 pub mod backup_records;
 pub mod backup_targets;
 pub mod certificates;
+pub mod changed_instances;
 pub mod chassis;
 pub mod client_tokens;
 pub mod cluster_certificate;
@@ -47,8 +48,10 @@ pub mod zones;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use replicated_sqlite::SqliteRow;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sqlx::{QueryBuilder, Row};
+use std::collections::BTreeSet;
 
 /// Rows inserted by one statement. SQLite allows 32,766 parameters, and each row has three.
 const ROWS_MAX: usize = 1000;
@@ -69,6 +72,11 @@ fn insert_keys(tx: &mut Tx<'_>, into: &str, rows: &[(i64, &str, &str)]) -> Resul
 fn json<T: DeserializeOwned>(row: &SqliteRow, column: usize) -> Result<T> {
     let text: &str = row.try_get(column).context("read a column")?;
     serde_json::from_str(text).context("read a column of JSON")
+}
+
+/// Encodes ids as the argument of `json_each`.
+fn json_list<T: Serialize>(ids: &BTreeSet<T>) -> Result<String> {
+    serde_json::to_string(ids).context("write a list of ids")
 }
 
 /// Converts a node id for a column.

@@ -9,7 +9,6 @@ use replicated_sqlite::SqliteRow;
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
 use sqlx::{AssertSqlSafe, Row};
-use std::collections::BTreeMap;
 
 /// The state of an object, or of its part on a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +64,15 @@ pub struct Part {
     pub state: State,
     /// The member-specific configuration keys.
     pub config: Map,
+}
+
+/// The members that have not created their parts of a created object.
+#[derive(Debug)]
+pub struct Absence {
+    /// The name of a pool, or the key of a network.
+    pub name: String,
+    /// The node ids of these members.
+    pub nodes: Vec<u64>,
 }
 
 /// An object to be inserted.
@@ -155,8 +163,8 @@ impl Tables {
         tx.fetch_all(sqlx::query_scalar(AssertSqlSafe(select))).context("read the missing parts")
     }
 
-    /// Returns the name of each created object, with the node ids of the members that have not created their parts.
-    pub fn absences(&self, tx: &mut Tx<'_>) -> Result<BTreeMap<String, Vec<u64>>> {
+    /// Returns an entry for each created object, even if all members have it.
+    pub fn absences(&self, tx: &mut Tx<'_>) -> Result<Vec<Absence>> {
         let Self { name, key, .. } = self;
         let full_name = self.full_name();
         let select = format!(
@@ -166,7 +174,7 @@ impl Tables {
         );
         let rows =
             tx.fetch_all(sqlx::query(AssertSqlSafe(select))).context("read the missing parts")?;
-        rows.iter().map(|row| Ok((row.get(0), json(row, 1)?))).collect()
+        rows.iter().map(|row| Ok(Absence { name: row.get(0), nodes: json(row, 1)? })).collect()
     }
 
     /// Returns all objects, sorted by name.

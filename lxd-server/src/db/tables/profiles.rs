@@ -49,6 +49,13 @@ pub fn by_name(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<Option
         .transpose()
 }
 
+/// Like [`by_name`], but reads neither the keys nor the description.
+pub fn only_devices(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<Option<Profile>> {
+    let Some(id) = id(tx, project, name)? else { return Ok(None) };
+    let devices = devices::PROFILES.devices(tx, id)?;
+    Ok(Some(Profile { name: name.to_owned(), devices, ..Profile::default() }))
+}
+
 /// Returns the id of the profile with this name.
 pub fn id(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<Option<i64>> {
     let query = sqlx::query_scalar("SELECT id FROM profiles WHERE project_id = ? AND name = ?");

@@ -11,8 +11,12 @@ use crate::network::plan::Plan;
 
 /// Returns an obstacle if dnsmasq cannot reach the directory of a network.
 pub(super) fn check(plan: &Plan) -> Option<Obstacle> {
+    if !plan.has_service() {
+        return None;
+    }
+
     // Both the symbolic links and their targets have to be reachable.
-    let target = plan.dir.canonicalize().ok().filter(|_| plan.has_service())?;
+    let target = plan.dir.canonicalize().ok()?;
     let paths = plan.dir.ancestors().chain(target.ancestors());
     let closed = paths.filter(|path| is_closed(path)).filter_map(|path| path.canonicalize().ok());
     let mut words = Vec::new();

@@ -14,6 +14,7 @@ use crate::peers::notify::{self, Notice};
 use crate::tasks::{LastRun, Task};
 use crate::tls::{self, KeyPair};
 use base::failpoint::reached;
+use futures::FutureExt;
 use shared_api::cluster::{ClusterCertificatePut, VoidTokens};
 use shared_api::paths;
 use std::sync::Arc;
@@ -106,7 +107,7 @@ impl Task<Context> for CertificateSwitch {
     }
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        present_certificate(ctx).await.inspect_err(|error| {
+        self.0.follow(present_certificate(ctx).boxed()).await.inspect_err(|error| {
             tracing::warn!("Could not switch to the new cluster certificate: {}", error.chain());
         })
     }

@@ -18,6 +18,7 @@ use crate::tasks::{LastRun, Task};
 use crate::tls::{Authority, RotationStep};
 use base::failpoint::reached;
 use base::limits;
+use futures::FutureExt;
 use shared_api::cluster::VoidTokens;
 use shared_api::paths;
 use std::time::Duration;
@@ -75,7 +76,7 @@ impl Task<Context> for KeyRotation {
     const RETRY: Option<Duration> = Some(Duration::from_secs(2));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let taken = take_step(ctx).await;
+        let taken = self.0.follow(take_step(ctx).boxed()).await;
         // The loss of the quorum is reported elsewhere.
         if let Some(error) = taken.as_ref().err().filter(|error| error.kind != Kind::Unavailable) {
             tracing::warn!("The key rotation does not continue on this member: {}", error.chain());

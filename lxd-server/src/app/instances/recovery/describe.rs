@@ -28,26 +28,37 @@ pub(super) struct Described {
     pub(super) config: Config,
 }
 
-/// Describes all ready instances and custom volumes of a member.
-pub(super) fn all(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Described>> {
-    let rows = (instances::on_member(tx, node)?, volumes::on_member(tx, node)?);
-    describe(tx, node, rows)
+/// Describes those of these instances that are ready on a member.
+pub(super) fn of_instances(
+    tx: &mut Tx<'_>,
+    node: u64,
+    rows: Vec<Instance>,
+) -> Result<Vec<Described>> {
+    describe(tx, node, rows, Vec::new())
+}
+
+/// Describes the ready custom volumes of a member.
+pub(super) fn of_volumes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Described>> {
+    let rows = volumes::on_member(tx, node)?;
+    describe(tx, node, Vec::new(), rows)
 }
 
 /// Describes an instance or custom volume, if it is ready on this member.
 pub(super) fn one(tx: &mut Tx<'_>, node: u64, id: VolumeId) -> Result<Option<Described>> {
     let instance = instances::by_id(tx, id.instance())?;
     let volume = volumes::by_id(tx, id)?.filter(|volume| volume.kind == Kind::Custom);
-    Ok(describe(tx, node, (Vec::from_iter(instance), Vec::from_iter(volume)))?.pop())
+    Ok(describe(tx, node, Vec::from_iter(instance), Vec::from_iter(volume))?.pop())
 }
 
 fn describe(
     tx: &mut Tx<'_>,
     node: u64,
-    (mut instances, mut volumes): (Vec<Instance>, Vec<volumes::Volume>),
+    mut instances: Vec<Instance>,
+    mut volumes: Vec<volumes::Volume>,
 ) -> Result<Vec<Described>> {
     instances.retain(|row| row.state == State::Ready && row.node == node);
     volumes.retain(|row| row.state == State::Ready && row.node == node);
+
     let mut all = Vec::new();
     if !instances.is_empty() {
         let mut taken = snapshots::of_instances(tx, &instances)?;
@@ -60,6 +71,7 @@ fn describe(
     for row in volumes {
         all.push(custom(tx, row)?);
     }
+
     let pools = if all.is_empty() { Vec::new() } else { POOLS.list(tx)? };
     for Described { pool, config, .. } in &mut all {
         config.pool = pools.iter().find(|one| one.name == *pool).map(|one| Pool {

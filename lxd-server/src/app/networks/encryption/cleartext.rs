@@ -2,6 +2,7 @@
 
 use super::published;
 use crate::app::everywhere::kind::exists_on;
+use crate::app::model::cache;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::members::{self, Member, State};
@@ -17,7 +18,7 @@ pub async fn conditions(ctx: &Context) -> Vec<Condition> {
     if !ctx.node.is_clustered() {
         return Vec::new();
     }
-    ctx.db.read_local(read).await.unwrap_or_default()
+    cache::list(ctx, |tx, _| read(tx)).await.map(|all| all.to_vec()).unwrap_or_default()
 }
 
 fn read(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {

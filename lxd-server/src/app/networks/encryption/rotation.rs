@@ -18,6 +18,7 @@ use crate::peers::notify::{self, Notice};
 use crate::tasks::{LastRun, Task};
 use base::clock;
 use base::failpoint::reached;
+use futures::FutureExt;
 use host::network::{KeyFiles, PublicKey};
 use jiff::Timestamp;
 use shared_api::config::encryption::{self, KEY_EXPIRY};
@@ -54,7 +55,7 @@ impl Task<Context> for TunnelKeys {
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let node = ctx.node.id();
         let former = std::mem::take(&mut self.followed);
-        let mut networks = stored::<Networks>(ctx).await;
+        let mut networks = self.changes.follow(stored::<Networks>(ctx).map(Ok).boxed()).await?;
         networks.retain(|one| member::is_clustered(ctx) && encryption::is_enabled(&one.config));
         for network in &networks {
             let keys = Vec::from_iter(network.parts.iter().flat_map(|one| published(&one.config)));
@@ -64,6 +65,7 @@ impl Task<Context> for TunnelKeys {
             }
             self.followed.insert(network.id, keys);
         }
+
         let mut outcome = Ok(());
         let now = clock::now();
         networks.retain(|one| exists_on(one, node) && next_to_rotate(one, now) == Some(node));
@@ -75,6 +77,7 @@ impl Task<Context> for TunnelKeys {
                 outcome = Err(error);
             }
         }
+
         if outcome.is_err() {
             // `Task::RETRY` would not apply, because the attempt itself has woken the task.
             sleep(PAUSE).await;

@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::db::Revision;
 use crate::db::tables::config;
 use crate::error::{Error, Kind, Result};
+use futures::FutureExt;
 use host::network::ovn::{self, Northbound, Tls, Topology};
 use shared_api::config::Effective;
 use shared_api::config::ovn::{CA_CERT, CLIENT_CERT, CLIENT_KEY, CONNECTION};
@@ -105,11 +106,12 @@ async fn write(ctx: &Context) -> Result<Option<Topology>> {
     let mut written = None;
     for _ in 0..ATTEMPTS_MAX {
         let present = database.read().await.map_err(|error| ovn_error(&error))?;
-        let revision = ctx.db.revision();
-        let Some(wanted) = wanted(ctx).await? else { return Ok(None) };
+        let (wanted, revision) = ctx.db.track(wanted(ctx).boxed()).await;
+        let Some(wanted) = wanted? else { return Ok(None) };
+
         match database.write(&present, &wanted).await {
             Ok(false) => return Ok(Some(wanted)),
-            Ok(true) if is_current(ctx, &wanted, revision).await? => return Ok(Some(wanted)),
+            Ok(true) if is_current(ctx, &wanted, &revision).await? => return Ok(Some(wanted)),
             Ok(true) => written = Some(wanted),
             Err(ovn::Error::Conflict) => {}
             Err(error) => return Err(ovn_error(&error)),
@@ -120,11 +122,11 @@ async fn write(ctx: &Context) -> Result<Option<Topology>> {
 }
 
 /// Returns whether a topology that was read after `revision` is still the wanted one, or there is no quorum to decide that.
-async fn is_current(ctx: &Context, topology: &Topology, revision: Revision) -> Result<bool> {
+async fn is_current(ctx: &Context, topology: &Topology, revision: &Revision) -> Result<bool> {
     // The empty read waits for all committed changes.
     match ctx.db.read(|_| Ok(())).await {
         Err(error) if error.kind == Kind::Unavailable => Ok(true),
-        Ok(()) if ctx.db.revision() == revision => Ok(true),
+        Ok(()) if ctx.db.is_current(revision) => Ok(true),
         _ => Ok(wanted(ctx).await?.is_none_or(|now| now == *topology)),
     }
 }

@@ -7,6 +7,7 @@ use crate::db::Changes;
 use crate::db::tables::logical_networks;
 use crate::error::Result;
 use crate::tasks::{LastRun, Task};
+use futures::FutureExt;
 use std::time::Duration;
 
 /// Shortest time in which changes are collected. It is longer if there are many instances.
@@ -24,17 +25,7 @@ impl Follower {
 
 impl Task<Context> for Follower {
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        // After a failure, the other task makes the attempts.
-        if !leads(ctx) || problem(ctx).is_some() {
-            return Ok(());
-        }
-        let cluster = &member::cluster_id(ctx);
-        let wanted = ctx.db.read_local(|tx| topology::read(tx, cluster)).await?;
-        let is_unused = wanted.networks.is_empty() && !northbound::has_networks(ctx);
-        if !is_unused && !northbound::has_written(ctx, &wanted) {
-            update(ctx).await;
-        }
-        Ok(())
+        self.0.follow(write_changes(ctx).boxed()).await
     }
 
     async fn wake_up(&mut self, _: &Context, last: LastRun) {
@@ -66,6 +57,22 @@ impl Task<Context> for Repair {
         }
         Ok(())
     }
+}
+
+/// Updates the northbound database if this member leads, and the topology differs from the last written one.
+async fn write_changes(ctx: &Context) -> Result<()> {
+    // After a failure, the other task makes the attempts.
+    if !leads(ctx) || problem(ctx).is_some() {
+        return Ok(());
+    }
+
+    let cluster = &member::cluster_id(ctx);
+    let wanted = ctx.db.read_local(|tx| topology::read(tx, cluster)).await?;
+    let is_unused = wanted.networks.is_empty() && !northbound::has_networks(ctx);
+    if !is_unused && !northbound::has_written(ctx, &wanted) {
+        update(ctx).await;
+    }
+    Ok(())
 }
 
 /// Updates the northbound database. A failure becomes a warning, and is logged when it is new.
