@@ -1,8 +1,8 @@
 //! Profiles. Each change is checked and made in the same transaction.
 
 use crate::access::{Action, Caller, Entity};
-use crate::app::instances;
 use crate::app::instances::values::{check_networks, check_values};
+use crate::app::instances::{self, Reach};
 use crate::app::model::grants;
 use crate::app::model::links::{self, Change, Named, Target};
 use crate::app::model::policy::Policy;
@@ -55,6 +55,14 @@ impl Changed {
             &usable::changed(&old.config, &new.config),
             &usable::changed(&old.devices, &new.devices),
         )
+    }
+
+    fn reach(&self) -> Reach {
+        match &self.contents {
+            // Equal contents can be those of a repeated request, whose first run has changed the devices.
+            Some((old, new)) if old != new && old.devices == new.devices => Reach::Running,
+            _ => Reach::All,
+        }
     }
 }
 
@@ -357,13 +365,17 @@ pub async fn apply_profile(ctx: &Context, name: &str, changed: &Changed) -> Resu
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
-    let Err(error) =
-        instances::apply_profile_everywhere(ctx, &changed.project, name, &changed.changes()).await
-    else {
-        return Ok(());
-    };
+
+    let project = &changed.project;
+    let changes = changed.changes();
+    let applied =
+        instances::apply_profile_everywhere(ctx, project, name, &changes, changed.reach());
+    let Err(error) = applied.await else { return Ok(()) };
+
+    // The members read the profile from the database, so it is restored there first.
     let restored = restore(&ctx.db, changed, error).await;
-    instances::apply_profile_everywhere(ctx, &changed.project, name, &Changes::default()).await?;
+    instances::apply_profile_everywhere(ctx, project, name, &Changes::default(), Reach::All)
+        .await?;
     restored
 }
 

@@ -4,6 +4,7 @@ use super::network_rows::*;
 use super::*;
 use crate::access::Caller;
 use crate::app::instances::check_profile;
+use crate::app::model::project_limits;
 use crate::app::model::volume_users::users_of;
 use crate::db::tables::profiles::{self, Profile};
 use crate::db::tables::{instances, projects, volumes};
@@ -50,6 +51,58 @@ fn profile_change_needs_no_statement_for_each_instance() -> Outcome {
         "Reached maximum aggregate value",
     );
     one.patch(PROFILE, config("limits.processes", "16")).map(drop)
+}
+
+#[test]
+fn free_text_in_a_profile_reads_no_instance() -> Outcome {
+    let [one] = without_tasks()?;
+    one.patch(PROFILE, config("user.note", "text"))?;
+    let effort = || effort_of_change(&one, |former| former.config.clear());
+
+    let without_instances = effort();
+    init(&one, 0..2)?;
+    assert_eq!(effort(), without_instances);
+    Ok(())
+}
+
+#[test]
+fn usage_of_a_project_reads_one_of_the_instances_with_equal_limits() -> Outcome {
+    let [one] = without_tasks()?;
+    one.patch(PROFILE, config("limits.processes", "10"))?;
+    one.init("large", config("limits.processes", "500"))?;
+    let usage = || {
+        let read = one.ctx().db.read(|tx| {
+            let project = projects::by_name(tx, "default")?.unwrap();
+            let (_, used) = project_limits::resources(tx, &project)?["processes"];
+            Ok((used, tx.effort()))
+        });
+        one.block_on(read).unwrap()
+    };
+
+    init(&one, 0..1)?;
+    let (used, effort) = usage();
+    assert_eq!(used, 510);
+
+    init(&one, 1..4)?;
+    assert_eq!(usage(), (540, effort));
+    Ok(())
+}
+
+#[test]
+fn instances_that_are_planned_together_get_different_addresses() -> Outcome {
+    let [one] = without_tasks()?;
+    add(&one, "br0", "bridge", "ipv4.address=10.1.0.1/24 ipv4.dhcp.ranges=10.1.0.2-10.1.0.5");
+    one.patch(PROFILE, nic("network=br0"))?;
+
+    let names = ["a", "b", "c", "d"];
+    let request = |name| json!({"name": name, "source": {"type": "none"}});
+    for operation in names.map(|name| one.begin("POST", "/1.0/instances", request(name))) {
+        one.wait(operation?)?;
+    }
+
+    let chosen = BTreeSet::from(names.map(|name| address(&one, name)));
+    assert_eq!(chosen.len(), names.len());
+    Ok(())
 }
 
 #[test]

@@ -17,6 +17,13 @@ use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::{self, Changes, changed};
 use shared_api::config::{Devices, Map, interface_names};
 
+/// The keys and devices of an instance that is not stored yet.
+#[derive(Clone)]
+pub(super) struct Settings {
+    pub config: Map,
+    pub devices: Devices,
+}
+
 /// Checks the changes of an instance, including those that other profiles bring.
 pub(super) fn check_update(policy: &Policy, old: &Expanded, new: &Expanded) -> Result<()> {
     let keys = changed(&old.config, &new.config);
@@ -34,12 +41,13 @@ pub(super) fn check_update(policy: &Policy, old: &Expanded, new: &Expanded) -> R
 pub(super) fn check_new(
     policy: &Policy,
     name: &str,
-    own: &(Map, Devices),
-    (config, devices): &(Map, Devices),
+    own: &Settings,
+    expanded: &Settings,
 ) -> Result<()> {
-    check_values(&own.0, &own.1)?;
+    let Settings { config, devices } = expanded;
+    check_values(&own.config, &own.devices)?;
     usable::check_together(config, devices, devices).map_err(Error::invalid)?;
-    policy.check(|rules| rules.check_schedule(Subject::Container(name), &own.0))
+    policy.check(|rules| rules.check_schedule(Subject::Container(name), &own.config))
 }
 
 /// Checks that this member can start an instance with changed keys and devices.

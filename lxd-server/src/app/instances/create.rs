@@ -3,7 +3,8 @@
 use super::delete::ReleaseInstance;
 pub(super) use super::origin::Origin;
 use super::origin::RequestedOrigin;
-use super::{addresses, admission, copy, identities, refresh, state, task, values};
+use super::plan::{Planner, Root};
+use super::{addresses, copy, identities, refresh, state, task, values};
 use crate::access::Caller;
 use crate::app::data::claims::{self, User};
 use crate::app::images::{self, Selector};
@@ -11,21 +12,17 @@ use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, root_size};
 use crate::app::model::grants;
 use crate::app::model::locks::{instance_lock, name_lock};
-use crate::app::model::names::{instance_url, instance_volume, of_restore_test};
+use crate::app::model::names::{instance_url, instance_volume};
 use crate::app::model::policy::Policy;
 use crate::app::model::project_limits;
 use crate::app::model::projects::{self, Place};
-use crate::app::model::protect;
 use crate::app::pools::{self, mounted_pool, no_pool};
 use crate::app::volumes::check_attached;
 use crate::app::volumes::substitutes::{self, Destination, Substitute};
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::instances::{self as table, New, State};
-use crate::db::tables::scope::Scope;
-use crate::db::tables::{
-    images as image_table, profiles as profile_table, projects as project_table, snapshots,
-};
+use crate::db::tables::instances::{self as table, State};
+use crate::db::tables::{profiles as profile_table, projects as project_table, snapshots};
 use crate::error::{Error, ErrorContext, Result};
 use base::clock;
 use base::failpoint::reached;
@@ -35,10 +32,8 @@ use host::instance::defer_templates;
 use host::storage::volumes;
 use shared_api::architecture::Architecture;
 use shared_api::config::restrictions::Subject;
-use shared_api::config::usable::Changes;
-use shared_api::config::{Devices, Map, device, effect, instance, interface_names};
+use shared_api::config::{Devices, Map, device, effect, instance};
 use shared_api::instances::InstancesPost;
-use shared_api::instances::identity::BASE_IMAGE;
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
 use uuid::Uuid;
@@ -50,15 +45,15 @@ pub(super) struct Draft {
     pub(super) name: String,
     pub(super) who: Caller,
     pub(super) request: InstancesPost,
-    created: String,
-    uuid: Uuid,
+    pub(super) created: String,
+    pub(super) uuid: Uuid,
 }
 
 /// The stored instance: its pool and the keys of its root disk.
 pub(super) struct Stored {
     pub(super) pool: String,
     /// Bytes.
-    size: Option<u64>,
+    pub(super) size: Option<u64>,
 }
 
 /// Creates an instance on this member. If it is to start and does not, it remains.
@@ -78,6 +73,7 @@ pub async fn create(
         request.name = super::names::random();
     }
     let _: InstanceName = request.name.parse().map_err(Error::invalid)?;
+
     ctx.db.read(|tx| projects::home(tx, place.project)).await?;
     if let RequestedOrigin::Copy(wanted) = &mut source
         && wanted.refresh
@@ -94,17 +90,20 @@ pub async fn create(
         }
         wanted.refresh = false;
     }
+
     copy::inherit(ctx, &place, &mut request).await?;
     let mut draft = Draft::new(&place, request);
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
     let mut task = task("Creating instance", &draft.project, &draft.name);
     task.may_cancel = matches!(source, RequestedOrigin::Copy(_));
+
     operations.spawn(task, move |progress| async move {
         let origin = source.resolve(&ctx, &draft, &progress).await?;
         draft.inherit(&ctx, &origin).await?;
         let found = Box::pin(draft.substitutes(&ctx, &source)).await?;
         build(&ctx, &draft, &origin).await?;
+
         substitutes::report(&progress, &draft.name, &found);
         let source = instance_url(&draft.project, &draft.name);
         ctx.events.lifecycle_in(&draft.project, "instance-created", source, &draft.who, None);
@@ -117,37 +116,27 @@ pub async fn create(
 
 /// Creates the row and the volume of an instance, or neither.
 pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Result<()> {
-    let image = match origin {
-        Origin::Image(fingerprint) => Some(fingerprint.as_str()),
-        _ => None,
-    };
     let node = ctx.node.id();
-    let failed = |error: Error| error.prefix("Failed creating instance record");
     let volume = instance_volume(&draft.project, &draft.name);
     let objects = [instance_lock(draft.id), name_lock(&volume)];
     let created = ctx.jobs.run(ctx, "Creating instance", objects, async |job| {
-        // Checks the request before anything is recorded, and finds the pool.
-        let checked = ctx.db.read(|tx| {
-            draft.architecture().map_err(failed)?;
-            let own = draft.own(tx, node, image).map_err(failed)?;
-            let expanded = draft.expand(tx, &own).map_err(failed)?;
-            let stored = draft.check(tx, node, &expanded).map_err(failed)?;
-            draft.check_limits(tx, &expanded)?;
-            Ok((project_limits::quota(tx, &draft.project, stored.size)?, stored))
-        });
-        let (quota, Stored { pool, size }) = checked.await?;
-        let quota = if let Origin::Backup(_) = origin { quota.of_backup() } else { quota };
-        Box::pin(draft.admit(ctx, origin)).await.map_err(failed)?;
+        // An invalid request fails before anything is recorded.
+        let planner = Planner { draft, origin, node };
+        let plan = Box::pin(planner.admit(ctx)).await?;
+
+        // The row reserves the name and the addresses while the volume is created.
         job.undo(&ReleaseInstance { id: draft.id }).await?;
-        let inserted = ctx.db.write_idempotent(|tx| draft.insert(tx, node, image));
-        inserted.await.map_err(failed)?;
+        let Root { pool, size, quota } = Box::pin(planner.store(ctx, &plan)).await?;
         reached("instance: inserted");
+
         let pool = mounted_pool(ctx, &pool).await?.ok_or_else(no_pool)?;
         // Images are unpacked into volumes of the default size.
-        let pool = if image.is_none() { pool.with_volume_size(size) } else { pool };
+        let pool =
+            if matches!(origin, Origin::Image(_)) { pool } else { pool.with_volume_size(size) };
         let claim = claims::volume(job, &pool, &volume, User::Instance(draft.id)).await?;
-        origin.create_volume(ctx, &pool, &claim, (quota, draft.id.volume().temporary())).await?;
+        origin.create_volume(ctx, &pool, &claim, quota, draft.id.volume().temporary()).await?;
         reached("instance: volume created");
+
         let path = pools::volume_path(ctx, pool.name.as_str(), &volume);
         let event = match origin {
             Origin::Copy(_) => Some("copy"),
@@ -158,10 +147,13 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         if let Some(event) = event {
             defer_templates(&path, event).await.context("prepare the templates")?;
         }
+
         if let Some(size) = size {
             let limited = volumes::set_initial_size(&pool, &volume, Some(size));
             quota.tolerate(limited.await).map_err(|error| host_error(&error))?;
         }
+
+        // Clients only see the instance when its data is complete.
         let complete = ctx.db.write_idempotent(|tx| {
             origin.snapshots().iter().try_for_each(|snapshot| snapshots::insert(tx, snapshot))?;
             table::set_state(tx, draft.id, State::Ready)
@@ -181,105 +173,6 @@ impl Draft {
             request,
             created: clock::now().to_string(),
             uuid: Uuid::new_v4(),
-        }
-    }
-
-    /// Returns the configuration and devices from [`Self::own`] together with those of the profiles.
-    fn expand(
-        &self,
-        tx: &mut Tx<'_>,
-        (config, devices): &(Map, Devices),
-    ) -> Result<(Map, Devices)> {
-        let home = projects::home(tx, &self.project)?;
-        let mut used = Vec::new();
-        for name in self.profiles() {
-            let profile = profile_table::by_name(tx, home.id, name)?;
-            let missing =
-                || Error::invalid(format_args!("Requested profile \"{name}\" doesn't exist"));
-            used.push(profile.ok_or_else(missing)?);
-        }
-        instance::validate(config).map_err(Error::invalid)?;
-        Ok(expand::apply(used.iter(), config, devices))
-    }
-
-    /// Checks the expanded configuration and devices.
-    fn check(
-        &self,
-        tx: &mut Tx<'_>,
-        node: u64,
-        (config, devices): &(Map, Devices),
-    ) -> Result<Stored> {
-        Policy::of(tx, &self.who, &self.project)?.check_member(tx, node)?;
-        grants::check(tx, &self.who, &self.project, None, devices)?;
-        check_attached(tx, node, &self.project, devices)?;
-        check_expanded(tx, &self.who, &self.project, (self.id, &self.name), config, devices)
-    }
-
-    /// Checks the snapshots, and that the instance can start on this member. Backups may contain values that only need a
-    /// repair after the import.
-    async fn admit(&self, ctx: &Context, origin: &Origin) -> Result<()> {
-        let Self { who, project, name, .. } = self;
-        let is_backup = matches!(origin, Origin::Backup(_));
-        let read = ctx.db.read_local(|tx| {
-            admission::check_snapshots(tx, who, (project, name), origin.snapshots())?;
-            let own = self.own(tx, ctx.node.id(), None)?;
-            let expanded = self.expand(tx, &own)?;
-            values::check_privileges(&expanded.0)?;
-            if !is_backup {
-                admission::check_new(&Policy::of(tx, who, project)?, name, &own, &expanded)?;
-                protect::check_names(tx, &own.0)?;
-            }
-            Ok(expanded)
-        });
-        let (config, devices) = read.await?;
-        let changes = if is_backup { Changes::default() } else { Changes::of(&config, &devices) };
-        admission::check_on_host(ctx, &config, &devices, &changes).await
-    }
-
-    /// Checks the limits of the project, which a restore test may exceed.
-    fn check_limits(&self, tx: &mut Tx<'_>, (config, devices): &(Map, Devices)) -> Result<()> {
-        if self.name == of_restore_test(self.id) {
-            return Ok(());
-        }
-
-        let Some(project) = project_table::by_name(tx, &self.project)? else { return Ok(()) };
-        project_limits::check_count(tx, &project)?;
-        project_limits::check_sums(tx, &project, &self.name, config, devices)
-            .map_err(|error| error.prefix("Failed checking if instance creation allowed"))
-    }
-
-    /// Stores the instance in state `Creating`. The request may have become invalid since it was checked.
-    fn insert(&self, tx: &mut Tx<'_>, node: u64, image: Option<&str>) -> Result<()> {
-        let own = self.own(tx, node, image)?;
-        let expanded = self.expand(tx, &own)?;
-        let Stored { pool, .. } = self.check(tx, node, &expanded)?;
-        self.check_limits(tx, &expanded)?;
-        let (mut config, devices) = own;
-        config.insert(identities::CLOUD_INIT_ID.to_owned(), identities::cloud_init_id(&expanded.0));
-        let home = projects::home(tx, &self.project)?.id;
-        let project = project_table::id(tx, &self.project)?;
-        let mut profiles = Vec::new();
-        for name in self.profiles() {
-            profiles.extend(profile_table::id(tx, home, name)?);
-        }
-        let new = New {
-            id: self.id,
-            project: project.ok_or_else(|| Error::not_found("Project not found"))?,
-            name: &self.name,
-            node,
-            architecture: self.architecture()?,
-            ephemeral: self.request.instance.ephemeral,
-            description: &self.request.instance.description,
-            created: &self.created,
-            profiles: &profiles,
-            config: &config,
-            devices: &devices,
-        };
-        table::insert(tx, &new)?;
-        snapshots::insert_volume(tx, self.id, &pool)?;
-        match image {
-            Some(image) => image_table::set_last_used(tx, image, &self.created),
-            None => Ok(()),
         }
     }
 
@@ -310,7 +203,7 @@ impl Draft {
     }
 
     /// Returns the number of the architecture, which is this member's unless the request names another one.
-    fn architecture(&self) -> Result<i64> {
+    pub(super) fn architecture(&self) -> Result<i64> {
         match self.request.instance.architecture.as_str() {
             "" => Ok(facts::architecture_id()),
             name => {
@@ -349,54 +242,12 @@ impl Draft {
     }
 
     /// Returns the names of the profiles.
-    fn profiles(&self) -> Vec<&str> {
+    pub(super) fn profiles(&self) -> Vec<&str> {
         match &self.request.instance.profiles {
             Some(profiles) => profiles.iter().map(String::as_str).collect(),
             None => vec![projects::DEFAULT],
         }
     }
-
-    /// Returns the instance's own configuration, with the keys that the server sets, and its own devices.
-    fn own(&self, tx: &mut Tx<'_>, node: u64, image: Option<&str>) -> Result<(Map, Devices)> {
-        let mut config = self.request.instance.config.clone();
-        config.retain(|_, value| !value.is_empty());
-        instance::remove_state_keys(&mut config);
-        admission::drop_host_keys(&Policy::of(tx, &self.who, &self.project)?, &mut config);
-        // An instance from a backup keeps the one it had, unless another instance has that.
-        config.entry("volatile.uuid".to_owned()).or_insert_with(|| self.uuid.to_string());
-        if let Some(fingerprint) = image {
-            let selector = Selector::Fingerprint(fingerprint.to_owned());
-            let image = images::find(tx, &self.project, &selector)?;
-            for (key, value) in image.properties {
-                config.entry(format!("image.{key}")).or_insert(value);
-            }
-            config.insert(BASE_IMAGE.to_owned(), fingerprint.to_owned());
-        }
-        let devices = self.devices(tx)?;
-        // Copies and imports keep the names that their files refer to.
-        if matches!(self.request.source.kind.as_str(), "image" | "none") {
-            config.extend(interface_names::choose(&config, &Devices::new(), &devices));
-        }
-        let holder = addresses::Holder { id: self.id, node, scope: Scope::of(tx, &self.project)? };
-        addresses::remove_unused(&mut config, &devices);
-        addresses::add(tx, &holder, &mut config, &devices)?;
-        addresses::require(tx, &holder, &config, &devices)?;
-        identities::check_foreign(tx, &self.who, &holder, &Devices::new(), &devices)?;
-        Ok((config, self.request.instance.devices.clone()))
-    }
-}
-
-/// Checks the configuration and devices of an instance with those of its profiles. Returns its pool.
-fn check_expanded(
-    tx: &mut Tx<'_>,
-    who: &Caller,
-    project: &str,
-    (id, name): (InstanceId, &str),
-    config: &Map,
-    devices: &Devices,
-) -> Result<Stored> {
-    let stored = check_devices(tx, project, id, devices)?;
-    check_rules(&Policy::of(tx, who, project)?, name, config, devices).map(|()| stored)
 }
 
 /// Checks the expanded devices of an instance against the networks and pools. Returns its pool.
@@ -451,7 +302,9 @@ pub(super) fn check_settings(
     check_sums(tx, changed)?;
     let expand::Expanded { row, config, devices, .. } = changed;
     grants::check(tx, who, &row.project, Some(row.id), devices)?;
-    let stored = check_expanded(tx, who, &row.project, (row.id, &row.name), config, devices)?;
+    let stored = check_devices(tx, &row.project, row.id, devices)?;
+    check_rules(&Policy::of(tx, who, &row.project)?, &row.name, config, devices)?;
+
     let holder = addresses::Holder::of(changed);
     addresses::check_fixed(tx, &holder, devices)?;
 

@@ -25,6 +25,7 @@ mod needs;
 mod origin;
 pub(in crate::app) mod outages;
 mod parents;
+mod plan;
 mod ports;
 mod profile_users;
 mod publish;
@@ -73,7 +74,7 @@ pub use metadata::{
 };
 pub use migration::{receive_migration, send_instance, send_snapshot};
 pub use needs::needs;
-pub use profile_users::{apply_profile_everywhere, apply_profile_here, check_profile};
+pub use profile_users::{Reach, apply_profile_everywhere, apply_profile_here, check_profile};
 pub use publish::publish;
 pub use rebuild::{RebuildInstance, rebuild};
 pub use recovery::{

@@ -52,7 +52,8 @@ impl Origin {
         ctx: &Context,
         pool: &Pool,
         claim: &Claim,
-        (quota, id): (Quota, TemporaryId),
+        quota: Quota,
+        id: TemporaryId,
     ) -> Result<()> {
         let host = |error: storage::Error| host_error(&error);
         let origin = match self {

@@ -25,6 +25,15 @@ use std::collections::HashMap;
 /// exceed the time of a transaction. The others get them at their start, or when their member applies the change.
 const ADDRESSED_MAX: usize = 100;
 
+/// The instances to which a member has to apply the change of a profile.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// The devices may have changed, and with them the size of the root disks of stopped instances.
+    All,
+    /// The devices are unchanged. Stopped instances get the keys at their start.
+    Running,
+}
+
 /// Checks the instances that use a changed profile of the project `home`, and chooses addresses for their new network
 /// interfaces. Their devices are only checked again if those of the profile have changed.
 pub fn check_profile(
@@ -34,17 +43,23 @@ pub fn check_profile(
     former: &Profile,
     new: &Profile,
 ) -> Result<()> {
+    if former.devices == new.devices && checked_keys(former).eq(checked_keys(new)) {
+        return Ok(());
+    }
+
     let users = instances::with_profile(tx, home, &new.name)?;
     let mut all = expand::expand_all(tx, users)?;
     let is_neighbour = |one: &Expanded, other: &Expanded| one.row.project == other.row.project;
     let changed = usable::changed(&former.devices, &new.devices);
     let mut sources = Sources::default();
+
     // An address from the former network may belong to another instance on a logical one.
     for project in all.chunk_by_mut(is_neighbour) {
         if ports::are_needed(tx, &project[0].scope, &changed)? {
             project.iter_mut().try_for_each(|one| renew_addresses(tx, &mut sources, one))?;
         }
     }
+
     let has_other_devices = former.devices != new.devices;
     let mut incomplete = Vec::new();
     for project in all.chunk_by(is_neighbour) {
@@ -64,6 +79,7 @@ pub fn check_profile(
             }
         }
     }
+
     incomplete.truncate(ADDRESSED_MAX);
     incomplete.into_iter().try_for_each(|one| complete_addresses(tx, &mut sources, one))
 }
@@ -74,6 +90,7 @@ pub async fn apply_profile_everywhere(
     project: &str,
     name: &str,
     changes: &Changes,
+    reach: Reach,
 ) -> Result<()> {
     let node = ctx.node.id();
     let read = ctx.db.read_local(|tx| {
@@ -82,10 +99,12 @@ pub async fn apply_profile_everywhere(
         Ok((instances::with_profile_on(tx, home, name, node)?, is_used_elsewhere))
     });
     let (own, is_used_elsewhere) = read.await?;
-    apply_here(ctx, &own, changes).await?;
+
+    apply_here(ctx, &own, changes, reach).await?;
     if !is_used_elsewhere {
         return Ok(());
     }
+
     let keys = changes.keys.join(",");
     let devices = changes.devices.join(",");
     let query = [("project", project), ("keys", &keys), ("devices", &devices)];
@@ -104,14 +123,25 @@ pub async fn apply_profile_here(
         let home = projects::home(tx, project)?.id;
         instances::with_profile_on(tx, home, name, ctx.node.id())
     });
-    apply_here(ctx, &own.await?, changes).await
+    apply_here(ctx, &own.await?, changes, Reach::All).await
 }
 
-async fn apply_here(ctx: &Context, own: &[Instance], changes: &Changes) -> Result<()> {
+async fn apply_here(
+    ctx: &Context,
+    own: &[Instance],
+    changes: &Changes,
+    reach: Reach,
+) -> Result<()> {
     for row in own {
         let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
         let applied = async {
             admission::check_inherited(ctx, row.id, changes).await?;
+
+            // The lock excludes a start that has read the former profile.
+            if reach == Reach::Running && !ctx.runtime.is_running(row.id) {
+                return Ok(());
+            }
+
             let own = |name: &String| row.devices.contains_key(name);
             let inherited = changes.devices.iter().filter(|name| !own(name)).cloned();
             apply::apply_changed(ctx, row.id, None, inherited.collect()).await
@@ -121,6 +151,11 @@ async fn apply_here(ctx: &Context, own: &[Instance], changes: &Changes) -> Resul
         })?;
     }
     Ok(())
+}
+
+/// Returns the keys of a profile that can make one of its instances invalid. The others are free text.
+fn checked_keys(profile: &Profile) -> impl Iterator<Item = (&String, &String)> {
+    profile.config.iter().filter(|(key, _)| !key.starts_with("user."))
 }
 
 /// Checks the devices of an instance. `pools` has the devices that have passed in its project, with the pools of their

@@ -25,15 +25,23 @@ const SUMMED: [&str; 4] = ["limits.cpu", DISK, "limits.memory", "limits.processe
 /// The limit and the usage of each resource, by name.
 pub(in crate::app) type Resources = BTreeMap<&'static str, (Option<u64>, u64)>;
 
+/// Instances with equal limits, of which only one is read.
+struct Group {
+    example: Expanded,
+    count: u64,
+}
+
 /// Returns the limits of a project and the usage. Instances without a limit do not count towards the sums.
 pub fn resources(tx: &mut Tx<'_>, project: &Project) -> Result<Resources> {
     let all = others(tx, project, "")?;
     let volumes: u64 = volume_sizes(tx, project)?.into_iter().filter_map(|(_, size)| size).sum();
-    let counts = COUNTED.iter().map(|(key, _)| (*key, all.len() as u64));
+    let counts = COUNTED.iter().map(|(key, _)| (*key, count(&all)));
     let sums = SUMMED.iter().map(|key| {
-        let own = all.iter().filter_map(|one| own_limit(key, &one.config, &one.devices));
+        let own = all.iter().filter_map(|Group { example, count }| {
+            Some(own_limit(key, &example.config, &example.devices)?.saturating_mul(*count))
+        });
         let more = if *key == DISK { volumes } else { 0 };
-        (*key, own.sum::<u64>() + more)
+        (*key, own.fold(more, u64::saturating_add))
     });
     let resource = |(key, usage): (&'static str, u64)| {
         (key.trim_start_matches("limits."), (limit(&project.config, key), usage))
@@ -80,7 +88,7 @@ pub(in crate::app) fn check_sums(
     let others = others(tx, project, name)?;
     for (key, limit) in limits {
         let own = usage(project, name, key, config, devices);
-        let sum = own.and_then(|own| Ok(own + sum(tx, project, key, &others)?));
+        let sum = own.and_then(|own| Ok(own.saturating_add(sum(tx, project, key, &others)?)));
         check_sum(project, key, limit, sum)?;
     }
     Ok(())
@@ -135,7 +143,7 @@ pub fn check_change(tx: &mut Tx<'_>, old: &Map, new: &Project) -> Result<()> {
     }
     let all = others(tx, new, "")?;
     for (key, kind) in COUNTED {
-        if changed(key).is_some_and(|limit| limit < all.len() as u64) {
+        if changed(key).is_some_and(|limit| limit < count(&all)) {
             // LXD's texts differ in this way.
             let (quoted, kind) = match kind {
                 "" => (key.to_owned(), "total instances"),
@@ -145,7 +153,7 @@ pub fn check_change(tx: &mut Tx<'_>, old: &Map, new: &Project) -> Result<()> {
                 "Can't change {quoted} in project \"{0}\": \"{key}\" is too low: there currently are {1} {kind} in \
                  project \"{0}\"",
                 new.name,
-                all.len()
+                count(&all)
             )));
         }
     }
@@ -166,22 +174,32 @@ pub fn check_change(tx: &mut Tx<'_>, old: &Map, new: &Project) -> Result<()> {
 }
 
 /// Returns the instances of a project without one of them. Unfinished ones count, too.
-fn others(tx: &mut Tx<'_>, project: &Project, name: &str) -> Result<Vec<Expanded>> {
-    let mut rows = instances::in_project(tx, &project.name)?;
-    rows.retain(|row| row.name != name);
-    expand::expand_all(tx, rows)
+fn others(tx: &mut Tx<'_>, project: &Project, name: &str) -> Result<Vec<Group>> {
+    let counts = instances::count_by_limits(tx, project.id, name)?;
+    let rows = instances::by_ids(tx, &counts.keys().copied().collect(), None)?;
+
+    let examples = expand::expand_all(tx, rows)?.into_iter();
+    Ok(examples.map(|example| Group { count: counts[&example.row.id], example }).collect())
 }
 
-fn sum(tx: &mut Tx<'_>, project: &Project, key: &str, instances: &[Expanded]) -> Result<u64> {
-    let usage = |one: &Expanded| usage(project, &one.row.name, key, &one.config, &one.devices);
-    let sum: u64 = instances.iter().map(usage).sum::<Result<_>>()?;
+fn count(groups: &[Group]) -> u64 {
+    groups.iter().map(|group| group.count).sum()
+}
+
+fn sum(tx: &mut Tx<'_>, project: &Project, key: &str, groups: &[Group]) -> Result<u64> {
+    let mut sum = 0_u64;
+    for Group { example, count } in groups {
+        let each = usage(project, &example.row.name, key, &example.config, &example.devices)?;
+        sum = sum.saturating_add(each.saturating_mul(*count));
+    }
+
     let volumes = if key == DISK { volume_sizes(tx, project)? } else { Vec::new() };
     volumes.into_iter().try_fold(sum, |sum, (name, size)| {
         let missing = format_args!(
             "Custom volume \"{name}\" in project \"{}\" has no \"size\" config set",
             project.name
         );
-        Ok(sum + size.ok_or_else(|| Error::invalid(missing))?)
+        Ok(sum.saturating_add(size.ok_or_else(|| Error::invalid(missing))?))
     })
 }
 
