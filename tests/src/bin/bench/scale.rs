@@ -30,6 +30,10 @@ const ROWS: &[Row] = &[
     Row::ScaleMemberTraffic,
     Row::ScaleMemory,
 ];
+/// The rows for the small cluster with further stopped instances.
+const CROWDED: &[Row] = &[Row::CrowdedLaunch];
+/// Number of instances that determines the members, networks and running instances for these rows.
+const SMALL: u32 = 250;
 /// The rows for the processor time and the traffic of the leader, and those of another member.
 const IDLE: [[Row; 2]; 2] = [
     [Row::ScaleLeaderCpu, Row::ScaleLeaderTraffic],
@@ -53,39 +57,76 @@ struct Site<'a> {
     leader: &'a Host,
     /// The member that receives all commands. It is not the leader.
     member: &'a Host,
+    /// The place of that member among the hosts.
+    member_index: usize,
 }
 
 /// Measures each size. A failure of one does not affect the others.
 pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     for size in report.sizes(ROWS) {
         let objects = Size::of(report.scaled(size))?;
-        let mut rack = Rack::new(&format!("bench-scale-{size}"), flavour, objects.members)?;
-        rack.expect_error("");
-        match measure(&rack, objects, size, report) {
-            Ok(()) => rack.finish()?,
-            Err(error) => report.fail(flavour, ROWS, size, &error),
-        }
+        on_new_rack(flavour, objects, |rack| {
+            measure(rack, objects, size, report)
+                .inspect_err(|error| report.fail(flavour, ROWS, size, error))
+        })?;
+    }
+
+    for size in report.sizes(CROWDED) {
+        let objects = Size::of(report.scaled(SMALL))?.with_instances(report.scaled(size));
+        on_new_rack(flavour, objects, |rack| {
+            measure_crowded(rack, objects, size, report)
+                .inspect_err(|error| report.fail(flavour, CROWDED, size, error))
+        })?;
+    }
+    Ok(())
+}
+
+/// Runs a measurement on new hosts. The measurement records its own failure.
+fn on_new_rack(
+    flavour: Flavour,
+    objects: Size,
+    measure: impl FnOnce(&Rack) -> Result<()>,
+) -> Result<()> {
+    let mut rack =
+        Rack::new(&format!("bench-scale-{}", objects.members), flavour, objects.members)?;
+    rack.expect_error("");
+
+    if measure(&rack).is_ok() {
+        rack.finish()?;
     }
     Ok(())
 }
 
 fn measure(rack: &Rack, objects: Size, size: u32, report: &mut Report) -> Result<()> {
     let mut daemons = fill::cluster(rack, objects)?.daemons;
-    let leader = cluster::leader(rack, &rack.hosts[0])?;
-    let other = (0..rack.hosts.len()).rfind(|index| *index != leader).context("find a member")?;
-    let leader = &rack.hosts[leader];
-    let member = &rack.hosts[other];
-    let mut site = Site { rack, report, size, leader, member };
-    let daemon = daemons.remove(other);
+    let mut site = Site::new(rack, size, report)?;
+    let daemon = daemons.remove(site.member_index);
+
     site.idle()?;
     site.add(Row::ScaleMemory, meter::memory(daemon.id())?);
     site.lists()?;
     site.starts(daemon)?;
-    site.launches()?;
+    site.launches(Row::ScaleLaunch)?;
     site.profile_changes()
 }
 
-impl Site<'_> {
+fn measure_crowded(rack: &Rack, objects: Size, size: u32, report: &mut Report) -> Result<()> {
+    let _cluster = fill::cluster(rack, objects)?;
+    meter::pause(report.scaled(SETTLING))?;
+    Site::new(rack, size, report)?.launches(Row::CrowdedLaunch)
+}
+
+impl<'a> Site<'a> {
+    fn new(rack: &'a Rack, size: u32, report: &'a mut Report) -> Result<Self> {
+        let leader = cluster::leader(rack, &rack.hosts[0])?;
+        let member_index =
+            (0..rack.hosts.len()).rfind(|index| *index != leader).context("find a member")?;
+
+        let leader = &rack.hosts[leader];
+        let member = &rack.hosts[member_index];
+        Ok(Self { rack, report, size, leader, member, member_index })
+    }
+
     /// Measures all processes of the leader's host and of the other member's during the same time.
     fn idle(&mut self) -> Result<()> {
         if !self.report.includes(IDLE.as_flattened()) {
@@ -143,9 +184,9 @@ impl Site<'_> {
         Ok(())
     }
 
-    fn launches(&mut self) -> Result<()> {
+    fn launches(&mut self, row: Row) -> Result<()> {
         for number in 0..TIMES {
-            self.time(Row::ScaleLaunch, &["launch", "busybox", &format!("new{number}")])?;
+            self.time(row, &["launch", "busybox", &format!("new{number}")])?;
             fill::wait_described(self.rack, "")?;
         }
         Ok(())

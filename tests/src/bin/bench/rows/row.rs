@@ -138,6 +138,7 @@ pub(crate) enum Row {
     ScaleLeaderTraffic,
     ScaleMemberTraffic,
     ScaleMemory,
+    CrowdedLaunch,
     // Growth
     CoreForm,
     Core1,

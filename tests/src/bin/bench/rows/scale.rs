@@ -3,7 +3,7 @@
 use super::{
     Line, Row,
     Unit::{self, KilobytesPerSecond, Mebibytes, Ms, Percent},
-    When::Growth,
+    When::{Growth, Named},
     line,
 };
 
@@ -17,16 +17,39 @@ pub(super) const LINES: &[Line] = &[
     scale(Row::ScaleDoctor, Ms, "`lxc cluster doctor`, {} instances"),
     // A launch is the same work in both clusters, but all members apply its writes on the same cores.
     scale(Row::ScaleLaunch, Ms, "`lxc launch`, {} instances").growth(3.0),
-    scale(Row::ScaleProfile, Ms, "change of the profile of all {} instances"),
+    scale(Row::CrowdedLaunch, Ms, "`lxc launch`, {} instances on 3 members").growth(1.3),
+    scale(Row::ScaleProfile, Ms, "change of the profile of all {} instances").growth(8.0),
     scale(Row::ScaleStart, Ms, "restart of a member until it is ready, {} instances"),
     scale(Row::ScaleLeaderCpu, Percent, "idle leader: processor time, {} instances"),
-    scale(Row::ScaleMemberCpu, Percent, "other idle member: processor time, {} instances"),
+    scale(Row::ScaleMemberCpu, Percent, "other idle member: processor time, {} instances")
+        .growth(3.0),
     scale(Row::ScaleLeaderTraffic, KilobytesPerSecond, "idle leader: traffic, {} instances"),
     scale(Row::ScaleMemberTraffic, KilobytesPerSecond, "other idle member: traffic, {} instances"),
     scale(Row::ScaleMemory, Mebibytes, "memory of a member (PSS), {} instances"),
+    largest(Row::ScaleList, Ms, "`lxc list`, {} instances"),
+    largest(Row::ScaleNetworks, Ms, "`lxc network list`, {} instances"),
+    largest(Row::ScaleMembers, Ms, "`lxc cluster list`, {} instances"),
+    largest(Row::ScaleDoctor, Ms, "`lxc cluster doctor`, {} instances"),
+    largest(Row::ScaleLaunch, Ms, "`lxc launch`, {} instances"),
+    largest(Row::ScaleProfile, Ms, "change of the profile of all {} instances"),
+    largest(Row::ScaleStart, Ms, "restart of a member until it is ready, {} instances"),
+    largest(Row::ScaleLeaderCpu, Percent, "idle leader: processor time, {} instances"),
+    largest(Row::ScaleMemberCpu, Percent, "other idle member: processor time, {} instances"),
+    largest(Row::ScaleLeaderTraffic, KilobytesPerSecond, "idle leader: traffic, {} instances"),
+    largest(
+        Row::ScaleMemberTraffic,
+        KilobytesPerSecond,
+        "other idle member: traffic, {} instances",
+    ),
+    largest(Row::ScaleMemory, Mebibytes, "memory of a member (PSS), {} instances"),
 ];
 
 /// Returns a row that may grow as much as the cluster.
 const fn scale(row: Row, unit: Unit, name: &'static str) -> Line {
     line(row, Growth, unit, name).sizes(INSTANCES).growth(10.0)
+}
+
+/// Returns a row for the cluster with 50 members, which has no target.
+const fn largest(row: Row, unit: Unit, name: &'static str) -> Line {
+    line(row, Named, unit, name).sizes(&[10_000])
 }

@@ -21,7 +21,11 @@ const STARTS_AT_ONCE: usize = 3;
 /// The instance whose configuration the stopped ones have.
 const TEMPLATE: &str = "running1";
 /// Timeout for the work of all members in the background.
-const LIMIT: Duration = Duration::from_secs(120);
+const LIMIT: Duration = Duration::from_secs(600);
+/// Largest number of members.
+const MEMBERS_MAX: u32 = 50;
+/// Largest number of bridges on all hosts together, which limits the dnsmasq processes and the tunnels of the kernel.
+const BRIDGES_MAX: u32 = 5000;
 
 /// The numbers of objects in a cluster.
 #[derive(Clone, Copy)]
@@ -35,10 +39,19 @@ pub(super) struct Size {
 
 impl Size {
     /// Returns the size with 100 instances for each member, 4 of them running, and 8 networks for each 100 instances.
+    /// The members and networks have upper limits, so 10,000 instances get 50 members and 100 networks.
     pub(super) fn of(instances: u32) -> Result<Self> {
-        let members = instances.div_ceil(100).max(3).try_into().context("count the members")?;
+        let members = instances.div_ceil(100).clamp(3, MEMBERS_MAX);
         let running = instances.div_ceil(25);
-        Ok(Self { members, running, stopped: instances - running, networks: 2 * running })
+        let networks = (2 * running).min(BRIDGES_MAX / members);
+
+        let members = members.try_into().context("count the members")?;
+        Ok(Self { members, running, stopped: instances - running, networks })
+    }
+
+    /// Returns this size with as many stopped instances as it needs for this total.
+    pub(super) fn with_instances(self, instances: u32) -> Self {
+        Self { stopped: instances - self.running, ..self }
     }
 }
 
