@@ -68,6 +68,7 @@ pub async fn suspend(ctx: &Context) -> Result<()> {
     if guarded.is_empty() {
         return Ok(());
     }
+
     let unguard = |tx: &mut Tx<'_>| {
         let mut free = Vec::new();
         for &id in &guarded {
@@ -78,6 +79,7 @@ pub async fn suspend(ctx: &Context) -> Result<()> {
         }
         Ok(free)
     };
+
     for id in ctx.db.write_idempotent(unguard).await? {
         set_mark(ctx, id, None).await?;
     }
@@ -90,6 +92,7 @@ pub async fn hand_over(ctx: &Context) {
     if guarded.is_empty() {
         return;
     }
+
     let handed = async {
         app_instances::stop_all(ctx, |id| guarded.contains(&id)).await;
         timeout(LAST_ROUNDS_TIMEOUT, replicate_now(ctx, |id| guarded.contains(&id)))
@@ -190,10 +193,12 @@ async fn report(ctx: &Context, changes: &[Change]) -> Result<()> {
     if changes.is_empty() {
         return Ok(());
     }
+
     let guarded = Vec::from_iter(changes.iter().filter(|change| change.new.is_guarded));
     if !guarded.is_empty() {
         lease::renew(ctx).await?;
     }
+
     for Change { id, .. } in guarded {
         if ctx.runtime.mark(*id) != Some(Mark::Revoked) {
             set_mark(ctx, *id, Some(Mark::Guarded)).await?;
@@ -222,6 +227,7 @@ async fn release_unused(ctx: &Context, id: InstanceId) -> Result<()> {
     {
         return Ok(());
     }
+
     let _locked = ctx.jobs.lock([instance_lock(id)]).await;
     let is_guarded = ctx.runtime.mark(id) == Some(Mark::Guarded);
     let released = ctx.db.write_idempotent(|tx| {
@@ -231,6 +237,7 @@ async fn release_unused(ctx: &Context, id: InstanceId) -> Result<()> {
             && scope::by_id(tx, id).is_ok_and(|one| one.needs_guard());
         if is_needed { Ok(None) } else { unguard(tx, id, node, version) }
     });
+
     if released.await?.is_some() {
         set_mark(ctx, id, None).await?;
         ctx.tasks.wake(GUARDED_STARTS);

@@ -75,6 +75,7 @@ pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
     let id = volume.id;
     let point = snapshot.id.point();
     let _locked = ctx.jobs.lock([instance_lock(id.instance()), volume_lock(id)]).await;
+
     let steps = async |job: &mut Job| {
         let read = |tx: &mut Tx<'_>| {
             Ok((
@@ -87,6 +88,7 @@ pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
         let row = row.filter(|row| row.node == ctx.node.id() && row.pool == volume.pool);
         let name =
             row.ok_or_else(|| Error::conflict("The volume was moved in the meantime"))?.on_host();
+
         let pool = pool(ctx, &volume).await?;
         let store = store(ctx, instance, &volume).await?;
         if !exists {
@@ -94,6 +96,7 @@ pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
             while names.contains(&snapshot.name) || has_snapshot(&pool, &name, &snapshot.name) {
                 snapshot.name.push_str("-lost");
             }
+
             let claimed = (&name, vec![snapshot.name.clone()]);
             let claim = claims::snapshots(job, &pool, claimed, User::Snapshot(snapshot.id)).await?;
             holder::require_begun(ctx, instance, point)?;
@@ -110,20 +113,25 @@ pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
 async fn salvage(ctx: &Context, mut failover: Failover) -> Result<()> {
     let id = failover.instance;
     set_mark(ctx, id, Some(Mark::Revoked)).await?;
+
+    // The instance has ended, so its data no longer changes.
     let names = failover.remains.iter().map(|volume| name_lock(&volume.name.on_host()));
     let names = Vec::from_iter(names);
     let data =
         failover.remains.iter().flat_map(|volume| [data_lock(volume.id), volume_lock(volume.id)]);
     let data = Vec::from_iter(data);
+
     let steps = async |_: &mut Job| {
         ctx.runtime.close_files(id).await;
         for volume in &failover.remains {
             Salvaged { ctx, instance: id, volume }.run().await?;
         }
+
         // A volume may have been deleted, or have got another id, since the failover was read.
         if !ctx.db.read(failovers::pending).await?.contains(&failover) {
             return Ok(());
         }
+
         forget_container(ctx, id).await?;
         let lost =
             Vec::from_iter(std::mem::take(&mut failover.remains).into_iter().map(|one| one.lost));
@@ -137,8 +145,11 @@ async fn salvage(ctx: &Context, mut failover: Failover) -> Result<()> {
             failovers::store(tx, &ended)
         });
         ended.await?;
+
+        // The mark stays until the failover has ended in the database, which would otherwise renew it.
         set_mark(ctx, id, None).await
     };
+
     // Unfinished jobs on these objects end first. The order of the locks is that of a renaming.
     let locked = async |_: &mut Job| {
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
@@ -159,6 +170,7 @@ impl Salvaged<'_> {
         let Self { ctx, volume: Remainder { id, pool: pool_name, name, .. }, .. } = *self;
         let read = ctx.db.read(|tx| Ok((volumes::by_id(tx, *id)?, volumes::list(tx)?)));
         let (present, all) = read.await?;
+
         // Another volume can have the place if an earlier attempt has deleted the data.
         if all.iter().any(|one| {
             one.node == ctx.node.id() && one.pool == *pool_name && one.full_name() == *name
@@ -189,6 +201,7 @@ impl Salvaged<'_> {
             let read = ctx.db.read_local(|tx| expand::by_id(tx, instance));
             target.size = root_size(&read.await?.devices);
         }
+
         let pool = pool(ctx, &Replicated { pool: volume.pool.clone(), ..target.clone() }).await?;
         let store = Store::new(&pool, instance, &volume.name.on_host());
         let mut sources = Vec::new();
@@ -200,6 +213,7 @@ impl Salvaged<'_> {
             sources
                 .push((Source::Snapshot(volume.name.on_host(), snapshot.name.clone()), snapshot));
         }
+
         let is_unchanged = async || {
             Ok::<_, Error>(
                 store.can_send_from(point)
@@ -215,6 +229,7 @@ impl Salvaged<'_> {
         {
             sources.push((Source::Volume(volume.name.on_host()), &volume.lost));
         }
+
         let receiver = &lookup::existing(ctx, present.node).await?;
         let sender = Sender {
             ctx,

@@ -54,9 +54,11 @@ impl Task<Context> for Supervisor {
             self.0.clear();
             return Ok(());
         };
+
         let settings = ctx.db.read_local(config::all).await?;
         let threshold = Duration::from_secs(Effective::server(&settings).parsed(HEALING_THRESHOLD));
         let patience = threshold.saturating_sub(LEASE + MARGIN).max(FENCE_AFTER);
+
         self.0.retain(|node, _| members.contains(node));
         for node in members.iter().copied().filter(|node| *node != status.node) {
             let heard = status.peers.get(&node).and_then(|peer| peer.last_ack);
@@ -64,7 +66,8 @@ impl Task<Context> for Supervisor {
             let watch = self.0.entry(node).or_insert(Watch { since, fence: None, attempt: None });
             let renewed = renewals(ctx).get(&node).copied().unwrap_or(watch.since);
             if renewed.max(watch.since).elapsed() < patience {
-                (watch.fence, watch.attempt) = (None, None);
+                watch.fence = None;
+                watch.attempt = None;
             } else {
                 watch.advance(ctx, node).await?;
             }
@@ -79,9 +82,12 @@ impl Watch {
         let holds = |tx: &mut Tx<'_>| Ok(self.fence.map(|fence| fence.holds(tx)).transpose()?);
         if ctx.db.read_local(holds).await? != Some(true) {
             tracing::warn!(node, "A member with guarded instances has not renewed its lease");
-            (self.fence, self.attempt) = (Some(ctx.db.replica().fence_member(node).await?), None);
+            self.fence = Some(ctx.db.replica().fence_member(node).await?);
+            self.attempt = None;
         }
-        let (Some(fence), ctx) = (self.fence, ctx.clone()) else { return Ok(()) };
+
+        let Some(fence) = self.fence else { return Ok(()) };
+        let ctx = ctx.clone();
         if self.attempt.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
             let attempt = async move {
                 if let Err(error) =

@@ -58,10 +58,12 @@ pub async fn serve(ctx: &Context, request: Request) -> Result<Vec<Stock>> {
     if !*ctx.ready.borrow() {
         return Err(Error::unavailable("Storage has not been started yet"));
     }
+
     let Request { instance, sender, round, step } = request;
     let receiver = Receiver { ctx, instance, round };
     let _locked = ctx.jobs.lock([replica_lock(instance, ctx.node.id())]).await;
     let replica = ctx.db.read(|tx| receiver.replica(tx)).await?;
+
     match step {
         Step::Begin { volumes, point, base } => {
             let mut kept = Vec::new();
@@ -179,17 +181,20 @@ impl Receiver<'_> {
         let mut all = Vec::new();
         let replica = self.ctx.db.read_local(|tx| replicas::get(tx, id, node)).await?;
         let held = replica.as_ref().and_then(Replica::complete);
+
         for volume in volumes {
             let store = store(self.ctx, id, volume).await?;
             let copy = held.and_then(|held| held.find(volume));
             let mut snapshots = copy.map(|copy| copy.snapshots.clone()).unwrap_or_default();
             snapshots.retain(|id| store.has(id.point()));
+
             // A store without a committed point is not covered by `settle`.
             let is_new = self.round.is_some() && !base.is_some_and(|base| store.has(base));
             let unused = if is_new { store.points().map_err(store_error)? } else { vec![point] };
             let mut kept = Vec::from_iter(snapshots.iter().map(|id| id.point()));
             kept.extend(unrecorded);
             store.prune(&kept, &unused).await.map_err(store_error)?;
+
             let has_base = base.is_some_and(|base| store.has(base));
             all.push(Stock { has_base, snapshots, format: store.best_format() });
         }
@@ -212,6 +217,7 @@ impl Receiver<'_> {
                 changes.next().await;
             }
         };
+
         let chunks = ReaderStream::with_capacity(data, streams::CHUNK_BYTES).take_until(replaced);
         Box::new(StreamReader::new(chunks.boxed()))
     }
@@ -229,6 +235,8 @@ impl Receiver<'_> {
             }
         }
         reached("round: received");
+
+        // The points are sealed before the row names them, so a takeover only finds complete data.
         let contents = Some(new);
         let taken = taken.or(old.taken);
         let new = Replica { contents, taken, ..Replica::new(old.instance, old.node) };

@@ -50,9 +50,11 @@ impl Task<Context> for Renewal {
             // Instances without a guard may have been failed over by hand.
             return revoke(ctx, cache::list(ctx, taken_over).await?.to_vec()).await;
         }
+
         if fs::read_to_string(kept_running(ctx)).is_ok_and(|boot| boot == clock::boot_id()) {
             extend(ctx, clock::since_boot() + LEASE).await?;
         }
+
         let ending = async {
             sleep(remaining(ctx).saturating_sub(SHUTDOWN_BEFORE_LEASE_ENDS).max(PERIOD)).await;
             announce_end(ctx).await;
@@ -84,10 +86,12 @@ pub async fn renew(ctx: &Context) -> Result<()> {
         timeout(LEASE / 2, replica.renew_lease(clock::since_boot, |tx| taken_over(tx, node)));
     let renewal = renewal.await.ok().filter(|_| !ctx.node.replica().is_placeholder());
     let renewal = renewal.and_then(Result::ok).ok_or_else(no_lease)?;
+
     revoke(ctx, renewal.seen).await?;
     extend(ctx, renewal.until).await?;
     // The file only exists after `keep_running`.
     let _ = fs::remove_file(kept_running(ctx));
+
     if let Some(leader) = lookup::leader(ctx).await? {
         // Without the report, the leader writes a fence, which the next renewal deletes.
         let report = async move { leader.remote.work(paths::INTERNAL_LEASE, &node).await };
@@ -105,6 +109,7 @@ pub async fn admit(ctx: &Context, id: InstanceId) -> Result<()> {
             false => renew(ctx).await?,
         }
     }
+
     match ctx.runtime.mark(id) {
         Some(Mark::Revoked) => {
             Err(Error::not_found("The instance has failed over to another member"))
@@ -128,6 +133,7 @@ pub async fn keep_running(ctx: &Context) -> Result<()> {
             "This member has a quorum; to keep instances running when it loses the quorum, set replicas.failover=manual",
         ));
     }
+
     fs::write(kept_running(ctx), clock::boot_id()).context("record the request")?;
     tracing::warn!("Guarded instances run without a quorum, as the operator has requested");
     extend(ctx, clock::since_boot() + LEASE).await
@@ -164,6 +170,7 @@ pub(in crate::app) async fn revoke(ctx: &Context, ids: Vec<InstanceId>) -> Resul
 async fn extend(ctx: &Context, until: Duration) -> Result<()> {
     let until = until.max(lease(ctx).until.unwrap_or_default());
     ctx.runtime.extend_lease(until).await.context("extend the lease of the guard")?;
+
     let was_held = is_held(ctx);
     let mut lease = lease(ctx);
     if lease.until < Some(until) {
@@ -181,6 +188,7 @@ async fn announce_end(ctx: &Context) {
     if !is_ending || std::mem::replace(&mut lease(ctx).is_announced, true) {
         return;
     }
+
     tracing::warn!("The lease could not be renewed, so guarded instances are stopped");
     let running = guarded(ctx).into_iter().filter(|id| ctx.runtime.is_running(*id));
     // The guard kills those that do not react.

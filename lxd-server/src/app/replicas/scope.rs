@@ -139,9 +139,11 @@ pub(in crate::app) fn of(tx: &mut Tx<'_>, mut rows: Vec<Instance>) -> Result<Vec
         let find = |(_, pool, name)| attached(tx, row.node, &row.project, pool, name).transpose();
         customs.push(device::volumes(devices).filter_map(find).collect::<Result<Vec<_>>>()?);
     }
+
     let users = volume_users::users(tx, &customs.concat())?;
     let is_small = members::schemas(tx)?.len() < MEMBERS_MIN;
     let remote = if all.is_empty() { RemotePools::default() } else { RemotePools::read(tx)? };
+
     let scope = |(instance, customs): (Expanded, Vec<Volume>)| {
         let mut scope = read(tx, instance, &customs, &users)?;
         scope.is_remote = remote.contain(&scope.volumes);
@@ -179,6 +181,7 @@ fn read(
         size: root_size(&instance.devices),
         snapshots: snapshots::ids(tx, id.volume())?,
     }];
+
     let mut obstacle = tie_to_host(&instance.devices);
     let mut occupied = Vec::new();
     for volume in customs.iter().filter(|volume| !volume.is_shared) {
@@ -194,6 +197,7 @@ fn read(
             );
         }
     }
+
     Ok(Scope {
         settings: Settings::of(&instance.config),
         volumes,

@@ -38,12 +38,14 @@ pub async fn replace_certificate(
     let certificate = &request.cluster_certificate;
     let key = &request.cluster_certificate_key;
     check(certificate, key)?;
+
     let write = ctx.db.write("replace certificate", |tx| {
         cluster_certificate::set(tx, certificate, key)?;
         void_tokens(tx)
     });
     let void = write.await?;
     reached("certificate: replaced");
+
     // This member authenticates the others by the previous certificate until it presents the new one itself.
     let others = lookup::answering(ctx).await?;
     if let Err(error) =
@@ -55,6 +57,7 @@ pub async fn replace_certificate(
         );
     }
     use_stored_certificate(ctx).await?;
+
     tracing::info!(tokens = ?void.void_tokens, "The cluster certificate was replaced and unused tokens were deleted");
     ctx.events.lifecycle("cluster-certificate-updated", paths::CLUSTER_CERTIFICATE, caller, None);
     Ok(void)
@@ -125,6 +128,7 @@ async fn present_certificate(ctx: &Context) -> Result<()> {
     if !ctx.node.is_clustered() || schema::require_step(&ctx.db, schema::CERTIFICATE).is_err() {
         return Ok(());
     }
+
     // Joining or leaving a cluster changes the certificate, too.
     let _locked = ctx.jobs.lock([MEMBERSHIP]).await;
     let own = ctx.node.replica();

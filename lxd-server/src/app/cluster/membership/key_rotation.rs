@@ -38,6 +38,7 @@ const INTERVAL: Duration = Duration::from_millis(200);
 pub async fn rotate_keys(ctx: &Context, caller: &Caller) -> Result<VoidTokens> {
     member::require_clustered(ctx)?;
     schema::require_step(&ctx.db, schema::KEY_ROTATION)?;
+
     let new = Authority::generate(&ctx.node.replica().membership.cluster)?;
     let others = lookup::answering(ctx).await?;
     let responding = Vec::from_iter(others.iter().map(|other| other.id).chain([ctx.node.id()]));
@@ -49,6 +50,7 @@ pub async fn rotate_keys(ctx: &Context, caller: &Caller) -> Result<VoidTokens> {
     });
     let void = begin.await?;
     reached("keys: begun");
+
     let require_all = |tx: &mut Tx<'_>| require_finished(tx).and(encryption::require_replaced(tx));
     let finished = async {
         while ctx.db.read(require_all).await.is_err() {
@@ -58,6 +60,7 @@ pub async fn rotate_keys(ctx: &Context, caller: &Caller) -> Result<VoidTokens> {
     if timeout(limits::KEY_ROTATION_TIMEOUT, finished).await.is_err() {
         ctx.db.read(require_all).await?;
     }
+
     ctx.events.lifecycle("cluster-keys-rotated", paths::CLUSTER, caller, None);
     Ok(void)
 }
@@ -124,6 +127,7 @@ async fn take_step(ctx: &Context) -> Result<()> {
     if !is_possible || ctx.db.read_local(key_rotation::get).await?.is_none() {
         return Ok(());
     }
+
     // The replica must not be replaced or reopened during the step.
     let _locked = ctx.jobs.lock([MEMBERSHIP]).await;
     let replica = ctx.node.replica();
@@ -136,6 +140,7 @@ async fn take_step(ctx: &Context) -> Result<()> {
     if replica.db.status().voters.iter().chain([&node]).any(|id| recorded(*id).is_none()) {
         return Ok(());
     }
+
     let common = common_step(&rotation);
     if common == RotationStep::Finished {
         return ctx.db.write_idempotent(end_if_finished).await;
@@ -145,6 +150,7 @@ async fn take_step(ctx: &Context) -> Result<()> {
         replica.advance_keys(new, member_keys.collect())?;
         ctx.node.serve_streams(Some(replica.clone()));
     }
+
     let step = replica.keys().step_towards(new);
     let key = replica.keys().key_fingerprint()?;
     if recorded(node) == Some(step) {

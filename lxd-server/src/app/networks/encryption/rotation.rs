@@ -128,6 +128,7 @@ async fn rotate(ctx: &Context, network: &Object) -> Result<()> {
     if confirmed != *network {
         return Ok(());
     }
+
     let store = async |keys: &[PublicKey], expiry| {
         let write = |tx: &mut Tx<'_>| {
             let network = Networks::RULES.find(tx, name)?;
@@ -135,16 +136,19 @@ async fn rotate(ctx: &Context, network: &Object) -> Result<()> {
         };
         ctx.db.write_idempotent(write).await
     };
+
     // After a crash, the kernel may still use a key that the next write withdraws.
     start::<Networks>(ctx, network).await?;
     let [current, next] = with_files(ctx, name, KeyFiles::prepare).await?;
     if published(&network.config_on(node)) != [current, next] {
         store(&[current, next], None).await?;
     }
+
     notify::each(ctx, &peers, Notice::Confirm, &(Networks::RULES.internal_url)(name)).await?;
     with_files(ctx, name, KeyFiles::switch).await?;
     start::<Networks>(ctx, network).await?;
     reached("keys: tunnel switched");
+
     store(&[next], Some(next_expiry())).await?;
     tracing::info!(network = name, "Replaced the key of the tunnel");
     Ok(())
