@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 
-use super::patch::{BLOCK_BYTES, is_zero};
+use super::legacy::patch::{BLOCK_BYTES, is_zero};
 use super::{Volume, set_volume_size};
 use crate::backup::Parts;
 use crate::image::Room;

@@ -9,7 +9,7 @@ use std::thread;
 
 use rustix::fs::OFlags;
 
-use super::replica::tree::Tree;
+use super::tree::Tree;
 use crate::storage::{Error, blocking};
 
 /// The size of a tree above which its whole file system is flushed, because that is faster. System images are smaller.

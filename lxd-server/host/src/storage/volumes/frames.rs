@@ -11,7 +11,7 @@ use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
 
 use crate::storage::Error;
 
-pub(super) struct Writer<W>(FramedWrite<W, LengthDelimitedCodec>);
+pub(crate) struct Writer<W>(FramedWrite<W, LengthDelimitedCodec>);
 
 impl<W: AsyncWrite + Unpin> Writer<W> {
     pub(super) fn new(to: W) -> Self {
@@ -38,7 +38,7 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
     }
 }
 
-pub(super) struct Reader<R> {
+pub(crate) struct Reader<R> {
     frames: FramedRead<R, LengthDelimitedCodec>,
     /// A frame that [`Self::next_if`] has left.
     left: Option<BytesMut>,

@@ -3,41 +3,38 @@
 //! Everything outside of `POOL/.new` is complete, even after a power failure, or belongs to the [`Claim`] of an unfinished job.
 //! Callers run one action on a volume at a time.
 
-mod backup;
+mod archive;
 pub mod block;
+mod bridge;
 pub(super) mod btrfs;
-pub(super) mod cache;
-mod checksums;
+mod changes;
 mod claim;
 pub(super) mod dir;
 mod draft;
-pub(crate) mod extras;
 pub mod flush;
-mod foreign;
 mod frames;
-mod linked;
+mod legacy;
 mod nested;
-mod patch;
 mod quota;
-mod receive;
 pub mod replica;
-mod saved;
 mod subvolume;
 mod transfer;
-mod unchanged;
+mod tree;
 
-pub use backup::{HostIds, Part, restore_backup};
-pub use checksums::Checksums;
+pub use archive::backup::{HostIds, Part, restore_backup};
+pub(crate) use archive::extras;
+pub use archive::foreign::Limits;
+pub use archive::saved::{Saved, restore_saved};
 pub use claim::{Claim, is_temporary, snapshot_names, temporary};
 pub use draft::Draft;
-pub use foreign::Limits;
-pub use linked::{activate_snapshot, links_files};
+pub use legacy::checksums::Checksums;
 pub use nested::find_subvolume;
 pub use quota::Quota;
-pub use receive::Incoming;
-pub(super) use receive::place;
-pub use saved::{Saved, restore_saved};
-pub use transfer::{Format, Outgoing, Round, Sent, prepare};
+pub(super) use transfer::cache;
+pub use transfer::linked::{activate_snapshot, links_files};
+pub use transfer::receive::Incoming;
+pub(super) use transfer::receive::place;
+pub use transfer::send::{Format, Outgoing, Round, Sent, prepare};
 
 use std::fmt::Display;
 use std::fs::{self, Permissions};

@@ -9,12 +9,12 @@ use base::id::PointId;
 use jiff::Timestamp;
 use tokio::io::AsyncWrite;
 
-use super::manifest::Manifest;
-use super::pass::{self, Activity};
-use super::tree::Tree;
-use super::{Format, Part, Store, bridge, exists, native, zfs};
+use super::{Format, Part, Store, exists, native, zfs};
 use crate::storage::managed::contents;
-use crate::storage::volumes::{Volume, flush, nested, snapshot_path, subvolume};
+use crate::storage::volumes::changes::manifest::Manifest;
+use crate::storage::volumes::changes::pass::{self, Activity};
+use crate::storage::volumes::tree::Tree;
+use crate::storage::volumes::{Volume, bridge, flush, nested, snapshot_path, subvolume};
 use crate::storage::{Error, blocking, driver};
 
 /// The most passes over a volume before it is paused.

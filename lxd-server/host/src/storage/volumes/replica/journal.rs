@@ -9,10 +9,11 @@ use std::path::Path;
 
 use base::id::PointId;
 
-use super::changes::{self, Action, Change};
-use super::tree::Tree;
-use super::{Store, apply, exists};
+use super::{Store, exists};
+use crate::storage::volumes::changes::apply;
+use crate::storage::volumes::changes::section::{self, Action, Change};
 use crate::storage::volumes::flush;
+use crate::storage::volumes::tree::Tree;
 use crate::storage::{Error, mount};
 
 /// The usual unit in which file systems allocate space.
@@ -39,7 +40,7 @@ pub(super) fn base(path: &Path) -> Result<Option<PointId>, Error> {
 pub(super) fn append(path: &Path, base: &Tree, from: &mut dyn Read) -> Result<(), Error> {
     let failed = |error| Error::host("write", path)(error);
     let mut to = BufWriter::new(File::options().append(true).open(path).map_err(failed)?);
-    while let Some(change) = changes::read(from).map_err(|_| Error::Interrupted)? {
+    while let Some(change) = section::read(from).map_err(|_| Error::Interrupted)? {
         let Change { path: name, action, data } = change;
         match action {
             Action::Expect(expected) => {
@@ -54,9 +55,9 @@ pub(super) fn append(path: &Path, base: &Tree, from: &mut dyn Read) -> Result<()
             }
             _ => {}
         }
-        changes::write(&mut to, &name, &action, &data).map_err(failed)?;
+        section::write(&mut to, &name, &action, &data).map_err(failed)?;
     }
-    changes::end(&mut to).and_then(|()| to.flush()).map_err(failed)
+    section::end(&mut to).and_then(|()| to.flush()).map_err(failed)
 }
 
 /// Writes a journal to disk, and checks that the pool has room to apply it.
@@ -108,7 +109,7 @@ fn needs(path: &Path) -> io::Result<Needs> {
     let mut sections = open(path)?.1;
     let mut needs = Needs::default();
     while !sections.fill_buf()?.is_empty() {
-        let Some(Change { action, data, .. }) = changes::read(&mut sections)? else { continue };
+        let Some(Change { action, data, .. }) = section::read(&mut sections)? else { continue };
         needs.bytes += (data.len() as u64).next_multiple_of(PAGE_BYTES);
         if let Action::Create { .. } | Action::Directory | Action::Subvolume | Action::Special(_) =
             action

@@ -2,19 +2,13 @@
 //!
 //! Sender and receiver each have a [`Store`] for the volume. Only the database records which points are complete.
 
-mod apply;
-mod bridge;
 mod capture;
-mod changes;
 mod journal;
 pub mod label;
-mod manifest;
 mod native;
-mod pass;
 mod receive;
 #[cfg(test)]
 mod tests;
-pub(super) mod tree;
 mod zfs;
 
 pub use capture::{Capture, Source};

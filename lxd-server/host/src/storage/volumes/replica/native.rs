@@ -14,7 +14,8 @@ use crate::path::Directory;
 use crate::programs::{Failed, Program, Status};
 use crate::storage::Error;
 use crate::storage::volumes::frames::{Reader, Writer};
-use crate::storage::volumes::{flush, receive, rename, subvolume, transfer};
+use crate::storage::volumes::transfer::{receive, send};
+use crate::storage::volumes::{flush, rename, subvolume};
 
 /// The messages of `btrfs receive` if the base is missing or differs from the sender's.
 const NO_BASE: [&str; 3] = ["cannot find parent", "did not find source", "No such file"];
@@ -59,7 +60,7 @@ pub(super) async fn send_output(
 ) -> Result<(), Error> {
     let mut frames = Writer::new(to);
     frames.send_value(header).await?;
-    match program.drain(|output| transfer::send_data(output, &mut frames)).await {
+    match program.drain(|output| send::send_data(output, &mut frames)).await {
         Err(Failed { status: Status::Io(_), .. }) => return Err(Error::Interrupted),
         sent => sent?,
     }

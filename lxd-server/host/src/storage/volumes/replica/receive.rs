@@ -3,10 +3,11 @@
 use base::id::{PointId, TemporaryId};
 use tokio::io::AsyncRead;
 
-use super::tree::Tree;
-use super::{Format, Part, Store, apply, bridge, exists, journal, native, zfs};
+use super::{Format, Part, Store, exists, journal, native, zfs};
 use crate::storage::driver::{self, Kind};
-use crate::storage::volumes::{Claim, Draft, flush, rename, rename_once};
+use crate::storage::volumes::changes::apply;
+use crate::storage::volumes::tree::Tree;
+use crate::storage::volumes::{Claim, Draft, bridge, flush, rename, rename_once};
 use crate::storage::{Error, blocking, btrfs};
 
 impl Store {

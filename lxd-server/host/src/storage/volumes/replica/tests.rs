@@ -15,11 +15,11 @@ use rustix::fs::{CWD, FileType, Mode, OFlags, XattrFlags};
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
 
-use super::changes::BLOCK_BYTES;
-use super::manifest::Manifest;
-use super::pass::{self, Activity};
-use super::tree::Tree;
 use super::*;
+use crate::storage::volumes::changes::manifest::Manifest;
+use crate::storage::volumes::changes::pass::{self, Activity};
+use crate::storage::volumes::changes::section::BLOCK_BYTES;
+use crate::storage::volumes::tree::Tree;
 use crate::storage::volumes::{Claim, snapshot_path};
 
 const INSTANCE: InstanceId = InstanceId::new(7);

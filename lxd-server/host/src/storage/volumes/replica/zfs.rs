@@ -10,13 +10,14 @@ use base::id::PointId;
 use jiff::Timestamp;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::manifest::Manifest;
-use super::pass::{self, Activity};
-use super::tree::Tree;
 use super::{Part, Store, native};
 use crate::storage::managed::{self, contents};
+use crate::storage::volumes::changes::manifest::Manifest;
+use crate::storage::volumes::changes::pass::{self, Activity};
+use crate::storage::volumes::flush;
 use crate::storage::volumes::frames::Reader;
-use crate::storage::volumes::{flush, receive};
+use crate::storage::volumes::transfer::receive;
+use crate::storage::volumes::tree::Tree;
 use crate::storage::zfs::Dataset;
 use crate::storage::{Error, blocking, driver};
 

@@ -15,24 +15,24 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::subvolume::ROOT_INODE;
+use crate::storage::volumes::subvolume::ROOT_INODE;
 use crate::storage::{Error, blocking, descriptions};
 use crate::tar;
 use base::{clock, limits};
 
 /// Nanoseconds by which the timestamps of file systems may lag behind the clock.
-pub(super) const CLOCK_TICK: i128 = 20_000_000;
+pub(crate) const CLOCK_TICK: i128 = 20_000_000;
 /// A time that is longer than [`CLOCK_TICK`].
 const SETTLING_TIME: Duration = Duration::from_millis(25);
 /// Size of the longest extended attribute in Linux, and of the longest list of their names.
-pub(super) const XATTR_BYTES_MAX: usize = 64 << 10;
+pub(crate) const XATTR_BYTES_MAX: usize = 64 << 10;
 
 /// The regular files of a volume, by relative path.
 ///
 /// Rounds compare listings instead of running rsync, which needs a connection in both directions and misses changes
 /// that keep size and mtime. The price is that a changed file is sent completely.
 #[derive(Default)]
-pub(super) struct Listing(HashMap<String, File>);
+pub(crate) struct Listing(HashMap<String, File>);
 
 struct File {
     /// The device, which differs between the btrfs subvolumes in a volume, and between its snapshots.
@@ -55,15 +55,15 @@ struct Details {
 
 /// The properties that a file has in common with its copy.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Stamp {
-    pub(super) size: u64,
+pub(crate) struct Stamp {
+    pub(crate) size: u64,
     /// The mtime in seconds.
-    pub(super) modified: i64,
+    pub(crate) modified: i64,
 }
 
 /// The state of a file. If it is equal in two snapshots of a volume, so are the contents.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Version {
+pub(crate) struct Version {
     /// The creation time of the subvolume with the file, if that is nested. Each subvolume numbers its inodes separately.
     subvolume: Option<SystemTime>,
     inode: u64,
@@ -73,7 +73,7 @@ pub(super) struct Version {
 
 impl Listing {
     /// Lists the files whose last change was before `time`. Further changes of newer ones might get the same ctime.
-    pub(super) fn read(root: &Path, time: Timestamp) -> Self {
+    pub(crate) fn read(root: &Path, time: Timestamp) -> Self {
         let mut files = HashMap::new();
         let mut directories = vec![(".".to_owned(), None)];
         while let Some((directory, subvolume)) = directories.pop() {
@@ -103,13 +103,13 @@ impl Listing {
     }
 
     /// Lists all files in a blocking task.
-    pub(super) async fn of(root: &Path) -> Result<Self, Error> {
+    pub(crate) async fn of(root: &Path) -> Result<Self, Error> {
         let root = root.to_owned();
         blocking(move || Ok(Self::read(&root, Timestamp::MAX))).await
     }
 
     /// Lists the files as soon as further changes give them another ctime than the changes so far.
-    pub(super) async fn settled(root: &Path) -> Result<Self, Error> {
+    pub(crate) async fn settled(root: &Path) -> Result<Self, Error> {
         let root = root.to_owned();
         blocking(move || {
             std::thread::sleep(SETTLING_TIME);
@@ -119,20 +119,20 @@ impl Listing {
     }
 
     /// Returns the version in a later listing for that of each file which only differs in its links.
-    pub(super) fn versions_in(&self, later: &Self) -> HashMap<Version, Version> {
+    pub(crate) fn versions_in(&self, later: &Self) -> HashMap<Version, Version> {
         let pairs = self.0.iter().filter_map(|(path, file)| Some((file, later.0.get(path)?)));
         let alike = pairs.filter(|(file, later)| file.is_alike(later));
         alike.map(|(file, later)| (file.version, later.version)).collect()
     }
 
     /// Returns the path of a file that is missing in a later listing, or differs in more than its links.
-    pub(super) fn find_changed(&self, later: &Self) -> Option<&str> {
+    pub(crate) fn find_changed(&self, later: &Self) -> Option<&str> {
         let is_kept = |path, file| later.0.get(path).is_some_and(|later| later.is_alike(file));
         self.0.iter().find(|(path, file)| !is_kept(*path, *file)).map(|(path, _)| path.as_str())
     }
 
     /// Returns the files that are the same in a later listing, under all of their names.
-    pub(super) fn unchanged_in(mut self, later: &Self) -> Vec<(String, Stamp)> {
+    pub(crate) fn unchanged_in(mut self, later: &Self) -> Vec<(String, Stamp)> {
         self.0.retain(|path, file| later.0.get(path).is_some_and(|later| later.is_same(file)));
         let mut names: HashMap<_, u64> = HashMap::new();
         for file in self.0.values() {
@@ -144,7 +144,7 @@ impl Listing {
 
     /// Returns the sorted names of each file whose names are all listed. Files that may have been changed immediately before
     /// `time`, or else before the latest change, have no version, because a later change could have got the same ctime.
-    pub(super) fn into_inodes(
+    pub(crate) fn into_inodes(
         self,
         time: Option<Timestamp>,
     ) -> impl Iterator<Item = (Vec<String>, Option<Version>)> {
@@ -167,7 +167,7 @@ impl Listing {
 ///
 /// # Errors
 /// One of the files is missing or different, because its directory was renamed and renamed back while it was sent.
-pub(super) fn keep_only(root: &Path, mut files: HashMap<PathBuf, Stamp>) -> Result<(), Error> {
+pub(crate) fn keep_only(root: &Path, mut files: HashMap<PathBuf, Stamp>) -> Result<(), Error> {
     let mut pending = vec![PathBuf::from(".")];
     let mut directories = Vec::new();
     while let Some(relative) = pending.pop() {
@@ -236,7 +236,7 @@ impl File {
 }
 
 impl Stamp {
-    pub(super) fn of(found: &Metadata) -> Self {
+    pub(crate) fn of(found: &Metadata) -> Self {
         Self { size: found.len(), modified: found.mtime() }
     }
 }

@@ -12,55 +12,55 @@ use base::limits;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::tree::Tree;
 use crate::storage::Error;
 use crate::storage::volumes::flush;
+use crate::storage::volumes::legacy::unchanged::CLOCK_TICK;
 use crate::storage::volumes::subvolume::{self, ROOT_INODE};
-use crate::storage::volumes::unchanged::CLOCK_TICK;
+use crate::storage::volumes::tree::Tree;
 
 /// The path of the top directory.
-pub(super) const TOP: &str = ".";
+pub(crate) const TOP: &str = ".";
 
 /// The sender's description of the receiver's files.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Manifest {
+pub(crate) struct Manifest {
     /// The directory to whose files the versions refer.
     origin: OsString,
     /// The entries by path. Each directory precedes its contents.
-    pub(super) entries: BTreeMap<OsString, Entry>,
+    pub(crate) entries: BTreeMap<OsString, Entry>,
     /// The read-only subvolumes.
-    pub(super) locked: BTreeSet<OsString>,
+    pub(crate) locked: BTreeSet<OsString>,
 }
 
 /// An entry as the receiver has it.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Entry {
-    pub(super) kind: Kind,
+pub(crate) struct Entry {
+    pub(crate) kind: Kind,
     /// The version of the original, if every later change is certain to give it another one.
-    pub(super) version: Option<Version>,
+    pub(crate) version: Option<Version>,
     /// The digest of all names, if there are several.
-    pub(super) links: Option<Digest>,
+    pub(crate) links: Option<Digest>,
     /// The digest of the attributes, if they are known.
-    pub(super) attributes: Option<Digest>,
-    pub(super) size: u64,
+    pub(crate) attributes: Option<Digest>,
+    pub(crate) size: u64,
     /// The blocks that are not only zeros, sorted. Only the first name of a file has them.
-    pub(super) blocks: Vec<Block>,
+    pub(crate) blocks: Vec<Block>,
     /// Whether the present capture has created the entry, or has had the receiver check it.
     #[serde(skip)]
-    pub(super) is_confirmed: bool,
+    pub(crate) is_confirmed: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Block {
-    pub(super) offset: u64,
-    pub(super) digest: Digest,
+pub(crate) struct Block {
+    pub(crate) offset: u64,
+    pub(crate) digest: Digest,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(super) struct Digest([u8; 16]);
+pub(crate) struct Digest([u8; 16]);
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Directory,
     Subvolume,
     File,
@@ -69,7 +69,7 @@ pub(super) enum Kind {
 
 /// The state of an inode. Times are in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Version {
+pub(crate) struct Version {
     inode: u64,
     size: u64,
     modified: i128,
@@ -78,28 +78,28 @@ pub(super) struct Version {
 
 /// The result of a walk through a tree. If the tree is in use, its parts are from different moments.
 #[derive(Default)]
-pub(super) struct Listing {
-    pub(super) entries: BTreeMap<OsString, Found>,
+pub(crate) struct Listing {
+    pub(crate) entries: BTreeMap<OsString, Found>,
     /// The sorted names of the files that have several, by their digest.
-    pub(super) links: HashMap<Digest, Vec<OsString>>,
-    pub(super) locked: BTreeSet<OsString>,
+    pub(crate) links: HashMap<Digest, Vec<OsString>>,
+    pub(crate) locked: BTreeSet<OsString>,
 }
 
 /// An entry of a listing.
-pub(super) struct Found {
-    pub(super) kind: Kind,
-    pub(super) version: Version,
-    pub(super) links: Option<Digest>,
+pub(crate) struct Found {
+    pub(crate) kind: Kind,
+    pub(crate) version: Version,
+    pub(crate) links: Option<Digest>,
 }
 
 impl Manifest {
     /// Reads a manifest, or returns `None` if it is missing or damaged.
-    pub(super) fn load(path: &Path) -> Option<Self> {
+    pub(crate) fn load(path: &Path) -> Option<Self> {
         postcard::from_bytes(&fs::read(path).ok()?).ok()
     }
 
     /// Writes the manifest to disk. It only appears at `path` when it is complete.
-    pub(super) fn save(&self, path: &Path, temporary: &Path) -> Result<(), Error> {
+    pub(crate) fn save(&self, path: &Path, temporary: &Path) -> Result<(), Error> {
         let data = postcard::to_stdvec(self).expect("paths and numbers can be written");
         fs::write(temporary, data).map_err(Error::host("write", temporary))?;
         flush::entry(temporary)?;
@@ -109,7 +109,7 @@ impl Manifest {
 
     /// Prepares a comparison with the files in this directory. Versions are only valid for one file system, because a snapshot
     /// of ZFS can have the ctime of a write to a mapped file without its data.
-    pub(super) fn for_origin(mut self, origin: PathBuf) -> Self {
+    pub(crate) fn for_origin(mut self, origin: PathBuf) -> Self {
         if self.origin != origin {
             self.entries.values_mut().for_each(|entry| entry.version = None);
         }
@@ -117,7 +117,7 @@ impl Manifest {
     }
 
     /// Returns whether the receiver is known to have an entry in its present state.
-    pub(super) fn is_current(&self, path: &OsStr, found: &Found) -> bool {
+    pub(crate) fn is_current(&self, path: &OsStr, found: &Found) -> bool {
         self.entries.get(path).is_some_and(|entry| {
             (entry.kind, entry.version, entry.links)
                 == (found.kind, Some(found.version), found.links)
@@ -125,7 +125,7 @@ impl Manifest {
     }
 
     /// Returns whether the receiver is known to have exactly the files of a tree.
-    pub(super) fn describes(&self, tree: &Tree) -> Result<bool, Error> {
+    pub(crate) fn describes(&self, tree: &Tree) -> Result<bool, Error> {
         let listing = Listing::read(tree)?;
         // A copy of a volume gives new ctimes to the directories above its subvolumes.
         let is_same_directory = |path: &OsStr, kind: Kind| {
@@ -143,24 +143,24 @@ impl Manifest {
 
 impl Entry {
     /// Returns an entry that was just created.
-    pub(super) fn new(kind: Kind) -> Self {
+    pub(crate) fn new(kind: Kind) -> Self {
         let (version, links, attributes, size, blocks) = Default::default();
         Self { kind, version, links, attributes, size, blocks, is_confirmed: true }
     }
 }
 
 impl Digest {
-    pub(super) fn of(data: &[u8]) -> Self {
+    pub(crate) fn of(data: &[u8]) -> Self {
         Self(*blake3::hash(data).as_bytes().first_chunk().expect("a hash has 32 bytes"))
     }
 
-    pub(super) fn of_value(value: &impl Serialize) -> Self {
+    pub(crate) fn of_value(value: &impl Serialize) -> Self {
         Self::of(&postcard::to_stdvec(value).expect("paths and numbers can be written"))
     }
 }
 
 impl Kind {
-    pub(super) fn of(tree: &Tree, found: &Metadata) -> Self {
+    pub(crate) fn of(tree: &Tree, found: &Metadata) -> Self {
         match found.file_type() {
             kind if kind.is_file() => Self::File,
             kind if !kind.is_dir() => Self::Special,
@@ -169,13 +169,13 @@ impl Kind {
         }
     }
 
-    pub(super) fn is_directory(self) -> bool {
+    pub(crate) fn is_directory(self) -> bool {
         matches!(self, Self::Directory | Self::Subvolume)
     }
 }
 
 impl Version {
-    pub(super) fn of(found: &Metadata) -> Self {
+    pub(crate) fn of(found: &Metadata) -> Self {
         let time = |seconds: i64, rest: i64| i128::from(seconds) * 1_000_000_000 + i128::from(rest);
         // Some file systems round down to seconds.
         let seconds = found.ctime() + i64::from(found.ctime_nsec() == 0);
@@ -188,13 +188,13 @@ impl Version {
     }
 
     /// Returns whether a change after this time would have another ctime.
-    pub(super) fn is_older(self, time: Timestamp) -> bool {
+    pub(crate) fn is_older(self, time: Timestamp) -> bool {
         self.changed + CLOCK_TICK < time.as_nanosecond()
     }
 }
 
 impl Listing {
-    pub(super) fn read(tree: &Tree) -> Result<Self, Error> {
+    pub(crate) fn read(tree: &Tree) -> Result<Self, Error> {
         let top = tree.root.metadata().map_err(Error::host("read", &tree.path))?;
         let mut listing = Self::default();
         let mut pending = vec![(TOP.into(), top)];

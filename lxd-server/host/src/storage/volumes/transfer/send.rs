@@ -14,13 +14,16 @@ use tokio::io::AsyncWrite;
 use tokio::process::ChildStdout;
 
 use super::cache::Cache;
-use super::checksums::Caching;
-use super::frames::Writer;
-use super::unchanged::{Listing, Stamp};
-use super::{Checksums, Volume, btrfs, nested, patch, snapshot_path, unfinished, write_back};
 use crate::programs::{self, Failed, Program, Status};
 use crate::storage::driver::{self, Kind};
 use crate::storage::managed::{self, contents};
+use crate::storage::volumes::frames::Writer;
+use crate::storage::volumes::legacy::checksums::Caching;
+use crate::storage::volumes::legacy::patch;
+use crate::storage::volumes::legacy::unchanged::{Listing, Stamp};
+use crate::storage::volumes::{
+    Checksums, Volume, btrfs, nested, snapshot_path, unfinished, write_back,
+};
 use crate::storage::{self, Error, Pool, blocking};
 use crate::tar;
 use base::clock;
@@ -300,7 +303,7 @@ impl Base<'_> {
     }
 }
 
-pub(super) async fn send_data(
+pub(crate) async fn send_data(
     output: ChildStdout,
     frames: &mut Writer<impl AsyncWrite + Unpin>,
 ) -> io::Result<()> {

@@ -8,24 +8,24 @@ use std::io::{self, ErrorKind, Read, Write};
 
 use serde::{Deserialize, Serialize};
 
-use super::tree::Attributes;
+use crate::storage::volumes::tree::Attributes;
 
 /// The unit in which files are compared and sent.
-pub(super) const BLOCK_BYTES: u64 = 64 << 10;
+pub(crate) const BLOCK_BYTES: u64 = 64 << 10;
 /// The size of the largest field. Only extended attributes can exceed it.
 const FIELD_BYTES_MAX: u32 = 16 << 20;
 
 /// A change of one path.
-pub(super) struct Change {
+pub(crate) struct Change {
     /// The path in the tree, which starts with `.`.
-    pub(super) path: OsString,
-    pub(super) action: Action,
-    pub(super) data: Vec<u8>,
+    pub(crate) path: OsString,
+    pub(crate) action: Action,
+    pub(crate) data: Vec<u8>,
 }
 
 /// The kind of a change. Actions that create something first delete the present entry.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Action {
+pub(crate) enum Action {
     /// Checks that the base has a file or directory that the following changes need.
     Expect(Expected),
     Remove,
@@ -57,13 +57,13 @@ pub(super) enum Action {
 
 /// An entry of the base.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) enum Expected {
+pub(crate) enum Expected {
     Directory,
     File { size: u64 },
 }
 
 /// Writes a change.
-pub(super) fn write(
+pub(crate) fn write(
     to: &mut dyn Write,
     path: &OsStr,
     action: &Action,
@@ -74,12 +74,12 @@ pub(super) fn write(
 }
 
 /// Ends a section.
-pub(super) fn end(to: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn end(to: &mut dyn Write) -> io::Result<()> {
     write_field(to, &[])
 }
 
 /// Returns the next change, or `None` at the end of a section.
-pub(super) fn read(from: &mut dyn Read) -> io::Result<Option<Change>> {
+pub(crate) fn read(from: &mut dyn Read) -> io::Result<Option<Change>> {
     let description = read_field(from)?;
     if description.is_empty() {
         return Ok(None);
@@ -89,7 +89,7 @@ pub(super) fn read(from: &mut dyn Read) -> io::Result<Option<Change>> {
 }
 
 /// Returns the length of the block at an offset in a file of this size.
-pub(super) fn block_length(offset: u64, size: u64) -> usize {
+pub(crate) fn block_length(offset: u64, size: u64) -> usize {
     usize::try_from(size.saturating_sub(offset).min(BLOCK_BYTES)).expect("blocks are small")
 }
 

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use tokio::io::{AsyncRead, AsyncWriteExt};
 
-use super::frames::Reader;
-use super::{Claim, Quota, Volume, block, close, dir, quota};
 use crate::image::{self, Room};
 use crate::storage::managed::contents;
+use crate::storage::volumes::frames::Reader;
+use crate::storage::volumes::{Claim, Quota, Volume, block, close, dir, quota};
 use crate::storage::{Error, Pool, blocking};
 use crate::tar;
 
@@ -25,30 +25,30 @@ pub struct Limits {
 }
 
 /// The state of the checks during one transfer.
-pub(super) struct Guard {
+pub(crate) struct Guard {
     limits: Limits,
     is_instance: bool,
     /// The room of the present part before anything has arrived.
     empty: Room,
     /// The rooms of the present part and of the pool.
-    pub(super) rooms: [Room; 2],
+    pub(crate) rooms: [Room; 2],
 }
 
 impl Guard {
-    pub(super) async fn new(pool: &Pool, claim: &Claim, limits: Limits) -> Result<Self, Error> {
+    pub(crate) async fn new(pool: &Pool, claim: &Claim, limits: Limits) -> Result<Self, Error> {
         let is_instance = matches!(claim.volume_name(), Volume::Instance(_));
         let empty = limits.quota.for_snapshot(pool);
         Ok(Self { limits, is_instance, empty, rooms: [empty, quota::of_pool(pool).await?] })
     }
 
     /// Begins a part with the room of the volume. The parts before it are snapshots.
-    pub(super) fn begin_last(&mut self, pool: &Pool) {
+    pub(crate) fn begin_last(&mut self, pool: &Pool) {
         self.empty = self.limits.quota.for_volume(pool);
         self.rooms[0] = self.empty;
     }
 
     /// Extracts the next tarball of a stream into a volume that contains no links.
-    pub(super) async fn extract(
+    pub(crate) async fn extract(
         &mut self,
         root: &Path,
         frames: &mut Reader<impl AsyncRead + Unpin>,
@@ -75,7 +75,7 @@ impl Guard {
     }
 
     /// Checks a complete part, including the files that it shares with the one before, and returns its size in bytes.
-    pub(super) async fn check(&mut self, root: &Path) -> Result<u64, Error> {
+    pub(crate) async fn check(&mut self, root: &Path) -> Result<u64, Error> {
         let root = contents(root);
         let bytes = dir::count_bytes(&root).await?;
         Room::take(&mut [self.empty], 0, bytes)?;
@@ -98,7 +98,7 @@ impl Guard {
     }
 
     /// Counts the copy of a part, with which the next one begins.
-    pub(super) fn count_copy(&mut self, bytes: u64) -> Result<(), Error> {
+    pub(crate) fn count_copy(&mut self, bytes: u64) -> Result<(), Error> {
         Ok(Room::take(&mut self.rooms[1..], 0, bytes)?)
     }
 }

@@ -10,14 +10,15 @@ use tokio::io::{AsyncRead, AsyncWriteExt};
 use tokio::process::ChildStdin;
 
 use super::cache::Cache;
-use super::checksums::Caching;
-use super::foreign::{Guard, Limits};
-use super::frames::Reader;
 use super::linked::{Linked, Shared, links_files};
-use super::unchanged::{self, Stamp};
-use super::{Checksums, Claim, Draft, Format, NEW, nested, patch, rename, unfinished};
 use crate::programs::{Failed, Program, Status};
 use crate::storage::driver::{self, Kind};
+use crate::storage::volumes::archive::foreign::{Guard, Limits};
+use crate::storage::volumes::frames::Reader;
+use crate::storage::volumes::legacy::checksums::Caching;
+use crate::storage::volumes::legacy::patch;
+use crate::storage::volumes::legacy::unchanged::{self, Stamp};
+use crate::storage::volumes::{Checksums, Claim, Draft, Format, NEW, nested, rename, unfinished};
 use crate::storage::{Error, Pool, blocking};
 use crate::tar;
 
@@ -282,7 +283,7 @@ async fn place_flushed(
 }
 
 /// Passes the next volume of a stream to a program.
-pub(super) async fn feed(
+pub(crate) async fn feed(
     program: Program,
     frames: &mut Reader<impl AsyncRead + Unpin>,
 ) -> Result<(), Error> {

@@ -7,13 +7,13 @@ use std::os::unix::fs::FileExt;
 use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
 use rustix::io::Errno;
 
-use super::super::patch::{BLOCK_BYTES, is_zero};
+use crate::storage::volumes::legacy::patch::{BLOCK_BYTES, is_zero};
 
 /// The smallest hole.
-pub(super) const PAGE_BYTES: usize = 4096;
+pub(crate) const PAGE_BYTES: usize = 4096;
 
 /// Returns the bytes of a file that are outside of holes.
-pub(super) fn count_data(file: &File) -> io::Result<u64> {
+pub(crate) fn count_data(file: &File) -> io::Result<u64> {
     let mut end = 0;
     let mut bytes = 0;
     loop {
@@ -35,7 +35,7 @@ pub(crate) fn write_with_holes(from: impl Read, to: &File) -> io::Result<u64> {
 }
 
 /// Replaces the zeros of a file by holes.
-pub(super) fn punch(file: &File) -> io::Result<()> {
+pub(crate) fn punch(file: &File) -> io::Result<()> {
     let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     let punch = |offset, run: &[u8]| {
         // A hole that ends at the end of the file would keep its last page.

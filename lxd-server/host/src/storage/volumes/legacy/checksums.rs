@@ -14,12 +14,12 @@ use rustix::fs::{OFlags, SeekFrom};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use super::cache::{Cache, Entries, Entry, has_reliable_versions};
 use super::patch::{self, BLOCK_BYTES, Patch, is_zero};
 use super::unchanged::{Listing, Stamp, Version, XATTR_BYTES_MAX};
+use crate::storage::volumes::transfer::cache::{Cache, Entries, Entry, has_reliable_versions};
 use crate::storage::{Error, blocking};
 
-pub(super) type Hash = [u8; 32];
+pub(crate) type Hash = [u8; 32];
 /// The files that a receiver keeps, and the changes that it has to make to them.
 type Changes = (Vec<(String, Stamp)>, Vec<Patch>);
 
@@ -45,7 +45,7 @@ struct File {
 
 /// The use of the cache of a volume while its files are read.
 #[derive(Clone)]
-pub(super) enum Caching {
+pub(crate) enum Caching {
     Off,
     /// The files are those of a snapshot, which may share some with the volume.
     Read(Cache),
@@ -69,12 +69,12 @@ impl Checksums {
     }
 
     /// Returns whether there are no files to compare with.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Replaces the checksums by those of a volume that does not change, and returns the differences.
-    pub(super) async fn advance(
+    pub(crate) async fn advance(
         &mut self,
         root: &Path,
         caching: Caching,

@@ -4,11 +4,9 @@
 //! order. Backups outlive releases, so these types never change within a version.
 
 mod apply;
-mod holes;
 mod scan;
 
 pub(super) use apply::{Repair, create_file};
-pub(super) use holes::write_with_holes;
 pub(crate) use scan::{Scanned, scan};
 
 use std::ffi::{OsStr, OsString};
@@ -18,9 +16,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::replica::tree::Attributes;
 use crate::restic;
 use crate::storage::Error;
+use crate::storage::volumes::tree::Attributes;
 
 /// The name of the file at the top of a snapshot.
 pub(crate) const FILE: &str = "extras";

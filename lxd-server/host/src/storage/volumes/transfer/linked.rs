@@ -15,14 +15,15 @@ use rustix::fs::OFlags;
 use uuid::Uuid;
 
 use super::cache::Cache;
-use super::checksums::Caching;
-use super::unchanged::Listing;
-use super::{Checksums, Claim, Volume, dir, patch};
 use crate::storage::driver::{self, Kind};
+use crate::storage::volumes::legacy::checksums::Caching;
+use crate::storage::volumes::legacy::patch;
+use crate::storage::volumes::legacy::unchanged::Listing;
+use crate::storage::volumes::{self, Checksums, Claim, Volume, dir};
 use crate::storage::{Error, Pool, blocking};
 
 /// A volume whose files are linked into a new tree.
-pub(super) struct Linked {
+pub(crate) struct Linked {
     volume: PathBuf,
     /// The files before their checksums were read.
     listing: Listing,
@@ -30,7 +31,7 @@ pub(super) struct Linked {
 
 /// The paths of the files in a new tree that may also be in the volume, by inode.
 #[derive(Default)]
-pub(super) struct Shared(HashMap<u64, Vec<PathBuf>>);
+pub(crate) struct Shared(HashMap<u64, Vec<PathBuf>>);
 
 /// Returns whether the snapshots of a claim are received with links to the files of their volume.
 pub fn links_files(pool: &Pool, claim: &Claim) -> bool {
@@ -48,17 +49,17 @@ pub async fn activate_snapshot(
     (size, id): (Option<u64>, TemporaryId),
 ) -> Result<(), Error> {
     // A file has only one project, and the former files need theirs until they are replaced.
-    let needs_project = size.is_some() && super::enforces_sizes(pool);
+    let needs_project = size.is_some() && volumes::enforces_sizes(pool);
     if needs_project || !matches!(driver::of(pool)?, Kind::Dir) {
-        return super::restore_snapshot(pool, volume, snapshot, (size, id)).await;
+        return volumes::restore_snapshot(pool, volume, snapshot, (size, id)).await;
     }
     let path = volume.path(&pool.path());
     let before = Listing::of(&path).await?;
-    let source = super::snapshot_path(pool, volume, snapshot);
-    let new = super::unfinished(pool, &id);
-    super::replace_files(pool, volume, (size, id), dir::link(&source, &new)).await?;
+    let source = volumes::snapshot_path(pool, volume, snapshot);
+    let new = volumes::unfinished(pool, &id);
+    volumes::replace_files(pool, volume, (size, id), dir::link(&source, &new)).await?;
     // The deletion changes the versions, too. If it fails, the caller reports that.
-    if super::delete_snapshot(pool, volume, snapshot, id).await.is_ok() {
+    if volumes::delete_snapshot(pool, volume, snapshot, id).await.is_ok() {
         Cache::of(pool, volume).renew(&before, &path).await;
     }
     Ok(())
@@ -66,14 +67,14 @@ pub async fn activate_snapshot(
 
 impl Linked {
     /// Creates a tree at `path` with the files of a volume that is not in use, and returns their checksums.
-    pub(super) async fn create(
+    pub(crate) async fn create(
         pool: &Pool,
         volume: &Volume,
         path: &Path,
     ) -> Result<(Self, Checksums), Error> {
         let cache = Cache::of(pool, volume);
         let written = clock::now();
-        super::write_back(pool, volume).await?;
+        volumes::write_back(pool, volume).await?;
         let volume = volume.path(&pool.path());
         let mut checksums = Checksums::default();
         let listing = Listing::of(&volume).await?;
@@ -86,7 +87,7 @@ impl Linked {
     }
 
     /// Returns an error if a file of the volume was changed, as `lxc file push` can. The change may be in the received data.
-    pub(super) async fn require_unchanged(&self) -> Result<(), Error> {
+    pub(crate) async fn require_unchanged(&self) -> Result<(), Error> {
         let later = Listing::of(&self.volume).await?;
         let Some(path) = self.listing.find_changed(&later) else { return Ok(()) };
         let reason = io::Error::other("the file was changed during the refresh");
@@ -96,7 +97,7 @@ impl Linked {
 
 impl Shared {
     /// Finds the files of a tree that only contains directories and regular files. Blocks.
-    pub(super) fn find(root: &Path) -> io::Result<Self> {
+    pub(crate) fn find(root: &Path) -> io::Result<Self> {
         let mut shared = Self::default();
         let mut pending = vec![root.to_owned()];
         while let Some(directory) = pending.pop() {
@@ -116,7 +117,7 @@ impl Shared {
     /// Replaces a shared file by a copy, under all of its names in the tree.
     ///
     /// Patching the file in place would save the copy, but a failure halfway would damage the volume.
-    pub(super) async fn separate(&mut self, root: &Path, path: &str) -> Result<(), Error> {
+    pub(crate) async fn separate(&mut self, root: &Path, path: &str) -> Result<(), Error> {
         let failed = || Error::host("update", &root.join(path));
         let found = patch::open(root, path, OFlags::RDONLY).and_then(|file| file.metadata());
         let Some(names) = self.0.remove(&found.map_err(failed())?.ino()) else { return Ok(()) };

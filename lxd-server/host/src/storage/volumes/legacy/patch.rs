@@ -14,29 +14,29 @@ use rustix::fs::{FallocateFlags, Mode, OFlags, ResolveFlags, Timespec, Timestamp
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::frames::{Reader, Writer};
-use super::linked::Shared;
 use super::unchanged::Stamp;
 use crate::image::Room;
+use crate::storage::volumes::frames::{Reader, Writer};
+use crate::storage::volumes::transfer::linked::Shared;
 use crate::storage::{Error, blocking};
 
 /// The unit in which files are compared. The checksums of one terabyte need 40 MB of memory.
-pub(super) const BLOCK_BYTES: usize = 1 << 20;
+pub(crate) const BLOCK_BYTES: usize = 1 << 20;
 
 /// The changes of a file.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Patch {
-    pub(super) path: String,
+pub(crate) struct Patch {
+    pub(crate) path: String,
     /// The new size and mtime.
-    pub(super) stamp: Stamp,
-    pub(super) nanoseconds: i64,
+    pub(crate) stamp: Stamp,
+    pub(crate) nanoseconds: i64,
     /// The numbers of the changed blocks.
     #[serde(skip)]
-    pub(super) blocks: Vec<u64>,
+    pub(crate) blocks: Vec<u64>,
 }
 
 /// Sends patches with the data of the volume at `root`.
-pub(super) async fn send(
+pub(crate) async fn send(
     root: &Path,
     patches: &[Patch],
     frames: &mut Writer<impl AsyncWrite + Unpin>,
@@ -58,7 +58,7 @@ pub(super) async fn send(
 }
 
 /// Applies the patches of a stream to the volume at `root`, and counts their blocks in the rooms. Shared files are copied first.
-pub(super) async fn receive(
+pub(crate) async fn receive(
     root: &Path,
     mut shared: Shared,
     frames: &mut Reader<impl AsyncRead + Unpin>,
@@ -82,7 +82,7 @@ pub(super) async fn receive(
 }
 
 /// Opens a regular file of a volume without following links, which containers control.
-pub(super) fn open(root: &Path, path: &str, access: OFlags) -> io::Result<File> {
+pub(crate) fn open(root: &Path, path: &str, access: OFlags) -> io::Result<File> {
     let flags = access | OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK | OFlags::NOATIME;
     let inside = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
     let file =
@@ -91,19 +91,19 @@ pub(super) fn open(root: &Path, path: &str, access: OFlags) -> io::Result<File> 
 }
 
 /// Returns the offset and the length of a block in a file of this size.
-pub(super) fn locate(number: u64, size: u64) -> (u64, usize) {
+pub(crate) fn locate(number: u64, size: u64) -> (u64, usize) {
     let offset = number.saturating_mul(BLOCK_BYTES as u64);
     let rest = usize::try_from(size.saturating_sub(offset)).unwrap_or(usize::MAX);
     (offset, rest.min(BLOCK_BYTES))
 }
 
-pub(super) fn is_zero(data: &[u8]) -> bool {
+pub(crate) fn is_zero(data: &[u8]) -> bool {
     // Comparing slices is much faster than testing each byte.
     data.split_first().is_none_or(|(first, rest)| *first == 0 && data.starts_with(rest))
 }
 
 /// Replaces a block of a file by a hole, or by zeros if the file system has no holes. Only the last block may be short.
-pub(super) fn erase(file: &File, offset: u64, length: usize) -> io::Result<()> {
+pub(crate) fn erase(file: &File, offset: u64, length: usize) -> io::Result<()> {
     let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     // A hole that ends at the end of the file would keep its last page.
     match rustix::fs::fallocate(file, hole, offset, length.next_power_of_two() as u64) {

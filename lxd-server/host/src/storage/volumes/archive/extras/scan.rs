@@ -14,12 +14,12 @@ use rustix::fs::{
 use rustix::io::Errno;
 use tokio_util::sync::CancellationToken;
 
-use super::super::replica::tree::{Attributes, Tree};
-use super::super::subvolume::{self, Nested};
-use super::{Extra, Record, Totals, VERSION, holes};
+use super::{Extra, Record, Totals, VERSION};
 use crate::programs;
 use crate::restic::{self, Problems};
 use crate::storage::managed::contents;
+use crate::storage::volumes::subvolume::{self, Nested};
+use crate::storage::volumes::tree::{Attributes, Tree, holes};
 use crate::storage::{Error, blocking};
 
 /// The inodes whose further names are awaited, in memory.

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use base::id::TemporaryId;
 
 use super::extras::{self, Extra, Repair, Totals};
-use super::receive::place;
-use super::replica::tree::Tree;
-use super::subvolume::{self, Nested};
-use super::{Claim, Quota, Volume, close, quota, unfinished};
 use crate::image::{self, Room};
 use crate::instance;
 use crate::restic::{self, Problems, Repository};
 use crate::storage::driver::{self, Kind};
 use crate::storage::managed::contents;
+use crate::storage::volumes::subvolume::{self, Nested};
+use crate::storage::volumes::transfer::receive::place;
+use crate::storage::volumes::tree::{Tree, holes};
+use crate::storage::volumes::{Claim, Quota, Volume, close, quota, unfinished};
 use crate::storage::{Error, Pool, blocking};
 
 /// The bytes of holes from which a file is downloaded separately. restic fills the holes of the others until they are punched.
@@ -181,7 +181,7 @@ async fn download_sparse(
             return Ok(None);
         }
         let file = extras::create_file(&tree, path.as_os_str())?;
-        file.map(|file| extras::write_with_holes(data, &file)).transpose()
+        file.map(|file| holes::write_with_holes(data, &file)).transpose()
     };
     match saved.repository.download(&saved.id, &source, write).await {
         Err(restic::Error::NoSuchFile) => Ok(None),

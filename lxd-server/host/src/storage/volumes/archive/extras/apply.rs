@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, OFlags, linkat};
 
-use super::super::replica::tree::{Attributes, Tree};
-use super::{Extra, holes};
+use super::Extra;
 use crate::restic::Problems;
+use crate::storage::volumes::tree::{Attributes, Tree, holes};
 
 /// The changes to one tree.
 pub(crate) struct Repair<'a> {

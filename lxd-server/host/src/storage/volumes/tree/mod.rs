@@ -3,6 +3,8 @@
 //! Containers choose the links in their volumes, and can replace any entry at any time. Each entry is therefore located once
 //! without following links, and afterwards only reached through its descriptor.
 
+pub(crate) mod holes;
+
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata, Permissions};
@@ -18,8 +20,8 @@ use rustix::fs::{
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
+use super::legacy::unchanged::XATTR_BYTES_MAX;
 use crate::storage::Error;
-use crate::storage::volumes::unchanged::XATTR_BYTES_MAX;
 
 /// The label of SELinux, which belongs to the host.
 const LABEL: &[u8] = b"security.selinux";

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::Volume;
-use super::checksums::Hash;
-use super::unchanged::{Listing, Version};
+use crate::storage::volumes::Volume;
+use crate::storage::volumes::legacy::checksums::Hash;
+use crate::storage::volumes::legacy::unchanged::{Listing, Version};
 use crate::storage::{Error, Pool, blocking, dir};
 
 /// The directory of a pool with the caches. It is created with the first one.
@@ -22,26 +22,26 @@ const FILE_SYSTEMS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
 
 /// The cache of a volume.
 #[derive(Clone)]
-pub(super) struct Cache(PathBuf);
+pub(crate) struct Cache(PathBuf);
 
 /// Files by the hash of their names, owner, mode and extended attributes.
-pub(super) type Entries = HashMap<Hash, Entry>;
+pub(crate) type Entries = HashMap<Hash, Entry>;
 
 /// The checksums of a file while it has this version and size.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Entry {
-    pub(super) version: Version,
-    pub(super) size: u64,
-    pub(super) blocks: Vec<(u64, Hash)>,
+pub(crate) struct Entry {
+    pub(crate) version: Version,
+    pub(crate) size: u64,
+    pub(crate) blocks: Vec<(u64, Hash)>,
 }
 
 impl Cache {
-    pub(super) fn of(pool: &Pool, volume: &Volume) -> Self {
+    pub(crate) fn of(pool: &Pool, volume: &Volume) -> Self {
         Self(volume.path(&pool.path().join(FOLDER)))
     }
 
     /// Reads the entries. There are none if the cache is missing or damaged. Blocks.
-    pub(super) fn load(&self) -> Entries {
+    pub(crate) fn load(&self) -> Entries {
         let bytes = fs::read(&self.0).unwrap_or_default();
         let parts = bytes.split_first_chunk();
         let valid = parts.filter(|(hash, data)| **hash == blake3::derive_key(FORMAT, data));
@@ -49,7 +49,7 @@ impl Cache {
     }
 
     /// Replaces the entries. A failure only makes the next refresh slower.
-    pub(super) async fn save(&self, entries: Entries) {
+    pub(crate) async fn save(&self, entries: Entries) {
         let path = self.0.clone();
         let saved = blocking(move || {
             let data = postcard::to_stdvec(&entries).expect("hashes and numbers can be written");
@@ -65,7 +65,7 @@ impl Cache {
     }
 
     /// Gives the entries the versions that new or deleted hard links have caused in the volume at `root` since a listing.
-    pub(super) async fn renew(&self, before: &Listing, root: &Path) {
+    pub(crate) async fn renew(&self, before: &Listing, root: &Path) {
         let cache = self.clone();
         let loaded = blocking(move || Ok(cache.load())).await;
         let Some(entries) = loaded.ok().filter(|entries| !entries.is_empty()) else { return };
@@ -78,7 +78,7 @@ impl Cache {
     }
 
     /// Deletes the cache, if it exists. A remaining cache is harmless, because no other file has one of its versions.
-    pub(super) fn delete(&self) {
+    pub(crate) fn delete(&self) {
         let _ = fs::remove_file(&self.0);
     }
 }
@@ -86,7 +86,7 @@ impl Cache {
 /// Returns whether every change of a file that has been written to disk gives it a new version in this file system.
 ///
 /// On tmpfs, writes to a mapped file can keep the ctime. A snapshot of ZFS can have the ctime of such a write without its data.
-pub(super) fn has_reliable_versions(root: &Path) -> bool {
+pub(crate) fn has_reliable_versions(root: &Path) -> bool {
     let is_listed = |kind| FILE_SYSTEMS.iter().any(|known| u32::try_from(kind) == Ok(*known));
     rustix::fs::statfs(root).is_ok_and(|found| is_listed(found.f_type))
 }

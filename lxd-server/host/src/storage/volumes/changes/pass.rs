@@ -17,12 +17,12 @@ use jiff::Timestamp;
 use rustix::fs::{OFlags, SeekFrom};
 use rustix::io::Errno;
 
-use super::changes::{self, Action, BLOCK_BYTES, Expected, block_length};
 use super::manifest::{Block, Digest, Entry, Found, Kind, Listing, Manifest, TOP, Version};
-use super::tree::{Handle, Tree};
+use super::section::{self, Action, BLOCK_BYTES, Expected, block_length};
 use crate::storage::Error;
-use crate::storage::volumes::patch::is_zero;
-use crate::storage::volumes::unchanged::CLOCK_TICK;
+use crate::storage::volumes::legacy::patch::is_zero;
+use crate::storage::volumes::legacy::unchanged::CLOCK_TICK;
+use crate::storage::volumes::tree::{Handle, Tree};
 
 /// The number of changed files above which writing back the whole file system is faster than writing back each.
 const SINGLE_WRITEBACKS_MAX: usize = 32;
@@ -34,7 +34,7 @@ const ENTRY_EFFORT: u64 = 16 << 10;
 /// A write to a mapped file only changes the ctime if the page was clean. A version therefore only stands for the contents if
 /// the file was written back after it got the version and before it was read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Activity {
+pub(crate) enum Activity {
     /// The tree is in use. The pass writes files back before it reads them.
     InUse,
     /// The tree does not change. All changes up to `written` had been written back.
@@ -53,7 +53,7 @@ struct Pass<'a> {
 }
 
 /// Sends a section, and returns the effort in bytes that were read. After an error, the manifest is invalid.
-pub(super) fn send(
+pub(crate) fn send(
     tree: &Tree,
     activity: Activity,
     manifest: &mut Manifest,
@@ -78,7 +78,7 @@ pub(super) fn send(
 }
 
 /// Waits until all earlier changes have an older ctime than later ones, and returns the time.
-pub(super) fn next_tick() -> Timestamp {
+pub(crate) fn next_tick() -> Timestamp {
     thread::sleep(Duration::from_nanos_u128(CLOCK_TICK.unsigned_abs()));
     clock::now()
 }
@@ -240,7 +240,7 @@ impl Pass<'_> {
             let block = Block { offset, digest: Digest::of(&data) };
             if known.binary_search(&block).is_err() {
                 select(self)?;
-                changes::write(self.to, OsStr::new(""), &Action::Block { offset }, &data)?;
+                section::write(self.to, OsStr::new(""), &Action::Block { offset }, &data)?;
             }
             new.blocks.push(block);
         }
@@ -278,7 +278,7 @@ impl Pass<'_> {
                 return Err(ErrorKind::NotFound.into());
             }
         }
-        changes::end(self.to).map(|()| self.effort)
+        section::end(self.to).map(|()| self.effort)
     }
 
     /// Returns the version of an entry, if it is reliable.
@@ -317,7 +317,7 @@ impl Pass<'_> {
     }
 
     fn write(&mut self, path: &OsStr, action: &Action) -> io::Result<()> {
-        changes::write(self.to, path, action, &[])
+        section::write(self.to, path, action, &[])
     }
 }
 

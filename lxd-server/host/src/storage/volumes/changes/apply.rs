@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
-use super::changes::{self, Action, Change, Expected, block_length};
-use super::tree::{Handle, Tree};
+use super::section::{self, Action, Change, Expected, block_length};
 use crate::storage::Error;
-use crate::storage::volumes::patch;
+use crate::storage::volumes::legacy::patch;
 use crate::storage::volumes::subvolume::{self, Nested};
+use crate::storage::volumes::tree::{Handle, Tree};
 
 /// The file to which blocks are written.
 struct Selected {
@@ -31,12 +31,12 @@ struct Place {
 }
 
 /// Applies the next section.
-pub(super) fn section(tree: &Tree, from: &mut dyn Read) -> Result<(), Error> {
+pub(crate) fn section(tree: &Tree, from: &mut dyn Read) -> Result<(), Error> {
     if tree.has_subvolumes {
         subvolume::unlock(&tree.path).map_err(Error::host("update", &tree.path))?;
     }
     let mut selected = None;
-    while let Some(change) = changes::read(from).map_err(|_| Error::Interrupted)? {
+    while let Some(change) = section::read(from).map_err(|_| Error::Interrupted)? {
         if let Action::Expect(expected) = change.action {
             check(tree, &change.path, expected)?;
         }
@@ -46,7 +46,7 @@ pub(super) fn section(tree: &Tree, from: &mut dyn Read) -> Result<(), Error> {
 }
 
 /// Returns [`Error::NoBase`] if a tree lacks an entry.
-pub(super) fn check(tree: &Tree, path: &OsStr, expected: Expected) -> Result<(), Error> {
+pub(crate) fn check(tree: &Tree, path: &OsStr, expected: Expected) -> Result<(), Error> {
     let found = tree.find(path).map_err(|error| tree.failed("find", path, error))?;
     let fits = found.is_some_and(|Handle { metadata, .. }| match expected {
         Expected::Directory => metadata.is_dir(),

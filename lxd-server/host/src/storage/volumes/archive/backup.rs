@@ -6,12 +6,12 @@ use base::id::TemporaryId;
 use containers::{IdKind, SharedIds};
 use serde::Deserialize;
 
-use super::receive::place;
-use super::{Claim, Quota, Volume, block, close, quota, unfinished};
 use crate::backup::{Layout, Parts, Source};
 use crate::image::{self, Room};
 use crate::instance;
 use crate::storage::managed::contents;
+use crate::storage::volumes::transfer::receive::place;
+use crate::storage::volumes::{Claim, Quota, Volume, block, close, quota, unfinished};
 use crate::storage::{Error, Pool, blocking, driver};
 
 /// The kernel maps at most 340 ranges of users, and as many of groups.

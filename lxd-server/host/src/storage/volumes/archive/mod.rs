@@ -1,0 +1,6 @@
+//! Whole volumes in the formats of other programs: tarballs and the snapshots of restic.
+
+pub(super) mod backup;
+pub(crate) mod extras;
+pub(super) mod foreign;
+pub(super) mod saved;
