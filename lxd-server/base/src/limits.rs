@@ -151,12 +151,12 @@ pub const ARCHIVE_SILENCE: Duration = Duration::from_secs(600);
 pub const PRECOPY_ROUNDS_MAX: u32 = 8;
 /// Duration of a round that is short enough to stop the instance for the next one.
 pub const PRECOPY_ROUND_GOAL: Duration = Duration::from_millis(500);
-/// Files of a volume that are compared with those of the receiver, in memory. Further ones are always sent.
+/// Files of a volume that are compared with those of another cluster or an earlier release. Further ones are always sent.
 pub const UNCHANGED_FILES_MAX: usize = 1_000_000;
-/// Memory for the list of a volume's files, if its replica is sent file by file. It suffices for about five million files.
-pub const REPLICA_LISTING_BYTES_MAX: usize = 1 << 30;
+/// Memory for the list of a volume's files, if its changes are found file by file. It suffices for about five million files.
+pub const TREE_LISTING_BYTES_MAX: usize = 1 << 30;
 /// Levels of directories in such a volume. Deleting a replica needs a descriptor and a stack frame for each.
-pub const REPLICA_DEPTH_MAX: usize = 500;
+pub const TREE_DEPTH_MAX: usize = 500;
 /// Time after which a download fails if the image server sends nothing.
 pub const DOWNLOAD_SILENCE: Duration = Duration::from_secs(30);
 /// Size of the largest index of an image server, in bytes.

@@ -7,7 +7,7 @@ mod workers;
 
 pub(super) use pipes::{chunks, widen};
 pub use workers::cancellable;
-pub(super) use workers::{cancelled, is_cancelled};
+pub(super) use workers::{cancellation, cancelled, is_cancelled};
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;

@@ -45,6 +45,7 @@ pub(super) fn routes() -> Router {
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_INSTANCES, get(states).needs(Action::Coordinate))
         .route(paths::INTERNAL_INSTANCE_DATA, data.needs(Action::Coordinate))
+        .route(paths::INTERNAL_CHANGE_FORMATS, get(change_formats).needs(Action::Coordinate))
         .route(paths::INTERNAL_INSTANCE_MOVE, post(receive_instance).needs(Action::Coordinate));
     Router::new(Scope::Project)
         .hosted()
@@ -303,6 +304,11 @@ async fn states(
     query: Query,
 ) -> Result<Sync<HashMap<InstanceId, HostState>>> {
     instances::here(&ctx, query.get("recursion") == Some("2")).await.map(Sync)
+}
+
+/// Lists the formats in which another member can request the changes of a volume.
+async fn change_formats() -> Sync<impl serde::Serialize> {
+    Sync(transfer::CHANGE_FORMATS)
 }
 
 /// Returns whether a volume contains btrfs subvolumes, so that another member can choose the format of its data.

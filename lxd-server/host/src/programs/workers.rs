@@ -34,7 +34,12 @@ pub(crate) fn is_cancelled() -> bool {
 
 /// Waits until the calling work is cancelled.
 pub(crate) async fn cancelled() {
-    CANCEL.try_with(Clone::clone).unwrap_or_default().cancelled().await;
+    cancellation().cancelled().await;
+}
+
+/// Returns the token with which the calling work is cancelled.
+pub(crate) fn cancellation() -> CancellationToken {
+    CANCEL.try_with(Clone::clone).unwrap_or_default()
 }
 
 /// Starts a command from a thread that lasts as long as the daemon. Threads of the runtime can end earlier.

@@ -3,6 +3,7 @@
 //! The description of an instance is `backup.yaml` beside its root file system, as in LXD. All files of a custom volume
 //! belong to its users, so its description is `POOL/.descriptions/NAME`. Links in these places are never followed.
 
+use std::ffi::OsStr;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -44,6 +45,11 @@ pub struct Version {
 #[derive(Deserialize)]
 struct Id {
     id: Option<VolumeId>,
+}
+
+/// Returns whether a path in the volume of an instance, which starts with `./`, is that of its description.
+pub(super) fn is_in_tree(path: &OsStr) -> bool {
+    path.to_str().and_then(|path| path.strip_prefix("./")) == Some(FILE)
 }
 
 /// Returns the description of a volume, or `None` if it is missing or damaged.

@@ -8,8 +8,9 @@ use host::backup::{self, CUSTOM, Contents};
 use host::image::{self, Files};
 use host::storage::{Pool, volumes};
 use shared_api::backups::Index;
-use volumes::{Checksums, Claim, Format, Incoming, Origin, Part, Quota, Round, Sent, Volume};
+use volumes::{Base, Claim, Format, Incoming, Origin, Part, Quota, Volume};
 
+use crate::rounds::Move;
 use crate::sandbox::{Sandbox, inside, run};
 use crate::transfer::twin;
 use crate::volumes::{IMAGE, claim, is_empty, pool, take_snapshot, volume};
@@ -72,7 +73,7 @@ impl Fixture {
     }
 
     /// Returns the stream with these parts.
-    async fn send(&self, parts: &[Option<String>], format: Format, base: Checksums) -> Vec<u8> {
+    async fn send(&self, parts: &[Option<String>], format: Format, base: Base) -> Vec<u8> {
         let outgoing =
             volumes::prepare(&self.pool, &self.volume, parts, TemporaryId::new(10)).await.unwrap();
         let mut data = Vec::new();
@@ -145,22 +146,22 @@ fn transfers_and_refreshes_keep_everything() {
         for from in &pools {
             let fixture = Fixture::new(&sandbox, from, volume("c1")).await;
             fixture.run("change", &fixture.root());
-            for (to, format) in
-                targets.iter().flat_map(|to| [(to, Format::Tar), (to, Format::Patches)])
-            {
+            let formats = [Format::Tar, Format::Files, Format::Patches];
+            for (to, format) in targets.iter().flat_map(|to| formats.map(|format| (to, format))) {
                 let copy = claim(to, &volume("c2"));
-                let data = fixture.send(&parts(), format, Checksums::default()).await;
+                let data = fixture.send(&parts(), format, Base::default()).await;
                 let mut incoming = Incoming::new(to, &copy, format).unwrap();
                 incoming.receive(&parts(), TemporaryId::new(10), &data[..]).await.unwrap();
                 incoming.delete().await.unwrap();
-                if format == Format::Patches {
+                if format != Format::Tar {
                     // The snapshot is sent again, as the differences to the changed volume.
                     volumes::delete_snapshots(to, copy.volume_name(), TemporaryId::new(4))
                         .await
                         .unwrap();
                     let mut incoming = Incoming::new(to, &copy, format).unwrap();
-                    let base = Checksums::decode(
-                        &incoming.reuse(TemporaryId::new(10)).await.unwrap().encode(),
+                    let base = Base::decode(
+                        format,
+                        &incoming.reuse(TemporaryId::new(10)).await.unwrap().encode(format),
                     );
                     let data = fixture.send(&parts()[..1], format, base.unwrap()).await;
                     assert!(data.len() < 1 << 20, "unchanged files were sent");
@@ -175,35 +176,31 @@ fn transfers_and_refreshes_keep_everything() {
 
 #[test]
 fn rounds_keep_everything() {
-    inside("contents::rounds_keep_everything", |sandbox| async move {
-        let pools = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
-        let targets = [twin(&pools[0]).await, twin(&pools[1]).await];
-        for (from, to) in pools.iter().flat_map(|from| targets.iter().map(move |to| (from, to))) {
-            let fixture = Fixture::new(&sandbox, from, volume(to.name.as_str())).await;
-            let copy = claim(to, &volume("c2"));
-            let mut sent = Sent::default();
-            let mut incoming = Incoming::new(to, &copy, Format::Tar).unwrap();
-            for id in [10, 11] {
-                let parts = &parts()[usize::from(id > 10)..];
-                let round = Round::begin(from, &fixture.volume).await.unwrap();
-                let mut data = Vec::new();
-                let outgoing = volumes::prepare(from, &fixture.volume, parts, TemporaryId::new(id))
-                    .await
-                    .unwrap();
-                sent.push(outgoing).await.unwrap();
-                sent.send(round, Format::Tar, &mut data).await.unwrap();
-                if id == 10 {
-                    incoming.receive(parts, TemporaryId::new(id), &data[..]).await.unwrap();
-                    fixture.run("change", &fixture.root());
-                } else {
-                    incoming.update(TemporaryId::new(id), &data[..]).await.unwrap();
-                }
-            }
-            sent.delete().await.unwrap();
-            incoming.delete().await.unwrap();
-            fixture.check_copy(kept(from, to), to, &copy).await;
-        }
-    });
+    inside("contents::rounds_keep_everything", |sandbox| check_rounds(sandbox, Format::Files));
+}
+
+#[test]
+fn legacy_rounds_keep_everything() {
+    inside("contents::legacy_rounds_keep_everything", |sandbox| check_rounds(sandbox, Format::Tar));
+}
+
+async fn check_rounds(sandbox: Sandbox, format: Format) {
+    let pools = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
+    let targets = [twin(&pools[0]).await, twin(&pools[1]).await];
+
+    for (from, to) in pools.iter().flat_map(|from| targets.iter().map(move |to| (from, to))) {
+        let fixture = Fixture::new(&sandbox, from, volume(to.name.as_str())).await;
+        let copy = claim(to, &fixture.volume);
+        let mut moving = Move::new(from, to, &copy, format);
+        moving.parts = parts().into();
+
+        moving.round().await;
+        fixture.run("change", &fixture.root());
+        moving.round().await;
+
+        moving.end().await;
+        fixture.check_copy(kept(from, to), to, &copy).await;
+    }
 }
 
 #[test]
@@ -256,7 +253,7 @@ fn earlier_releases_get_the_files_of_subvolumes_or_an_error() {
             let pool = pool(&sandbox, "btrfs").await;
             let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
             // Earlier releases pass all frames to tar.
-            let data = fixture.send(&[None], Format::Tar, Checksums::default()).await;
+            let data = fixture.send(&[None], Format::Tar, Base::default()).await;
             let mut rest = &data[..];
             let mut tarball = Vec::new();
             while let Some((length, after)) = rest.split_first_chunk() {
@@ -272,7 +269,7 @@ fn earlier_releases_get_the_files_of_subvolumes_or_an_error() {
             let outgoing = volumes::prepare(&pool, &fixture.volume, &[None], TemporaryId::new(10))
                 .await
                 .unwrap();
-            let sent = outgoing.send(Format::Changes, Checksums::default(), Vec::new()).await;
+            let sent = outgoing.send(Format::Changes, Base::default(), Vec::new()).await;
             let error = sent.unwrap_err().to_string();
             assert!(
                 error.starts_with("The volume contains the btrfs subvolume \"rootfs/"),
@@ -293,7 +290,7 @@ fn access_control_lists_keep_their_ids_between_hosts() {
         let pool = pool(&sandbox, "dir").await;
         let fixture = Fixture::new(&sandbox, &pool, volume("c1")).await;
         name_user(1234);
-        let data = fixture.send(&parts(), Format::Tar, Checksums::default()).await;
+        let data = fixture.send(&parts(), Format::Tar, Base::default()).await;
         name_user(4321);
         let copy = claim(&pool, &volume("c2"));
         let mut incoming = Incoming::new(&pool, &copy, Format::Tar).unwrap();
@@ -318,9 +315,9 @@ fn snapshots_without_their_subvolumes_remain_usable() {
         assert!(is_empty(&root.join("rootfs/locked")));
         let parts = [Some("old".to_owned()), None];
         assert_eq!(volumes::find_subvolume(&pool, name, &parts).await.unwrap(), None);
-        for format in [Format::Changes, Format::Patches] {
+        for format in [Format::Changes, Format::Files, Format::Patches] {
             let copy = claim(&to, name);
-            let data = fixture.send(&parts, format, Checksums::default()).await;
+            let data = fixture.send(&parts, format, Base::default()).await;
             let mut incoming = Incoming::new(&to, &copy, format).unwrap();
             incoming.receive(&parts, TemporaryId::new(10), &data[..]).await.unwrap();
             incoming.delete().await.unwrap();

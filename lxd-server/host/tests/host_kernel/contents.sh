@@ -19,8 +19,10 @@ files() (
     ln -s "$outside" absolute; ln -s ../missing relative; mkfifo -m 622 fifo
     mknod character c 1 3; mknod block b 7 250
     truncate --size 20M holes; echo "$1" >>holes
+    echo "$1" | dd of=holes bs=4K seek=300 conv=notrunc status=none
     echo "$1" >capable; setcap cap_net_raw+ep capable
     setfattr --name=user.binary --value=0x00ff0a file; setfattr --name=trusted.a=b --value=c file
+    for name in a b; do setfattr --name="user.$(printf %0200d 0)$name" capable; done
     mkdir -m 1777 empty; mkdir listed; echo "$1" >listed/inside
     setfattr --name=system.posix_acl_access --value=$ACL listed
     setfattr --name=system.posix_acl_default --value=$ACL listed

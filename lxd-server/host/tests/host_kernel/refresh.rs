@@ -1,14 +1,13 @@
 //! Tests of the files that repeated refreshes read.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 
 use base::id::{SnapshotId, TemporaryId};
 use host::storage::{Pool, volumes};
-use volumes::{Checksums, Claim, Format, Incoming, Limits, Origin, temporary};
+use volumes::{Base, Claim, Format, Incoming, Limits, Origin, temporary};
 
+use crate::mapper::Mapper;
 use crate::sandbox::{Sandbox, inside, run};
 use crate::transfer::{contents, sh, twin};
 use crate::volumes::{claim, is_empty, pool, take_snapshot, volume};
@@ -17,15 +16,6 @@ const ID: TemporaryId = TemporaryId::new(10);
 /// Changes some bytes of the file `a`, and keeps its size and mtime.
 const HIDDEN_CHANGE: &str =
     "touch -r a t; printf $$ | dd of=a bs=1M seek=2 conv=notrunc; touch -r t a; rm t";
-/// Writes each line of its input to the mapped file `a`, and confirms it.
-const MAPPER: &str = "
-import mmap, sys
-file = open('a', 'r+b')
-data = mmap.mmap(file.fileno(), 0)
-for line in sys.stdin.buffer:
-    data[:len(line)] = line
-    print(flush=True)
-";
 
 /// The volume `c1` with files of 4 and 16 MiB, and its copy in another pool.
 struct Pair {
@@ -33,19 +23,20 @@ struct Pair {
     to: Pool,
     original: PathBuf,
     copy: PathBuf,
+    format: Format,
     /// Whether the receiver checks the stream as that of another cluster.
     is_foreign: bool,
 }
 
 impl Pair {
-    async fn new(from: Pool, to: Pool) -> Self {
+    async fn new(from: Pool, to: Pool, format: Format) -> Self {
         let create = async |pool| {
             let claim = claim(pool, &volume("c1"));
             volumes::create_volume(pool, &claim, Origin::Empty, ID).await.unwrap()
         };
         let original = create(&from).await;
         let copy = create(&to).await;
-        let pair = Self { from, to, original, copy, is_foreign: false };
+        let pair = Self { from, to, original, copy, format, is_foreign: false };
         pair.change("head -c 4M /dev/urandom >a; head -c 16M /dev/urandom >b");
         pair.refresh(&[]).await;
         pair
@@ -63,6 +54,7 @@ impl Pair {
         meanwhile: impl FnOnce(&mut Vec<u8>),
     ) -> Result<Vec<String>, String> {
         let Self { from, to, .. } = self;
+        let format = self.format;
         // The checksums of a file are only kept once the clock of the file system has advanced.
         run("sleep", &["0.05"]);
         let parts = snapshots.iter().map(|name| Some((*name).to_owned())).chain([None]);
@@ -71,14 +63,14 @@ impl Pair {
         let mut data = Vec::new();
         let names = Vec::from_iter(parts.iter().map(|_| temporary(SnapshotId::random())));
         let claim = Claim::snapshots(to, &name, &names).unwrap();
-        let incoming = Incoming::foreign(to, &claim, Format::Patches, Limits::default());
+        let incoming = Incoming::foreign(to, &claim, format, Limits::default());
         let mut incoming = match self.is_foreign {
             true => incoming.await.unwrap(),
-            false => Incoming::new(to, &claim, Format::Patches).unwrap(),
+            false => Incoming::new(to, &claim, format).unwrap(),
         };
-        let base = Checksums::decode(&incoming.reuse(ID).await.unwrap().encode()).unwrap();
+        let base = Base::decode(format, &incoming.reuse(ID).await.unwrap().encode(format)).unwrap();
         let outgoing = volumes::prepare(from, &name, &parts, ID).await.unwrap();
-        outgoing.send(Format::Patches, base, &mut data).await.unwrap();
+        outgoing.send(format, base, &mut data).await.unwrap();
         meanwhile(&mut data);
         let received = Vec::from_iter(names.iter().cloned().map(Some));
         let received = incoming.receive(&received, ID, &data[..]).await;
@@ -109,13 +101,13 @@ impl Pair {
 }
 
 /// Returns the bytes that this process and its ended children have read.
-fn bytes_read() -> u64 {
+pub(crate) fn bytes_read() -> u64 {
     let counters = fs::read_to_string("/proc/self/io").unwrap();
     counters.lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap()
 }
 
 /// Creates a `dir` pool in a new file system, because that of the temporary directory is unknown.
-async fn dir_pool(sandbox: &Sandbox, file_system: &str) -> Pool {
+pub(crate) async fn dir_pool(sandbox: &Sandbox, file_system: &str) -> Pool {
     let script = match file_system {
         "ext4" => "truncate -s 200M disk; mkfs.ext4 -q disk; mount -o loop disk mount",
         _ => "mount -t tmpfs tmpfs mount",
@@ -131,134 +123,148 @@ async fn dir_pool(sandbox: &Sandbox, file_system: &str) -> Pool {
     pool
 }
 
-#[test]
-fn later_refreshes_only_read_changed_files() {
-    inside("refresh::later_refreshes_only_read_changed_files", |sandbox| async move {
-        let to = pool(&sandbox, "btrfs").await;
-        for from in [dir_pool(&sandbox, "ext4").await, twin(&to).await] {
-            let pair = Pair::new(from, to.clone()).await;
-            assert_eq!(pair.refresh(&[]).await, 10, "both sides read everything once");
-            assert_eq!(pair.refresh(&[]).await, 0);
-            pair.change(HIDDEN_CHANGE);
-            assert_eq!(pair.refresh(&[]).await, 1, "the sender reads the changed file");
-            assert_eq!(pair.refresh(&[]).await, 1, "the receiver reads the patched file");
-            sh(&pair.copy, HIDDEN_CHANGE, &pair.copy);
-            assert_eq!(pair.refresh(&[]).await, 1, "the receiver reads its own change");
-            pair.refresh(&[]).await;
-
-            let cache = pair.from.path().join(".checksums/containers");
-            sh(&cache, "printf damage | dd of=c1 bs=1 seek=200 conv=notrunc", &cache);
-            assert_eq!(pair.refresh(&[]).await, 5);
-
-            // The volume returns to older files.
-            let name = volume("c1");
-            take_snapshot(&pair.from, &name, "s1").await;
-            pair.change(HIDDEN_CHANGE);
-            pair.refresh(&["s1"]).await;
-            let snapshot = |pool: &Pool| contents(&name.snapshots_path(&pool.path()).join("s1"));
-            assert_eq!(snapshot(&pair.to), snapshot(&pair.from));
-            volumes::restore_snapshot(&pair.from, &name, "s1", (None, ID)).await.unwrap();
-            pair.refresh(&[]).await;
-
-            for pool in [&pair.from, &pair.to] {
-                volumes::delete_snapshots(pool, &name, ID).await.unwrap();
-                volumes::delete_volume(pool, &name, ID).await.unwrap();
-                assert!(is_empty(&pool.path().join(".checksums/containers")));
-            }
-        }
-    });
-}
-
-#[test]
-fn refreshes_of_directories_only_read_changed_files() {
-    inside("refresh::refreshes_of_directories_only_read_changed_files", |sandbox| async move {
-        let pair = Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await).await;
-        pair.change("mkdir d; ln a d/link");
-        pair.refresh(&[]).await;
-        pair.refresh(&[]).await;
+async fn later_refreshes_only_read_changed_files(sandbox: Sandbox, format: Format) {
+    let to = pool(&sandbox, "btrfs").await;
+    for from in [dir_pool(&sandbox, "ext4").await, twin(&to).await] {
+        let pair = Pair::new(from, to.clone(), format).await;
+        // The sender of patches keeps no checksums if the copy is empty.
+        let readers = if format == Format::Patches { 2 } else { 1 };
+        assert_eq!(pair.refresh(&[]).await, readers * 5, "each side reads everything once");
         assert_eq!(pair.refresh(&[]).await, 0);
         pair.change(HIDDEN_CHANGE);
-        assert_eq!(pair.refresh(&[]).await, 2, "the changed file is read and copied");
+        assert_eq!(pair.refresh(&[]).await, 1, "the sender reads the changed file");
         assert_eq!(pair.refresh(&[]).await, 1, "the receiver reads the patched file");
         sh(&pair.copy, HIDDEN_CHANGE, &pair.copy);
-        assert_eq!(pair.refresh(&[]).await, 2, "the receiver reads and copies its own change");
+        assert_eq!(pair.refresh(&[]).await, 1, "the receiver reads its own change");
         pair.refresh(&[]).await;
 
+        let cache = pair.from.path().join(".checksums/containers");
+        sh(&cache, "printf damage | dd of=c1 bs=1 seek=200 conv=notrunc", &cache);
+        assert_eq!(pair.refresh(&[]).await, 5);
+
+        // The volume returns to older files.
         let name = volume("c1");
-        for snapshot in ["s1", "s2"] {
-            take_snapshot(&pair.from, &name, snapshot).await;
-            pair.change(HIDDEN_CHANGE);
+        take_snapshot(&pair.from, &name, "s1").await;
+        pair.change(HIDDEN_CHANGE);
+        pair.refresh(&["s1"]).await;
+        let snapshot = |pool: &Pool| contents(&name.snapshots_path(&pool.path()).join("s1"));
+        assert_eq!(snapshot(&pair.to), snapshot(&pair.from));
+        volumes::restore_snapshot(&pair.from, &name, "s1", (None, ID)).await.unwrap();
+        pair.refresh(&[]).await;
+
+        for pool in [&pair.from, &pair.to] {
+            volumes::delete_snapshots(pool, &name, ID).await.unwrap();
+            volumes::delete_volume(pool, &name, ID).await.unwrap();
+            assert!(is_empty(&pool.path().join(".checksums/containers")));
         }
-        pair.refresh(&["s1", "s2"]).await;
-        assert_eq!(pair.refresh(&[]).await, 1, "new snapshots do not invalidate the cache");
-        sh(&pair.copy, "echo >>a; echo >>b", &pair.copy);
-        let snapshots = |pool: &Pool| {
-            ["s1", "s2"].map(|one| contents(&name.snapshots_path(&pool.path()).join(one)))
-        };
-        assert_eq!(snapshots(&pair.to), snapshots(&pair.from));
-        assert!(is_empty(&pair.to.path().join(".new")));
-    });
+    }
 }
 
-#[test]
-fn failed_refreshes_leave_directories_unchanged() {
-    inside("refresh::failed_refreshes_leave_directories_unchanged", |sandbox| async move {
-        let mut pair =
-            Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await).await;
-        pair.change("mkdir rootfs; ln a rootfs/link; echo old >c");
+async fn refreshes_of_directories_only_read_changed_files(sandbox: Sandbox, format: Format) {
+    let pair =
+        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, format).await;
+    pair.change("mkdir d; ln a d/link");
+    pair.refresh(&[]).await;
+    pair.refresh(&[]).await;
+    assert_eq!(pair.refresh(&[]).await, 0);
+    pair.change(HIDDEN_CHANGE);
+    assert_eq!(pair.refresh(&[]).await, 2, "the changed file is read and copied");
+    assert_eq!(pair.refresh(&[]).await, 1, "the receiver reads the patched file");
+    sh(&pair.copy, HIDDEN_CHANGE, &pair.copy);
+    assert_eq!(pair.refresh(&[]).await, 2, "the receiver reads and copies its own change");
+    pair.refresh(&[]).await;
+
+    let name = volume("c1");
+    for snapshot in ["s1", "s2"] {
+        take_snapshot(&pair.from, &name, snapshot).await;
+        pair.change(HIDDEN_CHANGE);
+    }
+    pair.refresh(&["s1", "s2"]).await;
+    assert_eq!(pair.refresh(&[]).await, 1, "new snapshots do not invalidate the cache");
+    sh(&pair.copy, "echo >>a; echo >>b", &pair.copy);
+    let snapshots = |pool: &Pool| {
+        ["s1", "s2"].map(|one| contents(&name.snapshots_path(&pool.path()).join(one)))
+    };
+    assert_eq!(snapshots(&pair.to), snapshots(&pair.from));
+    assert!(is_empty(&pair.to.path().join(".new")));
+}
+
+async fn failed_refreshes_leave_directories_unchanged(sandbox: Sandbox, format: Format) {
+    let mut pair =
+        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, format).await;
+    pair.change("mkdir rootfs; ln a rootfs/link; echo old >c");
+    pair.refresh(&[]).await;
+    pair.change(&format!("{HIDDEN_CHANGE}; touch b; chmod 640 b; echo new >c"));
+    let before = contents(&pair.copy);
+    for is_foreign in [format == Format::Patches, false] {
+        pair.is_foreign = is_foreign;
+        let failed = pair.receive(&[], |data| data.truncate(data.len() - 1)).await;
+        assert_eq!(failed.unwrap_err(), "The data did not arrive completely");
+        assert_eq!(contents(&pair.copy), before);
+    }
+    for change in ["echo >>b", "chmod 600 b", "chown 3 b"] {
+        let failed = pair.receive(&[], |_| drop(sh(&pair.copy, change, &pair.copy))).await;
+        assert!(failed.unwrap_err().contains("/b"), "{change}");
         pair.refresh(&[]).await;
-        pair.change(&format!("{HIDDEN_CHANGE}; touch b; echo new >c"));
-        let before = contents(&pair.copy);
-        for is_foreign in [true, false] {
-            pair.is_foreign = is_foreign;
-            let failed = pair.receive(&[], |data| data.truncate(data.len() - 1)).await;
-            assert_eq!(failed.unwrap_err(), "The data did not arrive completely");
-            assert_eq!(contents(&pair.copy), before);
-        }
-        for change in ["echo >>b", "chmod 600 b", "chown 3 b"] {
-            let failed = pair.receive(&[], |_| drop(sh(&pair.copy, change, &pair.copy))).await;
-            assert!(failed.unwrap_err().contains("/b"), "{change}");
+    }
+    assert!(is_empty(&pair.to.path().join(".new")));
+}
+
+async fn refreshes_of_directories_are_completed_after_a_crash(sandbox: Sandbox, format: Format) {
+    let pair =
+        Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await, format).await;
+    pair.change("setfattr --name=user.a --value=b a");
+    pair.refresh(&[]).await;
+    pair.change(HIDDEN_CHANGE);
+    let name = volume("c1");
+    let files = pair.receive(&[], |_| ()).await.unwrap().remove(0);
+    // The daemon ends after the exchange, before the snapshot is deleted.
+    let snapshot = name.snapshots_path(&pair.to.path()).join(&files);
+    sh(&pair.to.path(), "rm -r containers/c1; cp -al \"$1\" containers/c1", &snapshot);
+    volumes::activate_snapshot(&pair.to, &name, &files, (None, ID)).await.unwrap();
+    assert_eq!(contents(&pair.copy), contents(&pair.original));
+}
+
+async fn refreshes_notice_writes_to_mapped_files(sandbox: Sandbox, format: Format) {
+    let to = pool(&sandbox, "btrfs").await;
+    let [ext4, tmpfs] = [dir_pool(&sandbox, "ext4").await, dir_pool(&sandbox, "tmpfs").await];
+    for from in [ext4, tmpfs, twin(&to).await] {
+        let pair = Pair::new(from, to.clone(), format).await;
+        let mut mapper = Mapper::start(&pair.original.join("a"));
+        for round in 0..3 {
+            mapper.write(round);
             pair.refresh(&[]).await;
         }
-        assert!(is_empty(&pair.to.path().join(".new")));
-    });
+        mapper.stop();
+        volumes::delete_volume(&to, &volume("c1"), ID).await.unwrap();
+    }
 }
 
-#[test]
-fn refreshes_of_directories_are_completed_after_a_crash() {
-    inside("refresh::refreshes_of_directories_are_completed_after_a_crash", |sandbox| async move {
-        let pair = Pair::new(pool(&sandbox, "btrfs").await, dir_pool(&sandbox, "ext4").await).await;
-        pair.change("setfattr --name=user.a --value=b a");
-        pair.refresh(&[]).await;
-        pair.change(HIDDEN_CHANGE);
-        let name = volume("c1");
-        let files = pair.receive(&[], |_| ()).await.unwrap().remove(0);
-        // The daemon ends after the exchange, before the snapshot is deleted.
-        let snapshot = name.snapshots_path(&pair.to.path()).join(&files);
-        sh(&pair.to.path(), "rm -r containers/c1; cp -al \"$1\" containers/c1", &snapshot);
-        volumes::activate_snapshot(&pair.to, &name, &files, (None, ID)).await.unwrap();
-        assert_eq!(contents(&pair.copy), contents(&pair.original));
-    });
-}
+/// Runs each function as a test of the present format, and of the legacy one.
+macro_rules! in_both_formats {
+    ($($test:ident),+) => {$(
+        mod $test {
+            use super::*;
 
-#[test]
-fn refreshes_notice_writes_to_mapped_files() {
-    inside("refresh::refreshes_notice_writes_to_mapped_files", |sandbox| async move {
-        let to = pool(&sandbox, "btrfs").await;
-        let [ext4, tmpfs] = [dir_pool(&sandbox, "ext4").await, dir_pool(&sandbox, "tmpfs").await];
-        for from in [ext4, tmpfs, twin(&to).await] {
-            let pair = Pair::new(from, to.clone()).await;
-            let mut mapper = Command::new("python3");
-            mapper.args(["-c", MAPPER]).current_dir(&pair.original);
-            let mut mapper = mapper.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-            let mut confirmations = BufReader::new(mapper.stdout.take().unwrap()).lines();
-            for round in 0..3 {
-                writeln!(mapper.stdin.as_ref().unwrap(), "{round}").unwrap();
-                confirmations.next().unwrap().unwrap();
-                pair.refresh(&[]).await;
+            #[test]
+            fn files() {
+                let name = concat!("refresh::", stringify!($test), "::files");
+                inside(name, |sandbox| $test(sandbox, Format::Files));
             }
-            assert!(mapper.wait().unwrap().success());
-            volumes::delete_volume(&to, &volume("c1"), ID).await.unwrap();
+
+            #[test]
+            fn patches() {
+                let name = concat!("refresh::", stringify!($test), "::patches");
+                inside(name, |sandbox| $test(sandbox, Format::Patches));
+            }
         }
-    });
+    )+};
 }
+
+in_both_formats!(
+    later_refreshes_only_read_changed_files,
+    refreshes_of_directories_only_read_changed_files,
+    failed_refreshes_leave_directories_unchanged,
+    refreshes_of_directories_are_completed_after_a_crash,
+    refreshes_notice_writes_to_mapped_files
+);

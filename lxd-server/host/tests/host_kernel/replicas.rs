@@ -2,20 +2,18 @@
 
 use std::fs::{self, File};
 use std::io::Cursor;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
-use std::ptr;
 
 use base::id::{InstanceId, PointId, TemporaryId};
 use host::storage::{self, Error, Pool, found, volumes};
-use nix::libc;
 use tokio::io::AsyncReadExt;
 use volumes::Origin;
 use volumes::replica::{self, Capture, Format, Part, Source, Store};
 
 use crate::contents::{AWKWARD, Fixture, kept, snapshot};
+use crate::mapper::Mapper;
 use crate::sandbox::{Sandbox, inside, sh};
 use crate::transfer::twin;
 use crate::volumes::{claim, pool, take_snapshot, volume};
@@ -232,30 +230,22 @@ fn restores_and_new_subvolumes_are_changes() {
 }
 
 #[test]
-#[allow(unsafe_code, reason = "the standard library cannot map files")]
 fn writes_to_mapped_files_are_replicated() {
     inside("replicas::writes_to_mapped_files_are_replicated", |sandbox| async move {
         let [dir, dir2, btrfs, btrfs2] = &pools(&sandbox).await;
         let roots = [create(dir).await, create(btrfs).await];
         for (from, to, root) in [(dir, dir2, 0), (btrfs, dir2, 1), (btrfs, btrfs2, 1)] {
             let link = Link { from, to };
-            let file = File::options().read(true).write(true).open(roots[root].join("large"));
-            let file = file.unwrap();
-            let access = libc::PROT_READ | libc::PROT_WRITE;
-            // SAFETY: the kernel chooses an unused address.
-            let page = unsafe {
-                libc::mmap(ptr::null_mut(), 1, access, libc::MAP_SHARED, file.as_raw_fd(), 0)
-            };
-            assert_ne!(page, libc::MAP_FAILED);
+            let mut mapper = Mapper::start(&roots[root].join("large"));
             for number in 1..5u8 {
-                // SAFETY: the page stays mapped, and the file keeps its size.
-                unsafe { page.cast::<u8>().write_volatile(number) };
+                mapper.write(number);
                 let base = i64::from(number) - 1;
                 let number = i64::from(number);
                 assert!(!link.is_unchanged(base).await);
                 link.round(number, Some(base).filter(|base| *base > 0)).await;
                 link.assert_same(number);
             }
+            mapper.stop();
             link.clear().await;
         }
     });

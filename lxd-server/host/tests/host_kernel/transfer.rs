@@ -7,10 +7,10 @@ use std::path::Path;
 use base::id::TemporaryId;
 use host::storage::{Pool, volumes};
 use tokio::io::AsyncReadExt;
-use volumes::{Checksums, Claim, Format, Incoming, Origin, Quota, Round, Sent};
+use volumes::{Base, Claim, Format, Incoming, Origin, Quota};
 
 use crate::images::{describe, unified};
-use crate::sandbox::{inside, run};
+use crate::sandbox::{Sandbox, inside, run};
 use crate::volumes::{IMAGE, claim, is_empty, pool, take_snapshot, volume};
 
 /// An access control list that allows the user 1234 to read.
@@ -23,7 +23,7 @@ async fn transfer(from: &Pool, to: &Pool, limit: u64) -> Result<(), String> {
     let (input, output) = tokio::io::duplex(1 << 16);
     let outgoing =
         volumes::prepare(from, &volume("c1"), &parts, TemporaryId::new(10)).await.unwrap();
-    let send = outgoing.send(format, Checksums::default(), input);
+    let send = outgoing.send(format, Base::default(), input);
     let copy = claim(to, &volume("c2"));
     let mut incoming = Incoming::new(to, &copy, format).unwrap();
     let receive = incoming.receive(&parts, TemporaryId::new(10), output.take(limit));
@@ -88,7 +88,7 @@ fn volumes_keep_their_contents_between_all_pools() {
 }
 
 /// Changes of a volume before each round. `$1` is a directory outside of it.
-const ROUNDS: [&str; 4] = [
+pub(crate) const ROUNDS: [&str; 4] = [
     "mkdir -p a/b one two gone/deep; head -c 3M /dev/urandom >a/b/large; echo 1 >one/f; echo 2 >two/f; \
      echo old >same; echo x >one/linked; ln one/linked linked; touch gone/deep/f file '*' 'same ' 'a\nsame'; \
      ln -s \"$1\" escape; setfattr --name=user.old a; sleep 0.05",
@@ -99,154 +99,94 @@ const ROUNDS: [&str; 4] = [
     "true",
 ];
 
-#[test]
-fn later_rounds_contain_exactly_the_changes() {
-    inside("transfer::later_rounds_contain_exactly_the_changes", |sandbox| async move {
-        let files = unified(&sandbox);
-        let name = volume("c1");
-        let outside = sandbox.scratch().join("outside");
-        fs::create_dir(&outside).unwrap();
-        for driver in ["dir", "btrfs"] {
-            let from = pool(&sandbox, driver).await;
-            let to = twin(&from).await;
-            volumes::unpack_image(&from, &files, IMAGE, (Quota::default(), TemporaryId::new(1)))
-                .await
-                .unwrap();
-            volumes::create_volume(
-                &from,
-                &claim(&from, &name),
-                Origin::Image(IMAGE),
-                TemporaryId::new(2),
-            )
-            .await
-            .unwrap();
-            let root = |pool: &Pool| name.path(&pool.path()).join("rootfs");
-            let sh = |pool: &Pool, line: &str| sh(&root(pool), line, &outside);
-            let contents = |pool| contents(&root(pool));
-            let format = Format::between(driver, &to);
-            let new = claim(&to, &name);
-            let mut sent = Sent::default();
-            let mut incoming = Incoming::new(&to, &new, format).unwrap();
-            for (id, changes) in (10..).zip(ROUNDS) {
-                sh(&from, changes);
-                let round = Round::begin(&from, &name).await.unwrap();
-                let mut data = Vec::new();
-                sent.push(
-                    volumes::prepare(&from, &name, &[None], TemporaryId::new(id)).await.unwrap(),
-                )
-                .await
-                .unwrap();
-                sent.send(round, format, &mut data).await.unwrap();
-                assert_eq!(data.len() > 1 << 20, id == 10, "{driver}: {changes}");
-                match id {
-                    10 => incoming.receive(&[None], TemporaryId::new(id), &data[..]).await.unwrap(),
-                    _ => incoming.update(TemporaryId::new(id), &data[..]).await.unwrap(),
-                }
-                assert_eq!(contents(&to), contents(&from), "{driver}: {changes}");
-                assert!(is_empty(&outside));
-            }
-            if format == Format::Tar {
-                // The sender assumes that the receiver has this file.
-                sh(&to, "rm a/b/large");
-                let mut data = Vec::new();
-                sent.send(Round::Last, format, &mut data).await.unwrap();
-                let error =
-                    incoming.update(TemporaryId::new(20), &data[..]).await.unwrap_err().to_string();
-                assert!(error.contains("a/b/large\" was moved"), "{error}");
-            }
-            sent.delete().await.unwrap();
-            incoming.delete().await.unwrap();
-            assert!(is_empty(&to.path().join(".new")) && is_empty(&from.path().join(".new")));
-        }
-    });
-}
-
-/// Changes of large files, each with the number of blocks of 1 MiB that it makes necessary to send.
-const PATCHES: [(&str, usize); 8] = [
-    ("head -c 8M /dev/urandom >large; chmod 4755 large; ln large link; sleep 0.05; echo >new", 8),
-    (
-        "touch -r large t; echo x | dd of=large bs=1M seek=2 conv=notrunc; touch -r t large; sleep 0.05; echo >new",
-        1,
-    ),
-    ("fallocate --punch-hole --offset 3M --length 2M large", 0),
-    ("truncate --size 6M large; truncate --size 20M large; echo end >>large", 0),
-    ("truncate --size 2100000 large", 0),
-    ("touch --date '1960-01-01 00:00:00.5' large", 0),
-    ("cp -a large link2; mv link2 link", 4),
-    ("setfattr --name=user.a --value=b large; chown 3 link", 4),
+/// Changes of large files.
+const PATCHES: [&str; 8] = [
+    "head -c 8M /dev/urandom >large; chmod 4755 large; ln large link; sleep 0.05; echo >new",
+    "touch -r large t; echo x | dd of=large bs=1M seek=2 conv=notrunc; touch -r t large; sleep 0.05; echo >new",
+    "fallocate --punch-hole --offset 3M --length 2M large",
+    "truncate --size 6M large; truncate --size 20M large; echo end >>large",
+    "truncate --size 2100000 large",
+    "touch --date '1960-01-01 00:00:00.5' large",
+    "cp -a large link2; mv link2 link",
+    "setfattr --name=user.a --value=b large; chown 3 link",
 ];
 
 #[test]
 fn a_refresh_sends_exactly_the_changed_blocks() {
-    inside("transfer::a_refresh_sends_exactly_the_changed_blocks", |sandbox| async move {
-        let name = volume("c1");
-        let outside = sandbox.scratch().join("outside");
-        fs::create_dir(&outside).unwrap();
-        let [dir, btrfs] = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
-        for (from, to) in [(&dir, &btrfs), (&btrfs, &dir)] {
-            let original = volumes::create_volume(
-                from,
-                &claim(from, &name),
-                Origin::Empty,
-                TemporaryId::new(1),
-            )
-            .await
-            .unwrap();
-            let copy =
-                volumes::create_volume(to, &claim(to, &name), Origin::Empty, TemporaryId::new(1))
-                    .await
-                    .unwrap();
-            let snapshot = |pool: &Pool, part: &str| name.snapshots_path(&pool.path()).join(part);
-            let mut parts = Vec::new();
-            let mut total = 0;
-            for (changes, blocks) in ROUNDS.into_iter().zip([3, 0, 0, 0]).chain(PATCHES) {
-                sh(&original, changes, &outside);
-                // The copy was used in the meantime.
-                sh(&copy, "echo own >same; touch own; rm -rf two; ln -s \"$1\" two", &outside);
-                let part = parts.len().to_string();
-                take_snapshot(from, &name, &part).await;
-                assert_eq!(
-                    refresh(from, to, &[Some(part.clone())]).await >> 20,
-                    blocks,
-                    "{changes}"
-                );
-                volumes::restore_snapshot(to, &name, &part, (None, TemporaryId::new(3)))
-                    .await
-                    .unwrap();
-                assert_eq!(contents(&copy), contents(&original), "{changes}");
-                volumes::delete_snapshots(to, &name, TemporaryId::new(4)).await.unwrap();
-                parts.push(Some(part));
-                total += blocks;
-            }
-            // In one stream, each snapshot is the base of the next one.
-            sh(&copy, "rm -r a", &outside);
-            assert_eq!(refresh(from, to, &parts).await >> 20, total);
-            for part in parts.iter().flatten() {
-                assert_eq!(
-                    contents(&snapshot(to, part)),
-                    contents(&snapshot(from, part)),
-                    "{part}"
-                );
-            }
-            for pool in [from, to] {
-                volumes::delete_snapshots(pool, &name, TemporaryId::new(4)).await.unwrap();
-                volumes::delete_volume(pool, &name, TemporaryId::new(4)).await.unwrap();
-                assert!(is_empty(&outside) && is_empty(&pool.path().join(".new")));
-            }
-        }
+    inside("transfer::a_refresh_sends_exactly_the_changed_blocks", |sandbox| {
+        check_refreshes(sandbox, Format::Files, [8, 0, 0, 0, 0, 0, 4, 0])
     });
 }
 
+#[test]
+fn a_legacy_refresh_sends_exactly_the_changed_blocks() {
+    inside("transfer::a_legacy_refresh_sends_exactly_the_changed_blocks", |sandbox| {
+        check_refreshes(sandbox, Format::Patches, [8, 1, 0, 0, 0, 0, 4, 4])
+    });
+}
+
+/// Checks the whole MiB that a format sends for each of the [`PATCHES`].
+async fn check_refreshes(sandbox: Sandbox, format: Format, expected: [usize; 8]) {
+    let name = volume("c1");
+    let outside = sandbox.scratch().join("outside");
+    fs::create_dir(&outside).unwrap();
+    let [dir, btrfs] = [pool(&sandbox, "dir").await, pool(&sandbox, "btrfs").await];
+    for (from, to) in [(&dir, &btrfs), (&btrfs, &dir)] {
+        let original =
+            volumes::create_volume(from, &claim(from, &name), Origin::Empty, TemporaryId::new(1))
+                .await
+                .unwrap();
+        let copy =
+            volumes::create_volume(to, &claim(to, &name), Origin::Empty, TemporaryId::new(1))
+                .await
+                .unwrap();
+        let snapshot = |pool: &Pool, part: &str| name.snapshots_path(&pool.path()).join(part);
+        let mut parts = Vec::new();
+        let mut total = 0;
+        for (changes, blocks) in
+            ROUNDS.into_iter().zip([3, 0, 0, 0]).chain(PATCHES.into_iter().zip(expected))
+        {
+            sh(&original, changes, &outside);
+            // The copy was used in the meantime.
+            sh(&copy, "echo own >same; touch own; rm -rf two; ln -s \"$1\" two", &outside);
+            let part = parts.len().to_string();
+            take_snapshot(from, &name, &part).await;
+            assert_eq!(
+                refresh(from, to, format, &[Some(part.clone())]).await >> 20,
+                blocks,
+                "{changes}"
+            );
+            volumes::restore_snapshot(to, &name, &part, (None, TemporaryId::new(3))).await.unwrap();
+            assert_eq!(contents(&copy), contents(&original), "{changes}");
+            volumes::delete_snapshots(to, &name, TemporaryId::new(4)).await.unwrap();
+            parts.push(Some(part));
+            total += blocks;
+        }
+        // In one stream, each snapshot is the base of the next one.
+        sh(&copy, "rm -r a", &outside);
+        assert_eq!(refresh(from, to, format, &parts).await >> 20, total);
+        for part in parts.iter().flatten() {
+            assert_eq!(contents(&snapshot(to, part)), contents(&snapshot(from, part)), "{part}");
+        }
+        for pool in [from, to] {
+            volumes::delete_snapshots(pool, &name, TemporaryId::new(4)).await.unwrap();
+            volumes::delete_volume(pool, &name, TemporaryId::new(4)).await.unwrap();
+            assert!(is_empty(&outside) && is_empty(&pool.path().join(".new")));
+        }
+    }
+}
+
 /// Adds snapshots of `c1` to its copy, and returns the length of the stream.
-async fn refresh(from: &Pool, to: &Pool, parts: &[Option<String>]) -> usize {
+async fn refresh(from: &Pool, to: &Pool, format: Format, parts: &[Option<String>]) -> usize {
     let name = volume("c1");
     let mut data = Vec::new();
     let claim = Claim::snapshots(to, &name, parts.iter().flatten()).unwrap();
-    let mut incoming = Incoming::new(to, &claim, Format::Patches).unwrap();
+    let mut incoming = Incoming::new(to, &claim, format).unwrap();
     let base =
-        Checksums::decode(&incoming.reuse(TemporaryId::new(10)).await.unwrap().encode()).unwrap();
+        Base::decode(format, &incoming.reuse(TemporaryId::new(10)).await.unwrap().encode(format))
+            .unwrap();
     let outgoing = volumes::prepare(from, &name, parts, TemporaryId::new(10)).await.unwrap();
-    outgoing.send(Format::Patches, base, &mut data).await.unwrap();
+    outgoing.send(format, base, &mut data).await.unwrap();
     incoming.receive(parts, TemporaryId::new(10), &data[..]).await.unwrap();
     outgoing.delete().await.unwrap();
     incoming.delete().await.unwrap();

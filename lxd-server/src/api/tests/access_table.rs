@@ -242,6 +242,7 @@ pub(super) const TABLE: &[(&str, &str, &str)] = &[
     ("GET", "/internal/instances", "----"),
     ("GET", "/internal/instances/{id}/data", "----"),
     ("POST", "/internal/instances/{id}/data", "----"),
+    ("GET", "/internal/change-formats", "----"),
     ("POST", "/internal/instances/{id}/move", "----"),
     ("GET", "/internal/network-acls/{id}/log", "----"),
     ("PUT", "/internal/networks/{name}", "----"),

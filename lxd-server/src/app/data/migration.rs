@@ -18,7 +18,7 @@ use base::id::{TemporaryId, VolumeId};
 use base::limits;
 use futures::future::BoxFuture;
 use host::backup;
-use host::storage::volumes::{Checksums, Claim, Format, Incoming, Limits};
+use host::storage::volumes::{Base, Claim, Format, Incoming, Limits};
 use host::storage::{self, Pool};
 use serde::{Deserialize, Serialize};
 use shared_api::backups::Index;
@@ -109,7 +109,8 @@ impl Offer {
         link.send(self).await?;
         let request = link.receive::<Request>().await?;
         let offered = &self.index.snapshots;
-        let base = Checksums::decode(&link.receive_bytes(limits::CHECKSUMS_BYTES_MAX).await?);
+        let base =
+            Base::decode(Format::Patches, &link.receive_bytes(limits::CHECKSUMS_BYTES_MAX).await?);
         let is_offered = request.snapshots.len() <= offered.len()
             && request.snapshots.iter().all(|name| offered.contains(name));
         let base = base.filter(|_| is_offered).ok_or_else(malformed)?;
@@ -171,9 +172,9 @@ pub(super) async fn receive(
     let mut incoming =
         Incoming::foreign(pool, claim, request.format(), sizes).await.map_err(host)?;
     let received = async {
-        let mut base = Checksums::default().encode();
+        let mut base = Base::default().encode(Format::Patches);
         if exists {
-            let present = incoming.reuse(id).await.map_err(host)?.encode();
+            let present = incoming.reuse(id).await.map_err(host)?.encode(Format::Patches);
             if present.len() as u64 <= limits::CHECKSUMS_BYTES_MAX {
                 base = present;
             }

@@ -8,13 +8,14 @@ use crate::error::Result;
 use base::id::{MoveId, TemporaryId, VolumeId};
 use base::limits;
 use futures::future::BoxFuture;
-use host::storage::volumes::{Checksums, Claim, Format, Incoming};
+use host::storage::volumes::{Base, Claim, Format, Incoming};
 use host::storage::{self, Pool};
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
+use tokio_util::io::InspectReader;
 
 /// A request for a round.
 pub(in crate::app) struct Request {
@@ -52,21 +53,26 @@ pub(super) async fn fetch(
     others: BoxFuture<'_, Result<()>>,
 ) -> Result<()> {
     let host = |error: storage::Error| host_error(&error);
+    let is_same_pool = data.owner.is_none() && data.pool == pool.name.as_str();
     let format = match data.format(ctx, pool).await? {
+        Format::Clones => Format::Clones,
         // A received subvolume gets the name of the sent one, so both cannot be in one pool.
-        Format::Changes if data.owner.is_none() && data.pool == pool.name.as_str() => Format::Tar,
-        format @ (Format::Changes | Format::Clones) => format,
-        Format::Subvolumes | Format::Tar | Format::Patches => Format::Tar,
+        Format::Changes if !is_same_pool => Format::Changes,
+        _ if data.sends_files().await => Format::Files,
+        _ => Format::Tar,
     };
+
     if let (Format::Tar, [snapshots @ .., _]) = (format, data.names)
         && snapshots.len() > 1
     {
-        // In a stream of their own, their common data is only sent once.
+        // An earlier release only sends the common data of snapshots once if they have a separate stream.
         let parts = snapshots.to_vec();
         let purpose = Purpose::Move(id);
         Fetch { parts, names: snapshots, purpose, ..data }.into_volume(ctx, pool, claim).await?;
-        (data.parts, data.names) = (vec![None], &[None]);
+        data.parts = vec![None];
+        data.names = &[None];
     }
+
     let mut incoming = Incoming::new(pool, claim, format).map_err(host)?;
     let received = async {
         let mut previous = Duration::MAX;
@@ -77,28 +83,36 @@ pub(super) async fn fetch(
             if let Some(others) = others.take_if(|_| is_last) {
                 others.await?;
             }
+
             data.purpose = Purpose::Precopy { id, is_last };
             let started = Instant::now();
             let stream = TemporaryId::random();
-            let from = data.open(ctx, stream, format, Checksums::default()).await?;
+            let from = data.open(ctx, stream, format, Base::default()).await?;
+            let mut bytes = 0;
+            let from = InspectReader::new(from, |data| bytes += data.len());
+
             // The sender's copies are named after the stream, and can be in the same pool.
             let copies = if format == Format::Changes { stream } else { TemporaryId::random() };
             match round {
                 1 => incoming.receive(data.names, copies, from).await.map_err(host)?,
                 _ => incoming.update(copies, from).await.map_err(host)?,
             }
+            tracing::info!(pool = %pool.name, round, bytes, "Received a round of a move");
             if is_last {
                 break;
             }
+
             let took = started.elapsed();
             // Clones take the same time in every round.
             is_last = format == Format::Clones
                 || took < limits::PRECOPY_ROUND_GOAL
                 || took > previous / 4 * 3;
-            (previous, data.parts) = (took, vec![None]);
+            previous = took;
+            data.parts = vec![None];
         }
         Ok(())
     };
+
     let received = received.await;
     received.and(incoming.delete().await.map_err(host))
 }

@@ -19,9 +19,10 @@ use crate::peers::bandwidth::{self, Data};
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::streams;
 use base::id::{InstanceId, MoveId, TemporaryId, VolumeId};
-use host::storage::volumes::{self, Checksums, Claim, Draft, Format, Incoming, Origin, Volume};
+use host::storage::volumes::{self, Base, Claim, Draft, Format, Incoming, Origin, Volume};
 use host::storage::{self, Pool};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use shared_api::config::pool;
 use shared_api::paths;
 use shared_api::size::Size;
@@ -35,6 +36,9 @@ use tokio_util::io::InspectReader;
 const BUFFER_BYTES: usize = 1 << 20;
 /// Time between two reports of the progress.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The formats in which this release sends the changes of a volume.
+pub const CHANGE_FORMATS: [Format; 2] = [Format::Files, Format::Patches];
 
 /// A request for the data of a volume, as members send it to the owner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,6 +59,9 @@ pub struct DataRequest {
     /// The project in which the receiver has found the volume. Older releases do not name it.
     #[serde(default)]
     project: Option<String>,
+    /// Whether the receiver describes its files in a stream with the same id. For patches, it always does.
+    #[serde(default)]
+    has_base: bool,
 }
 
 /// The reason for which data is sent.
@@ -105,26 +112,41 @@ impl Fetch<'_> {
                 .copy(ctx, pool, claim, self.purpose, self.parts.iter().zip(self.names))
                 .await;
         }
+
         let host = |error: storage::Error| host_error(&error);
         let id = TemporaryId::random();
         let exists = claim.volume_name().path(&pool.path()).exists();
         let format = match self.format(ctx, pool).await? {
             Format::Clones => Format::Clones,
-            Format::Tar | Format::Subvolumes if self.parts.len() > 1 => Format::Patches,
-            _ if exists => Format::Patches,
-            format => format,
+            Format::Changes if !exists => Format::Changes,
+            // A single new volume has no changes to find.
+            format if !exists && self.parts.len() == 1 => format,
+            _ if self.sends_files().await => Format::Files,
+            _ => Format::Patches,
         };
+
         let mut incoming = Incoming::new(pool, claim, format).map_err(host)?;
         let received = async {
-            let base = match exists && format == Format::Patches {
+            let base = match exists && format != Format::Clones {
                 true => incoming.reuse(id).await.map_err(host)?,
-                false => Checksums::default(),
+                false => Base::default(),
             };
             let data = self.open(ctx, id, format, base).await?;
             incoming.receive(self.names, id, data).await.map_err(host)
         };
         let received = Box::pin(received).await;
+
         received.and(incoming.delete().await.map_err(host))
+    }
+
+    /// Returns whether the owner supports [`Format::Files`].
+    pub(super) async fn sends_files(&self) -> bool {
+        let Some(owner) = self.owner else { return true };
+
+        // Earlier releases do not answer this, and later ones may list unknown formats.
+        let formats: Vec<Value> =
+            owner.remote.get(paths::INTERNAL_CHANGE_FORMATS).await.unwrap_or_default();
+        formats.contains(&json!(Format::Files))
     }
 
     /// Returns the best format for a new volume in this pool.
@@ -138,6 +160,7 @@ impl Fetch<'_> {
         if !format.lacks_nested() {
             return Ok(format);
         }
+
         let has_nested = match self.owner {
             None => has_subvolumes(ctx, self.volume).await?,
             // Earlier releases do not answer this, and do not send such volumes.
@@ -150,36 +173,36 @@ impl Fetch<'_> {
         Ok(if has_nested { Format::Tar } else { format })
     }
 
-    /// Requests the data as a stream with a new id. `base` describes the files to which patches are applied.
+    /// Requests the data as a stream with a new id. `base` describes the files that the receiver has.
     pub(super) async fn open(
         &self,
         ctx: &Context,
         id: TemporaryId,
         format: Format,
-        base: Checksums,
+        base: Base,
     ) -> Result<Data> {
         let source = ctx.db.read_local(|tx| POOLS.by_name(tx, self.pool)).await?;
         let source = source.ok_or_else(no_pool)?;
         let is_compressed =
             self.owner.is_some() && pool::is_compressed(&source.kind, &source.config);
-        let receiver = ctx.node.id();
-        let parts = self.parts.clone();
         let purpose = self.purpose;
         let request = DataRequest {
             id,
-            receiver,
-            parts,
+            receiver: ctx.node.id(),
+            parts: self.parts.clone(),
             format,
             purpose,
             is_compressed,
             fetches_backups: true,
             project: Some(self.project.to_owned()),
+            has_base: format == Format::Patches || !base.is_empty(),
         };
+
         let mut data: Data = match self.owner {
             None => open(ctx, self.volume, request, base, None).await?,
             Some(owner) => {
-                if format == Format::Patches {
-                    streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode()));
+                if request.has_base {
+                    streams::offer(ctx, owner.clone(), id, Cursor::new(base.encode(format)));
                 }
                 owner
                     .remote
@@ -188,6 +211,7 @@ impl Fetch<'_> {
                 Box::new(streams::receive(ctx, owner, id))
             }
         };
+
         // An instance is down during the last round of its move.
         if let Some(rate) = pool::bandwidth(&source.config)
             && !matches!(purpose, Purpose::Precopy { is_last: true, .. })
@@ -285,16 +309,19 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
     if !request.fetches_backups && !matches!(request.purpose, Purpose::Copy { .. }) {
         moved_backups::require_none(ctx, id, &receiver)?;
     }
+
     // A stream that fails later cannot contain the reason.
     if request.format.lacks_nested()
         && let Some(path) = find_subvolume(ctx, id, &request.parts).await?
     {
         return Err(host_error(&storage::Error::NestedSubvolume(path)));
     }
-    let base = match request.format {
-        Format::Patches => receive_checksums(ctx, &receiver, stream).await?,
-        _ => Checksums::default(),
+
+    let base = match request.has_base || request.format == Format::Patches {
+        true => receive_base(ctx, &receiver, &request).await?,
+        false => Base::default(),
     };
+
     let locked = match request.purpose {
         Purpose::Copy { live } => {
             let locked = ctx.jobs.lock([instance_lock(id.instance()), volume_lock(id)]).await;
@@ -312,6 +339,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
         Purpose::Precopy { .. } => None,
         Purpose::Move(id) => moves::require_open(ctx, id).await.map(|()| None)?,
     };
+
     streams::offer(ctx, receiver, stream, open(ctx, id, request, base, locked).await?);
     Ok(())
 }
@@ -337,38 +365,41 @@ pub(in crate::app) fn no_live_migration() -> Error {
     Error::invalid(text)
 }
 
-/// Reads the checksums that the receiver of a stream offers with the same id.
-async fn receive_checksums(
+/// Reads the description of the files that the receiver of a stream already has.
+async fn receive_base(
     ctx: &Context,
     receiver: &OtherMember,
-    id: TemporaryId,
-) -> Result<Checksums> {
+    request: &DataRequest,
+) -> Result<Base> {
     let mut bytes = Vec::new();
-    let received = streams::receive(ctx, receiver, id).read_to_end(&mut bytes).await;
+    let received = streams::receive(ctx, receiver, request.id).read_to_end(&mut bytes).await;
     received.context("receive the checksums of the copy")?;
-    Checksums::decode(&bytes).ok_or_else(|| receiver.remote.lost())
+
+    Base::decode(request.format, &bytes).ok_or_else(|| receiver.remote.lost())
 }
 
 async fn open(
     ctx: &Context,
     id: VolumeId,
     request: DataRequest,
-    base: Checksums,
+    base: Base,
     locked: Option<Locked>,
 ) -> Result<Data> {
     let (from, to) = tokio::io::duplex(BUFFER_BYTES);
     let from: Data = Box::new(from);
     let from = if request.is_compressed { bandwidth::compress(from) } else { from };
+
     if let Purpose::Precopy { id: move_id, .. } = request.purpose {
         let round = precopy::Request { volume: id, data: request, to };
         return ctx.state::<Precopies>().request(move_id, round).map(|()| from);
     }
+
     let (source, pool) = LocalVolume::find(ctx, id, &request.parts).await?;
     let ctx = ctx.clone();
     tokio::spawn(async move {
         let _locked = locked;
         // The receiver notices that the end is missing.
-        if let Err(error) = Box::pin(send(&ctx, &source, &pool, (&request, base), to)).await {
+        if let Err(error) = Box::pin(send(&ctx, &source, &pool, &request, base, to)).await {
             let volume = source.volume;
             tracing::warn!(?volume, "The data was not sent: {}", error.chain());
         }
@@ -380,7 +411,8 @@ async fn send(
     ctx: &Context,
     source: &LocalVolume,
     pool: &Pool,
-    (request, base): (&DataRequest, Checksums),
+    request: &DataRequest,
+    base: Base,
     mut to: DuplexStream,
 ) -> Result<()> {
     let sent = read_volumes(ctx, source, pool, (&request.parts, request.id), async |volumes| {
@@ -421,12 +453,14 @@ pub(in crate::app) async fn read_volumes(
         let prepared = volumes::prepare(pool, volume, parts, id).await;
         prepared.map_err(|error| host_error(&error))
     };
+
     if !source.may_change(ctx, parts) {
         let prepared = prepare.await?;
         let done = read(&prepared).await;
         prepared.delete().await.map_err(|error| host_error(&error))?;
         return done;
     }
+
     let done = ctx.jobs.run(ctx, "Reading volume", [data_lock(source.id)], async |job| {
         let prepared = pause::during(ctx, job, users, prepare).await?;
         let read = read(&prepared);
@@ -454,6 +488,7 @@ pub(super) fn reporter(progress: Progress) -> impl FnMut(&[u8]) {
         let millis = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
         let text = format!("{} ({}/s)", show(total), show((total - reported) * 1000 / millis));
         progress.set_metadata(Metadata::from_iter([("fs_progress".to_owned(), text.into())]));
-        (reported, since) = (total, Instant::now());
+        reported = total;
+        since = Instant::now();
     }
 }

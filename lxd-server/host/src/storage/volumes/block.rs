@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 
-use super::legacy::patch::{BLOCK_BYTES, is_zero};
+use super::tree::holes::{CHUNK_BYTES, is_zero};
 use super::{Volume, set_volume_size};
 use crate::backup::Parts;
 use crate::image::Room;
@@ -75,7 +75,7 @@ async fn write(
     let mut block = Vec::new();
     let mut offset = 0;
     while offset <= limit
-        && (&mut data).take(BLOCK_BYTES as u64).read_to_end(&mut block).await.map_err(failed)? > 0
+        && (&mut data).take(CHUNK_BYTES as u64).read_to_end(&mut block).await.map_err(failed)? > 0
     {
         if !is_zero(&block) {
             Room::take(rooms, 0, block.len() as u64)?;

@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, Cursor, ErrorKind, Read, Write};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 
+use super::frames::{Reader, Writer};
 use crate::storage::{Error, blocking};
 
 /// The bytes that are passed between the threads at a time.
@@ -25,11 +26,7 @@ pub(super) async fn produce<T: Send + 'static>(
     work: impl FnOnce(&mut dyn Write) -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     let (sender, mut chunks) = mpsc::channel(CHUNKS);
-    let work = blocking(move || {
-        let mut output = BufWriter::with_capacity(CHUNK_BYTES, Output(sender));
-        let done = work(&mut output)?;
-        output.flush().map_err(|_| Error::Interrupted).map(|()| done)
-    });
+    let work = write_chunks(sender, work);
     let forward = async move {
         while let Some(chunk) = chunks.recv().await {
             to.write_all(&chunk).await?;
@@ -39,8 +36,27 @@ pub(super) async fn produce<T: Send + 'static>(
         let _ = to.shutdown().await;
         io::Result::Ok(())
     };
+
     let (done, forwarded) = tokio::join!(work, forward);
     forwarded.map_err(|_| Error::Interrupted).and(done)
+}
+
+/// Like [`produce`], for the frames of a section. The caller ends the section.
+pub(super) async fn produce_frames<T: Send + 'static>(
+    frames: &mut Writer<impl AsyncWrite + Unpin>,
+    work: impl FnOnce(&mut dyn Write) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let (sender, mut chunks) = mpsc::channel(CHUNKS);
+    let work = write_chunks(sender, work);
+    let forward = async move {
+        while let Some(chunk) = chunks.recv().await {
+            frames.send(chunk.into()).await?;
+        }
+        Ok(())
+    };
+
+    let (done, forwarded) = tokio::join!(work, forward);
+    forwarded.and(done)
 }
 
 /// Runs blocking work that reads from a stream. For the work, an error of the stream is its end.
@@ -59,6 +75,7 @@ pub(super) async fn consume(
             }
         }
     };
+
     tokio::pin!(work);
     tokio::select! {
         done = &mut work => done,
@@ -66,8 +83,39 @@ pub(super) async fn consume(
     }
 }
 
+/// Like [`consume`], for the frames of a section.
+pub(super) async fn consume_frames(
+    frames: &mut Reader<impl AsyncRead + Unpin>,
+    work: impl FnOnce(&mut dyn Read) -> Result<(), Error> + Send + 'static,
+) -> Result<(), Error> {
+    let (sender, chunks) = mpsc::channel(CHUNKS);
+    let work = blocking(move || work(&mut Input { chunks, current: Cursor::default() }));
+    let forward = async move {
+        while let Some(frame) = frames.next().await? {
+            sender.send(frame.into()).await.map_err(|_| Error::Interrupted)?;
+        }
+        Ok(())
+    };
+
+    let (done, forwarded) = tokio::join!(work, forward);
+    done.and(forwarded)
+}
+
+async fn write_chunks<T: Send + 'static>(
+    sender: mpsc::Sender<Vec<u8>>,
+    work: impl FnOnce(&mut dyn Write) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    blocking(move || {
+        let mut output = BufWriter::with_capacity(CHUNK_BYTES, Output(sender));
+        let done = work(&mut output)?;
+        output.flush().map_err(|_| Error::Interrupted).map(|()| done)
+    })
+    .await
+}
+
 impl Write for Output {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
+        let data = &data[..data.len().min(CHUNK_BYTES)];
         self.0.blocking_send(data.to_vec()).map_err(|_| ErrorKind::BrokenPipe)?;
         Ok(data.len())
     }

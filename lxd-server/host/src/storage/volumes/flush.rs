@@ -2,14 +2,15 @@
 //!
 //! Files are flushed before the rename that gives them their name, and the rename before the database lists that name.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use rustix::fs::OFlags;
+use rustix::fs::{FileType, OFlags};
 
-use super::tree::Tree;
+use super::tree::walk::{Entry, Visitor, walk};
+use super::tree::{TOP, Tree};
 use crate::storage::{Error, blocking};
 
 /// The size of a tree above which its whole file system is flushed, because that is faster. System images are smaller.
@@ -25,9 +26,13 @@ pub async fn tree(path: &Path) -> Result<(), Error> {
 
     blocking(move || {
         let tree = Tree::open(&path, false)?;
-        let Some(entries) = list(&tree).map_err(Error::host("read", &path))? else {
+        let mut found = [Entries(vec![TOP.into()])];
+        walk(&tree, (), &mut found)?;
+
+        let [Entries(entries)] = found;
+        if entries.len() > ENTRIES_MAX {
             return file_system(&path);
-        };
+        }
 
         // Otherwise, each file would need a separate commit of the file system's journal.
         for_each(&tree, &entries, containers::start_writeback)?;
@@ -53,33 +58,23 @@ pub(in crate::storage) fn file_system(path: &Path) -> Result<(), Error> {
     flushed.map_err(Error::host("write", path))
 }
 
-/// Returns the directories and regular files of a tree, or `None` if there are too many. Links and special files cannot be
-/// opened, and reach the disk with their directory.
-fn list(tree: &Tree) -> io::Result<Option<Vec<PathBuf>>> {
-    let mut pending = vec![PathBuf::from(".")];
-    let mut entries = pending.clone();
+/// The directories and regular files of a tree, until there are too many. Links and special files cannot be opened, and
+/// reach the disk with their directory.
+struct Entries(Vec<PathBuf>);
 
-    while let Some(directory) = pending.pop() {
-        let handle = tree.find_directory(directory.as_os_str())?.ok_or(ErrorKind::NotFound)?;
+impl Visitor for Entries {
+    type Parent = ();
 
-        for entry in fs::read_dir(handle.path())? {
-            let entry = entry?;
-            let kind = entry.file_type()?;
-            let path = directory.join(entry.file_name());
-
-            if kind.is_dir() {
-                pending.push(path.clone());
-            }
-            if kind.is_dir() || kind.is_file() {
-                entries.push(path);
-            }
-            if entries.len() > ENTRIES_MAX {
-                return Ok(None);
-            }
+    fn visit(&mut self, (): &(), entry: &Entry) -> io::Result<Option<()>> {
+        if self.0.len() > ENTRIES_MAX {
+            return Ok(None);
         }
-    }
 
-    Ok(Some(entries))
+        if matches!(entry.file_type(), FileType::Directory | FileType::RegularFile) {
+            self.0.push(entry.path.to_owned());
+        }
+        Ok(Some(()))
+    }
 }
 
 fn flush_in_parallel(tree: &Tree, entries: &[PathBuf]) -> Result<(), Error> {

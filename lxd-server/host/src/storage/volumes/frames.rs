@@ -2,13 +2,17 @@
 //!
 //! An empty frame ends a section, such as a tarball. It is only sent if the section is complete.
 
+use std::io::{self, ErrorKind};
+
 use futures::{SinkExt, StreamExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::process::{ChildStdin, ChildStdout};
 use tokio_util::bytes::{Bytes, BytesMut};
 use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
 
+use crate::programs::{self, Failed, Program, Status};
 use crate::storage::Error;
 
 pub(crate) struct Writer<W>(FramedWrite<W, LengthDelimitedCodec>);
@@ -27,6 +31,11 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
         self.send(frame.into()).await
     }
 
+    /// Sends the output of a program, without ending the section.
+    pub(super) async fn send_output(&mut self, program: Program) -> Result<(), Error> {
+        program.drain(|output| self.forward(output)).await.map_err(explain)
+    }
+
     /// Ends a section.
     pub(super) async fn end(&mut self) -> Result<(), Error> {
         self.send(Bytes::new()).await
@@ -35,6 +44,15 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
     /// Ends the stream. A receiver that has all frames may already have closed its end.
     pub(super) async fn close(mut self) {
         let _ = SinkExt::<Bytes>::close(&mut self.0).await;
+    }
+
+    async fn forward(&mut self, output: ChildStdout) -> io::Result<()> {
+        let mut data = programs::chunks(output)?;
+        while let Some(chunk) = data.next().await {
+            // A broken pipe would be attributed to the program.
+            self.send(chunk?).await.map_err(|_| ErrorKind::ConnectionAborted)?;
+        }
+        Ok(())
     }
 }
 
@@ -71,10 +89,33 @@ impl<R: AsyncRead + Unpin> Reader<R> {
         value.transpose().map_err(|_| Error::Interrupted)
     }
 
+    /// Passes the rest of a section to a program.
+    pub(super) async fn feed(&mut self, program: Program) -> Result<(), Error> {
+        program.feed(|input| self.forward(input)).await.map_err(explain)
+    }
+
+    async fn forward(&mut self, mut input: ChildStdin) -> io::Result<()> {
+        while let Some(frame) = self.next().await.map_err(|_| ErrorKind::UnexpectedEof)? {
+            input.write_all(&frame).await?;
+        }
+        Ok(())
+    }
+
     async fn read(&mut self) -> Result<BytesMut, Error> {
         match self.left.take() {
             Some(frame) => Ok(frame),
-            None => self.frames.next().await.and_then(Result::ok).ok_or(Error::Interrupted),
+            None => tokio::select! {
+                frame = self.frames.next() => frame.and_then(Result::ok).ok_or(Error::Interrupted),
+                () = programs::cancelled() => Err(Error::Interrupted),
+            },
         }
+    }
+}
+
+/// Distinguishes a failure of the stream from one of the program at its end.
+fn explain(failed: Failed) -> Error {
+    match failed.status {
+        Status::Io(_) => Error::Interrupted,
+        _ => failed.into(),
     }
 }

@@ -4,3 +4,4 @@ pub(super) mod backup;
 pub(crate) mod extras;
 pub(super) mod foreign;
 pub(super) mod saved;
+pub(super) mod tarball;

@@ -180,7 +180,7 @@ async fn download_sparse(
         if data.fill_buf()?.is_empty() {
             return Ok(None);
         }
-        let file = extras::create_file(&tree, path.as_os_str())?;
+        let file = tree.create_file(path.as_os_str())?;
         file.map(|file| holes::write_with_holes(data, &file)).transpose()
     };
     match saved.repository.download(&saved.id, &source, write).await {

@@ -13,9 +13,9 @@ use rustix::fs::OFlags;
 
 use super::section::{self, Action, Change, Expected, block_length};
 use crate::storage::Error;
-use crate::storage::volumes::legacy::patch;
 use crate::storage::volumes::subvolume::{self, Nested};
-use crate::storage::volumes::tree::{Handle, Tree};
+use crate::storage::volumes::tree::shared::Shared;
+use crate::storage::volumes::tree::{Handle, Tree, holes};
 
 /// The file to which blocks are written.
 struct Selected {
@@ -30,18 +30,22 @@ struct Place {
     path: PathBuf,
 }
 
-/// Applies the next section.
-pub(crate) fn section(tree: &Tree, from: &mut dyn Read) -> Result<(), Error> {
+/// Applies the next section. Shared files are copied before they change.
+pub(crate) fn section(tree: &Tree, mut shared: Shared, from: &mut dyn Read) -> Result<(), Error> {
     if tree.has_subvolumes {
         subvolume::unlock(&tree.path).map_err(Error::host("update", &tree.path))?;
     }
+
     let mut selected = None;
     while let Some(change) = section::read(from).map_err(|_| Error::Interrupted)? {
+        let failed = |error| tree.failed("update", &change.path, error);
         if let Action::Expect(expected) = change.action {
             check(tree, &change.path, expected)?;
+            shared.separate(tree, &change.path).map_err(failed)?;
         }
-        apply(tree, &change, &mut selected).map_err(|e| tree.failed("update", &change.path, e))?;
+        apply(tree, &change, &mut selected).map_err(failed)?;
     }
+
     Ok(())
 }
 
@@ -82,7 +86,7 @@ fn apply(tree: &Tree, change: &Change, selected: &mut Option<Selected>) -> io::R
         }
         Action::Block { offset } => match selected {
             Some(Selected { file, size }) if data.is_empty() => {
-                patch::erase(file, *offset, block_length(*offset, *size))?;
+                holes::erase(file, *offset, block_length(*offset, *size))?;
             }
             Some(Selected { file, .. }) => file.write_all_at(data, *offset)?,
             None => {}

@@ -1,4 +1,4 @@
-//! The sections of [`super::Format::Files`], in streams and in journals.
+//! The format of changes, in streams and in journals.
 //!
 //! A change consists of two fields, each preceded by its length: its description and its data. An empty description ends the
 //! section. No change depends on the former contents of its path, so sections can be applied again after a crash.
@@ -26,7 +26,7 @@ pub(crate) struct Change {
 /// The kind of a change. Actions that create something first delete the present entry.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Action {
-    /// Checks that the base has a file or directory that the following changes need.
+    /// Checks that the base has a file or directory. It precedes the first change of each.
     Expect(Expected),
     Remove,
     Directory,

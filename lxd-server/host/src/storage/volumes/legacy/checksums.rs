@@ -7,28 +7,28 @@ use std::collections::HashMap;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
 
-use jiff::Timestamp;
-use rustix::fs::{OFlags, SeekFrom};
+use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
-use tokio_util::sync::CancellationToken;
+use tokio::io::AsyncWrite;
 
-use super::patch::{self, BLOCK_BYTES, Patch, is_zero};
-use super::unchanged::{Listing, Stamp, Version, XATTR_BYTES_MAX};
-use crate::storage::volumes::transfer::cache::{Cache, Entries, Entry, has_reliable_versions};
+use super::kept::{self, Candidate, Kept, Stamp};
+use super::patch::{self, BLOCK_BYTES, Patch};
+use crate::storage::volumes::archive::tarball;
+use crate::storage::volumes::frames::Writer;
+use crate::storage::volumes::moment::{Moment, Reading};
+use crate::storage::volumes::transfer::cache::Cache;
+use crate::storage::volumes::tree::holes::{self, is_zero};
+use crate::storage::volumes::tree::listing::Listing;
+use crate::storage::volumes::tree::version::{Activity, Version, has_lasting_versions};
+use crate::storage::volumes::tree::{Tree, XATTR_BYTES_MAX};
 use crate::storage::{Error, blocking};
 
-pub(crate) type Hash = [u8; 32];
-/// The files that a receiver keeps, and the changes that it has to make to them.
-type Changes = (Vec<(String, Stamp)>, Vec<Patch>);
+type Hash = [u8; 32];
 
 /// The regular files of a volume, by the hash of their names, owner, mode and extended attributes.
-///
-/// Unlike the native streams of drivers, checksums work between different drivers, and need no common snapshot that
-/// occupies space.
 #[derive(Default, Serialize, Deserialize)]
-pub struct Checksums(HashMap<Hash, File>);
+pub(crate) struct Checksums(HashMap<Hash, File>);
 
 #[derive(Serialize, Deserialize)]
 struct File {
@@ -43,122 +43,129 @@ struct File {
     version: Option<Version>,
 }
 
-/// The use of the cache of a volume while its files are read.
-#[derive(Clone)]
-pub(crate) enum Caching {
-    Off,
-    /// The files are those of a snapshot, which may share some with the volume.
-    Read(Cache),
-    /// The files are those of the volume. All changes before `written` are on disk, so later writes to mapped files change
-    /// the ctime.
-    Update {
-        cache: Cache,
-        written: Timestamp,
-    },
+/// The files that need not be read again while they keep their version.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Versioned(HashMap<Hash, Entry>);
+
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    version: Version,
+    blocks: Vec<(u64, Hash)>,
+}
+
+/// The files that a receiver keeps, and the changes that it has to make to them.
+#[derive(Default)]
+struct Changes {
+    kept: Kept,
+    patches: Vec<Patch>,
 }
 
 impl Checksums {
-    /// Returns the checksums as they are sent to another member.
-    pub fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("hashes and numbers can be written")
-    }
-
-    /// Parses the result of [`Self::encode`]. Returns `None` if it is incomplete.
-    pub fn decode(bytes: &[u8]) -> Option<Self> {
-        postcard::from_bytes(bytes).ok()
-    }
-
     /// Returns whether there are no files to compare with.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Replaces the checksums by those of a volume that does not change, and returns the differences.
-    pub(crate) async fn advance(
+    /// Sends a volume to a receiver that has these files, and replaces the checksums by those of the volume.
+    pub(crate) async fn send(
         &mut self,
-        root: &Path,
-        caching: Caching,
-    ) -> Result<Changes, Error> {
-        let caching = if has_reliable_versions(root) { caching } else { Caching::Off };
-        let root = root.to_owned();
+        moment: &Moment,
+        cache: &Cache,
+        frames: &mut Writer<impl AsyncWrite + Unpin>,
+    ) -> Result<(), Error> {
+        let reading = moment.open().await?;
+        let cache = cache.clone();
         let old = std::mem::take(self);
-        let stop = CancellationToken::new();
-        // Reading can take hours, and a stopping daemon waits for blocking tasks.
-        let _stop = stop.clone().drop_guard();
-        let used = caching.clone();
         let compared = blocking(move || {
-            let new = Self::read(&root, &old, &used, &stop);
+            let new = Self::read(&reading, &old, &cache)?;
             Ok((new.changes_since(&old), new))
         });
-        let changes;
-        (changes, *self) = compared.await?;
-        if let Caching::Update { cache, .. } = caching {
-            cache.save(self.entries().collect()).await;
-        }
-        Ok(changes)
+        let (changes, new) = compared.await?;
+        *self = new;
+
+        changes.kept.send(frames).await?;
+        patch::send(&moment.path, &changes.patches, frames).await?;
+        tarball::send(moment, &changes.kept.paths(), frames).await
     }
 
-    /// Reads a volume, except for the files that it shares with an `earlier` snapshot or with the cache.
-    fn read(root: &Path, earlier: &Self, caching: &Caching, stop: &CancellationToken) -> Self {
-        let (mut known, written) = match caching {
-            Caching::Off => (Entries::new(), None),
-            Caching::Read(cache) => (cache.load(), None),
-            Caching::Update { cache, written } => (cache.load(), Some(*written)),
-        };
-        let mut shared = Entries::from_iter(earlier.entries());
+    /// Reads a volume, except for the files that it shares with an `earlier` snapshot or with the cache. Blocks.
+    pub(crate) fn read(reading: &Reading, earlier: &Self, cache: &Cache) -> Result<Self, Error> {
+        let tree = reading.tree();
+        let horizon = reading.activity.horizon(tree)?;
+        let is_lasting = has_lasting_versions(&tree.path);
+        let mut cached = cache.load();
+        let mut shared = earlier.versioned();
         let mut buffer = vec![0; BLOCK_BYTES];
-        let is_reliable = has_reliable_versions(root);
-        let mut read = |(names, version): (Vec<String>, Option<Version>)| {
-            let file = patch::open(root, &names[0], OFlags::RDONLY)?;
-            let found = file.metadata()?;
-            let version = version.filter(|_| is_reliable);
-            let key = identify(&file, &found, &names, &mut buffer)?;
-            let mut entries = shared.remove(&key).into_iter().chain(known.remove(&key));
-            let blocks =
-                match entries.find(|one| (Some(one.version), one.size) == (version, found.len())) {
-                    Some(same) => same.blocks,
-                    None => hash_blocks(&file, found.len(), &mut buffer, stop)?,
-                };
-            let stamp = Stamp::of(&found);
-            let nanoseconds = found.mtime_nsec();
+
+        let mut read = |Candidate { names, found }: Candidate| {
+            tree.require_wanted()?;
+            let file = patch::open(&tree.path, &names[0], OFlags::RDONLY)?;
+            let metadata = file.metadata()?;
+            let key = identify(&file, &metadata, &names, &mut buffer)?;
+
+            let version = Some(found.version).filter(|one| is_lasting && one.is_older(horizon));
+            let mut known =
+                shared.0.remove(&key).into_iter().chain(cached.checksums.0.remove(&key));
+            let blocks = match known.find(|entry| Some(entry.version) == version) {
+                Some(same) => same.blocks,
+                None => hash_blocks(tree, &file, metadata.len(), &mut buffer)?,
+            };
+
+            let stamp = Stamp::of(&metadata);
+            let nanoseconds = metadata.mtime_nsec();
             io::Result::Ok((key, File { stamp, nanoseconds, blocks, names, version }))
         };
-        let inodes = Listing::read(root, Timestamp::MAX).into_inodes(written);
-        Self(
-            inodes
-                .take_while(|_| !stop.is_cancelled())
-                .filter_map(|inode| read(inode).ok())
-                .collect(),
-        )
+        let listing = Listing::read_if_small(tree)?;
+        let new = Self(kept::candidates(&listing).filter_map(|file| read(file).ok()).collect());
+        tree.require_wanted().map_err(Error::host("read", &tree.path))?;
+
+        if reading.activity != Activity::Snapshot {
+            cached.checksums = new.versioned();
+            cache.save(&cached);
+        }
+        Ok(new)
     }
 
-    /// Returns the files that have a version.
-    fn entries(&self) -> impl Iterator<Item = (Hash, Entry)> {
-        self.0.iter().filter_map(|(key, file)| {
-            let version = file.version?;
-            let size = file.stamp.size;
-            Some((*key, Entry { version, size, blocks: file.blocks.clone() }))
-        })
+    fn versioned(&self) -> Versioned {
+        let entries = self.0.iter().filter_map(|(key, file)| {
+            Some((*key, Entry { version: file.version?, blocks: file.blocks.clone() }))
+        });
+        Versioned(entries.collect())
     }
 
     fn changes_since(&self, base: &Self) -> Changes {
-        let mut kept = Vec::new();
-        let mut patches = Vec::new();
+        let mut changes = Changes::default();
+
         for (new, old) in self.0.iter().filter_map(|(key, new)| Some((new, base.0.get(key)?))) {
             let mut blocks = Vec::from_iter(new.blocks_not_in(old));
             if blocks.len() == new.blocks.len() {
                 continue;
             }
+            changes.kept.add(&new.names, old.stamp);
+
             blocks.extend(old.blocks_not_in(new));
             blocks.sort_unstable();
             blocks.dedup();
-            kept.extend(new.names.iter().map(|name| (name.clone(), old.stamp)));
+
             let File { stamp, nanoseconds, .. } = *new;
-            if !blocks.is_empty() || (stamp, nanoseconds) != (old.stamp, old.nanoseconds) {
-                patches.push(Patch { path: new.names[0].clone(), stamp, nanoseconds, blocks });
+            if !blocks.is_empty() || stamp != old.stamp || nanoseconds != old.nanoseconds {
+                changes.patches.push(Patch {
+                    path: new.names[0].clone(),
+                    stamp,
+                    nanoseconds,
+                    blocks,
+                });
             }
         }
-        (kept, patches)
+
+        changes
+    }
+}
+
+impl Versioned {
+    /// Replaces each version, or removes its file.
+    pub(crate) fn map_versions(&mut self, map: impl Fn(Version) -> Option<Version>) {
+        self.0.retain(|_, entry| map(entry.version).inspect(|new| entry.version = *new).is_some());
     }
 }
 
@@ -196,18 +203,19 @@ fn identify(
 
 /// Returns the hashes of a file's blocks, without reading its holes.
 fn hash_blocks(
+    tree: &Tree,
     file: &fs::File,
     size: u64,
     buffer: &mut [u8],
-    stop: &CancellationToken,
 ) -> io::Result<Vec<(u64, Hash)>> {
     let mut blocks = Vec::with_capacity(1);
     let mut offset = 0;
-    while offset < size && !stop.is_cancelled() {
-        let number = match rustix::fs::seek(file, SeekFrom::Data(offset)) {
-            Err(rustix::io::Errno::NXIO) => break,
-            found => found? / BLOCK_BYTES as u64,
-        };
+
+    while offset < size {
+        tree.require_wanted()?;
+        let Some(found) = holes::next_data(file, offset)? else { break };
+
+        let number = found / BLOCK_BYTES as u64;
         let (start, length) = patch::locate(number, size);
         let data = &mut buffer[..length];
         file.read_exact_at(data, start)?;

@@ -4,39 +4,42 @@
 //! A patch is a frame that describes the file, one frame for each block, and an empty frame. The frame of a block starts with
 //! its number, and has no data if the block only contains zeros.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::fs::{FallocateFlags, Mode, OFlags, ResolveFlags, Timespec, Timestamps};
+use rustix::fs::{Mode, OFlags, ResolveFlags, Timespec, Timestamps};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::unchanged::Stamp;
+use super::kept::Stamp;
 use crate::image::Room;
 use crate::storage::volumes::frames::{Reader, Writer};
-use crate::storage::volumes::transfer::linked::Shared;
+use crate::storage::volumes::tree::Tree;
+use crate::storage::volumes::tree::holes::{erase, is_zero};
+use crate::storage::volumes::tree::shared::Shared;
 use crate::storage::{Error, blocking};
 
 /// The unit in which files are compared. The checksums of one terabyte need 40 MB of memory.
-pub(crate) const BLOCK_BYTES: usize = 1 << 20;
+pub(super) const BLOCK_BYTES: usize = 1 << 20;
 
 /// The changes of a file.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Patch {
-    pub(crate) path: String,
+pub(super) struct Patch {
+    pub(super) path: String,
     /// The new size and mtime.
-    pub(crate) stamp: Stamp,
-    pub(crate) nanoseconds: i64,
+    pub(super) stamp: Stamp,
+    pub(super) nanoseconds: i64,
     /// The numbers of the changed blocks.
     #[serde(skip)]
-    pub(crate) blocks: Vec<u64>,
+    pub(super) blocks: Vec<u64>,
 }
 
 /// Sends patches with the data of the volume at `root`.
-pub(crate) async fn send(
+pub(super) async fn send(
     root: &Path,
     patches: &[Patch],
     frames: &mut Writer<impl AsyncWrite + Unpin>,
@@ -65,7 +68,14 @@ pub(crate) async fn receive(
     rooms: &mut [Room],
 ) -> Result<(), Error> {
     while let Some(patch) = frames.next_value::<Patch>().await? {
-        shared.separate(root, &patch.path).await?;
+        let tree = Tree::open(root, false)?;
+        let path = OsString::from(&patch.path);
+        let separated = blocking(move || match shared.separate(&tree, &path) {
+            Ok(()) => Ok(shared),
+            Err(error) => Err(tree.failed("update", &path, error)),
+        });
+        shared = separated.await?;
+
         let failed = || Error::host("update", &root.join(&patch.path));
         let file = Arc::new(open(root, &patch.path, OFlags::WRONLY).map_err(failed())?);
         while let Some(frame) = frames.next().await? {
@@ -75,6 +85,7 @@ pub(crate) async fn receive(
             let failed = failed();
             blocking(move || write_block(&file, &frame, size).map_err(failed)).await?;
         }
+
         let failed = failed();
         blocking(move || complete(&file, &patch).map_err(failed)).await?;
     }
@@ -82,7 +93,7 @@ pub(crate) async fn receive(
 }
 
 /// Opens a regular file of a volume without following links, which containers control.
-pub(crate) fn open(root: &Path, path: &str, access: OFlags) -> io::Result<File> {
+pub(super) fn open(root: &Path, path: &str, access: OFlags) -> io::Result<File> {
     let flags = access | OFlags::CLOEXEC | OFlags::NOCTTY | OFlags::NONBLOCK | OFlags::NOATIME;
     let inside = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
     let file =
@@ -91,25 +102,10 @@ pub(crate) fn open(root: &Path, path: &str, access: OFlags) -> io::Result<File> 
 }
 
 /// Returns the offset and the length of a block in a file of this size.
-pub(crate) fn locate(number: u64, size: u64) -> (u64, usize) {
+pub(super) fn locate(number: u64, size: u64) -> (u64, usize) {
     let offset = number.saturating_mul(BLOCK_BYTES as u64);
     let rest = usize::try_from(size.saturating_sub(offset)).unwrap_or(usize::MAX);
     (offset, rest.min(BLOCK_BYTES))
-}
-
-pub(crate) fn is_zero(data: &[u8]) -> bool {
-    // Comparing slices is much faster than testing each byte.
-    data.split_first().is_none_or(|(first, rest)| *first == 0 && data.starts_with(rest))
-}
-
-/// Replaces a block of a file by a hole, or by zeros if the file system has no holes. Only the last block may be short.
-pub(crate) fn erase(file: &File, offset: u64, length: usize) -> io::Result<()> {
-    let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-    // A hole that ends at the end of the file would keep its last page.
-    match rustix::fs::fallocate(file, hole, offset, length.next_power_of_two() as u64) {
-        Err(rustix::io::Errno::NOTSUP) => file.write_all_at(&vec![0; length], offset),
-        punched => Ok(punched?),
-    }
 }
 
 fn read_block(file: &File, number: u64, size: u64) -> io::Result<Vec<u8>> {

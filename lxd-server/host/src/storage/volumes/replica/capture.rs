@@ -6,15 +6,16 @@ use std::mem;
 use std::path::PathBuf;
 
 use base::id::PointId;
-use jiff::Timestamp;
 use tokio::io::AsyncWrite;
 
 use super::{Format, Part, Store, exists, native, zfs};
 use crate::storage::managed::contents;
+use crate::storage::volumes::changes::btrfs;
 use crate::storage::volumes::changes::manifest::Manifest;
-use crate::storage::volumes::changes::pass::{self, Activity};
+use crate::storage::volumes::moment::{Moment, Reading};
 use crate::storage::volumes::tree::Tree;
-use crate::storage::volumes::{Volume, bridge, flush, nested, snapshot_path, subvolume};
+use crate::storage::volumes::tree::version::{Activity, Horizon};
+use crate::storage::volumes::{ChangedRanges, Volume, bridge, flush, nested, snapshot_path};
 use crate::storage::{Error, blocking, driver};
 
 /// The most passes over a volume before it is paused.
@@ -47,9 +48,11 @@ pub struct Capture {
     /// The bytes that each live pass has read.
     efforts: Vec<u64>,
     /// The time up to which all changes of the source were written back.
-    written: Timestamp,
-    /// A copy of the source that is deleted at the end.
-    temporary: Option<PathBuf>,
+    written: Horizon,
+    /// The ranges that were reported for the next section.
+    ranges: ChangedRanges,
+    /// The files of the last section, unless they stay in the store as a base.
+    temporary: Option<Moment>,
     state: State,
 }
 
@@ -61,7 +64,7 @@ enum State {
     /// The last section is a stream of the point's volume in ZFS.
     Captured,
     /// The last section is read from a tree that does not change.
-    Still(Tree),
+    Still(Reading),
     /// The last section is in a file.
     Spooled(File),
     Sent,
@@ -87,8 +90,13 @@ impl Store {
             if store.has_zfs_point(base) {
                 return zfs::is_unchanged(&store, &path, base);
             }
-            let Some(manifest) = Manifest::load(&store.manifest(base)) else { return Ok(false) };
-            manifest.for_origin(contents(&path)).describes(&Tree::open(&path, store.is_btrfs())?)
+
+            let Some(mut manifest) = Manifest::load(&store.manifest(base)) else {
+                return Ok(false);
+            };
+            let tree = Tree::open(&path, store.is_btrfs())?;
+            manifest.set_origin(&contents(&path), &tree);
+            manifest.describes(&tree)
         })
         .await
     }
@@ -107,6 +115,7 @@ impl Store {
             Source::Snapshot(volume, name) => (snapshot_path(&self.pool, volume, name), true),
         };
         self.create_folder()?;
+
         let has_nested = !nested::list(&driver::of(&self.pool)?, &path).await?.is_empty();
         let (format, base, manifest) = match accepted {
             Format::Btrfs if self.is_btrfs() && !has_nested => {
@@ -123,15 +132,17 @@ impl Store {
                 (Format::Files, base.filter(|_| manifest.is_some()), manifest)
             }
         };
+
         Ok(Capture {
             part: Part { point, base, format, number: 0, replaces_base: !is_snapshot },
             store: self.clone(),
-            manifest: manifest.unwrap_or_default().for_origin(contents(&path)),
+            manifest: manifest.unwrap_or_default(),
             path,
             is_snapshot,
             has_nested,
             efforts: Vec::new(),
-            written: Timestamp::MIN,
+            written: Horizon::NONE,
+            ranges: ChangedRanges::default(),
             temporary: None,
             state: State::Open,
         })
@@ -162,6 +173,11 @@ impl Capture {
         self.part.replaces_base = false;
     }
 
+    /// Reports how the volume has changed since the previous section, or since the base. Must precede [`Self::fix`].
+    pub fn report(&mut self, ranges: ChangedRanges) {
+        self.ranges = ranges;
+    }
+
     /// Returns whether [`Self::fix`] only gets the files of one moment if the users of the volume are paused.
     pub fn needs_pause(&self) -> bool {
         !self.is_snapshot && (self.store.is_dir() || self.has_nested)
@@ -174,6 +190,7 @@ impl Capture {
             [last] => last > SMALL_EFFORT,
             [.., former, last] => last > SMALL_EFFORT && last < former / 2,
         };
+
         let is_possible = matches!(self.state, State::Open) && self.is_live();
         (is_possible && is_worthwhile && self.efforts.len() < LIVE_PASSES_MAX).then_some(self.part)
     }
@@ -183,10 +200,11 @@ impl Capture {
         if self.is_snapshot || self.store.is_dir() {
             return Ok(());
         }
+
         let path = self.path.clone();
         let format = self.part.format;
         let written = blocking(move || {
-            let time = if format == Format::Files { pass::next_tick() } else { Timestamp::MIN };
+            let time = if format == Format::Files { Horizon::after_tick() } else { Horizon::NONE };
             flush::file_system(&path).map(|()| time)
         });
         self.written = written.await?;
@@ -198,20 +216,35 @@ impl Capture {
         let State::Open = mem::replace(&mut self.state, State::Failed) else {
             return Err(Error::Interrupted);
         };
+
+        let point = self.part.point;
+        let activity =
+            if self.is_snapshot { Activity::Snapshot } else { Activity::Still(self.written) };
         self.state = match self.part.format {
-            Format::Btrfs => State::Snapshot(self.take_snapshot().await?),
             Format::Zfs => {
-                zfs::capture(&self.store, &self.path, self.part.point).await?;
+                zfs::capture(&self.store, &self.path, point).await?;
                 State::Captured
             }
-            Format::Files if self.is_live() => State::Spooled(self.spool().await?),
-            Format::Files if self.store.is_dir() => State::Still(self.open()?),
+            // The copy of a volume stays in the store, as the base of the next point.
+            Format::Btrfs if !self.is_snapshot => {
+                let moment = self.capture(self.store.tree(point), activity).await?;
+                btrfs::require_sendable(&moment.path).await?;
+                State::Snapshot(moment.path.clone())
+            }
+            Format::Btrfs => {
+                let moment = self.capture(self.store.temporary(point), activity).await?;
+                State::Snapshot(self.temporary.insert(moment).path.clone())
+            }
             Format::Files => {
-                let copy = self.temporary.insert(self.store.temporary(self.part.point));
-                driver::of(&self.store.pool)?.copy_volume(&self.path, copy).await?;
-                State::Still(Tree::open(copy, self.store.is_btrfs())?)
+                let moment = self.capture(self.store.temporary(point), activity).await?;
+                let reading = self.temporary.insert(moment).open().await?;
+                match self.is_live() {
+                    true => State::Spooled(self.spool(reading).await?),
+                    false => State::Still(reading),
+                }
             }
         };
+
         Ok(self.part)
     }
 
@@ -223,12 +256,14 @@ impl Capture {
         let mut next = State::Sent;
         match mem::replace(&mut self.state, State::Failed) {
             State::Open if self.is_live() => {
-                let effort = self.send_pass(self.open()?, Activity::InUse, to).await?;
+                let moment =
+                    self.capture(self.store.temporary(self.part.point), Activity::InUse).await?;
+                let effort = self.send_pass(moment.open().await?, to).await?;
                 self.efforts.push(effort);
                 next = State::Open;
             }
-            State::Still(tree) => {
-                self.send_pass(tree, Activity::Still { written: self.written }, to).await?;
+            State::Still(reading) => {
+                self.send_pass(reading, to).await?;
             }
             State::Snapshot(snapshot) => {
                 let base = self.part.base.map(|base| self.store.tree(base));
@@ -241,6 +276,7 @@ impl Capture {
             }
             State::Open | State::Sent | State::Failed => return Err(Error::Interrupted),
         }
+
         self.state = next;
         self.part.number += 1;
         Ok(())
@@ -251,9 +287,11 @@ impl Capture {
         let Self { part, store, manifest, state: State::Sent, .. } = self else {
             return Err(Error::Interrupted);
         };
+
         if let Some(temporary) = &self.temporary {
-            store.remove(temporary).await?;
+            temporary.delete().await?;
         }
+
         if self.is_snapshot || part.format != Format::Files {
             return Ok(());
         }
@@ -266,50 +304,42 @@ impl Capture {
         self.store.is_dir() && !self.is_snapshot
     }
 
-    fn open(&self) -> Result<Tree, Error> {
-        Tree::open(&self.path, self.store.is_btrfs())
-    }
-
-    async fn take_snapshot(&mut self) -> Result<PathBuf, Error> {
-        let from = self.path.clone();
-        let point = self.part.point;
-        self.temporary = self.is_snapshot.then(|| self.store.temporary(point));
-        let to = self.temporary.clone().unwrap_or_else(|| self.store.tree(point));
-        let taken = move || subvolume::freeze(&from, &to).map(|()| to);
-        let failed = Error::host("copy", &self.path);
-        blocking(move || taken().map_err(failed)).await
+    async fn capture(&mut self, copy: PathBuf, activity: Activity) -> Result<Moment, Error> {
+        let mut moment = Moment::capture(&self.store.pool, &self.path, copy, activity).await?;
+        moment.ranges = mem::take(&mut self.ranges);
+        Ok(moment)
     }
 
     /// Writes the last section to a file without a name, so that the pause does not depend on the network.
-    async fn spool(&mut self) -> Result<File, Error> {
-        let tree = self.open()?;
+    async fn spool(&mut self, reading: Reading) -> Result<File, Error> {
         let folder = self.store.folder.clone();
         let mut manifest = mem::take(&mut self.manifest);
         let spooled = blocking(move || {
             let failed = |error| Error::host("write to", &folder)(error);
             let mut spool = BufWriter::new(tempfile::tempfile_in(&folder).map_err(failed)?);
-            let activity = Activity::Still { written: Timestamp::MIN };
-            pass::send(&tree, activity, &mut manifest, &mut spool)?;
+            reading.send(&mut manifest, &mut spool)?;
+
+            // Rewinding also empties the buffer.
             spool.rewind().map_err(failed)?;
             Ok((spool.into_parts().0, manifest))
         });
-        let file;
-        (file, self.manifest) = spooled.await?;
+
+        let (file, manifest) = spooled.await?;
+        self.manifest = manifest;
         Ok(file)
     }
 
+    /// Sends a section with the changed files, and returns the bytes that were read.
     async fn send_pass(
         &mut self,
-        tree: Tree,
-        activity: Activity,
+        reading: Reading,
         to: impl AsyncWrite + Unpin,
     ) -> Result<u64, Error> {
         let mut manifest = mem::take(&mut self.manifest);
-        let sent = bridge::produce(to, move |to| {
-            Ok((pass::send(&tree, activity, &mut manifest, to)?, manifest))
-        });
-        let effort;
-        (effort, self.manifest) = sent.await?;
+        let sent = bridge::produce(to, move |to| Ok((reading.send(&mut manifest, to)?, manifest)));
+
+        let (effort, manifest) = sent.await?;
+        self.manifest = manifest;
         Ok(effort)
     }
 }

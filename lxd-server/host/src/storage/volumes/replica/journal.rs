@@ -14,6 +14,7 @@ use crate::storage::volumes::changes::apply;
 use crate::storage::volumes::changes::section::{self, Action, Change};
 use crate::storage::volumes::flush;
 use crate::storage::volumes::tree::Tree;
+use crate::storage::volumes::tree::shared::Shared;
 use crate::storage::{Error, mount};
 
 /// The usual unit in which file systems allocate space.
@@ -91,7 +92,7 @@ pub(super) fn settle(store: &Store, point: PointId) -> Result<(), Error> {
     }
     let tree = Tree::open(&target, store.is_btrfs())?;
     while !sections.fill_buf().map_err(Error::host("read", &path))?.is_empty() {
-        apply::section(&tree, &mut sections)?;
+        apply::section(&tree, Shared::default(), &mut sections)?;
     }
     flush::file_system(folder)?;
     fs::remove_file(&path).map_err(Error::host("remove", &path))?;

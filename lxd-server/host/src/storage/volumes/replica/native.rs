@@ -6,15 +6,14 @@
 use std::io;
 use std::path::Path;
 
-use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Part, Store, point_of};
 use crate::path::Directory;
-use crate::programs::{Failed, Program, Status};
+use crate::programs::Failed;
 use crate::storage::Error;
+use crate::storage::volumes::changes::btrfs;
 use crate::storage::volumes::frames::{Reader, Writer};
-use crate::storage::volumes::transfer::{receive, send};
 use crate::storage::volumes::{flush, rename, subvolume};
 
 /// The messages of `btrfs receive` if the base is missing or differs from the sender's.
@@ -33,6 +32,7 @@ pub(super) fn is_unchanged(volume: &Path, base: &Path) -> Result<bool, Error> {
         let is_same = base.parent == state.uuid && base.changed == state.changed;
         io::Result::Ok(is_same && subvolume::list(volume)?.is_empty())
     };
+
     // The state only shows committed transactions, but a visible change makes the commit unnecessary.
     if !is_same().map_err(Error::host("read", volume))? {
         return Ok(false);
@@ -47,24 +47,10 @@ pub(super) async fn send(
     base: Option<&Path>,
     to: impl AsyncWrite + Unpin,
 ) -> Result<(), Error> {
-    let send = Program::worker("btrfs").args(["send", "--quiet"]);
-    let send = base.into_iter().fold(send, |send, base| send.arg("-p").arg(base)).arg(snapshot);
-    send_output(snapshot.file_name().unwrap_or_default().to_string_lossy(), send, to).await
-}
-
-/// Sends a frame with `header`, and then the output of a program.
-pub(super) async fn send_output(
-    header: impl Serialize,
-    program: Program,
-    to: impl AsyncWrite + Unpin,
-) -> Result<(), Error> {
     let mut frames = Writer::new(to);
-    frames.send_value(header).await?;
-    match program.drain(|output| send::send_data(output, &mut frames)).await {
-        Err(Failed { status: Status::Io(_), .. }) => return Err(Error::Interrupted),
-        sent => sent?,
-    }
-    frames.end().await?;
+    frames.send_value(snapshot.file_name().unwrap_or_default().to_string_lossy()).await?;
+    btrfs::send(snapshot, base, &mut frames).await?;
+
     frames.close().await;
     Ok(())
 }
@@ -78,17 +64,19 @@ pub(super) async fn receive(
     if part.base.is_some_and(|base| !is_base(&store.tree(base))) {
         return Err(Error::NoBase);
     }
+
     let mut frames = Reader::new(from);
     let name = frames.next_value::<String>().await?;
     let name = name.filter(|name| point_of(name) == Some(part.point)).ok_or(Error::Interrupted)?;
-    let program = Program::worker("btrfs").args(["receive", "--quiet"]).arg(&store.folder);
+
     let lacks_base = |failed: &Failed| NO_BASE.iter().any(|text| failed.stderr.contains(text));
-    match receive::feed(program, &mut frames).await {
+    match btrfs::receive(&store.folder, &mut frames).await {
         Err(Error::Program(failed)) if part.base.is_some() && lacks_base(&failed) => {
             return Err(Error::NoBase);
         }
         received => received?,
     }
+
     let received = store.folder.entry(&name);
     let target = store.tree(part.point);
     if received == target { Ok(()) } else { rename(&received, &target).await }

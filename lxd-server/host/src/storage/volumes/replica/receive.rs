@@ -7,6 +7,7 @@ use super::{Format, Part, Store, exists, journal, native, zfs};
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::changes::apply;
 use crate::storage::volumes::tree::Tree;
+use crate::storage::volumes::tree::shared::Shared;
 use crate::storage::volumes::{Claim, Draft, bridge, flush, rename, rename_once};
 use crate::storage::{Error, blocking, btrfs};
 
@@ -131,7 +132,7 @@ impl Store {
             self.create_tree(part).await?;
         }
         let tree = Tree::open(&self.tree(part.point), self.is_btrfs())?;
-        bridge::consume(from, move |from| apply::section(&tree, from)).await
+        bridge::consume(from, move |from| apply::section(&tree, Shared::default(), from)).await
     }
 
     /// Creates the volume to which the sections of a point are applied.

@@ -7,7 +7,6 @@ use std::io::{self, Cursor, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 
-use jiff::Timestamp;
 use proptest::prelude::{ProptestConfig, proptest};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -17,10 +16,11 @@ use tokio::io::AsyncReadExt;
 
 use super::*;
 use crate::storage::volumes::changes::manifest::Manifest;
-use crate::storage::volumes::changes::pass::{self, Activity};
+use crate::storage::volumes::changes::pass;
 use crate::storage::volumes::changes::section::BLOCK_BYTES;
 use crate::storage::volumes::tree::Tree;
-use crate::storage::volumes::{Claim, snapshot_path};
+use crate::storage::volumes::tree::version::{Activity, Horizon};
+use crate::storage::volumes::{ChangedRanges, Claim, snapshot_path};
 
 const INSTANCE: InstanceId = InstanceId::new(7);
 /// Few names, so that edits often meet.
@@ -289,10 +289,11 @@ async fn disturbed_passes(seed: u64) {
         for section in 0..3 {
             editor.edit(8);
             let mut to = Disturbed(&mut editor, Vec::new());
-            let still = Activity::Still { written: Timestamp::MIN };
+            let still = Activity::Still(Horizon::NONE);
+            let ranges = &ChangedRanges::default();
             match section {
-                2 => pass::send(&tree, still, &mut manifest, &mut to.1).unwrap(),
-                _ => pass::send(&tree, Activity::InUse, &mut manifest, &mut to).unwrap(),
+                2 => pass::send(&tree, still, ranges, &mut manifest, &mut to.1).unwrap(),
+                _ => pass::send(&tree, Activity::InUse, ranges, &mut manifest, &mut to).unwrap(),
             };
             assert!(!String::from_utf8_lossy(&to.1).contains("of the host"));
             let part =
@@ -364,7 +365,7 @@ async fn huge_holes_and_long_paths_are_replicated() {
 #[tokio::test]
 async fn tree_that_is_too_deep_is_not_sent() {
     let pair = Pair::new();
-    (0..=base::limits::REPLICA_DEPTH_MAX).fold(File::open(&pair.path).unwrap(), |parent, _| {
+    (0..=base::limits::TREE_DEPTH_MAX).fold(File::open(&pair.path).unwrap(), |parent, _| {
         rustix::fs::mkdirat(&parent, "d", Mode::RWXU).unwrap();
         rustix::fs::openat(&parent, "d", OFlags::RDONLY, Mode::empty()).unwrap().into()
     });
@@ -442,4 +443,43 @@ async fn stores_are_deleted_except_for_the_kept_ones() {
     assert_eq!(instances(pool).await.unwrap(), [INSTANCE]);
     delete(pool, INSTANCE, &[]).await.unwrap();
     assert_eq!(instances(pool).await.unwrap(), []);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 6, max_shrink_iters: 0, ..ProptestConfig::default() })]
+
+    #[test]
+    fn reported_ranges_give_the_same_replica(seed: u64) {
+        run(reported_writes(seed));
+    }
+}
+
+async fn reported_writes(seed: u64) {
+    let pair = Pair::new();
+    let mut random = StdRng::seed_from_u64(seed);
+    let disk = File::create(pair.path.join("disk")).unwrap();
+    pair.round(1, None).await;
+
+    for number in 2..10 {
+        disk.set_len(random.random_range(0..8 * BLOCK_BYTES)).unwrap();
+        let size = disk.metadata().unwrap().len();
+        let mut written = Vec::new();
+        for _ in 0..random.random_range(0..4) {
+            let start = random.random_range(0..=size);
+            let data = vec![random.random_range(0..3); random.random_range(0..150_000)];
+            disk.write_all_at(&data, start).unwrap();
+            written.push(start..start + data.len() as u64);
+        }
+
+        let mut ranges = ChangedRanges::default();
+        ranges.insert("disk".as_ref(), written);
+        let mut capture = pair.begin(number, Some(number - 1)).await;
+        capture.report(ranges);
+        let sections = vec![(capture.fix().await.unwrap(), section(&mut capture).await)];
+        capture.finish().await.unwrap();
+
+        pair.deliver(&sections).await.unwrap();
+        pair.holder.settle(point(number)).await.unwrap();
+        assert_eq!(pair.replica(number), describe(&pair.path));
+    }
 }

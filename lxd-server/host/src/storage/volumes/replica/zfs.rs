@@ -7,19 +7,17 @@ use std::io;
 use std::path::Path;
 
 use base::id::PointId;
-use jiff::Timestamp;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{Part, Store, native};
-use crate::storage::managed::{self, contents};
+use super::{Part, Store};
+use crate::storage::managed;
 use crate::storage::volumes::changes::manifest::Manifest;
-use crate::storage::volumes::changes::pass::{self, Activity};
 use crate::storage::volumes::flush;
-use crate::storage::volumes::frames::Reader;
-use crate::storage::volumes::transfer::receive;
-use crate::storage::volumes::tree::Tree;
+use crate::storage::volumes::frames::{Reader, Writer};
+use crate::storage::volumes::moment::Moment;
+use crate::storage::volumes::tree::version::{Activity, Horizon};
 use crate::storage::zfs::Dataset;
-use crate::storage::{Error, blocking, driver};
+use crate::storage::{Error, blocking};
 
 /// Returns whether a volume has not changed since it had the state of `base`. Blocks.
 pub(super) fn is_unchanged(store: &Store, volume: &Path, base: PointId) -> Result<bool, Error> {
@@ -58,7 +56,14 @@ pub(super) async fn send(
 ) -> Result<(), Error> {
     let base = part.base.map(|base| id(&store.tree(base))).transpose()?;
     let program = dataset(store).send(&id(&store.tree(part.point))?, base.as_deref());
-    native::send_output(guid(store, base).await?, program, to).await
+
+    let mut frames = Writer::new(to);
+    frames.send_value(guid(store, base).await?).await?;
+    frames.send_output(program).await?;
+    frames.end().await?;
+
+    frames.close().await;
+    Ok(())
 }
 
 /// Creates the volume of a point.
@@ -74,7 +79,7 @@ pub(super) async fn receive(
         return Err(Error::NoBase);
     }
     let new = managed::reserve(&store.pool, &store.tree(part.point))?;
-    receive::feed(dataset(store).receive(&new, base.as_deref()), &mut frames).await
+    frames.feed(dataset(store).receive(&new, base.as_deref())).await
 }
 
 /// Reads the files of `base`, so that `point` can be sent as changed files. No stream leads back to an older snapshot.
@@ -83,17 +88,18 @@ pub(super) async fn manifest(
     base: PointId,
     point: PointId,
 ) -> Result<Manifest, Error> {
-    let copy = store.temporary(point);
-    driver::of(&store.pool)?.copy_volume(&store.tree(base), &copy).await?;
-    let tree = Tree::open(&copy, false)?;
-    let origin = contents(&copy);
+    let activity = Activity::Still(Horizon::NONE);
+    let moment =
+        Moment::capture(&store.pool, &store.tree(base), store.temporary(point), activity).await?;
+
+    let reading = moment.open().await?;
     let read = blocking(move || {
-        let mut manifest = Manifest::default().for_origin(origin);
-        let activity = Activity::Still { written: Timestamp::MIN };
-        pass::send(&tree, activity, &mut manifest, &mut io::sink()).map(|_| manifest)
+        let mut manifest = Manifest::default();
+        reading.send(&mut manifest, &mut io::sink()).map(|_| manifest)
     });
     let manifest = read.await?;
-    store.remove(&copy).await?;
+
+    moment.delete().await?;
     Ok(manifest)
 }
 

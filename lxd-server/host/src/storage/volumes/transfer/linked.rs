@@ -1,37 +1,31 @@
 //! Refreshes of directories, whose new tree has hard links to the files that the volume keeps.
 //!
-//! Nothing writes to a linked file: tar replaces files, and a file is copied before it is patched. Only the last temporary
+//! Nothing writes to a linked file: it is replaced, or copied before it changes. Only the last temporary
 //! snapshot of a refresh has such links, and it is deleted when it has replaced the files of the volume.
 
-use std::collections::HashMap;
-use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use base::clock;
 use base::id::TemporaryId;
-use rustix::fs::OFlags;
-use uuid::Uuid;
 
 use super::cache::Cache;
 use crate::storage::driver::{self, Kind};
-use crate::storage::volumes::legacy::checksums::Caching;
-use crate::storage::volumes::legacy::patch;
-use crate::storage::volumes::legacy::unchanged::Listing;
-use crate::storage::volumes::{self, Checksums, Claim, Volume, dir};
-use crate::storage::{Error, Pool, blocking};
+use crate::storage::volumes::tree::Tree;
+use crate::storage::volumes::tree::listing::{self, Listing};
+use crate::storage::volumes::{
+    Claim, Volume, delete_snapshot, dir, enforces_sizes, replace_files, restore_snapshot,
+    snapshot_path, unfinished,
+};
+use crate::storage::{Error, Pool, blocking, descriptions};
 
-/// A volume whose files are linked into a new tree.
-pub(crate) struct Linked {
+/// A volume whose files gain or lose hard links.
+pub(super) struct Linked {
     volume: PathBuf,
-    /// The files before their checksums were read.
-    listing: Listing,
+    cache: Cache,
+    /// The files before their links changed.
+    listing: Arc<Listing>,
 }
-
-/// The paths of the files in a new tree that may also be in the volume, by inode.
-#[derive(Default)]
-pub(crate) struct Shared(HashMap<u64, Vec<PathBuf>>);
 
 /// Returns whether the snapshots of a claim are received with links to the files of their volume.
 pub fn links_files(pool: &Pool, claim: &Claim) -> bool {
@@ -49,85 +43,69 @@ pub async fn activate_snapshot(
     (size, id): (Option<u64>, TemporaryId),
 ) -> Result<(), Error> {
     // A file has only one project, and the former files need theirs until they are replaced.
-    let needs_project = size.is_some() && volumes::enforces_sizes(pool);
+    let needs_project = size.is_some() && enforces_sizes(pool);
     if needs_project || !matches!(driver::of(pool)?, Kind::Dir) {
-        return volumes::restore_snapshot(pool, volume, snapshot, (size, id)).await;
+        return restore_snapshot(pool, volume, snapshot, (size, id)).await;
     }
-    let path = volume.path(&pool.path());
-    let before = Listing::of(&path).await?;
-    let source = volumes::snapshot_path(pool, volume, snapshot);
-    let new = volumes::unfinished(pool, &id);
-    volumes::replace_files(pool, volume, (size, id), dir::link(&source, &new)).await?;
+
+    // A volume that is lost or damaged cannot be listed, and has no use for its cache.
+    let linked = Linked::begin(pool, volume).await.ok();
+    let source = snapshot_path(pool, volume, snapshot);
+    let new = unfinished(pool, &id);
+    replace_files(pool, volume, (size, id), dir::link(&source, &new)).await?;
+
     // The deletion changes the versions, too. If it fails, the caller reports that.
-    if volumes::delete_snapshot(pool, volume, snapshot, id).await.is_ok() {
-        Cache::of(pool, volume).renew(&before, &path).await;
+    if delete_snapshot(pool, volume, snapshot, id).await.is_ok()
+        && let Some(linked) = linked
+    {
+        linked.renew_cache().await;
     }
     Ok(())
 }
 
 impl Linked {
-    /// Creates a tree at `path` with the files of a volume that is not in use, and returns their checksums.
-    pub(crate) async fn create(
-        pool: &Pool,
-        volume: &Volume,
-        path: &Path,
-    ) -> Result<(Self, Checksums), Error> {
-        let cache = Cache::of(pool, volume);
-        let written = clock::now();
-        volumes::write_back(pool, volume).await?;
-        let volume = volume.path(&pool.path());
-        let mut checksums = Checksums::default();
-        let listing = Listing::of(&volume).await?;
-        checksums.advance(&volume, Caching::Update { cache: cache.clone(), written }).await?;
-        // Reading can take hours, and the links would hide the changes of that time from the cache.
-        let unlinked = Listing::of(&volume).await?;
-        dir::link(&volume, path).await?;
-        cache.renew(&unlinked, &volume).await;
-        Ok((Self { volume, listing }, checksums))
+    /// Creates a tree at `path` with the files of a volume that is not in use.
+    pub(super) async fn create(pool: &Pool, volume: &Volume, path: &Path) -> Result<Self, Error> {
+        let linked = Self::begin(pool, volume).await?;
+        dir::link(&linked.volume, path).await?;
+        linked.renew_cache().await;
+        Ok(linked)
     }
 
     /// Returns an error if a file of the volume was changed, as `lxc file push` can. The change may be in the received data.
-    pub(crate) async fn require_unchanged(&self) -> Result<(), Error> {
-        let later = Listing::of(&self.volume).await?;
-        let Some(path) = self.listing.find_changed(&later) else { return Ok(()) };
-        let reason = io::Error::other("the file was changed during the refresh");
-        Err(Error::host("refresh", &self.volume.join(path))(reason))
+    pub(super) async fn require_unchanged(&self) -> Result<(), Error> {
+        let later = list(&self.volume).await?;
+
+        for (path, found) in &self.listing.entries {
+            // The daemon replaces the description at any time, but never changes it in place.
+            let is_data = found.kind == listing::Kind::File && !descriptions::is_in_tree(path);
+            if is_data && later.find_alike(path, found).is_none() {
+                let reason = io::Error::other("the file was changed during the refresh");
+                return Err(Error::host("refresh", &self.volume.join(path))(reason));
+            }
+        }
+
+        Ok(())
+    }
+
+    async fn begin(pool: &Pool, volume: &Volume) -> Result<Self, Error> {
+        let path = volume.path(&pool.path());
+        let listing = Arc::new(list(&path).await?);
+        Ok(Self { volume: path, cache: Cache::of(pool, volume), listing })
+    }
+
+    /// Keeps the cache valid, although the links have changed the ctimes. Otherwise, all files are read again.
+    async fn renew_cache(&self) {
+        let volume = self.volume.clone();
+        let cache = self.cache.clone();
+        let before = Arc::clone(&self.listing);
+
+        let renew = move || Tree::open(&volume, false).map(|tree| cache.renew(&before, &tree));
+        let _ = blocking(renew).await;
     }
 }
 
-impl Shared {
-    /// Finds the files of a tree that only contains directories and regular files. Blocks.
-    pub(crate) fn find(root: &Path) -> io::Result<Self> {
-        let mut shared = Self::default();
-        let mut pending = vec![root.to_owned()];
-        while let Some(directory) = pending.pop() {
-            for entry in fs::read_dir(directory)? {
-                let entry = entry?;
-                let found = entry.metadata()?;
-                if found.is_dir() {
-                    pending.push(entry.path());
-                } else if found.nlink() > 1 {
-                    shared.0.entry(found.ino()).or_default().push(entry.path());
-                }
-            }
-        }
-        Ok(shared)
-    }
-
-    /// Replaces a shared file by a copy, under all of its names in the tree.
-    ///
-    /// Patching the file in place would save the copy, but a failure halfway would damage the volume.
-    pub(crate) async fn separate(&mut self, root: &Path, path: &str) -> Result<(), Error> {
-        let failed = || Error::host("update", &root.join(path));
-        let found = patch::open(root, path, OFlags::RDONLY).and_then(|file| file.metadata());
-        let Some(names) = self.0.remove(&found.map_err(failed())?.ino()) else { return Ok(()) };
-        let copy = root.join(Uuid::new_v4().to_string());
-        let failed = failed();
-        dir::copy(&names[0], &copy).await?;
-        blocking(move || {
-            let relink = |name| fs::remove_file(name).and_then(|()| fs::hard_link(&copy, name));
-            names.iter().try_for_each(relink).and_then(|()| fs::remove_file(&copy)).map_err(failed)
-        })
-        .await
-    }
+async fn list(volume: &Path) -> Result<Listing, Error> {
+    let volume = volume.to_owned();
+    blocking(move || Listing::read_if_small(&Tree::open(&volume, false)?)).await
 }

@@ -1,26 +1,28 @@
-//! Creating volumes from the streams of [`super::transfer`].
+//! The receiver's side of a stream.
 
-use std::collections::HashMap;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use base::id::TemporaryId;
-use base::{clock, limits};
-use tokio::io::{AsyncRead, AsyncWriteExt};
-use tokio::process::ChildStdin;
+use base::limits;
+use tokio::io::AsyncRead;
 
 use super::cache::Cache;
-use super::linked::{Linked, Shared, links_files};
-use crate::programs::{Failed, Program, Status};
+use super::linked::{Linked, links_files};
+use super::{Base, Format, copy_path};
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::archive::foreign::{Guard, Limits};
+use crate::storage::volumes::archive::tarball;
+use crate::storage::volumes::changes::{apply, btrfs};
 use crate::storage::volumes::frames::Reader;
-use crate::storage::volumes::legacy::checksums::Caching;
-use crate::storage::volumes::legacy::patch;
-use crate::storage::volumes::legacy::unchanged::{self, Stamp};
-use crate::storage::volumes::{Checksums, Claim, Draft, Format, NEW, nested, rename, unfinished};
+use crate::storage::volumes::legacy::checksums::Checksums;
+use crate::storage::volumes::legacy::{kept, patch};
+use crate::storage::volumes::moment::{Moment, Reading};
+use crate::storage::volumes::tree::Tree;
+use crate::storage::volumes::tree::shared::Shared;
+use crate::storage::volumes::tree::version::{Activity, Horizon};
+use crate::storage::volumes::{Claim, Draft, NEW, bridge, nested, rename};
 use crate::storage::{Error, Pool, blocking};
-use crate::tar;
 
 /// A new volume that is received in rounds. After an error or a crash, the caller discards its claim.
 pub struct Incoming<'a> {
@@ -34,13 +36,24 @@ pub struct Incoming<'a> {
     guard: Option<Guard>,
     /// The volume, if the copies have hard links to its files.
     linked: Option<Linked>,
+    /// The volumes that were begun in [`Format::Files`].
+    position: u32,
 }
 
 impl<'a> Incoming<'a> {
     /// Prepares the first round. The caller ends the transfer with [`Self::delete`].
     pub fn new(pool: &'a Pool, claim: &'a Claim, format: Format) -> Result<Self, Error> {
         let driver = driver::of(pool)?;
-        Ok(Self { pool, claim, driver, format, copies: Vec::new(), guard: None, linked: None })
+        Ok(Self {
+            pool,
+            claim,
+            driver,
+            format,
+            copies: Vec::new(),
+            guard: None,
+            linked: None,
+            position: 0,
+        })
     }
 
     /// Like [`Self::new`], for a sender that is not trusted. `format` is [`Format::Tar`] or [`Format::Patches`].
@@ -55,31 +68,26 @@ impl<'a> Incoming<'a> {
         Ok(Self { guard, ..Self::new(pool, claim, format)? })
     }
 
-    /// Makes the present files of the volume the base of [`Format::Patches`], and returns their checksums for the sender.
-    /// The volume itself does not change. If [`links_files`] applies, it must not be in use.
-    pub async fn reuse(&mut self, id: TemporaryId) -> Result<Checksums, Error> {
+    /// Makes the present files of the volume the base of [`Format::Files`] or [`Format::Patches`], and describes them for
+    /// the sender. The volume itself does not change. If [`links_files`] applies, it must not be in use.
+    pub async fn reuse(&mut self, id: TemporaryId) -> Result<Base, Error> {
         let path = copy_path(self.pool, id, 0);
         self.copies.push(path.clone());
-        let volume = self.claim.volume_name();
-        let written = clock::now();
-        if links_files(self.pool, self.claim) {
-            let (linked, checksums) = Box::pin(Linked::create(self.pool, volume, &path)).await?;
-            self.linked = Some(linked);
-            return Ok(checksums);
+        let horizon = Box::pin(self.copy_present_files(&path)).await?;
+
+        let moment = Moment::in_place(self.pool, &path, Activity::Still(horizon))?;
+        let reading = moment.open().await?;
+        let cache = Cache::of(self.pool, self.claim.volume_name());
+        let format = self.format;
+
+        match blocking(move || describe(&reading, format, &cache)).await {
+            Ok(base) => Ok(base),
+            // A refresh must also replace a copy that is damaged, or too large for a comparison.
+            Err(error) => {
+                tracing::info!(%error, "The refresh sends all files");
+                self.clear(&path).await.map(|()| Base::default())
+            }
         }
-        self.driver.copy_volume(&volume.path(&self.pool.path()), &path).await?;
-        if let Kind::Btrfs = self.driver {
-            // The copy has inherited the limit, but snapshots may be larger.
-            self.driver.limit_volume(self.pool, &path, None).await?;
-        }
-        let mut checksums = Checksums::default();
-        // The copy of a directory has new inodes, so its versions never recur.
-        let caching = match self.driver.copies_consistently() {
-            true => Caching::Update { cache: Cache::of(self.pool, volume), written },
-            false => Caching::Off,
-        };
-        checksums.advance(&path, caching).await?;
-        Ok(checksums)
     }
 
     /// Receives the volume and its snapshots in the order in which they are sent. `parts` contains the names of the
@@ -93,16 +101,19 @@ impl<'a> Incoming<'a> {
         let pool = self.pool;
         let mut frames = Reader::new(from);
         let mut before = None::<PathBuf>;
+
         for (number, part) in parts.iter().enumerate() {
             let path = copy_path(pool, id, number);
             let is_reused = self.copies.contains(&path);
             if !is_reused {
                 self.copies.push(path.clone());
             }
+
             let is_last = number + 1 == parts.len();
             if let Some(guard) = self.guard.as_mut().filter(|_| is_last) {
                 guard.begin_last(pool);
             }
+
             match self.format {
                 Format::Clones => {
                     let image = frames.next_value().await?.ok_or(Error::Interrupted)?;
@@ -112,7 +123,7 @@ impl<'a> Incoming<'a> {
                     self.driver.create_volume(&path).await?;
                     self.extract(&path, &mut frames).await?;
                 }
-                Format::Patches => {
+                Format::Files | Format::Patches => {
                     match &before {
                         _ if is_reused => {}
                         Some(before) => self.driver.copy_volume(before, &path).await?,
@@ -120,26 +131,29 @@ impl<'a> Incoming<'a> {
                     }
                     self.apply_changes(&path, &mut frames).await?;
                 }
-                // The name is that of the sender's copy.
                 Format::Subvolumes | Format::Changes => {
-                    let receive = Program::worker("btrfs").args(["receive", "--quiet"]);
-                    feed(receive.arg(pool.path().join(NEW)), &mut frames).await?;
+                    btrfs::receive(&pool.path().join(NEW), &mut frames).await?;
                 }
             }
+
             if let Some(guard) = &mut self.guard {
                 let bytes = guard.check(&path).await?;
                 if !is_last && !self.driver.copies_at_once() {
                     guard.count_copy(bytes)?;
                 }
             }
+
             if self.linked.is_some() && !is_last {
                 self.pass_links_on(&path, copy_path(pool, id, number + 1)).await?;
             }
             before = Some(self.place_part(part.as_deref(), &path).await?);
+
+            // Only the newest copy can be the base of further changes.
             if self.copies.len() > 1 {
                 self.driver.delete_volume(&self.copies.remove(0)).await?;
             }
         }
+
         if let Some(linked) = &self.linked {
             linked.require_unchanged().await?;
         }
@@ -153,13 +167,13 @@ impl<'a> Incoming<'a> {
         from: impl AsyncRead + Unpin,
     ) -> Result<(), Error> {
         let path = self.claim.path(self.pool, None)?;
-        if self.format != Format::Tar {
+        if !matches!(self.format, Format::Files | Format::Tar) {
             self.driver.delete_volume(&path).await?;
             return self.receive(&[None], id, from).await;
         }
-        let mut frames = Reader::new(from);
-        self.keep_listed(&path, &mut frames).await?;
-        self.extract(&path, &mut frames).await?;
+
+        // The volume changes in place, because a failure discards all of it.
+        self.apply_changes(&path, &mut Reader::new(from)).await?;
         self.driver.flush_file_system(&path).await
     }
 
@@ -169,6 +183,25 @@ impl<'a> Incoming<'a> {
             self.driver.delete_volume(path).await?;
         }
         Ok(())
+    }
+
+    /// Creates a volume at `path` with the present files, and returns the time up to which they were written back.
+    async fn copy_present_files(&mut self, path: &Path) -> Result<Horizon, Error> {
+        let volume = self.claim.volume_name();
+        if links_files(self.pool, self.claim) {
+            self.linked = Some(Linked::create(self.pool, volume, path).await?);
+            // The links have just changed all ctimes.
+            let horizon = blocking(|| Ok(Horizon::after_tick())).await?;
+            return self.driver.flush_file_system(path).await.map(|()| horizon);
+        }
+
+        let horizon = Horizon::now();
+        self.driver.copy_volume(&volume.path(&self.pool.path()), path).await?;
+        if let Kind::Btrfs = self.driver {
+            // The copy has inherited the limit, but snapshots may be larger.
+            self.driver.limit_volume(self.pool, path, None).await?;
+        }
+        Ok(horizon)
     }
 
     /// Like [`place`], for a part of a stream.
@@ -190,43 +223,80 @@ impl<'a> Incoming<'a> {
         self.driver.copy_volume(&next, path).await
     }
 
-    /// Applies the next part of a stream of [`Format::Patches`] to its base.
+    /// Applies the next part of a stream to its base.
     async fn apply_changes(
         &mut self,
         root: &Path,
         frames: &mut Reader<impl AsyncRead + Unpin>,
     ) -> Result<(), Error> {
-        self.keep_listed(root, frames).await?;
-        let mut shared = Shared::default();
-        if self.linked.is_some() {
-            let root = root.to_owned();
-            shared =
-                blocking(move || Shared::find(&root).map_err(Error::host("read", &root))).await?;
+        match self.format {
+            Format::Files => Box::pin(self.apply_files(root, frames)).await,
+            _ => Box::pin(self.apply_legacy(root, frames)).await,
         }
-        let rooms = self.guard.as_mut().map(|guard| &mut guard.rooms[..]);
-        patch::receive(root, shared, frames, rooms.unwrap_or_default()).await?;
-        self.extract(root, frames).await
     }
 
-    /// Deletes the files of a volume that the next section of a stream does not list.
-    async fn keep_listed(
-        &self,
+    async fn apply_files(
+        &mut self,
         root: &Path,
         frames: &mut Reader<impl AsyncRead + Unpin>,
     ) -> Result<(), Error> {
-        nested::unlock(&self.driver, root).await?;
-        let root = root.to_owned();
-        let mut files = HashMap::new();
-        let mut bytes = 0;
-        while let Some(listed) = frames.next_value::<Vec<(PathBuf, Stamp)>>().await? {
-            let sizes = listed.iter().map(|file| size_of_val(file) + file.0.as_os_str().len());
-            bytes += sizes.sum::<usize>();
-            if self.guard.is_some() && bytes > limits::LISTING_BYTES_MAX {
-                return Err(Error::Interrupted);
-            }
-            files.extend(listed);
+        // The sender never repeats the changes of a round, so none may be missing.
+        self.position += 1;
+        if frames.next_value().await? != Some(self.position) {
+            return Err(Error::Interrupted);
         }
-        blocking(move || unchanged::keep_only(&root, files)).await
+
+        let is_tarball = frames.next_if(|frame| frame.is_empty().then_some(())).await?.is_some();
+        if is_tarball {
+            self.clear(root).await?;
+            return self.extract(root, frames).await;
+        }
+
+        let shared = self.find_shared(root).await?;
+        let tree = Tree::open(root, matches!(self.driver, Kind::Btrfs))?;
+        let applied =
+            bridge::consume_frames(frames, move |from| apply::section(&tree, shared, from)).await;
+
+        // A write to the volume also changes a linked base, and this error names the file.
+        if let (Err(Error::NoBase), Some(linked)) = (&applied, &self.linked) {
+            linked.require_unchanged().await?;
+        }
+        applied
+    }
+
+    /// Applies a part in [`Format::Patches`], or a later round in [`Format::Tar`].
+    async fn apply_legacy(
+        &mut self,
+        root: &Path,
+        frames: &mut Reader<impl AsyncRead + Unpin>,
+    ) -> Result<(), Error> {
+        let bytes_max = if self.guard.is_some() { limits::LISTING_BYTES_MAX } else { usize::MAX };
+        nested::unlock(&self.driver, root).await?;
+        kept::receive(root, frames, bytes_max).await?;
+
+        if self.format == Format::Patches {
+            let shared = self.find_shared(root).await?;
+            let rooms = self.guard.as_mut().map(|guard| &mut guard.rooms[..]);
+            patch::receive(root, shared, frames, rooms.unwrap_or_default()).await?;
+        }
+
+        self.extract(root, frames).await
+    }
+
+    /// Returns the files of a copy that may also be in the volume.
+    async fn find_shared(&self, root: &Path) -> Result<Shared, Error> {
+        if self.linked.is_none() {
+            return Ok(Shared::default());
+        }
+
+        let tree = Tree::open(root, false)?;
+        blocking(move || Shared::find(&tree)).await
+    }
+
+    /// Replaces received data by an empty volume.
+    async fn clear(&self, root: &Path) -> Result<(), Error> {
+        self.driver.delete_volume(root).await?;
+        self.driver.create_volume(root).await
     }
 
     /// Extracts the next tarball of a stream into a volume that is empty or only has the files to keep.
@@ -235,18 +305,29 @@ impl<'a> Incoming<'a> {
         root: &Path,
         frames: &mut Reader<impl AsyncRead + Unpin>,
     ) -> Result<(), Error> {
-        if let Some(guard) = &mut self.guard {
-            return Box::pin(guard.extract(root, frames)).await;
+        match &mut self.guard {
+            Some(guard) => Box::pin(guard.extract(root, frames)).await,
+            None => tarball::receive(&self.driver, root, frames).await,
         }
-        let subvolumes = nested::receive(&self.driver, root, frames).await?;
-        feed(tar::receive(root), frames).await?;
-        nested::lock(&self.driver, root, subvolumes).await
     }
 }
 
-/// Returns the path of the temporary copy for a part of a stream.
-fn copy_path(pool: &Pool, id: TemporaryId, number: usize) -> PathBuf {
-    unfinished(pool, &format_args!("{id}-{number}"))
+/// Describes the present files for the sender of a format. Only reads those that have changed since the cache. Blocks.
+fn describe(reading: &Reading, format: Format, cache: &Cache) -> Result<Base, Error> {
+    if format != Format::Files {
+        let checksums = Checksums::read(reading, &Checksums::default(), cache)?;
+        return Ok(Base { checksums, ..Base::default() });
+    }
+
+    let mut cached = cache.load();
+    reading.send(&mut cached.manifest, &mut io::sink())?;
+    cache.save(&cached);
+
+    Ok(Base {
+        manifest: Some(cached.manifest.for_sender()),
+        lacks_subvolumes: !reading.tree().has_subvolumes,
+        ..Base::default()
+    })
 }
 
 /// Writes new data to disk, moves or copies it to its place, and returns that.
@@ -280,25 +361,4 @@ async fn place_flushed(
         driver.protect_volume(&path, true).await?;
     }
     Ok(path)
-}
-
-/// Passes the next volume of a stream to a program.
-pub(crate) async fn feed(
-    program: Program,
-    frames: &mut Reader<impl AsyncRead + Unpin>,
-) -> Result<(), Error> {
-    program.feed(|input| receive_data(frames, input)).await.map_err(|failed| match failed {
-        Failed { status: Status::Io(_), .. } => Error::Interrupted,
-        failed => failed.into(),
-    })
-}
-
-async fn receive_data(
-    frames: &mut Reader<impl AsyncRead + Unpin>,
-    mut input: ChildStdin,
-) -> io::Result<()> {
-    while let Some(frame) = frames.next().await.map_err(|_| ErrorKind::UnexpectedEof)? {
-        input.write_all(&frame).await?;
-    }
-    Ok(())
 }

@@ -4,25 +4,34 @@
 //! without following links, and afterwards only reached through its descriptor.
 
 pub(crate) mod holes;
+pub(crate) mod listing;
+pub(crate) mod shared;
+pub(crate) mod version;
+pub(crate) mod walk;
 
 use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
-use std::fs::{self, File, Metadata, Permissions};
-use std::io;
+use std::ffi::{CStr, OsStr, OsString};
+use std::fs::{self, File, FileTimes, Metadata, Permissions};
+use std::io::{self, ErrorKind};
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{
-    AtFlags, CWD, FileType, Mode, OFlags, ResolveFlags, Timespec, Timestamps, XattrFlags,
+    AtFlags, CWD, FileType, Mode, OFlags, ResolveFlags, Statx, StatxFlags, Timespec, Timestamps,
+    XattrFlags, linkat,
 };
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
 
-use super::legacy::unchanged::XATTR_BYTES_MAX;
 use crate::storage::Error;
 
+/// The path of the top directory.
+pub(crate) const TOP: &str = ".";
+/// The size of the longest extended attribute in Linux, and of the longest list of their names.
+pub(crate) const XATTR_BYTES_MAX: usize = 64 << 10;
 /// The label of SELinux, which belongs to the host.
 const LABEL: &[u8] = b"security.selinux";
 
@@ -32,6 +41,7 @@ pub(crate) struct Tree {
     pub(crate) path: PathBuf,
     /// Whether the driver of the pool keeps nested subvolumes.
     pub(crate) has_subvolumes: bool,
+    stop: CancellationToken,
 }
 
 /// An entry of a tree. Its descriptor gives no access to the contents, so devices and FIFOs are never opened.
@@ -59,7 +69,17 @@ pub(crate) struct Attributes {
 impl Tree {
     pub(crate) fn open(path: &Path, has_subvolumes: bool) -> Result<Self, Error> {
         let root = File::open(path).map_err(Error::host("open", path))?;
-        Ok(Self { root, path: path.to_owned(), has_subvolumes })
+        Ok(Self { root, path: path.to_owned(), has_subvolumes, stop: CancellationToken::new() })
+    }
+
+    /// Makes long work on the tree fail once a token is cancelled.
+    pub(crate) fn until(self, stop: CancellationToken) -> Self {
+        Self { stop, ..self }
+    }
+
+    /// Returns an error if the token of [`Self::until`] was cancelled.
+    pub(crate) fn require_wanted(&self) -> io::Result<()> {
+        if self.stop.is_cancelled() { Err(ErrorKind::Interrupted.into()) } else { Ok(()) }
     }
 
     /// Returns an entry, or `None` if it is missing or behind a link.
@@ -83,6 +103,43 @@ impl Tree {
         Ok(self.find(path)?.filter(|found| found.metadata.is_dir()))
     }
 
+    /// Creates an entry in the place of any other but a directory, and keeps the mtime of the directory that contains it.
+    /// Returns `None` if that directory is missing.
+    pub(crate) fn replace<T>(
+        &self,
+        path: &OsStr,
+        create: impl FnOnce(&Path) -> io::Result<T>,
+    ) -> io::Result<Option<T>> {
+        let path = Path::new(TOP).join(path);
+        let (parent, name) =
+            path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidFilename)?;
+        let Some(parent) = self.find_directory(parent.as_os_str())? else { return Ok(None) };
+
+        let at = parent.path().join(name);
+        match fs::remove_file(&at) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+        let created = create(&at)?;
+
+        let times = FileTimes::new().set_modified(parent.metadata.modified()?);
+        parent.open(OFlags::DIRECTORY)?.set_times(times)?;
+        Ok(Some(created))
+    }
+
+    /// Like [`Self::replace`], with an empty file.
+    pub(crate) fn create_file(&self, path: &OsStr) -> io::Result<Option<File>> {
+        self.replace(path, |at| File::options().write(true).create_new(true).mode(0o600).open(at))
+    }
+
+    /// Like [`Self::replace`], with a hard link.
+    pub(crate) fn link(&self, path: &OsStr, original: &OsStr) -> io::Result<()> {
+        let original = self.find(original)?.ok_or(ErrorKind::NotFound)?;
+        // The path of a handle leads to its entry, even if that is a symbolic link.
+        let link = |at: &Path| Ok(linkat(CWD, original.path(), CWD, at, AtFlags::SYMLINK_FOLLOW)?);
+        self.replace(path, link).map(drop)
+    }
+
     /// Returns the error for an action on an entry.
     pub(crate) fn failed(&self, action: &'static str, path: &OsStr, source: io::Error) -> Error {
         Error::Host { action, path: self.path.join(path).components().collect(), source }
@@ -101,10 +158,16 @@ impl Handle {
         Ok(rustix::fs::open(self.path(), flags, Mode::empty())?.into())
     }
 
+    /// Returns the present status, which can be newer than the metadata.
+    pub(crate) fn status(&self) -> io::Result<Statx> {
+        Ok(status(&self.descriptor, c"")?)
+    }
+
     pub(crate) fn attributes(&self) -> io::Result<Attributes> {
         let found = &self.metadata;
         let path = self.path();
         let target = found.is_symlink().then(|| rustix::fs::readlinkat(&self.descriptor, "", []));
+
         let mut extended = BTreeMap::new();
         for name in extended_names(&path)? {
             let mut value = vec![0; XATTR_BYTES_MAX];
@@ -113,6 +176,7 @@ impl Handle {
                 length => drop(extended.insert(name, value[..length?].to_vec())),
             }
         }
+
         Ok(Attributes {
             mode: found.mode(),
             user: found.uid(),
@@ -130,18 +194,20 @@ impl Handle {
         if FileType::from_raw_mode(self.metadata.mode()) != FileType::from_raw_mode(wanted.mode) {
             return Ok(());
         }
+
         let path = self.path();
-        // This comes first, because it removes capabilities and set-uid bits.
+        // The owner comes first, because its change removes capabilities and set-uid bits.
         chown(&path, Some(wanted.user), Some(wanted.group))?;
-        for name in extended_names(&path)? {
-            rustix::fs::removexattr(&path, name)?;
-        }
+
+        remove_extended(&path)?;
         for (name, value) in &wanted.extended {
             set_extended(&path, name, value)?;
         }
+
         if !self.metadata.is_symlink() {
             fs::set_permissions(&path, Permissions::from_mode(wanted.mode))?;
         }
+
         let time = Timespec { tv_sec: wanted.modified, tv_nsec: wanted.nanoseconds };
         let times = Timestamps { last_access: time, last_modification: time };
         Ok(rustix::fs::utimensat(CWD, &path, &times, AtFlags::empty())?)
@@ -159,6 +225,17 @@ impl Attributes {
     }
 }
 
+/// Removes all extended attributes of an entry.
+pub(crate) fn remove_extended(path: &Path) -> io::Result<()> {
+    extended_names(path)?.iter().try_for_each(|name| Ok(rustix::fs::removexattr(path, name)?))
+}
+
+/// Examines an entry of a directory or, for an empty name, the descriptor itself.
+fn status(descriptor: &File, name: &CStr) -> Result<Statx, Errno> {
+    let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT | AtFlags::EMPTY_PATH;
+    rustix::fs::statx(descriptor, name, flags, StatxFlags::BASIC_STATS | StatxFlags::BTIME)
+}
+
 fn locate(directory: &File, path: &OsStr) -> Result<File, Errno> {
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let inside = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS;
@@ -166,11 +243,17 @@ fn locate(directory: &File, path: &OsStr) -> Result<File, Errno> {
 }
 
 fn extended_names(path: &Path) -> io::Result<Vec<OsString>> {
-    let mut names = vec![0u8; XATTR_BYTES_MAX];
+    // A buffer of the largest size for each file would be slow.
+    let mut names = vec![0u8; 256];
     let length = match rustix::fs::listxattr(path, &mut names[..]) {
         Err(Errno::NOTSUP) => 0,
+        Err(Errno::RANGE) => {
+            names = vec![0; XATTR_BYTES_MAX];
+            rustix::fs::listxattr(path, &mut names[..])?
+        }
         length => length?,
     };
+
     let names = names[..length].split(|byte| *byte == 0);
     let names = names.filter(|name| !name.is_empty() && *name != LABEL);
     Ok(names.map(|name| OsStr::from_bytes(name).to_owned()).collect())

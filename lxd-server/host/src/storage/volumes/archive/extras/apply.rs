@@ -3,12 +3,10 @@
 //! Entries that were deleted between the scan and the backup are skipped.
 
 use std::ffi::OsStr;
-use std::fs::{self, File, FileTimes};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use rustix::fs::{AtFlags, CWD, OFlags, linkat};
+use rustix::fs::OFlags;
 
 use super::Extra;
 use crate::restic::Problems;
@@ -31,9 +29,11 @@ impl Repair<'_> {
             Extra::Holes { .. } if self.written.iter().any(|written| written == path) => Ok(()),
             Extra::Holes { .. } => self.punch(path),
             Extra::Attributes(wanted) => self.set_attributes(path, &wanted),
-            Extra::Special(wanted) => replace(self.tree, path, |at| wanted.create_special(at))
+            Extra::Special(wanted) => self
+                .tree
+                .replace(path, |at| wanted.create_special(at))
                 .and_then(|_| self.set_attributes(path, &wanted)),
-            Extra::Link { original } => self.link(path, &original),
+            Extra::Link { original } => self.tree.link(path, &original),
             Extra::Flags(letters) => {
                 Err(io::Error::other(format!("the flags of \"chattr +{letters}\" are not set")))
             }
@@ -59,36 +59,4 @@ impl Repair<'_> {
         }
         Err(io::Error::other("the storage pool cannot store its time or extended attributes"))
     }
-
-    fn link(&self, path: &OsStr, original: &OsStr) -> io::Result<()> {
-        let original = self.tree.find(original)?.ok_or(ErrorKind::NotFound)?;
-        // The path of a handle leads to its entry, even if that is a symbolic link.
-        let link = |at: &Path| Ok(linkat(CWD, original.path(), CWD, at, AtFlags::SYMLINK_FOLLOW)?);
-        replace(self.tree, path, link).map(drop)
-    }
-}
-
-/// Creates an empty file. Returns `None` if its directory is missing.
-pub(crate) fn create_file(tree: &Tree, path: &OsStr) -> io::Result<Option<File>> {
-    replace(tree, path, |at| File::options().write(true).create_new(true).mode(0o600).open(at))
-}
-
-/// Creates an entry in the place of any other but a directory, and keeps the mtime of the directory that contains it.
-fn replace<T>(
-    tree: &Tree,
-    path: &OsStr,
-    create: impl FnOnce(&Path) -> io::Result<T>,
-) -> io::Result<Option<T>> {
-    let path = Path::new(".").join(path);
-    let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidFilename)?;
-    let Some(parent) = tree.find_directory(parent.as_os_str())? else { return Ok(None) };
-    let at = parent.path().join(name);
-    match fs::remove_file(&at) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let created = create(&at)?;
-    let times = FileTimes::new().set_modified(parent.metadata.modified()?);
-    parent.open(OFlags::DIRECTORY)?.set_times(times)?;
-    Ok(Some(created))
 }

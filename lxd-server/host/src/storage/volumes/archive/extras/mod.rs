@@ -6,7 +6,7 @@
 mod apply;
 mod scan;
 
-pub(super) use apply::{Repair, create_file};
+pub(super) use apply::Repair;
 pub(crate) use scan::{Scanned, scan};
 
 use std::ffi::{OsStr, OsString};

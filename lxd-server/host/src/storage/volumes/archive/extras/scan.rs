@@ -1,16 +1,13 @@
 //! Writes the extras of trees in one pass. Containers can change the trees meanwhile, so entries may vanish or become links.
 
 use std::collections::{BTreeMap, HashMap};
-use std::ffi::{CStr, OsStr, OsString};
+use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, BufWriter, ErrorKind, Write};
-use std::os::fd::BorrowedFd;
-use std::os::unix::ffi::OsStrExt;
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::slice;
 
-use rustix::fs::{
-    AtFlags, Dir, FileType, FsWord, Mode, OFlags, Statx, StatxAttributes, StatxFlags,
-};
+use rustix::fs::{FileType, FsWord, OFlags, Statx, StatxAttributes};
 use rustix::io::Errno;
 use tokio_util::sync::CancellationToken;
 
@@ -19,7 +16,9 @@ use crate::programs;
 use crate::restic::{self, Problems};
 use crate::storage::managed::contents;
 use crate::storage::volumes::subvolume::{self, Nested};
-use crate::storage::volumes::tree::{Attributes, Tree, holes};
+use crate::storage::volumes::tree::listing::Inode;
+use crate::storage::volumes::tree::walk::{Entry, Visitor, walk};
+use crate::storage::volumes::tree::{Attributes, TOP, Tree, holes};
 use crate::storage::{Error, blocking};
 
 /// The inodes whose further names are awaited, in memory.
@@ -48,14 +47,14 @@ pub(crate) struct Scanned {
 }
 
 struct Scan<'a> {
-    tree: Tree,
+    tree: &'a Tree,
     to: &'a mut BufWriter<File>,
     scanned: &'a mut Scanned,
     totals: Totals,
     /// The records of the present entry.
     pending: Vec<Record>,
-    /// The entries with names that were not found yet, by device and inode.
-    linked: HashMap<(u64, u64), Linked>,
+    /// The entries with names that were not found yet.
+    linked: HashMap<Inode, Linked>,
 }
 
 struct Linked {
@@ -67,109 +66,100 @@ struct Linked {
 pub(crate) async fn scan(trees: &[restic::Tree], file: &Path) -> Result<Scanned, Error> {
     let trees = trees.to_vec();
     let file = file.to_owned();
-    let stop = CancellationToken::new();
+    let stop = programs::cancellation().child_token();
     let _stopper = stop.clone().drop_guard();
-    let work = blocking({
-        let stop = stop.clone();
-        move || write(&trees, &file, &stop)
-    });
-    tokio::pin!(work);
-    tokio::select! {
-        scanned = &mut work => return scanned,
-        () = programs::cancelled() => stop.cancel(),
-    }
-    // The caller can only delete the trees when they are closed.
-    work.await
+
+    blocking(move || write(&trees, &file, &stop)).await
 }
 
 fn write(trees: &[restic::Tree], file: &Path, stop: &CancellationToken) -> Result<Scanned, Error> {
     let failed = |error| Error::host("write", file)(error);
     let mut to = BufWriter::new(File::create_new(file).map_err(failed)?);
     to.write_all(VERSION).map_err(failed)?;
+
     let mut scanned = Scanned::default();
     for restic::Tree { name, directory } in trees {
         let before = scanned.bytes;
-        Record::Tree(name.into()).write(&mut to).map_err(failed)?;
-        let tree = Tree::open(&contents(directory), false)?;
-        let (totals, pending, linked) = Default::default();
-        let mut scan = Scan { tree, to: &mut to, scanned: &mut scanned, totals, pending, linked };
-        scan.walk(stop).map_err(Error::host("scan", directory))?;
+        let tree = Tree::open(&contents(directory), false)?.until(stop.clone());
+        let mut scan = Scan {
+            tree: &tree,
+            to: &mut to,
+            scanned: &mut scanned,
+            totals: Totals::default(),
+            pending: vec![Record::Tree(name.into())],
+            linked: HashMap::new(),
+        };
+
+        scan.begin().map_err(Error::host("scan", directory))?;
+        walk(&tree, (), slice::from_mut(&mut scan))?;
+
         Record::End(scan.totals).write(&mut to).map_err(failed)?;
         scanned.sizes.insert(name.clone(), scanned.bytes - before);
     }
+
     to.flush().map_err(failed)?;
     Ok(scanned)
 }
 
-impl Scan<'_> {
-    fn walk(&mut self, stop: &CancellationToken) -> io::Result<()> {
-        self.add_subvolumes()?;
-        self.add_attributes(Path::new("."), Extra::Attributes)?;
-        let mut open = vec![(Dir::read_from(&self.tree.root)?, PathBuf::new())];
-        while let Some((directory, parent)) = open.last_mut() {
-            if stop.is_cancelled() {
-                return Err(ErrorKind::Interrupted.into());
-            }
-            let Some(entry) = directory.read().transpose()? else {
-                open.pop();
-                continue;
-            };
-            let name = entry.file_name();
-            let path = parent.join(OsStr::from_bytes(name.to_bytes()));
-            if name == c"." || name == c".." || path.as_os_str().len() > PATH_BYTES_MAX {
-                continue;
-            }
-            match self.visit(directory.fd()?, name, &path) {
-                Ok(directory) => open.extend(directory.map(|directory| (directory, path))),
-                Err(error) if has_changed(&error) => {}
-                Err(error) => {
-                    self.scanned.problems.push(format!("Failed to scan {path:?}: {error}"));
-                }
-            }
-            // Unlike the problem of an entry, a failure to write the extras is fatal.
-            self.flush()?;
+impl Visitor for Scan<'_> {
+    type Parent = ();
+
+    fn visit(&mut self, (): &(), entry: &Entry) -> io::Result<Option<()>> {
+        let path = relative(entry.path);
+        let is_mount = entry.status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT);
+        if is_mount || path.as_os_str().len() > PATH_BYTES_MAX {
+            return Ok(None);
         }
+
+        self.add_entry(path, entry).or_else(|error| self.fail(path, error))?;
+
+        // Unlike the problem of an entry, a failure to write the extras is fatal.
+        self.flush().map(Some)
+    }
+
+    fn fail(&mut self, path: &Path, error: io::Error) -> io::Result<()> {
+        if !has_changed(&error) {
+            self.scanned.problems.push(format!("Failed to scan {:?}: {error}", relative(path)));
+        }
+        Ok(())
+    }
+}
+
+impl Scan<'_> {
+    /// Writes the records that precede those of the entries.
+    fn begin(&mut self) -> io::Result<()> {
+        self.add_subvolumes()?;
+        self.add_attributes(Path::new(TOP), Extra::Attributes)?;
         self.flush()
     }
 
-    /// Records an entry. Returns it if it is a directory to enter.
-    fn visit(&mut self, parent: BorrowedFd, name: &CStr, path: &Path) -> io::Result<Option<Dir>> {
-        let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT;
-        let found = rustix::fs::statx(parent, name, flags, StatxFlags::BASIC_STATS)?;
-        if found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT) {
-            return Ok(None);
-        }
+    fn add_entry(&mut self, path: &Path, entry: &Entry) -> io::Result<()> {
+        let found = &entry.status;
         self.totals.files += 1;
+
         let set = FLAGS.iter().filter(|(flag, _)| found.stx_attributes.contains(*flag));
         let letters = String::from_iter(set.map(|(_, letter)| letter));
         if !letters.is_empty() {
             self.add(path, Extra::Flags(letters));
         }
-        match FileType::from_raw_mode(found.stx_mode.into()) {
-            FileType::Directory => {
-                self.check_attributes(path, &found)?;
-                let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-                return Ok(Some(Dir::new(rustix::fs::openat(
-                    parent,
-                    name,
-                    flags,
-                    Mode::empty(),
-                )?)?));
+
+        let target = || rustix::fs::readlinkat(entry.directory, entry.name, []);
+        match entry.file_type() {
+            FileType::Directory => self.check_attributes(path, found),
+            FileType::RegularFile => self.add_file(path, found),
+            _ if self.add_link(path, found) => Ok(()),
+            FileType::Socket => self.add_attributes(path, Extra::Special),
+            FileType::Symlink if target()?.to_str().is_err() => {
+                self.add_attributes(path, Extra::Special)
             }
-            FileType::RegularFile => self.visit_file(path, &found)?,
-            _ if self.add_link(path, &found) => {}
-            FileType::Socket => self.add_attributes(path, Extra::Special)?,
-            FileType::Symlink if rustix::fs::readlinkat(parent, name, [])?.to_str().is_err() => {
-                self.add_attributes(path, Extra::Special)?;
-            }
-            _ => self.check_attributes(path, &found)?,
+            _ => self.check_attributes(path, found),
         }
-        Ok(None)
     }
 
-    fn visit_file(&mut self, path: &Path, found: &Statx) -> io::Result<()> {
+    fn add_file(&mut self, path: &Path, found: &Statx) -> io::Result<()> {
         let size = found.stx_size;
         self.scanned.bytes = self.scanned.bytes.saturating_add(size);
+
         // Compressed files also occupy less than their size.
         let may_have_holes =
             size.saturating_sub(found.stx_blocks * 512) >= holes::PAGE_BYTES as u64;
@@ -180,6 +170,7 @@ impl Scan<'_> {
         };
         self.totals.data =
             self.totals.data.saturating_add(data / u64::from(found.stx_nlink.max(1)));
+
         if data >= size {
             return self.check_attributes(path, found);
         }
@@ -192,7 +183,7 @@ impl Scan<'_> {
 
     /// Records an entry as a link if another of its names was found before, and returns whether it has done so.
     fn add_link(&mut self, path: &Path, found: &Statx) -> bool {
-        let inode = (rustix::fs::makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino);
+        let inode = Inode::of(found);
         if let Some(Linked { original, remaining }) = self.linked.remove(&inode) {
             self.add(path, Extra::Link { original: original.clone() });
             if remaining > 1 {
@@ -200,6 +191,7 @@ impl Scan<'_> {
             }
             return true;
         }
+
         if found.stx_nlink > 1 && self.linked.len() >= LINKS_MAX {
             self.scanned.problems.push(format!("The hard links of {path:?} are stored as copies"));
         } else if found.stx_nlink > 1 {
@@ -247,6 +239,11 @@ impl Scan<'_> {
     fn flush(&mut self) -> io::Result<()> {
         self.pending.drain(..).try_for_each(|record| record.write(self.to))
     }
+}
+
+/// Returns a path of the walk as the extras store it, without the top directory.
+fn relative(path: &Path) -> &Path {
+    path.strip_prefix(TOP).unwrap_or(path)
 }
 
 /// Returns whether an error means that an entry was deleted or replaced.

@@ -1,0 +1,140 @@
+//! The rule by which a file counts as unchanged without being read. All functions block.
+//!
+//! Programs cannot set the ctime, but two kinds of changes keep it: those in the same tick of the clock, and writes to a
+//! mapped page that is already dirty. A version therefore only stands for the contents that were read if it is older than
+//! a [`Horizon`], and if the file was written back between the horizon and the read.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+use std::{slice, thread};
+
+use base::clock;
+use rustix::fs::{Statx, StatxTimestamp};
+use serde::{Deserialize, Serialize};
+
+use super::Tree;
+use super::walk::{Entry, Visitor, walk};
+use crate::storage::Error;
+
+/// The nanoseconds of a second.
+pub(crate) const SECOND: i128 = 1_000_000_000;
+/// The nanoseconds by which the timestamps of file systems may lag behind the clock.
+const CLOCK_TICK: i128 = 20_000_000;
+/// The magic numbers of ext4, XFS and btrfs.
+const LASTING_FILE_SYSTEMS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+
+/// The state of an inode. Times are in nanoseconds. Manifests store it, so its fields never change.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Version {
+    /// The number of the inode, combined with its [`Numbering`].
+    inode: u64,
+    pub(crate) size: u64,
+    pub(crate) modified: i128,
+    changed: i128,
+}
+
+/// The mark of a nested btrfs subvolume, because each numbers its inodes separately. The volume itself has the default.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Numbering(u64);
+
+/// A time in nanoseconds up to which all changes of a tree are written back before it is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Horizon(i128);
+
+/// The state of a tree while it is read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Activity {
+    /// The tree is in use. The reader writes each file back first.
+    InUse,
+    /// The tree does not change.
+    Still(Horizon),
+    /// The tree was written back and copied at an unknown time.
+    Snapshot,
+}
+
+/// The search for the latest ctime in a tree.
+struct Latest(i128);
+
+impl Version {
+    pub(crate) fn of(status: &Statx, numbering: Numbering) -> Self {
+        // Some file systems round down to seconds.
+        let rounding = if status.stx_ctime.tv_nsec == 0 { SECOND } else { 0 };
+
+        Self {
+            inode: status.stx_ino ^ numbering.0,
+            size: status.stx_size,
+            modified: nanoseconds(status.stx_mtime),
+            changed: nanoseconds(status.stx_ctime) + rounding,
+        }
+    }
+
+    /// Returns whether a change after the horizon would have another ctime.
+    pub(crate) fn is_older(self, horizon: Horizon) -> bool {
+        self.changed + CLOCK_TICK < horizon.0
+    }
+
+    /// Returns whether only the ctime differs, as it does after a hard link was added or removed.
+    pub(crate) fn is_alike(self, other: Self) -> bool {
+        Self { changed: other.changed, ..self } == other
+    }
+}
+
+impl Numbering {
+    /// Returns the mark of the subvolume with this top directory. It is the time of creation, which snapshots keep.
+    pub(crate) fn of(top: &Statx) -> Self {
+        Self(u64::try_from(nanoseconds(top.stx_btime)).unwrap_or_default())
+    }
+}
+
+impl Horizon {
+    /// The horizon of a tree that was not written back. No version is older.
+    pub(crate) const NONE: Self = Self(i128::MIN);
+
+    pub(crate) fn now() -> Self {
+        Self(clock::now().as_nanosecond())
+    }
+
+    /// Waits until the versions of all earlier changes are older than the present, and returns that.
+    pub(crate) fn after_tick() -> Self {
+        thread::sleep(Duration::from_nanos_u128(CLOCK_TICK.unsigned_abs()));
+        Self::now()
+    }
+}
+
+impl Activity {
+    /// Returns the horizon for a read that begins afterwards.
+    pub(crate) fn horizon(self, tree: &Tree) -> Result<Horizon, Error> {
+        match self {
+            Self::InUse => Ok(Horizon::after_tick()),
+            Self::Still(horizon) => Ok(horizon),
+            // The snapshot was not taken before its latest change.
+            Self::Snapshot => {
+                let mut latest = Latest(i128::MIN);
+                walk(tree, (), slice::from_mut(&mut latest))?;
+                Ok(Horizon(latest.0))
+            }
+        }
+    }
+}
+
+impl Visitor for Latest {
+    type Parent = ();
+
+    fn visit(&mut self, (): &(), entry: &Entry) -> io::Result<Option<()>> {
+        self.0 = self.0.max(nanoseconds(entry.status.stx_ctime));
+        Ok(Some(()))
+    }
+}
+
+/// Returns whether the versions in a file system are also valid for its snapshots and in later refreshes.
+///
+/// A snapshot of ZFS can have the ctime of a write to a mapped file without its data, and tmpfs never writes pages back.
+pub(crate) fn has_lasting_versions(root: &Path) -> bool {
+    let Ok(found) = rustix::fs::statfs(root) else { return false };
+    u32::try_from(found.f_type).is_ok_and(|kind| LASTING_FILE_SYSTEMS.contains(&kind))
+}
+
+fn nanoseconds(time: StatxTimestamp) -> i128 {
+    i128::from(time.tv_sec) * SECOND + i128::from(time.tv_nsec)
+}

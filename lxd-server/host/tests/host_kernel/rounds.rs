@@ -1,0 +1,233 @@
+//! Tests of the rounds in which a volume moves while it is in use.
+
+use std::path::PathBuf;
+use std::{fs, mem};
+
+use base::id::TemporaryId;
+use base::limits::TREE_DEPTH_MAX;
+use host::storage::{Error, Pool, volumes};
+use volumes::{ChangedRanges, Claim, Format, Incoming, Origin, Round, Sent};
+
+use crate::mapper::Mapper;
+use crate::refresh::{bytes_read, dir_pool};
+use crate::sandbox::{Sandbox, inside};
+use crate::transfer::{ROUNDS, contents, sh, twin};
+use crate::volumes::{claim, is_empty, pool, volume};
+
+const ALL_FORMATS: [Format; 3] = [Format::Files, Format::Tar, Format::Changes];
+/// Creates a large file, and waits until its version is reliable.
+const CREATE_DISK: &str = "head -c 16M /dev/urandom >disk; sleep 0.05";
+const CHANGE_DISK: &str = "head -c 1M /dev/urandom | dd of=disk bs=1M seek=5 conv=notrunc";
+
+/// Both sides of the move of a volume.
+pub(crate) struct Move<'a> {
+    from: &'a Pool,
+    to: &'a Pool,
+    copy: &'a Claim,
+    format: Format,
+    /// The parts and the reported ranges of the next round.
+    pub(crate) parts: Vec<Option<String>>,
+    ranges: ChangedRanges,
+    /// The rounds that were sent.
+    rounds: i64,
+    sent: Sent,
+    incoming: Incoming<'a>,
+}
+
+impl<'a> Move<'a> {
+    pub(crate) fn new(from: &'a Pool, to: &'a Pool, copy: &'a Claim, format: Format) -> Self {
+        Self {
+            from,
+            to,
+            copy,
+            format,
+            parts: vec![None],
+            ranges: ChangedRanges::default(),
+            rounds: 0,
+            sent: Sent::default(),
+            incoming: Incoming::new(to, copy, format).unwrap(),
+        }
+    }
+
+    /// Runs a round with the volume in use, and returns the bytes that were sent.
+    pub(crate) async fn round(&mut self) -> usize {
+        let round = Round::begin(self.from, self.copy.volume_name()).await.unwrap();
+        let data = self.send(round).await;
+        self.receive(&data).await.unwrap();
+        data.len()
+    }
+
+    pub(crate) async fn end(self) {
+        self.sent.delete().await.unwrap();
+        self.incoming.delete().await.unwrap();
+        assert!([self.from, self.to].iter().all(|pool| is_empty(&pool.path().join(".new"))));
+    }
+
+    async fn last_round(&mut self) -> Result<usize, Error> {
+        let data = self.send(Round::Last).await;
+        self.receive(&data).await.map(|()| data.len())
+    }
+
+    async fn send(&mut self, round: Round) -> Vec<u8> {
+        self.rounds += 1;
+        let id = TemporaryId::new(self.rounds);
+        let outgoing = volumes::prepare(self.from, self.copy.volume_name(), &self.parts, id).await;
+        self.sent.push(outgoing.unwrap()).await.unwrap();
+        self.sent.report(mem::take(&mut self.ranges));
+
+        let mut data = Vec::new();
+        self.sent.send(round, self.format, &mut data).await.unwrap();
+        data
+    }
+
+    async fn receive(&mut self, data: &[u8]) -> Result<(), Error> {
+        let id = TemporaryId::new(self.rounds);
+        let parts = mem::replace(&mut self.parts, vec![None]);
+
+        match self.rounds {
+            1 => self.incoming.receive(&parts, id, data).await,
+            _ => self.incoming.update(id, data).await,
+        }
+    }
+
+    fn root(&self, pool: &Pool) -> PathBuf {
+        self.copy.volume_name().path(&pool.path())
+    }
+
+    fn change(&self, line: &str) {
+        let root = self.root(self.from);
+        sh(&root, line, &root);
+    }
+
+    fn assert_same(&self) {
+        let [original, copy] = [self.from, self.to].map(|pool| contents(&self.root(pool)));
+        assert_eq!(copy, original, "{} as {:?}", self.from.driver, self.format);
+    }
+}
+
+/// Runs a test with an empty volume for each format, between `dir` pools and between btrfs pools.
+async fn for_each(sandbox: &Sandbox, formats: &[Format], test: impl AsyncFn(&mut Move)) {
+    let id = TemporaryId::new(100);
+
+    for from in [dir_pool(sandbox, "ext4").await, pool(sandbox, "btrfs").await] {
+        let to = twin(&from).await;
+        for format in formats.iter().filter(|one| from.driver == "btrfs" || !one.lacks_nested()) {
+            let [original, copy] = [&from, &to].map(|pool| claim(pool, &volume("c1")));
+            volumes::create_volume(&from, &original, Origin::Empty, id).await.unwrap();
+
+            let mut moving = Move::new(&from, &to, &copy, *format);
+            test(&mut moving).await;
+            moving.end().await;
+
+            original.discard(&from, id).await.unwrap();
+            copy.discard(&to, id).await.unwrap();
+        }
+    }
+}
+
+#[test]
+fn later_rounds_contain_exactly_the_changes() {
+    inside("rounds::later_rounds_contain_exactly_the_changes", |sandbox| async move {
+        let outside = sandbox.scratch().join("outside");
+        fs::create_dir(&outside).unwrap();
+
+        let test = async |moving: &mut Move| {
+            for (number, changes) in ROUNDS.into_iter().enumerate() {
+                sh(&moving.root(moving.from), changes, &outside);
+                assert_eq!(moving.round().await > 1 << 20, number == 0, "{changes}");
+                moving.assert_same();
+                assert!(is_empty(&outside));
+            }
+        };
+        for_each(&sandbox, &ALL_FORMATS, test).await;
+    });
+}
+
+#[test]
+fn last_round_only_has_the_changed_blocks() {
+    inside("rounds::last_round_only_has_the_changed_blocks", |sandbox| async move {
+        let test = async |moving: &mut Move| {
+            moving.change(CREATE_DISK);
+            moving.round().await;
+
+            moving.change(CHANGE_DISK);
+            assert!(moving.last_round().await.unwrap() < 1100 << 10);
+            moving.assert_same();
+        };
+        for_each(&sandbox, &[Format::Files, Format::Changes], test).await;
+    });
+}
+
+#[test]
+fn only_reported_ranges_are_read() {
+    inside("rounds::only_reported_ranges_are_read", |sandbox| async move {
+        let test = async |moving: &mut Move| {
+            moving.change(CREATE_DISK);
+            moving.round().await;
+
+            moving.change(CHANGE_DISK);
+            moving.ranges.insert("disk".as_ref(), vec![5 << 20..6 << 20, 7..8]);
+            let before = bytes_read();
+            moving.last_round().await.unwrap();
+            assert!(bytes_read() - before < 2 << 20);
+            moving.assert_same();
+        };
+        for_each(&sandbox, &[Format::Files], test).await;
+    });
+}
+
+#[test]
+fn rounds_notice_writes_to_mapped_files() {
+    inside("rounds::rounds_notice_writes_to_mapped_files", |sandbox| async move {
+        let test = async |moving: &mut Move| {
+            moving.change("head -c 1M /dev/urandom >mapped");
+            let mut mapper = Mapper::start(&moving.root(moving.from).join("mapped"));
+            for number in 0..3 {
+                mapper.write(number);
+                // A file that has just changed would be read again in any case.
+                moving.change("sleep 0.05");
+                moving.round().await;
+            }
+
+            mapper.write(3);
+            mapper.stop();
+            moving.last_round().await.unwrap();
+            moving.assert_same();
+        };
+        for_each(&sandbox, &ALL_FORMATS, test).await;
+    });
+}
+
+#[test]
+fn missing_round_fails_the_move() {
+    inside("rounds::missing_round_fails_the_move", |sandbox| async move {
+        let test = async |moving: &mut Move| {
+            moving.round().await;
+            moving.change("echo data >lost; sleep 0.05");
+            let round = Round::begin(moving.from, moving.copy.volume_name()).await.unwrap();
+            moving.send(round).await;
+
+            let error = moving.last_round().await.unwrap_err().to_string();
+            let is_legacy = moving.format == Format::Tar;
+            let expected = if is_legacy { "lost\" was moved" } else { "did not arrive" };
+            assert!(error.contains(expected), "{error}");
+        };
+        for_each(&sandbox, &[Format::Files, Format::Tar], test).await;
+    });
+}
+
+#[test]
+fn tree_that_is_too_large_to_compare_still_moves() {
+    inside("rounds::tree_that_is_too_large_to_compare_still_moves", |sandbox| async move {
+        let deepen = format!("rm one; echo 2 >two; mkdir -p {}", "d/".repeat(TREE_DEPTH_MAX));
+
+        let test = async |moving: &mut Move| {
+            for changes in ["echo 1 >one", &deepen, "rm -r d two; echo 3 >three"] {
+                moving.change(changes);
+                moving.round().await;
+                moving.assert_same();
+            }
+        };
+        for_each(&sandbox, &[Format::Files, Format::Tar], test).await;
+    });
+}
