@@ -85,7 +85,7 @@ form_cluster() {
         ip -netns $name link set wire up
         ip -netns $name link set lo up
     done
-    start one
+    start one --verbose
     start two
     for name in one two; do await on $name lxd waitready; done
     lxc config set core.https_address 10.0.0.2:8443
@@ -103,8 +103,21 @@ launch() {
     [ "$1" = lvm ] || key=zfs.pool_name
     for name in one two; do lxc storage create "$1" "$1" size=2GiB $key=$1-$name --target $name; done
     lxc storage create "$1" "$1" volume.size=32MiB
-    lxc --quiet launch busybox "$1" --storage "$1" --target one --device root,size=32MiB </dev/null
+    lxc --quiet launch busybox "$1" --storage "$1" --target two --device root,size=32MiB </dev/null
     inside "$1" 'echo first >/file; dd if=/dev/urandom of=/large bs=1M count=8'
+}
+
+# Without a replica, the last round of a move only has the MiB that keeps changing.
+move_in_rounds() {
+    local before bytes rest='dd if=/large bs=1M skip=1 | md5sum'
+    before=$(inside "$1" "$rest")
+    inside "$1" 'while dd if=/dev/urandom of=/large bs=1M count=1 conv=notrunc; do sleep 2; done >/dev/null 2>&1 &'
+    lxc move "$1" --target one --stateless </dev/null
+    prints "$before" inside "$1" "$rest"
+
+    bytes=$(journalctl --unit one | sed -n "s/.*round of a move pool=$1 .*bytes=//p" | tail -n 1)
+    echo "The last round of $1 had $bytes bytes"
+    [ "$bytes" -lt $((4 << 20)) ]
 }
 
 first_round() {
@@ -132,6 +145,19 @@ snapshots() {
     lxc delete "$1/deleted"
     await prints 2 points "$1" two
     small_round "$1" one
+}
+
+# A copy on the other member has the snapshots, and follows its original.
+refresh() {
+    local options=(--target two --config replicas.count=0 --stateless)
+    lxc copy "$1" "$1-far" "${options[@]}"
+    inside "$1" 'dd if=/dev/urandom of=/large bs=256k seek=3 count=1 conv=notrunc'
+    lxc copy "$1" "$1-far" --refresh "${options[@]}"
+    [ "$(lxc file pull "$1-far/large" - | md5sum)" = "$(inside "$1" 'md5sum </large')" ]
+
+    lxc restore "$1-far" kept
+    prints kept lxc file pull "$1-far/file" -
+    lxc delete "$1-far"
 }
 
 restore() {
@@ -287,9 +313,11 @@ lose_disks() {
 
 form_cluster
 both launch
+both move_in_rounds
 both first_round
 both small_round one
 both snapshots
+both refresh
 both restore
 both grow
 interrupt_round

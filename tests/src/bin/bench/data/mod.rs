@@ -4,6 +4,7 @@ mod downtime;
 mod evacuation;
 mod files;
 mod memory;
+mod moves;
 mod plain;
 mod recorder;
 mod set;
@@ -52,6 +53,7 @@ fn measure(sets: &mut [Set], recorder: &mut Recorder) {
     }
     in_cluster(&[Row::DataEvacuation], 0, recorder, evacuation::measure);
     if recorder.flavour != Flavour::Debian {
+        in_cluster(moves::ROWS, 0, recorder, moves::measure);
         for megabytes in recorder.report.sizes(memory::ROWS) {
             in_cluster(memory::ROWS, megabytes, recorder, |stage, recorder| {
                 memory::measure(stage, megabytes, recorder)

@@ -53,6 +53,8 @@ const TOPICS: &[Topic] = &[
         title: "Moving data",
         entries: &[
             entry(Row::DataDebianMove).bar("Move"),
+            entry(Row::DataDirMove),
+            entry(Row::DataDirLastRound),
             entry(Row::DataDebianDowntime).bar("Downtime of a move"),
             entry(Row::DataEvacuation).bar("Evacuation"),
             entry(Row::DataDebianExport).bar("Export"),

@@ -36,7 +36,7 @@ pub(super) const LINES: &[Line] = &[
         .plain(RESTART),
     line(Row::DataDebianMove, Growth, Seconds, "Debian: move to another member")
         .plain(SEND)
-        .lxd(3.0),
+        .within(1.15),
     line(Row::DataDebianExport, Growth, Seconds, "Debian: `lxc export`").plain(PACK).lxd(4.0),
     line(Row::DataDebianExportSize, Growth, Megabytes, "Debian: size of the export"),
     line(Row::DataDebianImport, Growth, Seconds, "Debian: `lxc import`").plain(UNPACK).lxd(2.0),
@@ -47,6 +47,23 @@ pub(super) const LINES: &[Line] = &[
     line(Row::DataDebianLaunch, Growth, Seconds, "Debian: first launch of its image").plain(UNPACK),
     line(Row::DataDebianDowntime, Growth, Seconds, "Debian: downtime of a running move")
         .plain(RESTART),
+    line(Row::DataDirMove, Growth, Seconds, "Debian: move to another member, `dir`")
+        .plain("`rsync -aHAX`")
+        .within(1.0),
+    line(
+        Row::DataBtrfsLastRound,
+        Growth,
+        Mebibytes,
+        "1 MiB of 1 GiB changes: last round of a move, btrfs",
+    )
+    .limit(4.0),
+    line(
+        Row::DataDirLastRound,
+        Growth,
+        Mebibytes,
+        "1 MiB of 1 GiB changes: last round of a move, `dir`",
+    )
+    .limit(4.0),
     line(Row::DataEvacuation, Growth, Seconds, "evacuation of 20 running containers").plain(SEND),
     line(Row::DataMemoryMove, Growth, Mebibytes, "move of {} MB: growth of a daemon's peak memory")
         .sizes(MEGABYTES)
