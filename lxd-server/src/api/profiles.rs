@@ -8,7 +8,7 @@ use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilePost, ProfilePut, ProfilesPost};
 
 use crate::access::{Action, Caller};
-use crate::app::instances;
+use crate::app::instances::{self, Reach};
 use crate::app::model::projects::{self, Place};
 use crate::app::profiles::{self, Changed};
 use crate::context::Context;
@@ -113,7 +113,10 @@ async fn apply(
         query.get(list).into_iter().flat_map(|names| names.split(',')).map(str::to_owned).collect()
     };
     let changes = Changes { keys: names("keys"), devices: names("devices") };
-    instances::apply_profile_here(&ctx, query.project(), &name, &changes).await?;
+    // Members of earlier releases send no reach.
+    let reach = if query.get("reach") == Some("running") { Reach::Running } else { Reach::All };
+
+    instances::apply_profile_here(&ctx, query.project(), &name, &changes, reach).await?;
     Ok(Empty)
 }
 

@@ -107,7 +107,8 @@ pub async fn apply_profile_everywhere(
 
     let keys = changes.keys.join(",");
     let devices = changes.devices.join(",");
-    let query = [("project", project), ("keys", &keys), ("devices", &devices)];
+    let reach = if reach == Reach::Running { "running" } else { "all" };
+    let query = [("project", project), ("keys", &keys), ("devices", &devices), ("reach", reach)];
     let path = paths::with_query(&paths::internal_profile(name), &query);
     notify::members(ctx, Notice::Apply, &path).await
 }
@@ -118,12 +119,13 @@ pub async fn apply_profile_here(
     project: &str,
     name: &str,
     changes: &Changes,
+    reach: Reach,
 ) -> Result<()> {
     let own = ctx.db.read(|tx| {
         let home = projects::home(tx, project)?.id;
         instances::with_profile_on(tx, home, name, ctx.node.id())
     });
-    apply_here(ctx, &own.await?, changes, Reach::All).await
+    apply_here(ctx, &own.await?, changes, reach).await
 }
 
 async fn apply_here(

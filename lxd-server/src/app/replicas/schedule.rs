@@ -4,6 +4,7 @@ use super::round::{Occasion, Outcome, Round};
 use super::scope::{self, Scope};
 use super::{holders, replica_lock};
 use crate::context::Context;
+use crate::db::Revision;
 use crate::db::tables::replicas::{self, Replica};
 use crate::error::{Error, Kind, Result};
 use crate::peers::lookup::{self, OtherMember};
@@ -13,7 +14,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use host::instance::Mark;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
@@ -35,8 +36,8 @@ pub struct Rounds {
 
 /// The latest choice of holders.
 struct Assignment {
-    /// The instances for which they were chosen.
-    scopes: Arc<Vec<Scope>>,
+    /// The tables from which they were chosen.
+    revision: Revision,
     at: Instant,
 }
 
@@ -90,16 +91,21 @@ impl Task<Context> for Rounds {
 impl Rounds {
     /// Chooses the holders again if the instances have changed or the latest choice is too old.
     async fn assign(&mut self, ctx: &Context) -> Result<()> {
-        let scopes = scope::own(ctx).await?;
-        let is_current = |last: &Assignment| {
-            Arc::ptr_eq(&last.scopes, &scopes) && last.at.elapsed() < ASSIGNMENT
-        };
-        if scopes.is_empty() || self.assigned.as_ref().is_some_and(is_current) {
+        if let Some(last) = &self.assigned
+            && last.at.elapsed() < ASSIGNMENT
+            && ctx.db.is_current(&last.revision)
+        {
             return Ok(());
         }
 
-        holders::assign(ctx, &scopes).boxed().await?;
-        self.assigned = Some(Assignment { scopes, at: Instant::now() });
+        let assign = async {
+            let scopes = scope::own(ctx).await?;
+            if scopes.is_empty() { Ok(()) } else { holders::assign(ctx, &scopes).boxed().await }
+        };
+        let (assigned, revision) = ctx.db.track(assign.boxed()).await;
+        assigned?;
+
+        self.assigned = Some(Assignment { revision, at: Instant::now() });
         Ok(())
     }
 
