@@ -6,6 +6,7 @@ use std::{fs, mem};
 use base::id::TemporaryId;
 use base::limits::TREE_DEPTH_MAX;
 use host::storage::{Error, Pool, volumes};
+use tokio::io::AsyncReadExt;
 use volumes::{ChangedRanges, Claim, Format, Incoming, Origin, Round, Sent};
 
 use crate::mapper::Mapper;
@@ -229,5 +230,49 @@ fn tree_that_is_too_large_to_compare_still_moves() {
             }
         };
         for_each(&sandbox, &[Format::Files, Format::Tar], test).await;
+    });
+}
+
+#[test]
+fn write_during_the_last_round_fails_the_move() {
+    inside("rounds::write_during_the_last_round_fails_the_move", |sandbox| async move {
+        let test = async |moving: &mut Move| {
+            moving.change(CREATE_DISK);
+            let root = moving.root(moving.from);
+            let name = moving.copy.volume_name();
+            let outgoing =
+                volumes::prepare(moving.from, name, &[None], TemporaryId::new(1)).await.unwrap();
+            let is_copy = outgoing.is_copy();
+            moving.sent.push(outgoing).await.unwrap();
+
+            let (to, mut from) = tokio::io::duplex(1 << 16);
+            let disturb = async {
+                from.read_exact(&mut vec![0; 1 << 20]).await.unwrap();
+                sh(&root, CHANGE_DISK, &root);
+                from.read_to_end(&mut Vec::new()).await.unwrap();
+            };
+            let (sent, ()) =
+                tokio::join!(moving.sent.send(Round::Last, moving.format, to), disturb);
+            assert_eq!(sent.is_ok(), is_copy, "{sent:?}");
+        };
+        for_each(&sandbox, &[Format::Files, Format::Tar], test).await;
+    });
+}
+
+#[test]
+fn growing_file_gets_the_space_of_a_shrinking_one() {
+    inside("rounds::growing_file_gets_the_space_of_a_shrinking_one", |sandbox| async move {
+        let from = pool(&sandbox, "dir").await;
+        let to = dir_pool(&sandbox, "tmpfs").await;
+        sh(&sandbox.scratch(), "mount -o remount,size=10M tmpfs/mount", &to.path());
+        let [original, copy] = [&from, &to].map(|pool| claim(pool, &volume("c1")));
+        volumes::create_volume(&from, &original, Origin::Empty, TemporaryId::new(9)).await.unwrap();
+
+        let mut moving = Move::new(&from, &to, &copy, Format::Files);
+        for changes in ["echo >a; head -c 6M /dev/urandom >z", "cat z >a; echo >z"] {
+            moving.change(changes);
+            moving.round().await;
+            moving.assert_same();
+        }
     });
 }

@@ -119,8 +119,12 @@ impl Reading {
         self.tree.has_subvolumes = false;
     }
 
-    /// Writes the differences from a manifest as a section, and returns the bytes that were read. Blocks.
-    pub(crate) fn send(&self, manifest: &mut Manifest, to: &mut dyn Write) -> Result<u64, Error> {
+    /// Writes the differences from a manifest as a section. Blocks.
+    pub(crate) fn send(
+        &self,
+        manifest: &mut Manifest,
+        to: &mut dyn Write,
+    ) -> Result<pass::Outcome, Error> {
         manifest.set_origin(&self.origin, &self.tree);
         pass::send(&self.tree, self.activity, &self.ranges, manifest, to)
     }

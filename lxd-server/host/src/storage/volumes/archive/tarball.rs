@@ -9,7 +9,6 @@ use crate::storage::driver::Kind;
 use crate::storage::volumes::frames::{Reader, Writer};
 use crate::storage::volumes::moment::Moment;
 use crate::storage::volumes::nested;
-use crate::storage::volumes::tree::version::Activity;
 use crate::tar;
 
 /// Sends a volume as one section, except for some files.
@@ -21,7 +20,7 @@ pub(crate) async fn send(
     nested::send(&moment.driver, &moment.path, frames).await?;
 
     let program = tar::send(&moment.path, except.iter().copied());
-    let is_in_use = moment.activity == Activity::InUse;
+    let is_in_use = moment.activity.is_in_use();
     match frames.send_output(program).await {
         // The next round sends those files again.
         Err(Error::Program(failed)) if is_in_use && failed.code() == Some(tar::FILES_CHANGED) => {}

@@ -89,7 +89,7 @@ pub(super) fn read(file: &File, range: Range<u64>, data: &mut Vec<u8>) -> io::Re
         return Ok(None);
     }
 
-    // The search also waits for a write in progress, which has already set the ctime.
+    // The search also waits for a buffered write in progress, which has already set the ctime.
     let Some(start) = holes::next_data(file, range.start)? else { return Ok(None) };
     let offset = start / BLOCK_BYTES * BLOCK_BYTES;
 

@@ -26,6 +26,15 @@ const SINGLE_WRITEBACKS_MAX: usize = 32;
 /// The effort of handling an entry, as the number of bytes that can be read in the same time.
 const ENTRY_EFFORT: u64 = 16 << 10;
 
+/// The observations of a pass.
+#[derive(Default)]
+pub(crate) struct Outcome {
+    /// The bytes that were read.
+    pub(crate) effort: u64,
+    /// A file that was written while it was read, so that the receiver may have a mixture of two states.
+    pub(crate) disturbed: Option<OsString>,
+}
+
 struct Pass<'a> {
     tree: &'a Tree,
     ranges: &'a ChangedRanges,
@@ -34,7 +43,7 @@ struct Pass<'a> {
     activity: Activity,
     horizon: Horizon,
     writes_back_each: bool,
-    effort: u64,
+    outcome: Outcome,
 }
 
 /// The receiver's file while its blocks are compared.
@@ -47,14 +56,14 @@ struct Target<'a> {
     is_selected: bool,
 }
 
-/// Sends a section, and returns the effort in bytes that were read. After an error, the manifest is invalid.
+/// Sends a section. After an error, the manifest is invalid.
 pub(crate) fn send(
     tree: &Tree,
     activity: Activity,
     ranges: &ChangedRanges,
     manifest: &mut Manifest,
     to: &mut dyn Write,
-) -> Result<u64, Error> {
+) -> Result<Outcome, Error> {
     let horizon = activity.horizon(tree)?;
     if activity == Activity::Snapshot {
         // The manifest can be newer than the snapshot, and have a later change with the same ctime.
@@ -62,8 +71,16 @@ pub(crate) fn send(
     }
     let Comparison { listing, missing } = manifest.compare(tree)?;
 
-    let mut pass =
-        Pass { tree, ranges, manifest, to, activity, horizon, writes_back_each: false, effort: 0 };
+    let mut pass = Pass {
+        tree,
+        ranges,
+        manifest,
+        to,
+        activity,
+        horizon,
+        writes_back_each: false,
+        outcome: Outcome::default(),
+    };
     let failed = |error| tree.failed("send", TOP.as_ref(), error);
     pass.remove(&missing).map_err(failed)?;
     pass.write_back(&listing).map_err(failed)?;
@@ -87,7 +104,7 @@ pub(crate) fn send(
 impl Pass<'_> {
     /// Writes a tree in use to disk, or decides to do so for each file before it is read.
     fn write_back(&mut self, listing: &Listing) -> io::Result<()> {
-        if self.activity != Activity::InUse {
+        if !self.activity.is_in_use() {
             return Ok(());
         }
 
@@ -111,13 +128,18 @@ impl Pass<'_> {
     /// Sends the entries that have changed, except for directories.
     fn send_entries(&mut self, listing: &Listing) -> Result<(), Error> {
         let tree = self.tree;
+        let mut changed = Vec::from_iter(&listing.entries);
+        changed.retain(|(path, found)| {
+            !found.kind.is_directory() && !self.manifest.is_current(path, found)
+        });
+
+        // Files that have shrunk come first, because the others may need their space at the receiver.
+        changed.sort_by_cached_key(|(path, found)| {
+            self.manifest.entries.get(*path).is_none_or(|old| old.size <= found.version.size)
+        });
+
         let mut sent = HashSet::new();
-
-        for (path, found) in &listing.entries {
-            if found.kind.is_directory() || self.manifest.is_current(path, found) {
-                continue;
-            }
-
+        for (path, found) in changed {
             if found.links.is_none_or(|links| sent.insert(links)) {
                 let names = listing.names(path, found);
                 self.send_inode(names, found).map_err(|error| tree.failed("send", path, error))?;
@@ -165,7 +187,7 @@ impl Pass<'_> {
     fn send_inode(&mut self, names: &[OsString], found: &Found) -> io::Result<()> {
         let first = &names[0];
         let tree = self.tree;
-        self.effort += ENTRY_EFFORT;
+        self.outcome.effort += ENTRY_EFFORT;
 
         // In a tree that is in use, the entry may have vanished since the walk.
         let kind = |at: &Handle| Kind::of(tree, at.metadata.mode(), at.metadata.ino());
@@ -247,7 +269,7 @@ impl Pass<'_> {
             let mut next = range.start;
             while let Some(offset) = blocks::read(&file, next..range.end.min(size), &mut data)? {
                 self.tree.require_wanted()?;
-                self.effort += data.len() as u64;
+                self.outcome.effort += data.len() as u64;
                 next = offset + BLOCK_BYTES;
                 if holes::is_zero(&data) {
                     continue;
@@ -278,6 +300,11 @@ impl Pass<'_> {
             }
         }
 
+        let after = file.metadata()?;
+        if after.len() != size || after.modified()? != handle.metadata.modified()? {
+            self.outcome.disturbed = Some(names[0].clone());
+        }
+
         Ok(target.is_selected)
     }
 
@@ -303,8 +330,7 @@ impl Pass<'_> {
 
     fn open(&self, handle: &Handle) -> io::Result<File> {
         // A paused program cannot release its lease on a file.
-        let waits =
-            if self.activity == Activity::InUse { OFlags::empty() } else { OFlags::NONBLOCK };
+        let waits = if self.activity.is_in_use() { OFlags::empty() } else { OFlags::NONBLOCK };
         let file = handle.open(OFlags::RDONLY | waits)?;
         if self.writes_back_each {
             file.sync_data()?;
@@ -312,13 +338,13 @@ impl Pass<'_> {
         Ok(file)
     }
 
-    fn end(mut self, listing: Listing) -> io::Result<u64> {
+    fn end(mut self, listing: Listing) -> io::Result<Outcome> {
         for path in &listing.locked {
             self.write(path, &Action::Lock)?;
         }
         self.manifest.locked = listing.locked;
 
-        if self.activity != Activity::InUse {
+        if !self.activity.is_in_use() {
             // A volume is moved away before its files are deleted.
             let opened = self.tree.root.metadata()?;
             let present = fs::metadata(&self.tree.path)?;
@@ -327,7 +353,7 @@ impl Pass<'_> {
             }
         }
 
-        section::end(self.to).map(|()| self.effort)
+        section::end(self.to).map(|()| self.outcome)
     }
 
     /// Returns the version of an entry, if it is reliable.

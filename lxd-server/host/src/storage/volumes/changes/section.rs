@@ -26,7 +26,8 @@ pub(crate) struct Change {
 /// The kind of a change. Actions that create something first delete the present entry.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Action {
-    /// Checks that the base has a file or directory. It precedes the first change of each.
+    /// Checks that the base has a file or directory. It precedes the first change of each, so the receiver also
+    /// separates a shared file then.
     Expect(Expected),
     Remove,
     Directory,

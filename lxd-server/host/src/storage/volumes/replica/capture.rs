@@ -256,8 +256,8 @@ impl Capture {
         let mut next = State::Sent;
         match mem::replace(&mut self.state, State::Failed) {
             State::Open if self.is_live() => {
-                let moment =
-                    self.capture(self.store.temporary(self.part.point), Activity::InUse).await?;
+                let activity = Activity::InUse(blocking(|| Ok(Horizon::after_tick())).await?);
+                let moment = self.capture(self.store.temporary(self.part.point), activity).await?;
                 let effort = self.send_pass(moment.open().await?, to).await?;
                 self.efforts.push(effort);
                 next = State::Open;
@@ -336,7 +336,8 @@ impl Capture {
         to: impl AsyncWrite + Unpin,
     ) -> Result<u64, Error> {
         let mut manifest = mem::take(&mut self.manifest);
-        let sent = bridge::produce(to, move |to| Ok((reading.send(&mut manifest, to)?, manifest)));
+        let sent =
+            bridge::produce(to, move |to| Ok((reading.send(&mut manifest, to)?.effort, manifest)));
 
         let (effort, manifest) = sent.await?;
         self.manifest = manifest;

@@ -293,7 +293,14 @@ async fn disturbed_passes(seed: u64) {
             let ranges = &ChangedRanges::default();
             match section {
                 2 => pass::send(&tree, still, ranges, &mut manifest, &mut to.1).unwrap(),
-                _ => pass::send(&tree, Activity::InUse, ranges, &mut manifest, &mut to).unwrap(),
+                _ => pass::send(
+                    &tree,
+                    Activity::InUse(Horizon::after_tick()),
+                    ranges,
+                    &mut manifest,
+                    &mut to,
+                )
+                .unwrap(),
             };
             assert!(!String::from_utf8_lossy(&to.1).contains("of the host"));
             let part =

@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -103,6 +104,9 @@ fn write(file: &Path, cached: &Cached) -> Result<(), Error> {
     folders.into_iter().rev().try_for_each(|folder| dir::make(folder, 0o700))?;
 
     let data = postcard::to_stdvec(cached).expect("paths, hashes and numbers can be written");
-    let bytes = [&blake3::derive_key(FORMAT, &data)[..], &data].concat();
-    fs::write(file, bytes).map_err(Error::host("write", file))
+    let written = fs::File::create(file).and_then(|mut to| {
+        to.write_all(&blake3::derive_key(FORMAT, &data))?;
+        to.write_all(&data)
+    });
+    written.map_err(Error::host("write", file))
 }

@@ -22,6 +22,7 @@ use crate::storage::{Error, Pool, blocking, descriptions};
 /// A volume whose files gain or lose hard links.
 pub(super) struct Linked {
     volume: PathBuf,
+    is_instance: bool,
     cache: Cache,
     /// The files before their links changed.
     listing: Arc<Listing>,
@@ -78,7 +79,8 @@ impl Linked {
 
         for (path, found) in &self.listing.entries {
             // The daemon replaces the description at any time, but never changes it in place.
-            let is_data = found.kind == listing::Kind::File && !descriptions::is_in_tree(path);
+            let is_description = self.is_instance && descriptions::is_in_tree(path);
+            let is_data = found.kind == listing::Kind::File && !is_description;
             if is_data && later.find_alike(path, found).is_none() {
                 let reason = io::Error::other("the file was changed during the refresh");
                 return Err(Error::host("refresh", &self.volume.join(path))(reason));
@@ -91,7 +93,12 @@ impl Linked {
     async fn begin(pool: &Pool, volume: &Volume) -> Result<Self, Error> {
         let path = volume.path(&pool.path());
         let listing = Arc::new(list(&path).await?);
-        Ok(Self { volume: path, cache: Cache::of(pool, volume), listing })
+        Ok(Self {
+            volume: path,
+            is_instance: matches!(volume, Volume::Instance(_)),
+            cache: Cache::of(pool, volume),
+            listing,
+        })
     }
 
     /// Keeps the cache valid, although the links have changed the ctimes. Otherwise, all files are read again.

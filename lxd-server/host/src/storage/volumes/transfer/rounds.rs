@@ -80,7 +80,7 @@ impl Sent {
         }
 
         volume.activity = match round {
-            Round::InUse(_) if !volume.is_copy => Activity::InUse,
+            Round::InUse(horizon) if !volume.is_copy => Activity::InUse(horizon),
             _ => Activity::Still(round.horizon()),
         };
         match format {

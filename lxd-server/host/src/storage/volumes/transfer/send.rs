@@ -1,5 +1,6 @@
 //! The sender's side of a stream.
 
+use std::io;
 use std::path::PathBuf;
 
 use base::id::TemporaryId;
@@ -165,8 +166,14 @@ impl Sender {
             manifest.learn_from(&cached.manifest, &mut reading.ranges);
             cached.manifest = manifest;
 
-            // Afterwards, the manifest describes the files of both sides.
-            reading.send(&mut cached.manifest, to)?;
+            // A pause does not stop `lxc file push`, and only a volume in use has a further round.
+            let outcome = reading.send(&mut cached.manifest, to)?;
+            if let Some(path) = outcome.disturbed.filter(|_| !reading.activity.is_in_use()) {
+                let reason = io::Error::other("the file was changed while it was read");
+                return Err(reading.tree().failed("send", &path, reason));
+            }
+
+            // The manifest now describes the files of both sides.
             if reading.activity != Activity::Snapshot {
                 cache.save(&cached);
             }

@@ -261,10 +261,11 @@ fn extended_names(path: &Path) -> io::Result<Vec<OsString>> {
 
 /// Sets an extended attribute. If the file system cannot store it, a copy without it is more useful than none.
 fn set_extended(path: &Path, name: &OsStr, value: &[u8]) -> io::Result<()> {
+    let is_dispensable = value.len() > 256 || name.as_bytes().starts_with(b"user.");
     match rustix::fs::setxattr(path, name, value, XattrFlags::empty()) {
         Err(Errno::NOTSUP | Errno::TOOBIG | Errno::RANGE) => {}
         // On ext4, all attributes of a file share one block.
-        Err(Errno::NOSPC) if rustix::fs::statvfs(path)?.f_bavail > 0 && value.len() > 256 => {}
+        Err(Errno::NOSPC) if rustix::fs::statvfs(path)?.f_bavail > 0 && is_dispensable => {}
         set => return Ok(set?),
     }
     tracing::warn!(?name, "The storage pool cannot store an extended attribute");

@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::{slice, thread};
 
 use base::clock;
-use rustix::fs::{Statx, StatxTimestamp};
+use rustix::fs::{FileType, Statx, StatxTimestamp};
 use serde::{Deserialize, Serialize};
 
 use super::Tree;
@@ -46,7 +46,7 @@ pub struct Horizon(i128);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Activity {
     /// The tree is in use. The reader writes each file back first.
-    InUse,
+    InUse(Horizon),
     /// The tree does not change.
     Still(Horizon),
     /// The tree was written back and copied at an unknown time.
@@ -103,11 +103,14 @@ impl Horizon {
 }
 
 impl Activity {
+    pub(crate) fn is_in_use(self) -> bool {
+        matches!(self, Self::InUse(_))
+    }
+
     /// Returns the horizon for a read that begins afterwards.
     pub(crate) fn horizon(self, tree: &Tree) -> Result<Horizon, Error> {
         match self {
-            Self::InUse => Ok(Horizon::after_tick()),
-            Self::Still(horizon) => Ok(horizon),
+            Self::InUse(horizon) | Self::Still(horizon) => Ok(horizon),
             // The snapshot was not taken before its latest change.
             Self::Snapshot => {
                 let mut latest = Latest(i128::MIN);
@@ -122,7 +125,10 @@ impl Visitor for Latest {
     type Parent = ();
 
     fn visit(&mut self, (): &(), entry: &Entry) -> io::Result<Option<()>> {
-        self.0 = self.0.max(nanoseconds(entry.status.stx_ctime));
+        // A later copy of the snapshot changes the directories above its subvolumes.
+        if entry.file_type() != FileType::Directory {
+            self.0 = self.0.max(nanoseconds(entry.status.stx_ctime));
+        }
         Ok(Some(()))
     }
 }
