@@ -14,7 +14,7 @@ use crate::db::tables::{profiles, references};
 use crate::db::{Database, Tx, new_id};
 use crate::error::{Error, Kind, Result};
 use base::id::ProjectId;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::{self, Changes};
 use shared_api::config::{self, Devices, Map, device, instance};
@@ -45,6 +45,17 @@ pub struct Changed {
     contents: Option<(profiles::Profile, profiles::Profile)>,
     /// Whether instances of projects that the client may not see use it.
     has_foreign_users: bool,
+    reach: Reach,
+}
+
+/// The result of the write that changes a profile. A repeated request only gets the project.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+struct Written {
+    project: String,
+    /// Whether the write has changed the profile, but none of its devices.
+    #[serde(skip)]
+    spares_devices: bool,
 }
 
 impl Changed {
@@ -55,14 +66,6 @@ impl Changed {
             &usable::changed(&old.config, &new.config),
             &usable::changed(&old.devices, &new.devices),
         )
-    }
-
-    fn reach(&self) -> Reach {
-        match &self.contents {
-            // Equal contents can be those of a repeated request, whose first run has changed the devices.
-            Some((old, new)) if old != new && old.devices == new.devices => Reach::Running,
-            _ => Reach::All,
-        }
     }
 }
 
@@ -274,22 +277,27 @@ async fn change(
             .map_err(|error| error.prefix("Failed checking if profile update allowed"))?;
         profiles::update(tx, home.id, device_id, &profile)?;
         instances::follow_profile(tx, home.id, &old, &profile)?;
+
+        // Equal contents can be those of a repeated request, whose first run has changed the devices.
+        let spares_devices = old != profile && old.devices == profile.devices;
         match instances::check_profile(tx, place.who, home.id, &old, &profile) {
             Err(error) if has_foreign_users(tx, place.who, &home.name, name)? => {
                 Err(conceal(error))
             }
-            checked => checked.map(|()| home.name),
+            checked => checked.map(|()| Written { project: home.name, spares_devices }),
         }
     });
     let contents = former.map(|former| (former.clone(), changed(former)));
-    let project: String = written.await?;
+    let Written { project, spares_devices } = written.await?;
+
+    let reach = if spares_devices { Reach::Running } else { Reach::All };
     let is_shared = db.read_local(|tx| has_foreign_users(tx, place.who, &project, name)).await?;
-    Ok(Changed { project, contents, has_foreign_users: is_shared })
+    Ok(Changed { project, contents, has_foreign_users: is_shared, reach })
 }
 
 /// Undoes a change that instances could not apply, unless the profile has been changed again, and returns the reason.
 pub async fn restore(db: &Database, changed: &Changed, reason: Error) -> Result<()> {
-    let Changed { project, contents, has_foreign_users } = changed;
+    let Changed { project, contents, has_foreign_users, .. } = changed;
     let reason = if *has_foreign_users { conceal(reason) } else { reason };
     let device_id = new_id();
     db.finish_request(Err(reason), |tx| {
@@ -368,8 +376,7 @@ pub async fn apply_profile(ctx: &Context, name: &str, changed: &Changed) -> Resu
 
     let project = &changed.project;
     let changes = changed.changes();
-    let applied =
-        instances::apply_profile_everywhere(ctx, project, name, &changes, changed.reach());
+    let applied = instances::apply_profile_everywhere(ctx, project, name, &changes, changed.reach);
     let Err(error) = applied.await else { return Ok(()) };
 
     // The members read the profile from the database, so it is restored there first.
