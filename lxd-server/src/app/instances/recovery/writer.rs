@@ -129,12 +129,18 @@ impl Catalog {
 
     /// Waits until a description has changed, or the database cannot be read.
     async fn wait_for_difference(&mut self, ctx: &Context) {
+        let mut delay = DELAY;
         loop {
             self.changes.next().await;
-            sleep(DELAY).await;
+            sleep(delay).await;
+
+            let began = Instant::now();
             if self.update(ctx).await.unwrap_or(true) {
                 return;
             }
+
+            // A snapshot on any member makes the update read all instances of this one.
+            delay = (began.elapsed() * PAUSE_FACTOR).clamp(DELAY, PAUSE_MAX);
         }
     }
 
