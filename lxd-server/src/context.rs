@@ -68,15 +68,18 @@ pub struct Parts {
     pub stop: CancellationToken,
 }
 
+/// The state that a feature keeps in memory. Each feature has at most one such type, which is called `State`.
+pub trait FeatureState: Default + Send + Sync + 'static {}
+
 impl Context {
     /// Creates the context of the daemon.
     pub fn new(parts: Parts) -> Self {
         Self(Arc::new((parts, Slots::default())))
     }
 
-    /// Returns the state that the use cases of one feature share, which is created on first use. The feature defines
-    /// the type and keeps it as private as it can.
-    pub fn state<T: Default + Send + Sync + 'static>(&self) -> &T {
+    /// Returns the state that the use cases of one feature share, which is created on first use. Only the accessor
+    /// of the feature calls this.
+    pub fn state<T: FeatureState>(&self) -> &T {
         self.0.1.get()
     }
 }
@@ -91,10 +94,11 @@ impl Deref for Context {
 
 /// A list with one value of each type. The list only grows, so references to its values need no lock.
 #[derive(Default)]
-struct Slots(OnceLock<(Box<dyn Any + Send + Sync>, Box<Self>)>);
+pub struct Slots(OnceLock<(Box<dyn Any + Send + Sync>, Box<Self>)>);
 
 impl Slots {
-    fn get<T: Default + Send + Sync + 'static>(&self) -> &T {
+    /// Returns the value of a type, which is created on first use.
+    pub fn get<T: Default + Send + Sync + 'static>(&self) -> &T {
         let (value, rest) = self.0.get_or_init(|| (Box::new(T::default()), Box::default()));
         value.downcast_ref().unwrap_or_else(|| rest.get())
     }

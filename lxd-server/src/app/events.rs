@@ -1,7 +1,7 @@
 //! Events of the whole cluster. While this member has listeners, it reads the events of every other member from one
 //! stream each. Nothing here may log each event, because log lines are events too.
 
-use crate::context::Context;
+use crate::context::{Context, FeatureState};
 use crate::error::Result;
 use crate::events::{Filter, Subscription};
 use crate::peers::lookup;
@@ -32,6 +32,20 @@ struct Streams {
     _task: AbortOnDropHandle<()>,
 }
 
+/// The state in memory for events.
+#[derive(Default)]
+struct State {
+    /// The streams from the other members.
+    streams: SharedStreams,
+}
+
+impl FeatureState for State {}
+
+/// Returns the state of this feature.
+fn state(ctx: &Context) -> &State {
+    ctx.state()
+}
+
 /// The streams of the current listeners, if there are any.
 #[derive(Default)]
 pub struct SharedStreams(Mutex<Weak<Streams>>);
@@ -42,7 +56,7 @@ pub struct SharedStreams(Mutex<Weak<Streams>>);
 /// events of a member that has not confirmed within [`limits::EVENT_CONFIRMATION`] are included later.
 pub async fn listen(ctx: &Context, filter: Filter) -> Listener {
     let subscription = ctx.events.subscribe(filter);
-    let streams = ctx.state::<SharedStreams>().get_or_open(ctx);
+    let streams = state(ctx).streams.get_or_open(ctx);
     let answering = lookup::answering(ctx).await.unwrap_or_default();
     let answering: BTreeSet<_> = answering.into_iter().map(|member| member.id).collect();
     let mut open = streams.open.clone();

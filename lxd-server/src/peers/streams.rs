@@ -6,7 +6,7 @@
 
 use super::lookup::{self, OtherMember};
 use super::reconnect;
-use crate::context::Context;
+use crate::context::{Context, FeatureState};
 use crate::error::{Error, Result};
 use base::id::TemporaryId;
 use base::limits::{self, TRANSFER_WINDOW_BYTES};
@@ -35,6 +35,20 @@ pub struct Position {
 
 /// A connection of the receiver, after the number of bytes that it already has.
 type Connection = (u64, DuplexStream);
+
+/// The state in memory for transfers between members.
+#[derive(Default)]
+pub struct State {
+    /// The streams that this member sends.
+    pub streams: Streams,
+}
+
+impl FeatureState for State {}
+
+/// Returns the state of this feature.
+pub fn state(ctx: &Context) -> &State {
+    ctx.state()
+}
 
 /// The streams that this member sends, by id.
 #[derive(Default)]
@@ -68,7 +82,7 @@ pub fn offer(
     data: impl AsyncRead + Send + Unpin + 'static,
 ) {
     let (sender, mut connections) = mpsc::channel(1);
-    ctx.state::<Streams>().lock().insert(id, sender);
+    state(ctx).streams.lock().insert(id, sender);
     let ctx = ctx.clone();
     tokio::spawn(async move {
         let mut window = Window::new(data, TRANSFER_WINDOW_BYTES);
@@ -89,7 +103,7 @@ pub fn offer(
                 () = abandoned => {}
             }
             if connection.is_none() {
-                return ctx.state::<Streams>().close(id);
+                return state(&ctx).streams.close(id);
             }
         }
     });

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::error::Result;
 use crate::http::extract::{Body, Path};
 use crate::http::respond::Empty;
-use crate::peers::streams::Streams;
+use crate::peers::streams;
 use crate::peers::streams::{CHUNK_BYTES, Position};
 
 /// Sends the bytes that the other member does not have yet.
@@ -18,11 +18,11 @@ pub(super) async fn connect(
     Path(id): Path<TemporaryId>,
     Body(position): Body<Position>,
 ) -> Result<HttpBody> {
-    let data = ctx.state::<Streams>().connect(id, position.offset).await?;
+    let data = streams::state(&ctx).streams.connect(id, position.offset).await?;
     Ok(HttpBody::from_stream(ReaderStream::with_capacity(data, CHUNK_BYTES)))
 }
 
 pub(super) async fn close(State(ctx): State<Context>, Path(id): Path<TemporaryId>) -> Empty {
-    ctx.state::<Streams>().close(id);
+    streams::state(&ctx).streams.close(id);
     Empty
 }

@@ -8,6 +8,7 @@ pub mod leader;
 mod listing;
 mod membership;
 pub mod server_config;
+mod shared;
 mod state;
 mod this_server;
 pub mod trust;

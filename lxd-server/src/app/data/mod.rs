@@ -17,6 +17,7 @@ pub mod original;
 pub mod pause;
 pub mod precopy;
 pub mod replacement;
+pub(in crate::app) mod shared;
 pub mod snapshot_names;
 pub mod snapshots;
 pub mod transfer;

@@ -1,5 +1,6 @@
 //! Pausing instances while their files are copied.
 
+use super::shared;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::jobs::{Job, Undo};
@@ -7,7 +8,7 @@ use base::id::InstanceId;
 use host::instance::Control;
 use serde::{Deserialize, Serialize};
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 
 /// Runs a step of a job while the processes of instances are paused. Files that change while they are copied would be
 /// damaged or missing.
@@ -34,7 +35,7 @@ pub(in crate::app) async fn during<T>(
 
 /// Returns whether an instance is frozen until a client resumes it.
 pub(in crate::app) fn is_indefinite(ctx: &Context, id: InstanceId) -> bool {
-    let pauses = Pauses::lock(ctx);
+    let pauses = pauses(ctx);
     !pauses.contains(&id) && ctx.runtime.is_frozen(id)
 }
 
@@ -63,14 +64,8 @@ pub(in crate::app) fn control_error(error: io::Error) -> Error {
     Error::internal("Failed to control the container").caused_by(error)
 }
 
-/// The instances that jobs have paused.
-#[derive(Default)]
-struct Pauses(Mutex<Vec<InstanceId>>);
-
-impl Pauses {
-    fn lock(ctx: &Context) -> MutexGuard<'_, Vec<InstanceId>> {
-        ctx.state::<Self>().0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn pauses(ctx: &Context) -> MutexGuard<'_, Vec<InstanceId>> {
+    shared::state(ctx).pauses.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// An entry of [`Pauses`], which ends with this value.
@@ -81,13 +76,13 @@ struct Pause {
 
 impl Pause {
     fn record(ctx: &Context, id: InstanceId) -> Self {
-        Pauses::lock(ctx).push(id);
+        pauses(ctx).push(id);
         Self { ctx: ctx.clone(), id }
     }
 }
 
 impl Drop for Pause {
     fn drop(&mut self) {
-        Pauses::lock(&self.ctx).retain(|id| *id != self.id);
+        pauses(&self.ctx).retain(|id| *id != self.id);
     }
 }

@@ -1,7 +1,8 @@
 //! The data of volumes as streams to other members and pools, and as copies within a pool. The volume of an instance has the
 //! id of the instance.
 
-use super::precopy::{self, Precopies};
+use super::precopy;
+use super::shared;
 use super::{moved_backups, moves, pause};
 use crate::app::model::errors::host_error;
 use crate::app::model::locks::{data_lock, instance_lock, volume_lock};
@@ -391,7 +392,7 @@ async fn open(
 
     if let Purpose::Precopy { id: move_id, .. } = request.purpose {
         let round = precopy::Request { volume: id, data: request, to };
-        return ctx.state::<Precopies>().request(move_id, round).map(|()| from);
+        return shared::state(ctx).precopies.request(move_id, round).map(|()| from);
     }
 
     let (source, pool) = LocalVolume::find(ctx, id, &request.parts).await?;

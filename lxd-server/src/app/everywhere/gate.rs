@@ -3,6 +3,7 @@
 //! A start learns of an ordinary deletion from the database. A server that leaves its cluster cannot write to it, so its
 //! replica lists the objects until it is replaced.
 
+use super::shared;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use tokio::sync::{RwLock, RwLockReadGuard};
@@ -43,5 +44,5 @@ pub(in crate::app) async fn drain(ctx: &Context) {
 }
 
 fn of(ctx: &Context) -> &RwLock<Gate> {
-    ctx.state()
+    &shared::state(ctx).gate
 }

@@ -9,6 +9,7 @@ pub mod gate;
 mod join;
 pub mod kind;
 pub mod reconcile;
+mod shared;
 pub mod update;
 pub mod view;
 

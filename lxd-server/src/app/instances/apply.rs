@@ -1,6 +1,7 @@
 //! Applies configuration and devices to running containers: when an instance or one of its profiles changes, and when the
 //! daemon starts, because it may have been killed during a change.
 
+use super::shared;
 use super::{addresses, available_pool, create, on_host, parents, ports};
 use crate::access::Caller;
 use crate::app::model::errors::host_error;
@@ -16,7 +17,7 @@ use crate::db::tables::objects::NETWORKS;
 use crate::error::{Error, Result};
 use crate::tasks::Task;
 use base::id::InstanceId;
-use host::network::{self, InstanceFirewall, InstanceRules};
+use host::network::{self, InstanceRules};
 use host::storage::volumes;
 use shared_api::config::{nic, usable};
 use std::time::Duration;
@@ -88,7 +89,7 @@ pub(super) async fn prepare_networks(
     }
     network::set_leases(&ctx.dir, instance.id, &leases).map_err(|error| host_error(&error))?;
     let rules = instance.rules().map_err(|error| host_error(&error))?;
-    let set = ctx.state::<InstanceFirewall>().set(&ctx.dir, instance.id, rules).await;
+    let set = shared::state(ctx).firewall.set(&ctx.dir, instance.id, rules).await;
     set.map_err(|error| host_error(&error))?;
     ports::connect(ctx, instance, changed).await
 }
@@ -96,7 +97,7 @@ pub(super) async fn prepare_networks(
 /// Removes the firewall rules and ports of a stopped instance, and releases the names of its interfaces.
 pub(super) async fn remove_rules(ctx: &Context, id: InstanceId) -> Result<()> {
     ports::disconnect(ctx, id).await;
-    let removed = ctx.state::<InstanceFirewall>().set(&ctx.dir, id, InstanceRules::default()).await;
+    let removed = shared::state(ctx).firewall.set(&ctx.dir, id, InstanceRules::default()).await;
     removed.map_err(|error| host_error(&error))?;
     ctx.runtime.release_interfaces(id).await;
     Ok(())
@@ -109,7 +110,7 @@ impl Task<Context> for FirewallRepair {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let repaired = ctx.state::<InstanceFirewall>().repair().await;
+        let repaired = shared::state(ctx).firewall.repair().await;
         repaired.map_err(|error| host_error(&error)).inspect_err(|error| {
             tracing::warn!("Could not restore the firewall rules of instances: {}", error.chain());
         })

@@ -1,6 +1,7 @@
 //! The metadata and templates of instances.
 
 use super::on_host;
+use super::shared;
 use crate::access::Caller;
 use crate::app::model::expand;
 use crate::app::model::names::instance_url;
@@ -26,10 +27,6 @@ pub struct MetadataPatch {
     properties: Map,
     templates: BTreeMap<String, ImageMetadataTemplate>,
 }
-
-/// The lock with which each change of metadata starts from the result of the previous one.
-#[derive(Default)]
-struct Changes(tokio::sync::Mutex<()>);
 
 /// An instance of this member whose metadata is used.
 struct Subject<'a> {
@@ -92,8 +89,8 @@ async fn change(
 ) -> Result<()> {
     let subject = Subject::find(ctx, who, project, name).await?;
 
-    let changes = ctx.state::<Changes>();
-    let _locked = changes.0.lock().await;
+    let changes = &shared::state(ctx).metadata_turn;
+    let _locked = changes.lock().await;
 
     let present = metadata::read(&subject.volume).context("read the metadata of the instance")?;
     unchanged(&present)?;

@@ -37,6 +37,7 @@ mod rehearsal;
 pub mod relocate;
 mod rename;
 mod resume;
+mod shared;
 pub(in crate::app) mod snapshots;
 pub mod state;
 mod streams;

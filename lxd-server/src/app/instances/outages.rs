@@ -1,6 +1,7 @@
 //! The instances of this member that should run and do not. An outage ends when its instance starts, is stopped by a client,
 //! or leaves the member.
 
+use super::shared;
 use crate::app::model::names::instance_url;
 use crate::context::Context;
 use crate::db::tables::instances;
@@ -16,7 +17,7 @@ use shared_api::warnings::Severity;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The reason why an instance does not run. It is also stored with the records of its container.
@@ -29,7 +30,7 @@ pub(super) enum Cause {
     FailedStart(String),
 }
 
-struct Outage {
+pub(super) struct Outage {
     cause: Cause,
     /// The time of the last failure.
     since: Instant,
@@ -133,7 +134,7 @@ fn file(ctx: &Context, id: InstanceId) -> PathBuf {
 }
 
 fn outages(ctx: &Context) -> MutexGuard<'_, BTreeMap<InstanceId, Outage>> {
-    let all = ctx.state::<Mutex<BTreeMap<InstanceId, Outage>>>();
+    let all = &shared::state(ctx).outages;
     all.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -3,15 +3,12 @@
 //! A power failure returns the replica to an earlier state, until a quorum confirms the later entries of its log.
 
 use super::outages::{self, Cause};
+use super::shared;
 use super::{resume, state};
 use crate::app::model::expand::{self, Expanded};
 use crate::context::Context;
 use crate::db::tables::instances::State;
 use base::id::InstanceId;
-use tokio::sync::Mutex;
-
-#[derive(Default)]
-struct Unlisted(Mutex<Vec<InstanceId>>);
 
 /// Remembers the instances that should run and are not among the complete ones in `listed`.
 pub(super) async fn find(ctx: &Context, listed: &[Expanded]) {
@@ -20,14 +17,14 @@ pub(super) async fn find(ctx: &Context, listed: &[Expanded]) {
     for id in used.into_keys() {
         let is_listed = listed.iter().any(|one| one.row.id == id && one.row.state == State::Ready);
         if !is_listed && ctx.local.is_running(id).await.unwrap_or(false) {
-            ctx.state::<Unlisted>().0.lock().await.push(id);
+            shared::state(ctx).unlisted.lock().await.push(id);
         }
     }
 }
 
 /// Schedules the starts of these instances as soon as the replica is up to date.
 pub(super) async fn schedule(ctx: &Context) {
-    let mut unlisted = ctx.state::<Unlisted>().0.lock().await;
+    let mut unlisted = shared::state(ctx).unlisted.lock().await;
     if unlisted.is_empty() || ctx.db.read(|_| Ok(())).await.is_err() {
         return;
     }

@@ -1,6 +1,7 @@
 //! Results of queries that background tasks repeat, although the database rarely changes.
 
 use super::instance_view::{Derive, InstanceView, Selection};
+use super::shared;
 use crate::context::Context;
 use crate::db::{Revision, Tx};
 use crate::error::Result;
@@ -30,7 +31,7 @@ where
     T: Send + Sync + 'static,
 {
     const { assert!(size_of::<F>() == 0) };
-    let mut cache = ctx.state::<Mutex<Cache<F, T>>>().lock().await;
+    let mut cache = shared::state(ctx).caches.get::<Mutex<Cache<F, T>>>().lock().await;
 
     if !cache.revision.as_ref().is_some_and(|revision| ctx.db.is_current(revision)) {
         let items = ctx.db.read_local(|tx| read(tx, ctx.db.replica().node()));
@@ -50,7 +51,7 @@ pub(in crate::app) async fn of_instances<T>(
 where
     T: Clone + PartialEq + Send + Sync + 'static,
 {
-    let mut view = ctx.state::<Mutex<Option<InstanceView<T>>>>().lock().await;
+    let mut view = shared::state(ctx).caches.get::<Mutex<Option<InstanceView<T>>>>().lock().await;
     let view = view.get_or_insert_with(|| InstanceView::new(selection, derive));
 
     view.update(&ctx.db).await?;

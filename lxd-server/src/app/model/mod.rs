@@ -18,6 +18,7 @@ pub mod project_limits;
 pub mod projects;
 pub mod protect;
 pub mod schema;
+mod shared;
 pub mod tokens;
 pub mod users;
 pub mod volume_users;

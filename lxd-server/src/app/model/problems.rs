@@ -1,5 +1,6 @@
 //! The objects of this host that could not be started. Warnings report them.
 
+use super::shared;
 use crate::context::Context;
 use shared_api::paths;
 use std::collections::BTreeMap;
@@ -7,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Returns the problems of this host.
 pub fn of(ctx: &Context) -> &Problems {
-    ctx.state()
+    &shared::state(ctx).problems
 }
 
 /// The objects of this host that are not as they should be.

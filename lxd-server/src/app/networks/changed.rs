@@ -1,15 +1,13 @@
 //! Networks whose changes have not been applied to the running instances yet. A task does that, because the caller that
 //! changes a network may have locked an instance.
 
+use super::shared;
 use crate::app::everywhere::kind::HostObject;
 use crate::context::Context;
 use crate::tasks;
 use shared_api::config::Map;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-#[derive(Default)]
-struct Changed(Mutex<BTreeSet<String>>);
+use std::sync::{MutexGuard, PoisonError};
 
 /// Removes and returns the name of a changed network.
 pub fn next(ctx: &Context) -> Option<String> {
@@ -39,11 +37,9 @@ pub(super) fn forget(ctx: &Context, name: &str) {
 }
 
 fn keys(ctx: &Context) -> MutexGuard<'_, BTreeMap<String, Map>> {
-    #[derive(Default)]
-    struct Keys(Mutex<BTreeMap<String, Map>>);
-    ctx.state::<Keys>().0.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).keys.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn names(ctx: &Context) -> MutexGuard<'_, BTreeSet<String>> {
-    ctx.state::<Changed>().0.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).changed.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -21,6 +21,7 @@ pub mod probe;
 pub mod rename;
 mod repeat;
 pub mod scoped;
+mod shared;
 pub mod state;
 mod traffic;
 mod tunnel;

@@ -3,6 +3,7 @@
 use super::access::Access;
 use super::contents::Item;
 use super::runs::Turn;
+use super::shared;
 use super::{announce, check, create, prune, restore, task};
 use crate::access::Caller;
 use crate::app::protection::describe_damage;
@@ -19,11 +20,6 @@ use jiff::Timestamp;
 use shared_api::offsite::Subject;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use tokio_util::sync::CancellationToken;
-
-/// Cancelled when the daemon waits for its operations in order to stop.
-#[derive(Default)]
-struct Interruption(CancellationToken);
 
 /// The work of one run in a repository.
 #[derive(Clone, Debug)]
@@ -125,7 +121,7 @@ pub(super) fn request(
 
 /// Ends scheduled work, so that it does not delay the end of the daemon. It is due again after the next start.
 pub fn interrupt_schedules(ctx: &Context) {
-    ctx.state::<Interruption>().0.cancel();
+    shared::state(ctx).interruption.cancel();
 }
 
 /// Starts scheduled work, unless another member has changed the record since it was `seen`.
@@ -137,7 +133,7 @@ pub(super) async fn start(
     occasion: Occasion,
     seen: &Record,
 ) -> Result<()> {
-    let interruption = ctx.state::<Interruption>().0.clone();
+    let interruption = shared::state(ctx).interruption.clone();
     let key = work.key(access.target.id);
 
     // The turn precedes the claim, so a member that reads the claim and asks for the run finds it alive. A claim that a
@@ -165,7 +161,7 @@ pub(super) async fn start(
             let target = access.target.name.as_str();
             tracing::warn!(target, duty, %subject, "Scheduled work has failed: {}", error.chain());
 
-            if !ctx.state::<Interruption>().0.is_cancelled() {
+            if !shared::state(&ctx).interruption.is_cancelled() {
                 // The event has no error, because restricted clients must not see the address of the target.
                 let source = paths::of_target(paths::BACKUP_TARGET, target);
                 let event = format!("offsite-{duty}-failed");
@@ -210,7 +206,7 @@ async fn run(
 
     // The client of a failed request sees the error. Only a test says something about the backups.
     let is_result = matches!(work, Work::Test(_)) && progress.check_cancelled().is_ok();
-    let is_interrupted = ctx.state::<Interruption>().0.is_cancelled();
+    let is_interrupted = shared::state(ctx).interruption.is_cancelled();
     let is_unrecorded = done.is_err() && (is_interrupted || !occasion.is_scheduled() && !is_result);
     if is_unrecorded || matches!(work, Work::Check) && !check::has_records(ctx) {
         return done?.conclude(access);

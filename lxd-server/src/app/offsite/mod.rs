@@ -19,6 +19,7 @@ mod prune;
 mod restore;
 mod runs;
 mod schedule;
+mod shared;
 mod shrinkage;
 pub mod targets;
 

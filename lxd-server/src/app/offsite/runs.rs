@@ -2,6 +2,7 @@
 
 use super::access::Access;
 use super::report;
+use super::shared;
 use crate::context::Context;
 use crate::db::tables::backup_records::{Duty, Key, Run};
 use crate::error::Result;
@@ -9,12 +10,7 @@ use crate::operations::Progress;
 use crate::peers::lookup;
 use base::id::RunId;
 use shared_api::paths;
-use std::collections::{HashMap, HashSet};
-use tokio::sync::watch;
-
-/// The runs in progress on this member, with their work.
-#[derive(Default)]
-struct Runs(watch::Sender<HashMap<RunId, Key>>);
+use std::collections::HashSet;
 
 /// A run that has begun. It ends when this is dropped.
 pub(super) struct Turn {
@@ -31,7 +27,7 @@ impl Turn {
 
         // The check and the insertion share the lock of the channel, so two runs cannot take the last place.
         let mut obstacles = Vec::new();
-        let is_taken = ctx.state::<Runs>().0.send_if_modified(|runs| {
+        let is_taken = shared::state(ctx).runs.send_if_modified(|runs| {
             let jobs = runs.values().filter(|other| is_job(other)).count();
             let is_full = is_job(&key) && jobs >= access.settings.jobs;
             let found = runs.iter().filter(|(_, other)| **other == key || is_full && is_job(other));
@@ -50,7 +46,7 @@ impl Turn {
         progress: &Progress,
     ) -> Result<Self> {
         // The subscription precedes the first attempt, so the end of a run cannot be missed.
-        let mut changes = ctx.state::<Runs>().0.subscribe();
+        let mut changes = shared::state(ctx).runs.subscribe();
         loop {
             if let Ok(turn) = Self::try_take(ctx, access, key) {
                 return Ok(turn);
@@ -65,13 +61,13 @@ impl Turn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.ctx.state::<Runs>().0.send_modify(|runs| runs.retain(|id, _| *id != self.id));
+        shared::state(&self.ctx).runs.send_modify(|runs| runs.retain(|id, _| *id != self.id));
     }
 }
 
 /// Returns the runs of this member.
 pub fn alive(ctx: &Context) -> Vec<RunId> {
-    ctx.state::<Runs>().0.borrow().keys().copied().collect()
+    shared::state(ctx).runs.borrow().keys().copied().collect()
 }
 
 /// Returns whether a run is still going on, or `None` if its member does not answer.
@@ -87,6 +83,6 @@ pub(super) async fn is_alive(ctx: &Context, run: Run) -> Option<bool> {
 
 /// Waits until one of these runs of this member has ended.
 pub(super) async fn any_ends(ctx: &Context, ids: &HashSet<RunId>) {
-    let mut changes = ctx.state::<Runs>().0.subscribe();
+    let mut changes = shared::state(ctx).runs.subscribe();
     let _ = changes.wait_for(|runs| ids.iter().any(|id| !runs.contains_key(id))).await;
 }

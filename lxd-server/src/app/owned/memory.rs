@@ -1,6 +1,7 @@
 //! The free memory of the members. It is collected in the background, so that placement asks nobody. The leader asks all
 //! members, and the others ask the leader.
 
+use super::shared;
 use crate::context::Context;
 use crate::error::Result;
 use crate::peers::lookup::{self, OtherMember};
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -75,9 +76,7 @@ pub fn measure() -> u64 {
 }
 
 fn known(ctx: &Context) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-    #[derive(Default)]
-    struct Known(Mutex<BTreeMap<u64, u64>>);
-    ctx.state::<Known>().0.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).memory.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

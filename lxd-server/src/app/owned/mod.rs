@@ -5,6 +5,7 @@ mod candidates;
 mod memory;
 mod placement;
 mod reservations;
+mod shared;
 
 pub use candidates::{Candidate, Candidates, Needs};
 pub use memory::{

@@ -2,6 +2,7 @@
 //! image has arrived, so simultaneous launches would otherwise all find the same member the emptiest.
 
 use super::candidates::{Candidate, Candidates, Needs};
+use super::shared;
 use crate::app::model::policy::Policy;
 use crate::context::Context;
 use crate::db::tables::instances;
@@ -9,7 +10,6 @@ use crate::error::Result;
 use serde::de::IgnoredAny;
 use shared_api::paths;
 use std::sync::{Arc, Weak};
-use tokio::sync::Mutex;
 use uuid::Uuid;
 
 /// An instance that counts for a member until it has its row, or until this value is dropped.
@@ -19,15 +19,12 @@ pub struct Reservation {
 }
 
 #[derive(Debug)]
-struct Expected {
+pub(super) struct Expected {
     node: u64,
     project: String,
     /// Empty if the member chooses the name.
     name: String,
 }
-
-#[derive(Default)]
-struct Reservations(Mutex<Vec<Weak<Expected>>>);
 
 /// An instance that needs a member.
 pub(super) struct Wanted<'a> {
@@ -60,7 +57,7 @@ pub(super) async fn reserve(
     policy: &Policy,
     group: Option<&str>,
 ) -> Result<(Candidate, Reservation)> {
-    let mut all = ctx.state::<Reservations>().0.lock().await;
+    let mut all = shared::state(ctx).reservations.lock().await;
     all.retain(|one| one.strong_count() > 0);
     let mut candidates = Candidates::find(ctx, group).await?;
     for one in Vec::from_iter(all.iter().filter_map(Weak::upgrade)) {

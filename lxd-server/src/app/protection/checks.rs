@@ -2,6 +2,7 @@
 
 use super::outlook::{Verdict, is_meant_to_fail_over};
 use super::plan::{self, IfTied};
+use super::shared;
 use crate::app::replicas::scope;
 use crate::context::Context;
 use crate::error::Result;
@@ -9,14 +10,14 @@ use crate::tasks::Task;
 use base::id::InstanceId;
 use shared_api::protection::Readiness;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The task that plans the failover of this member's instances.
 pub struct FailoverChecks;
 
 /// The result of the latest dry run for one instance.
-struct Checked {
+pub(super) struct Checked {
     verdict: Verdict,
     /// Whether the previous run has found problems, too.
     is_lasting: bool,
@@ -54,6 +55,6 @@ pub(super) fn lasting(ctx: &Context, id: InstanceId) -> Verdict {
 }
 
 fn results(ctx: &Context) -> MutexGuard<'_, HashMap<InstanceId, Checked>> {
-    let all = ctx.state::<Mutex<HashMap<InstanceId, Checked>>>();
+    let all = &shared::state(ctx).checks;
     all.lock().unwrap_or_else(PoisonError::into_inner)
 }

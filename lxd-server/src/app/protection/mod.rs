@@ -18,6 +18,7 @@ pub mod policies;
 mod remote;
 mod removal;
 mod salvage;
+mod shared;
 mod status;
 mod supervisor;
 mod surrender;

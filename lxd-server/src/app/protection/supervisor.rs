@@ -4,6 +4,7 @@
 //! renewal deletes the fence.
 
 use super::failover::{self, Request};
+use super::shared;
 use crate::app::model::cache;
 use crate::context::Context;
 use crate::db::Tx;
@@ -17,7 +18,7 @@ use shared_api::config::Effective;
 use shared_api::config::server::HEALING_THRESHOLD;
 use std::collections::HashMap;
 use std::future::pending;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
@@ -109,7 +110,5 @@ pub fn note_renewal(ctx: &Context, node: u64) {
 }
 
 fn renewals(ctx: &Context) -> MutexGuard<'_, HashMap<u64, Instant>> {
-    #[derive(Default)]
-    struct Renewals(Mutex<HashMap<u64, Instant>>);
-    ctx.state::<Renewals>().0.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).renewals.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,5 +1,6 @@
 //! The side of a round that receives and commits the data.
 
+use super::shared;
 use super::{labels, replica_lock, store, store_error};
 use crate::context::Context;
 use crate::db::Tx;
@@ -14,7 +15,7 @@ use host::storage::volumes::replica::{Format, Part};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 use tokio_util::io::{ReaderStream, StreamReader};
 
 /// The error of a replica whose holder has other data than the database says.
@@ -111,9 +112,7 @@ pub(in crate::app) fn require_begun(ctx: &Context, id: InstanceId, point: PointI
 
 /// Returns the latest point of each instance whose transfer has begun.
 fn begun(ctx: &Context) -> MutexGuard<'_, HashMap<InstanceId, PointId>> {
-    #[derive(Default)]
-    struct Begun(Mutex<HashMap<InstanceId, PointId>>);
-    ctx.state::<Begun>().0.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).begun.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the error for a round that a later one, a move or a failover has ended.

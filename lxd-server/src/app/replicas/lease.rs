@@ -1,6 +1,7 @@
 //! The lease of this member, with which its guarded instances end. `replicated_sqlite::leases` has the rule that makes
 //! it safe to start them elsewhere afterwards.
 
+use super::shared;
 use crate::app::model::cache;
 use crate::context::Context;
 use crate::db::Tx;
@@ -16,7 +17,7 @@ use replicated_sqlite::leases::LEASE;
 use shared_api::paths;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -25,7 +26,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// The lease as this daemon knows it. The guard may have a longer one from the previous daemon.
 #[derive(Default)]
-struct Lease {
+pub(super) struct Lease {
     /// The end, as time since the boot of the host.
     until: Option<Duration>,
     /// Whether the instances were asked to shut down for this end.
@@ -200,7 +201,7 @@ fn remaining(ctx: &Context) -> Duration {
 }
 
 fn lease(ctx: &Context) -> MutexGuard<'_, Lease> {
-    ctx.state::<Mutex<Lease>>().lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).lease.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the file with the id of the boot in which [`keep_running`] was called.

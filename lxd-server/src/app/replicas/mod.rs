@@ -16,6 +16,7 @@ pub(in crate::app) mod round;
 mod schedule;
 pub(in crate::app) mod scope;
 pub(in crate::app) mod sender;
+mod shared;
 pub mod stranded;
 
 pub use cleanup::StoreCleanup;

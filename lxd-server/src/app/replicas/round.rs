@@ -3,6 +3,7 @@
 use super::holder::{Step, Stock, replaced};
 use super::scope::{self, Scope};
 use super::sender::{Base, Sender};
+use super::shared;
 use super::{pause_lock, retention, store, store_error};
 use crate::app::data::pause;
 use crate::app::model::locks::{instance_lock, volume_lock};
@@ -82,7 +83,7 @@ struct Committed {
 }
 
 /// The limits for concurrent rounds of this member. Those without a base take long, so they have their own.
-struct Turns {
+pub(super) struct Turns {
     first: Semaphore,
     later: Semaphore,
     /// For the search for changes.
@@ -183,7 +184,7 @@ impl<'a> Round<'a> {
 
     /// Returns whether all volumes still have the data of the point `held`.
     async fn is_unchanged(&self, scope: &Scope, held: &Contents) -> Result<bool> {
-        let _turn = self.wait_for(&self.ctx.state::<Turns>().checks).await;
+        let _turn = self.wait_for(&shared::state(self.ctx).turns.checks).await;
 
         for volume in &scope.volumes {
             let store = store(self.ctx, self.id, volume).await?;
@@ -244,7 +245,7 @@ impl<'a> Round<'a> {
             has_bases &= base.is_some();
         }
 
-        let turns = self.ctx.state::<Turns>();
+        let turns = &shared::state(self.ctx).turns;
         let turns = if has_bases { &turns.later } else { &turns.first };
         let turn = self.wait_for(turns).await;
         for (capture, volume) in captures.iter_mut().zip(&volumes) {
@@ -284,7 +285,7 @@ impl<'a> Round<'a> {
         let _volumes = ctx.jobs.lock(Vec::from_iter(customs.map(|one| volume_lock(one.id)))).await;
 
         // The turn precedes the check for a stop, so `end_pauses` waits for each regular round that passes it.
-        let _turn = self.wait_for(&ctx.state::<Turns>().captures).await;
+        let _turn = self.wait_for(&shared::state(ctx).turns.captures).await;
         let is_revoked = ctx.runtime.mark(id) == Some(Mark::Revoked);
         if self.occasion == Occasion::Regular && (ctx.stop.is_cancelled() || is_revoked) {
             return Err(replaced());
@@ -332,7 +333,7 @@ impl<'a> Round<'a> {
                 let is_kept = |id: &&SnapshotId| present.contains(id) || next == Some(**id);
                 let kept = volume.snapshots.iter().filter(is_kept).copied().collect();
 
-                let turn = timeout_at(end, self.wait_for(&self.ctx.state::<Turns>().first));
+                let turn = timeout_at(end, self.wait_for(&shared::state(self.ctx).turns.first));
                 let turn = if next.is_some() { turn.await } else { Ok(None) };
                 if self.occasion == Occasion::Regular && (turn.is_err() || Instant::now() > end) {
                     return Ok(());
@@ -406,7 +407,7 @@ impl<'a> Round<'a> {
 /// Waits until no round pauses an instance. None begins after the daemon was asked to stop.
 pub async fn end_pauses(ctx: &Context) {
     for _ in 0..ROUNDS_MAX {
-        if let Ok(turn) = ctx.state::<Turns>().captures.acquire().await {
+        if let Ok(turn) = shared::state(ctx).turns.captures.acquire().await {
             turn.forget();
         }
     }

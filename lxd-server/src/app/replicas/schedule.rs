@@ -2,6 +2,7 @@
 
 use super::round::{Occasion, Outcome, Round};
 use super::scope::{self, Scope};
+use super::shared;
 use super::{holders, replica_lock};
 use crate::context::Context;
 use crate::db::Revision;
@@ -14,7 +15,7 @@ use futures::FutureExt;
 use futures::future::join_all;
 use host::instance::Mark;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
@@ -25,7 +26,7 @@ const RETRY_MAX: Duration = Duration::from_secs(300);
 const ASSIGNMENT: Duration = Duration::from_secs(10);
 
 /// A replica, by its instance and the node id of its holder.
-type Key = (InstanceId, u64);
+pub(super) type Key = (InstanceId, u64);
 
 /// The task that chooses the holders for the instances of this member, and starts their rounds.
 #[derive(Default)]
@@ -171,7 +172,7 @@ pub async fn replicate_now(ctx: &Context, is_selected: impl Fn(InstanceId) -> bo
 
 /// Returns the costs of the latest rounds of this member.
 pub(in crate::app) fn costs(ctx: &Context) -> MutexGuard<'_, HashMap<Key, Cost>> {
-    ctx.state::<Mutex<HashMap<Key, Cost>>>().lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).costs.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the instances with each of their holders that can receive a round now.

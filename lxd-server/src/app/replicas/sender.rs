@@ -1,12 +1,13 @@
 //! Sending points from the stores of this member to those of another one.
 
 use super::holder::{Request, Step, Stock};
+use super::shared;
 use super::{pool, store_error};
 use crate::context::Context;
 use crate::db::tables::config;
 use crate::db::tables::replicas::Replicated;
 use crate::error::{ErrorContext, Kind, Result};
-use crate::peers::bandwidth::{self, Budget, Data};
+use crate::peers::bandwidth::{self, Data};
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::streams;
 use base::id::{InstanceId, PointId, TemporaryId};
@@ -163,7 +164,7 @@ impl Sender<'_> {
             let step = Step::Data { volume: volume.clone(), part, stream, is_compressed };
             let received = self.request(step).await;
             // A receiver that has failed early never closes the stream.
-            ctx.state::<streams::Streams>().close(stream);
+            streams::state(ctx).streams.close(stream);
             received
         };
 
@@ -179,7 +180,7 @@ impl Sender<'_> {
         let settings = self.ctx.db.read_local(config::all).await?;
         let rate = Effective::server(&settings).parsed::<Size>(REPLICAS_BANDWIDTH).bytes();
         let data = match NonZeroU64::new(rate).filter(|_| !self.is_urgent) {
-            Some(rate) => self.ctx.state::<Budget>().limit(data, rate),
+            Some(rate) => shared::state(self.ctx).budget.limit(data, rate),
             None => data,
         };
 

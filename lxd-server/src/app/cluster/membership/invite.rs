@@ -3,7 +3,7 @@
 use super::edit::check_failure_domain;
 use super::{accept, groups};
 use crate::access::Caller;
-use crate::app::cluster::trust::credentials::Attempts;
+use crate::app::cluster::shared;
 use crate::app::everywhere::ObjectKind;
 use crate::app::model::tokens as token_view;
 use crate::app::model::{member, schema};
@@ -171,7 +171,7 @@ pub async fn admit(
 
     let source = caller.address().map(|address| address.ip());
     if matches!(credential, Credential::Token(_)) {
-        ctx.state::<Attempts>().delay(source).await?;
+        shared::state(ctx).attempts.delay(source).await?;
     }
 
     let now = clock::now();
@@ -199,10 +199,10 @@ pub async fn admit(
         let rejection = admitted.as_ref().err();
         report_token_use(ctx, &presented.server_name, rejection, caller);
         match rejection {
-            None => ctx.state::<Attempts>().succeeded(source),
+            None => shared::state(ctx).attempts.succeeded(source),
             // Only secrets that never belonged to a token count as guesses.
             Some(rejection) if rejection.reason == Some(UNKNOWN) => {
-                ctx.state::<Attempts>().failed(source, "join token");
+                shared::state(ctx).attempts.failed(source, "join token");
             }
             Some(_) => {}
         }

@@ -11,8 +11,9 @@ pub use addresses::{
     listen_for_cluster, replace_address,
 };
 
-use super::trust::credentials::{self, Attempts};
+use super::trust::credentials;
 use crate::access::Caller;
+use crate::app::cluster::shared;
 use crate::app::data::daemon_storage;
 use crate::app::model::member;
 use crate::app::{cluster, images};
@@ -199,7 +200,7 @@ fn go_type(value: &Value) -> &'static str {
 pub async fn is_trust_password(ctx: &Context, password: &str) -> Result<bool> {
     let stored = ctx.db.read(|tx| config::get(tx, TRUST_PASSWORD)).await?;
     match stored {
-        Some(hash) => ctx.state::<Attempts>().verify(&hash, password, None).await,
+        Some(hash) => shared::state(ctx).attempts.verify(&hash, password, None).await,
         None => Ok(false),
     }
 }

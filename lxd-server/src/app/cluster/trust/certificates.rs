@@ -3,8 +3,8 @@
 pub use crate::db::tables::certificates::Certificate as Entry;
 
 use super::client_tokens;
-use super::credentials::Attempts;
 use crate::access::{Action, Caller, Entity, authorize, not_authorized};
+use crate::app::cluster::shared;
 use crate::app::cluster::{self, Credential};
 use crate::context::Context;
 use crate::db::tables::certificates::{self, Certificate, Kind};
@@ -284,7 +284,7 @@ async fn credential(
     let hash = ctx.db.read_local(|tx| config::get(tx, TRUST_PASSWORD)).await?;
     let hash = hash.ok_or_else(not_authorized)?;
     let source = caller.address().map(|address| address.ip());
-    match ctx.state::<Attempts>().verify(&hash, &request.password, source).await? {
+    match shared::state(ctx).attempts.verify(&hash, &request.password, source).await? {
         true => Ok(Presented::Join(Credential::Password)),
         false => Err(not_authorized()),
     }

@@ -1,7 +1,7 @@
 //! Tokens with which clients add their own certificates: creating, listing and redeeming them.
 
-use super::credentials::Attempts;
 use crate::access::Caller;
+use crate::app::cluster::shared;
 use crate::app::environment::environment;
 use crate::app::model::{member, projects, schema, tokens};
 use crate::context::Context;
@@ -89,7 +89,7 @@ pub async fn redeem(
 ) -> Result<()> {
     schema::require_step(&ctx.db, schema::CLIENT_TOKENS)?;
     let source = caller.address().map(|address| address.ip());
-    ctx.state::<Attempts>().delay(source).await?;
+    shared::state(ctx).attempts.delay(source).await?;
     let row = crate::db::new_id();
     let now = clock::now();
     let write = ctx.db.write("redeem", |tx| {
@@ -102,14 +102,14 @@ pub async fn redeem(
     });
     match write.await {
         Ok(id) => {
-            ctx.state::<Attempts>().succeeded(source);
+            shared::state(ctx).attempts.succeeded(source);
             let used = Operation { may_cancel: false, ..tokens::operation(ctx, id, now, &()) };
             tokens::publish_end(ctx, used, StatusCode::Success);
             Ok(())
         }
         Err(error) => {
             if error.kind == crate::error::Kind::Forbidden {
-                ctx.state::<Attempts>().failed(source, "client token");
+                shared::state(ctx).attempts.failed(source, "client token");
             }
             Err(error)
         }

@@ -4,7 +4,8 @@
 //! serves these requests, so the instance is never paused or stopped for a move that has already ended.
 
 use crate::app::data::pause;
-use crate::app::data::precopy::{Precopies, Request};
+use crate::app::data::precopy::Request;
+use crate::app::data::shared;
 use crate::app::data::transfer::{LocalVolume, Purpose};
 use crate::app::instances::state;
 use crate::app::model::errors::host_error;
@@ -38,7 +39,7 @@ impl Sender<'_> {
         let ctx = self.ctx;
         let ended = CancellationToken::new();
         let (sender, mut requests) = mpsc::channel(1);
-        ctx.state::<Precopies>().lock().insert(id, sender);
+        shared::state(ctx).precopies.lock().insert(id, sender);
         let moved = async {
             let _ended = ended.drop_guard_ref();
             moved.await
@@ -59,7 +60,7 @@ impl Sender<'_> {
             served
         };
         let (moved, served) = tokio::join!(moved, served);
-        ctx.state::<Precopies>().lock().remove(&id);
+        shared::state(ctx).precopies.lock().remove(&id);
         // The receiver does not know why data is missing.
         moved.map_err(|error| served.err().unwrap_or(error))
     }

@@ -4,26 +4,22 @@
 //! as a standalone server or a member after a recovery, has no such proof.
 
 use super::northbound;
+use crate::app::networks::shared;
 use crate::context::Context;
 use crate::db::tables::config;
 use crate::error::{ErrorContext, Result};
 use crate::tls::{NewFile, read_file, write_files};
 use host::facts;
-use tokio::sync::Mutex;
 
 /// The file in the daemon's directory with the UUID of its machine.
 const RECORD: &str = "machine";
-
-/// The lock of the record.
-#[derive(Default)]
-struct Turn(Mutex<()>);
 
 /// Records the machine, and marks the cluster as a copy if its only voter was on another one.
 ///
 /// # Errors
 /// The machine has changed, and there is no quorum.
 pub(super) async fn detect(ctx: &Context) -> Result<()> {
-    let _turn = ctx.state::<Turn>().0.lock().await;
+    let _turn = shared::state(ctx).ovn_machine_turn.lock().await;
     let machine = facts::machine_uuid().context("read the UUID of this machine")?;
     let recorded = read_file(&ctx.dir.join(RECORD))?;
     if recorded.as_ref() == Some(&machine) {

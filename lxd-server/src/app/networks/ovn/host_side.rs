@@ -3,6 +3,7 @@
 use super::super::{changed, repeat};
 use super::{is_logical, ovn_error, uplinks};
 use crate::app::everywhere::kind::HostObject;
+use crate::app::networks::shared;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::{chassis as names, config, logical_networks, members};
@@ -13,17 +14,12 @@ use shared_api::config::ovn::{INTEGRATION_BRIDGE, NO_UPLINK, uplink};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// Time for which starts of networks share a failure.
 const RETRY: Duration = Duration::from_secs(4);
 
-/// The last attempt. Networks are started after every change, which must not cost a program each.
-#[derive(Default)]
-struct Connected(Mutex<Option<Attempt>>);
-
-struct Attempt {
+pub(in crate::app::networks) struct Attempt {
     wanted: Wanted,
     ended: Instant,
     /// The reason why the whole attempt has failed, or the reasons of single uplinks by their names.
@@ -105,7 +101,7 @@ async fn update(
     except: Option<&str>,
     reuse: Reuse,
 ) -> Result<BTreeMap<String, String>> {
-    let mut last = ctx.state::<Connected>().0.lock().await;
+    let mut last = shared::state(ctx).ovn_connection.lock().await;
     let node = ctx.node.id();
     let wanted = ctx.db.read_local(|tx| wanted(tx, node, except)).await?;
     let chassis = chassis(ctx).await?;

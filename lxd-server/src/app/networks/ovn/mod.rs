@@ -3,8 +3,8 @@
 
 mod clones;
 pub mod external;
-mod host_side;
-mod northbound;
+pub(super) mod host_side;
+pub(super) mod northbound;
 mod state;
 mod tasks;
 #[cfg(test)]

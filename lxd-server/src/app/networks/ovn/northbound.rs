@@ -5,6 +5,7 @@
 
 use super::{clones, ovn_error, topology};
 use crate::app::model::member;
+use crate::app::networks::shared;
 use crate::context::Context;
 use crate::db::Revision;
 use crate::db::tables::config;
@@ -19,7 +20,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 const ATTEMPTS_MAX: usize = 8;
 
 #[derive(Default)]
-struct Writer {
+pub(in crate::app::networks) struct Writer {
     /// The lock that orders the runs of this member.
     turn: tokio::sync::Mutex<()>,
     runs: Mutex<Runs>,
@@ -45,7 +46,7 @@ pub async fn apply(ctx: &Context) -> Result<()> {
         let runs = runs(ctx);
         (runs.begun, runs.ended)
     };
-    let _turn = ctx.state::<Writer>().turn.lock().await;
+    let _turn = shared::state(ctx).ovn_writer.turn.lock().await;
     let number = {
         let mut runs = runs(ctx);
         match &runs.failure {
@@ -152,5 +153,5 @@ pub(super) async fn database(ctx: &Context) -> Result<Northbound> {
 }
 
 fn runs(ctx: &Context) -> MutexGuard<'_, Runs> {
-    ctx.state::<Writer>().runs.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).ovn_writer.runs.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,7 +6,7 @@
 mod findings;
 mod join;
 mod measurement;
-mod steps;
+pub(super) mod steps;
 mod wire;
 
 pub use join::join_problems;

@@ -6,6 +6,7 @@ use crate::app::everywhere::reconcile::stored;
 use crate::app::model::errors::host_error;
 use crate::app::model::member;
 use crate::app::networks::lookups::cluster_addresses;
+use crate::app::networks::shared;
 use crate::app::networks::{Networks, driver, host_names, ovn};
 use crate::context::Context;
 use crate::db::tables::members;
@@ -35,7 +36,7 @@ const PROBES_MAX: usize = 128;
 
 /// The open probes by the ids of their measurements.
 #[derive(Default)]
-struct Probes(Arc<Mutex<BTreeMap<u32, Arc<Probe>>>>);
+pub(in crate::app::networks) struct Probes(Arc<Mutex<BTreeMap<u32, Arc<Probe>>>>);
 
 /// Takes a step on all connected members at once, including this one.
 pub async fn step_everywhere(ctx: &Context, request: &Request) -> Result<Answers> {
@@ -64,7 +65,7 @@ pub async fn step_here(ctx: &Context, request: &Request) -> Answer {
         Step::Send => send(ctx, request).await.map(|()| Answer::Done),
         Step::Report => find(ctx, request.id).map(|probe| Answer::Received(probe.arrivals())),
         Step::Close => {
-            ctx.state::<Probes>().close(request.id);
+            shared::state(ctx).probes.close(request.id);
             Ok(Answer::Done)
         }
     };
@@ -136,7 +137,7 @@ async fn listen(ctx: &Context, request: &Request) -> Result<Host> {
 
     let route = if request.joiner.is_some() { Route::Port } else { Route::Tunnel };
     let probe = Probe::open(request.id, own.id, route, host.ends.clone());
-    ctx.state::<Probes>().insert(request.id, probe.context("listen for test packets")?)?;
+    shared::state(ctx).probes.insert(request.id, probe.context("listen for test packets")?)?;
     Ok(host)
 }
 
@@ -169,7 +170,7 @@ async fn send(ctx: &Context, request: &Request) -> Result<()> {
 }
 
 fn find(ctx: &Context, id: u32) -> Result<Arc<Probe>> {
-    let probe = ctx.state::<Probes>().lock().get(&id).cloned();
+    let probe = shared::state(ctx).probes.lock().get(&id).cloned();
     probe.ok_or_else(|| Error::conflict("The measurement has ended"))
 }
 

@@ -1,0 +1,22 @@
+//! The state in memory for objects that one member owns.
+
+use super::reservations::Expected;
+use crate::context::{Context, FeatureState};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, Weak};
+
+/// The values that the requests and tasks of this feature share.
+#[derive(Default)]
+pub(super) struct State {
+    /// The known memory of the members.
+    pub memory: Mutex<BTreeMap<u64, u64>>,
+    /// The instances that members are expected to receive.
+    pub reservations: tokio::sync::Mutex<Vec<Weak<Expected>>>,
+}
+
+impl FeatureState for State {}
+
+/// Returns the state of this feature.
+pub(super) fn state(ctx: &Context) -> &State {
+    ctx.state()
+}

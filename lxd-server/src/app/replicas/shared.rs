@@ -1,0 +1,32 @@
+//! The state in memory for replicas.
+
+use super::lease::Lease;
+use super::round::Turns;
+use super::schedule::{Cost, Key};
+use crate::context::{Context, FeatureState};
+use crate::peers::bandwidth::Budget;
+use base::id::{InstanceId, PointId};
+use std::collections::HashMap;
+use std::sync::Mutex;
+
+/// The values that the requests and tasks of this feature share.
+#[derive(Default)]
+pub(super) struct State {
+    /// The rounds that have begun at this holder.
+    pub begun: Mutex<HashMap<InstanceId, PointId>>,
+    /// The bandwidth that all rounds share.
+    pub budget: Budget,
+    /// The cost of the latest successful round for each replica.
+    pub costs: Mutex<HashMap<Key, Cost>>,
+    /// The lease of this member.
+    pub lease: Mutex<Lease>,
+    /// The limits for concurrent rounds.
+    pub turns: Turns,
+}
+
+impl FeatureState for State {}
+
+/// Returns the state of this feature.
+pub(super) fn state(ctx: &Context) -> &State {
+    ctx.state()
+}
