@@ -29,7 +29,8 @@ pub(crate) fn add(running: &Running, nic: &Nic, ipvlan: &Ipvlan) -> Result<()> {
         let link = index(&netlink, &nic.name)?;
         for family in &ipvlan.families {
             for address in &family.addresses {
-                netlink.create(routes::address(link, *address))?;
+                let (ip, length) = *address;
+                netlink.create(routes::address(link, ip, length))?;
             }
             match (family.gateway, family.addresses.first()) {
                 (Some(Gateway::Address(address)), _) => {

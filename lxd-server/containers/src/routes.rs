@@ -86,7 +86,8 @@ pub(crate) fn add(
     let link = index(&netlink, &nic.host_name)?;
     for Routes { addresses, host, table, .. } in families {
         set(family_name(*host), &nic.host_name, "forwarding", "1")?;
-        netlink.create(address(link, alone(*host)))?;
+        let (ip, length) = alone(*host);
+        netlink.create(address(link, ip, length))?;
         for address in addresses {
             add_host_routes(&netlink, link, *address, *table)?;
             if let Some(parent) = parent {
@@ -99,7 +100,8 @@ pub(crate) fn add(
         let link = index(&netlink, &nic.name)?;
         for Routes { addresses, host, is_gateway, .. } in families {
             for own in addresses {
-                netlink.create(address(link, alone(*own)))?;
+                let (ip, length) = alone(*own);
+                netlink.create(address(link, ip, length))?;
             }
             if *is_gateway {
                 netlink.replace(route(link, None, Some(*host)))?;
@@ -179,7 +181,7 @@ fn host_routes(
 }
 
 /// Returns a request for an address with the length of its prefix.
-pub(crate) fn address(link: u32, (address, length): (IpAddr, u8)) -> RouteNetlinkMessage {
+pub(crate) fn address(link: u32, address: IpAddr, length: u8) -> RouteNetlinkMessage {
     let mut message = AddressMessage::default();
     message.header.family = family(&address);
     message.header.prefix_len = length;

@@ -89,7 +89,7 @@ async fn replace(
     let key = changer.key(&network);
     let path = paths::network_load_balancer(&network, &address);
     let unchanged = |balancer: &NetworkLoadBalancer| condition.check(&tag(balancer));
-    load_balancers::replace(&ctx, (&key, &address), unchanged, request).await?;
+    load_balancers::replace(&ctx, &key, &address, unchanged, request).await?;
     changer.publish(&ctx, "network-load-balancer-updated", path, None);
     Ok(Empty)
 }
@@ -104,7 +104,7 @@ async fn patch(
     let key = changer.key(&network);
     let path = paths::network_load_balancer(&network, &address);
     let unchanged = |balancer: &NetworkLoadBalancer| condition.check(&tag(balancer));
-    load_balancers::patch(&ctx, (&key, &address), unchanged, request).await?;
+    load_balancers::patch(&ctx, &key, &address, unchanged, request).await?;
     changer.publish(&ctx, "network-load-balancer-updated", path, None);
     Ok(Empty)
 }

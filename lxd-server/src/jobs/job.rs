@@ -102,7 +102,9 @@ impl Job {
     pub(super) fn resume(
         jobs: Jobs,
         ctx: Context,
-        (id, record, attempts): (Uuid, Record, u32),
+        id: Uuid,
+        record: Record,
+        attempts: u32,
         locked: Locked,
     ) -> Self {
         let is_stored = true;

@@ -104,7 +104,7 @@ impl Jobs {
         let locked = self.0.locks.lock(&objects).await;
         let Some((record, attempts)) = self.0.unfinished.jobs().remove(&id) else { return Ok(()) };
         let description = record.description.clone();
-        let mut job = Job::resume(self.clone(), ctx.clone(), (id, record, attempts), locked);
+        let mut job = Job::resume(self.clone(), ctx.clone(), id, record, attempts, locked);
         job.complete_or_undo().await.map_err(|error| {
             let text = format!("An earlier job ({description}) is still unfinished");
             tracing::warn!("{text}: {}", error.chain());

@@ -36,7 +36,8 @@ const STREAMS_MAX: u32 = 128;
 pub(super) async fn serve<S, P>(
     stream: S,
     protocol: Protocol,
-    (peer, admission): (P, Option<Arc<Admission>>),
+    peer: P,
+    admission: Option<Arc<Admission>>,
     router: Router,
     stop: CancellationToken,
 ) where

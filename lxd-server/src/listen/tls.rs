@@ -126,7 +126,8 @@ async fn serve(stream: TcpStream, address: SocketAddr, port: Port, evicted: ones
             let served = connection::serve(
                 stream,
                 protocol,
-                (peer, Some(admission.clone())),
+                peer,
+                Some(admission.clone()),
                 port.services.router,
                 port.stop,
             );

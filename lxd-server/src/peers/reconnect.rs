@@ -21,7 +21,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub async fn delegate(
     ctx: &Context,
     member: &OtherMember,
-    (path, body): (&str, &impl Serialize),
+    path: &str,
+    body: &impl Serialize,
     progress: &Progress,
 ) -> Result<()> {
     follow(ctx, member, member.remote.post(path, body).await?, Some(progress)).await
@@ -31,7 +32,8 @@ pub async fn delegate(
 pub async fn perform(
     ctx: &Context,
     member: &OtherMember,
-    (method, path): (Method, &str),
+    method: Method,
+    path: &str,
     body: Value,
 ) -> Result<()> {
     let started = member.remote.notify(method, path, Some(body)).await?;

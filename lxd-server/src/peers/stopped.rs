@@ -135,7 +135,8 @@ pub fn archive(replica: &Path) -> Result<PathBuf> {
 /// If `former` is a replica of the same cluster, its authority is kept. That of the backup may have been replaced since.
 pub async fn restore_replica(
     database: &Path,
-    (backup, file): (Backup, &Path),
+    backup: Backup,
+    file: &Path,
     own: &Member,
     former: Option<&Path>,
 ) -> Result<String> {

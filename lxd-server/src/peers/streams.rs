@@ -89,8 +89,8 @@ pub fn offer(
         let mut connection = None;
         loop {
             let abandoned = async {
-                if let Some(connection) = connection.take()
-                    && let Err(error) = window.send(connection).await
+                if let Some((offset, to)) = connection.take()
+                    && let Err(error) = window.send(offset, to).await
                 {
                     tracing::info!(member = receiver.name, %error, "A transfer was interrupted");
                 }
@@ -146,7 +146,7 @@ impl<R: AsyncRead + Unpin> Window<R> {
     }
 
     /// Sends the rest of the data. Nothing is lost if the future is dropped.
-    async fn send(&mut self, (mut offset, mut to): Connection) -> io::Result<()> {
+    async fn send(&mut self, mut offset: u64, mut to: DuplexStream) -> io::Result<()> {
         let size = self.ring.len() as u64;
         if !(self.end.saturating_sub(size)..=self.end).contains(&offset) {
             return Err(io::Error::other("too much data was lost to resume"));
@@ -225,7 +225,7 @@ mod tests {
         let (from, to) = tokio::io::duplex(7);
         let mut bytes = Vec::new();
         let read = async { from.take(count).read_to_end(&mut bytes).await.unwrap() };
-        let _ = tokio::join!(window.send((offset as u64, to)), read);
+        let _ = tokio::join!(window.send(offset as u64, to), read);
         bytes
     }
 

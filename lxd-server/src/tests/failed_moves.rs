@@ -50,8 +50,13 @@ fn the_start_of_an_instance_that_runs_on_another_member_fails_with_its_reason() 
     let [one, two] = cluster()?;
     one.on("node2").launch("web", json!({}))?;
     let owner = one.block_on(lookup::existing(one.ctx(), two.ctx().node.id())).unwrap();
-    let request = (Method::PUT, "/1.0/instances/web/state");
-    let started = one.block_on(perform(one.ctx(), &owner, request, json!({"action": "start"})));
+    let started = one.block_on(perform(
+        one.ctx(),
+        &owner,
+        Method::PUT,
+        "/1.0/instances/web/state",
+        json!({"action": "start"}),
+    ));
     assert_eq!(started.unwrap_err().reason, Some(Reason::AlreadyRunning));
     Ok(())
 }

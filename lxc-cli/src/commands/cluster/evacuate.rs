@@ -43,7 +43,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         return set_state(
             ctx,
             &arguments.member,
-            ("evacuate", mode.unwrap_or_default()),
+            "evacuate",
+            mode.unwrap_or_default(),
             arguments.force,
         )
         .await;

@@ -173,7 +173,8 @@ fn editable(member: &Member) -> MemberPut {
 async fn set_state(
     ctx: &Context,
     member: &str,
-    (action, mode): (&str, &str),
+    action: &str,
+    mode: &str,
     force: bool,
 ) -> anyhow::Result<()> {
     let (client, name) = ctx.object(member, "cluster member")?;

@@ -19,5 +19,5 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    set_state(ctx, &arguments.member, ("restore", ""), arguments.force).await
+    set_state(ctx, &arguments.member, "restore", "", arguments.force).await
 }

@@ -81,5 +81,5 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let shown = |instance: &Instance| {
         format!("{}{}", Instance::COMMENT, yaml::to_string(&InstancePut::from(instance.clone())))
     };
-    configured::edit_located(ctx, (client, name, path), shown).await
+    configured::edit_located(ctx, client, name, path, shown).await
 }

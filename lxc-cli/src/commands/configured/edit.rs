@@ -20,5 +20,6 @@ pub(crate) async fn run<Of: Configured>(
     arguments: Arguments<Of>,
 ) -> anyhow::Result<()> {
     let shown = |object: &Of| format!("{}{}", Of::COMMENT, yaml::to_string(object));
-    super::edit_located(ctx, arguments.subject.locate(ctx)?, shown).await
+    let (client, name, path) = arguments.subject.locate(ctx)?;
+    super::edit_located(ctx, client, name, path, shown).await
 }

@@ -146,7 +146,8 @@ impl<Of: Configured> Subject<Of> {
         ctx: &Context,
         change: impl FnOnce(&mut Of) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        change_located(ctx.ui, self.locate(ctx)?, change).await.map(drop)
+        let (client, name, path) = self.locate(ctx)?;
+        change_located(ctx.ui, client, name, path, change).await.map(drop)
     }
 
     /// Sets these keys and keeps the others. An empty value unsets its key.
@@ -175,13 +176,16 @@ pub(crate) async fn change<Of: Configured>(
     argument: &str,
     change: impl FnOnce(&mut Of) -> anyhow::Result<()>,
 ) -> anyhow::Result<String> {
-    change_located(ctx.ui, locate::<Of>(ctx, argument, Of::Target::default())?, change).await
+    let (client, name, path) = locate::<Of>(ctx, argument, Of::Target::default())?;
+    change_located(ctx.ui, client, name, path, change).await
 }
 
 /// Opens an object in the user's editor, or reads its new configuration from stdin.
 pub(crate) async fn edit_located<Of: Configured>(
     ctx: &Context,
-    (client, name, path): (Client, String, String),
+    client: Client,
+    name: String,
+    path: String,
     shown: impl Fn(&Of) -> String,
 ) -> anyhow::Result<()> {
     let Edited { before, after } = editor::change_and_compare(ctx, &client, &path, shown).await?;
@@ -191,7 +195,9 @@ pub(crate) async fn edit_located<Of: Configured>(
 
 async fn change_located<Of: Configured>(
     ui: Ui,
-    (client, name, path): (Client, String, String),
+    client: Client,
+    name: String,
+    path: String,
     change: impl FnOnce(&mut Of) -> anyhow::Result<()>,
 ) -> anyhow::Result<String> {
     let Tagged { mut value, etag } = client.get_tagged::<Of>(&path).await?;

@@ -60,7 +60,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
             entry => {
                 let name = path.rsplit('/').next().unwrap_or_default();
                 let to = if is_directory { target.join(name) } else { target.to_owned() };
-                pull_tree(ctx, &source, (path, entry), to).await?;
+                pull_tree(ctx, &source, path, entry, to).await?;
             }
         }
     }
@@ -84,7 +84,8 @@ fn prepare(target: &Path, is_directory: bool, create_dirs: bool) -> anyhow::Resu
 async fn pull_tree(
     ctx: &Context,
     source: &Location,
-    (path, entry): (String, Entry),
+    path: String,
+    entry: Entry,
     to: PathBuf,
 ) -> anyhow::Result<()> {
     let mut pending = vec![(path.clone(), to.clone())];

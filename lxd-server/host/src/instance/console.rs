@@ -55,14 +55,16 @@ impl Consoles {
             present.stop.cancel();
             present.ended.cancelled().await;
         }
-        let (console, streams, remote) = open(container, size).await?;
+        let (columns, rows) = size;
+        let (console, streams, remote) = open(container, columns, rows).await?;
         Ok(OpenConsole { streams, remote, stop, _console: console, _ended: ended })
     }
 }
 
 async fn open(
     container: &Container,
-    (columns, rows): (u16, u16),
+    columns: u16,
+    rows: u16,
 ) -> io::Result<(Console, Streams, Remote)> {
     let running = container.running().ok_or(io::ErrorKind::NotFound)?;
     let (own, other) = UnixStream::pair()?;

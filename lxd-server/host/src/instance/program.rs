@@ -59,7 +59,8 @@ impl Program {
         size: (u16, u16),
     ) -> io::Result<(Self, Streams)> {
         if exec.terminal {
-            return Self::on_terminal(running, exec, size);
+            let (columns, rows) = size;
+            return Self::on_terminal(running, exec, columns, rows);
         }
         let mut child = spawn(running, exec, [Stdio::piped(), Stdio::piped(), Stdio::piped()])?;
         let lost = || Error::other("the streams of the program are missing");
@@ -75,7 +76,8 @@ impl Program {
     fn on_terminal(
         running: &Running,
         exec: &Exec,
-        (columns, rows): (u16, u16),
+        columns: u16,
+        rows: u16,
     ) -> io::Result<(Self, Streams)> {
         let (near, far) = open_terminal(running, columns, rows)?;
         let files = [far.try_clone()?, far.try_clone()?, far].map(Stdio::from);

@@ -42,7 +42,8 @@ impl Ext4<'_> {
         &self,
         at: &Path,
         bytes: Option<u64>,
-        (current, unit): (u64, u64),
+        current: u64,
+        unit: u64,
         resize: impl FnOnce(u64) -> Result<String, Failed>,
     ) -> Result<(), Error> {
         let wanted = bytes.unwrap_or(volume_bytes(self.pool).max(current)).next_multiple_of(unit);

@@ -233,7 +233,7 @@ impl Manager for ThinPool {
             }
         };
         let files = Ext4 { pool: &self.0, device: self.device(id) };
-        files.limit(at, bytes, (current, extent.max(1)), resize)
+        files.limit(at, bytes, current, extent.max(1), resize)
     }
 }
 

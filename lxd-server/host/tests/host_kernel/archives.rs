@@ -24,7 +24,7 @@ async fn restore(
     let file = sandbox.scratch().join("backup.tar");
     let new = claim(pool, &Volume::custom("p", "v"));
     let restored =
-        volumes::restore_backup(pool, &new, &file, &parts, (quota, TemporaryId::new(1))).await;
+        volumes::restore_backup(pool, &new, &file, &parts, quota, TemporaryId::new(1)).await;
     if restored.is_err() {
         new.discard(pool, TemporaryId::new(1)).await.unwrap();
         assert!(is_empty(&pool.path().join("custom")));
@@ -87,15 +87,17 @@ fn images_must_fit_their_instance() {
             metadata: sandbox.scratch().join("meta.tar"),
             rootfs: Some(sandbox.scratch().join(name)),
         };
-        let limits = (Quota { volume: Some(1 << 20), project: None }, TemporaryId::new(1));
+        let quota = Quota { volume: Some(1 << 20), project: None };
+        let temporary = TemporaryId::new(1);
         for format in ["tar", "squashfs"] {
             let [large, sparse] =
                 ["large", "sparse"].map(|name| files(&format!("{name}.{format}")));
-            let error = volumes::unpack_image(&pool, &large, IMAGE, limits).await.unwrap_err();
+            let error =
+                volumes::unpack_image(&pool, &large, IMAGE, quota, temporary).await.unwrap_err();
             let text = "The unpacked archive exceeds the size of the volume (1048576 bytes)";
             assert_eq!(error.to_string(), text);
             assert!(is_empty(&pool.path().join(".new")) && is_empty(&pool.path().join("images")));
-            volumes::unpack_image(&pool, &sparse, IMAGE, limits).await.unwrap();
+            volumes::unpack_image(&pool, &sparse, IMAGE, quota, temporary).await.unwrap();
             volumes::delete_image(&pool, IMAGE).await.unwrap();
 
             let into = tempfile::tempdir().unwrap();

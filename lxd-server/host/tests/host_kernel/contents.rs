@@ -129,7 +129,7 @@ fn snapshots_restores_and_copies_keep_everything() {
             .unwrap();
             fixture.check_copy(kept, &pool, &copy).await;
 
-            volumes::restore_snapshot(&pool, &fixture.volume, AWKWARD, (None, TemporaryId::new(3)))
+            volumes::restore_snapshot(&pool, &fixture.volume, AWKWARD, None, TemporaryId::new(3))
                 .await
                 .unwrap();
             fixture.compare(kept, &taken, &root);
@@ -211,7 +211,8 @@ fn backups_and_images_keep_everything() {
         let compression = "gzip -1".parse().unwrap();
         fs::create_dir(&scratch).unwrap();
         let file = scratch.join("backup");
-        let limits = (Quota::default(), TemporaryId::new(5));
+        let quota = Quota::default();
+        let temporary = TemporaryId::new(5);
         let names = [(volume("c1"), "container"), (Volume::custom("default", AWKWARD), CUSTOM)];
         for (from, to) in [(&pools[0], &pools[1]), (&pools[1], &pools[0])] {
             for (name, kind) in &names {
@@ -231,14 +232,14 @@ fn backups_and_images_keep_everything() {
                         .await
                         .unwrap();
                     let files = Files { metadata: path, rootfs: None };
-                    volumes::unpack_image(to, &files, IMAGE, limits).await.unwrap();
+                    volumes::unpack_image(to, &files, IMAGE, quota, temporary).await.unwrap();
                     fixture.compare(&["describe"], root, &to.path().join("images").join(IMAGE));
                     copy = volume("copy");
                 }
                 outgoing.delete().await.unwrap();
                 let wanted = parts().map(|snapshot| Part { snapshot, ..Part::default() });
                 let copy = claim(to, &copy);
-                volumes::restore_backup(to, &copy, &file, &wanted, limits).await.unwrap();
+                volumes::restore_backup(to, &copy, &file, &wanted, quota, temporary).await.unwrap();
                 fixture.check_copy(&["describe"], to, &copy).await;
             }
         }
@@ -311,7 +312,7 @@ fn snapshots_without_their_subvolumes_remain_usable() {
         let old = name.snapshots_path(&pool.path()).join("old");
         let [from, old] = [&root, &old].map(|path| path.display().to_string());
         run("btrfs", &["subvolume", "snapshot", "-r", &from, &old]);
-        volumes::restore_snapshot(&pool, name, "old", (None, TemporaryId::new(3))).await.unwrap();
+        volumes::restore_snapshot(&pool, name, "old", None, TemporaryId::new(3)).await.unwrap();
         assert!(is_empty(&root.join("rootfs/locked")));
         let parts = [Some("old".to_owned()), None];
         assert_eq!(volumes::find_subvolume(&pool, name, &parts).await.unwrap(), None);

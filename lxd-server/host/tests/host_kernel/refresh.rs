@@ -89,7 +89,7 @@ impl Pair {
         let before = bytes_read();
         let mut names = self.receive(snapshots, |_| ()).await.unwrap();
         let files = names.pop().unwrap();
-        volumes::activate_snapshot(to, &name, &files, (None, ID)).await.unwrap();
+        volumes::activate_snapshot(to, &name, &files, None, ID).await.unwrap();
         volumes::delete_snapshot(to, &name, &files, ID).await.unwrap();
         for (old, new) in names.iter().zip(snapshots) {
             volumes::rename_snapshot(to, &name, old, new).await.unwrap();
@@ -149,7 +149,7 @@ async fn later_refreshes_only_read_changed_files(sandbox: Sandbox, format: Forma
         pair.refresh(&["s1"]).await;
         let snapshot = |pool: &Pool| contents(&name.snapshots_path(&pool.path()).join("s1"));
         assert_eq!(snapshot(&pair.to), snapshot(&pair.from));
-        volumes::restore_snapshot(&pair.from, &name, "s1", (None, ID)).await.unwrap();
+        volumes::restore_snapshot(&pair.from, &name, "s1", None, ID).await.unwrap();
         pair.refresh(&[]).await;
 
         for pool in [&pair.from, &pair.to] {
@@ -221,7 +221,7 @@ async fn refreshes_of_directories_are_completed_after_a_crash(sandbox: Sandbox, 
     // The daemon ends after the exchange, before the snapshot is deleted.
     let snapshot = name.snapshots_path(&pair.to.path()).join(&files);
     sh(&pair.to.path(), "rm -r containers/c1; cp -al \"$1\" containers/c1", &snapshot);
-    volumes::activate_snapshot(&pair.to, &name, &files, (None, ID)).await.unwrap();
+    volumes::activate_snapshot(&pair.to, &name, &files, None, ID).await.unwrap();
     assert_eq!(contents(&pair.copy), contents(&pair.original));
 }
 

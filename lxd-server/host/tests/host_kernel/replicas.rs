@@ -209,7 +209,7 @@ fn restores_and_new_subvolumes_are_changes() {
         take_snapshot(from, &volume("c1"), "s1").await;
         link.round(1, None).await;
         assert!(link.is_unchanged(1).await);
-        volumes::restore_snapshot(from, &volume("c1"), "s1", (None, TEMPORARY)).await.unwrap();
+        volumes::restore_snapshot(from, &volume("c1"), "s1", None, TEMPORARY).await.unwrap();
         assert!(!link.is_unchanged(1).await);
         link.round(2, Some(1)).await;
         assert!(link.is_unchanged(2).await);

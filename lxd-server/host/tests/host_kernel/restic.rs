@@ -65,12 +65,14 @@ async fn store(to: &Repository, trees: &[Tree], parent: Option<&str>) -> Result<
 
 async fn restore(
     saved: &Saved,
-    (pool, name): (&Pool, &Volume),
+    pool: &Pool,
+    name: &Volume,
     quota: Quota,
 ) -> Result<Vec<String>, storage::Error> {
     let claim = claim(pool, name);
-    let room = (quota, TemporaryId::new(5));
-    let restored = Box::pin(volumes::restore_saved(pool, &claim, None, saved, room)).await;
+    let restored =
+        Box::pin(volumes::restore_saved(pool, &claim, None, saved, quota, TemporaryId::new(5)))
+            .await;
     assert!(is_empty(&pool.path().join(".new")));
     restored
 }
@@ -103,7 +105,7 @@ fn restored_instances_equal_their_originals() {
             assert_eq!(stored.problems, [""; 0]);
             let saved =
                 Saved { repository: repository.clone(), id: stored.id, tree: "instance".into() };
-            let problems = restore(&saved, (&pool, &volume("c2")), Quota::default()).await.unwrap();
+            let problems = restore(&saved, &pool, &volume("c2"), Quota::default()).await.unwrap();
             let copy = volume("c2").path(&pool.path());
             fixture.compare(kept(&pool, &pool), &fixture.root(), &copy);
             let is_flag = |text: &String| text.contains("flagged\"") && text.contains("chattr +d");
@@ -130,10 +132,10 @@ fn one_volume_is_restored_with_more_holes_than_the_pool_has_space() {
         let saved = Saved { repository, id, tree: name.into() };
 
         let small = Quota { volume: Some(4096), project: None };
-        let error = restore(&saved, (&pool, &copy), small).await.unwrap_err().to_string();
+        let error = restore(&saved, &pool, &copy, small).await.unwrap_err().to_string();
         assert!(error.contains("the size of the volume"), "{error}");
         let quota = Quota { volume: Some(1 << 20), project: None };
-        assert_eq!(restore(&saved, (&pool, &copy), quota).await.unwrap(), [""; 0]);
+        assert_eq!(restore(&saved, &pool, &copy, quota).await.unwrap(), [""; 0]);
         let describe = r#"cd "$0"; sync -f .; stat -c '%n %a %u:%g %h %s %b %y' . * | cat -v; getfattr -d .
             head -c 6 link; tail -c 4 link; cat ab*"#;
         let [original, restored] = [&first, &copy].map(|name| {
@@ -157,8 +159,7 @@ fn damaged_data_fails_a_restore() {
         script(&sandbox, damage);
         let saved = Saved { repository, id, tree: "instance".into() };
         let name = volume("c1");
-        let error =
-            restore(&saved, (&pool, &name), Quota::default()).await.unwrap_err().to_string();
+        let error = restore(&saved, &pool, &name, Quota::default()).await.unwrap_err().to_string();
         assert!(error.starts_with("Failed to restore /instance/file"), "{error}");
         assert!(!name.path(&pool.path()).exists());
     });

@@ -41,7 +41,7 @@ fn volumes_keep_their_contents_between_all_pools() {
         let mut pools = Vec::new();
         for driver in ["dir", "btrfs"] {
             let pool = pool(&sandbox, driver).await;
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), TemporaryId::new(1)))
+            volumes::unpack_image(&pool, &files, IMAGE, Quota::default(), TemporaryId::new(1))
                 .await
                 .unwrap();
             let root = volumes::create_volume(
@@ -156,7 +156,7 @@ async fn check_refreshes(sandbox: Sandbox, format: Format, expected: [usize; 8])
                 blocks,
                 "{changes}"
             );
-            volumes::restore_snapshot(to, &name, &part, (None, TemporaryId::new(3))).await.unwrap();
+            volumes::restore_snapshot(to, &name, &part, None, TemporaryId::new(3)).await.unwrap();
             assert_eq!(contents(&copy), contents(&original), "{changes}");
             volumes::delete_snapshots(to, &name, TemporaryId::new(4)).await.unwrap();
             parts.push(Some(part));

@@ -58,8 +58,8 @@ fn volumes_are_created_copied_restored_and_deleted() {
         let original = describe(&sandbox.scratch().join("image/rootfs"));
         for driver in ["dir", "btrfs"] {
             let pool = pool(&sandbox, driver).await;
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), id(1))).await.unwrap();
-            volumes::unpack_image(&pool, &files, IMAGE, (Quota::default(), id(1))).await.unwrap();
+            volumes::unpack_image(&pool, &files, IMAGE, Quota::default(), id(1)).await.unwrap();
+            volumes::unpack_image(&pool, &files, IMAGE, Quota::default(), id(1)).await.unwrap();
             let c1 = volumes::create_volume(
                 &pool,
                 &claim(&pool, &volume("c1")),
@@ -89,7 +89,7 @@ fn volumes_are_created_copied_restored_and_deleted() {
                 .await
                 .unwrap();
             assert!(c4.join("rootfs/new").exists());
-            volumes::restore_snapshot(&pool, &volume("c2"), "s3", (None, id(6))).await.unwrap();
+            volumes::restore_snapshot(&pool, &volume("c2"), "s3", None, id(6)).await.unwrap();
             let c2 = pool.path().join("containers/c2");
             assert_eq!(describe(&c2.join("rootfs")), original, "{driver}");
             fs::write(c2.join("rootfs/writable"), "").unwrap();
@@ -174,7 +174,7 @@ fn subvolumes_of_containers_are_deleted() {
         inner.config = [("source".to_owned(), source.display().to_string())].into();
         inner.config = storage::plan(&inner).await.unwrap();
         storage::create(&inner).await.unwrap();
-        volumes::unpack_image(&inner, &unified(&sandbox), IMAGE, (Quota::default(), id(1)))
+        volumes::unpack_image(&inner, &unified(&sandbox), IMAGE, Quota::default(), id(1))
             .await
             .unwrap();
         btrfs(&["subvolume", "create"], &source.join("foreign"));

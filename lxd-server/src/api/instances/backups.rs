@@ -54,7 +54,7 @@ pub(super) async fn restore(
     let pool = header("x-lxd-pool");
     let overrides = Overrides::decode(&header(Overrides::HEADER)).map_err(Error::invalid)?;
     let (upload, rest) = upload(ctx, body).await?;
-    let started = instances::restore_backup(ctx, place, upload, (&name, &pool), &overrides).await?;
+    let started = instances::restore_backup(ctx, place, upload, &name, &pool, &overrides).await?;
     rest.wait().await;
     Ok(started)
 }
@@ -75,7 +75,7 @@ async fn stream(
         compression_algorithm: query.get(COMPRESSION).unwrap_or_default().to_owned(),
         ..InstanceBackupsPost::default()
     };
-    instances::export(&ctx, (query.project(), &name), request).await.map(send_export)
+    instances::export(&ctx, query.project(), &name, request).await.map(send_export)
 }
 
 /// Returns the response with a backup that is being written. After an error, it ends without its last chunk.
@@ -108,8 +108,9 @@ async fn create(
     query: Query,
     Body(request): Body<InstanceBackupsPost>,
 ) -> Result<Accepted> {
-    let instance = (query.project(), name.as_str());
-    instances::create_backup(&ctx, &who, instance, request).await.map(Accepted)
+    instances::create_backup(&ctx, &who, query.project(), name.as_str(), request)
+        .await
+        .map(Accepted)
 }
 
 async fn show(
@@ -128,9 +129,16 @@ async fn rename(
     query: Query,
     Body(request): Body<InstanceBackupPost>,
 ) -> Result<Accepted> {
-    let instance = (query.project(), name.as_str());
-    let names = (backup.as_str(), request.name.as_str());
-    instances::rename_backup(&ctx, &who, instance, names).await.map(Accepted)
+    instances::rename_backup(
+        &ctx,
+        &who,
+        query.project(),
+        name.as_str(),
+        backup.as_str(),
+        request.name.as_str(),
+    )
+    .await
+    .map(Accepted)
 }
 
 async fn delete(

@@ -47,9 +47,8 @@ async fn replace(
     condition: IfMatch,
     Body(new): Body<ImageMetadata>,
 ) -> Result<Empty> {
-    let instance = (query.project(), name.as_str());
     let unchanged = |present: &ImageMetadata| condition.check(&ETag::of(present));
-    instances::replace_metadata(&ctx, &who, instance, unchanged, new).await?;
+    instances::replace_metadata(&ctx, &who, query.project(), name.as_str(), unchanged, new).await?;
     Ok(Empty)
 }
 
@@ -61,9 +60,8 @@ async fn patch(
     condition: IfMatch,
     Body(patch): Body<MetadataPatch>,
 ) -> Result<Empty> {
-    let instance = (query.project(), name.as_str());
     let unchanged = |present: &ImageMetadata| condition.check(&ETag::of(present));
-    instances::patch_metadata(&ctx, &who, instance, unchanged, patch).await?;
+    instances::patch_metadata(&ctx, &who, query.project(), name.as_str(), unchanged, patch).await?;
     Ok(Empty)
 }
 
@@ -79,7 +77,7 @@ async fn read_template(
         let all = instances::list_templates(&ctx, &who, project, &name).await?;
         return Ok(Sync(all).into_response());
     };
-    let text = instances::read_template(&ctx, &who, (project, &name), template).await?;
+    let text = instances::read_template(&ctx, &who, project, &name, template).await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], text).into_response())
 }
 
@@ -90,9 +88,9 @@ async fn write_template(
     query: Query,
     request: Request,
 ) -> Result<Empty> {
-    let instance = (query.project(), name.as_str());
     let text = extract::bytes(request).await?;
-    instances::write_template(&ctx, &who, instance, path(&query)?, &text).await?;
+    instances::write_template(&ctx, &who, query.project(), name.as_str(), path(&query)?, &text)
+        .await?;
     Ok(Empty)
 }
 
@@ -102,8 +100,7 @@ async fn delete_template(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Empty> {
-    let instance = (query.project(), name.as_str());
-    instances::delete_template(&ctx, &who, instance, path(&query)?).await?;
+    instances::delete_template(&ctx, &who, query.project(), name.as_str(), path(&query)?).await?;
     Ok(Empty)
 }
 

@@ -92,12 +92,14 @@ async fn rename(
 ) -> Result<Accepted> {
     if request.migration {
         let place = Place { project: query.project(), who: &who };
-        let names = (&*name, &*snapshot);
-        return instances::send_snapshot(&ctx, place, names, request.target).await.map(Accepted);
+        return instances::send_snapshot(&ctx, place, &name, &snapshot, request.target)
+            .await
+            .map(Accepted);
     }
     let project = query.project();
-    let names = (&*snapshot, &*request.name);
-    instances::rename_snapshot(&ctx, &who, project, &name, names).await.map(Accepted)
+    instances::rename_snapshot(&ctx, &who, project, &name, &*snapshot, &*request.name)
+        .await
+        .map(Accepted)
 }
 
 async fn delete(

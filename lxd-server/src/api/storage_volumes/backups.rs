@@ -78,8 +78,9 @@ async fn rename(
     State(ctx): State<Context>,
     Body(request): Body<VolumePartPost>,
 ) -> Result<Accepted> {
-    let names = (target.part.as_str(), request.name.as_str());
-    volumes::rename_backup(&ctx, target.subject(), names).await.map(Accepted)
+    volumes::rename_backup(&ctx, target.subject(), target.part.as_str(), request.name.as_str())
+        .await
+        .map(Accepted)
 }
 
 async fn delete(target: Target, State(ctx): State<Context>) -> Result<Accepted> {

@@ -97,8 +97,9 @@ async fn rename(
         let snapshot = Some(target.part.clone());
         return volumes::offer(&ctx, target.subject(), snapshot, request).await.map(Accepted);
     }
-    let names = (target.part.as_str(), request.name.as_str());
-    volumes::rename_snapshot(&ctx, target.subject(), names).await.map(Accepted)
+    volumes::rename_snapshot(&ctx, target.subject(), target.part.as_str(), request.name.as_str())
+        .await
+        .map(Accepted)
 }
 
 async fn delete(target: Target, State(ctx): State<Context>) -> Result<Accepted> {

@@ -74,7 +74,7 @@ async fn replace(
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
     let unchanged = |record: &NetworkZoneRecord| condition.check(&tag(record));
-    records::replace(&ctx, (&zone, &name), unchanged, request).await?;
+    records::replace(&ctx, &zone, &name, unchanged, request).await?;
     let url = paths::network_zone_record(&zone, &name);
     ctx.events.lifecycle("network-zone-record-updated", url, &caller, None);
     Ok(Empty)
@@ -90,7 +90,7 @@ async fn patch(
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
     let unchanged = |record: &NetworkZoneRecord| condition.check(&tag(record));
-    records::patch(&ctx, (&zone, &name), unchanged, request).await?;
+    records::patch(&ctx, &zone, &name, unchanged, request).await?;
     let url = paths::network_zone_record(&zone, &name);
     ctx.events.lifecycle("network-zone-record-updated", url, &caller, None);
     Ok(Empty)

@@ -44,22 +44,21 @@ pub async fn is_upgrade_due(ctx: &Context) -> Result<bool> {
     if u64::from(status.schema) >= supported || !status.quorum {
         return Ok(false);
     }
-    let members = ctx.db.read_local(|tx| Ok((members::list(tx)?, members::schemas(tx)?))).await?;
-    let upgrade = compare(ctx, members).await?;
+    let (all, recorded) =
+        ctx.db.read_local(|tx| Ok((members::list(tx)?, members::schemas(tx)?))).await?;
+    let upgrade = compare(ctx, all, recorded).await?;
     Ok(upgrade.members.iter().all(|member| member.release.schema >= supported))
 }
 
 /// Returns the release of each member, and whether it has to be upgraded.
 pub async fn upgrade_status(ctx: &Context) -> Result<Upgrade> {
     crate::app::model::member::require_clustered(ctx)?;
-    compare(ctx, ctx.db.read(|tx| Ok((members::list(tx)?, members::schemas(tx)?))).await?).await
+    let (all, recorded) = ctx.db.read(|tx| Ok((members::list(tx)?, members::schemas(tx)?))).await?;
+    compare(ctx, all, recorded).await
 }
 
 /// Compares the releases of the members. `recorded` has the schema that each supported at its last start.
-async fn compare(
-    ctx: &Context,
-    (all, recorded): (Vec<Member>, BTreeMap<u64, u64>),
-) -> Result<Upgrade> {
+async fn compare(ctx: &Context, all: Vec<Member>, recorded: BTreeMap<u64, u64>) -> Result<Upgrade> {
     let schema = u64::from(ctx.db.replica().status().schema);
     let newest_schema = recorded.values().copied().fold(schema, u64::max);
     let daemons = daemons(ctx).await?;

@@ -90,6 +90,7 @@ pub(in crate::app) fn reserve(
             }
         }
     };
+
     let instance_only = request.instance_only || request.container_only;
     Ok(InstanceBackup {
         name,
@@ -150,7 +151,8 @@ pub(in crate::app) fn rename(
     ctx: &Context,
     id: VolumeId,
     owner: &str,
-    (backup, new): (InstanceBackup, &str),
+    backup: InstanceBackup,
+    new: &str,
 ) -> Result<()> {
     let from = directory(ctx, id).entry(&backup.name);
     let to = directory(ctx, id).entry(new);

@@ -40,7 +40,8 @@ pub(in crate::app) async fn volume(
 pub(in crate::app) async fn snapshots(
     job: &mut Job,
     pool: &Pool,
-    (volume, names): (&Volume, Vec<String>),
+    volume: &Volume,
+    names: Vec<String>,
     user: User,
 ) -> Result<Claim> {
     record(job, pool, Claim::snapshots(pool, volume, names).map_err(error)?, user).await

@@ -90,6 +90,7 @@ impl Store {
             let text = format_args!("Some {} are being written; try again afterwards", self.name);
             return Err(Error::conflict(text));
         }
+
         let Some(wanted) = wanted else {
             return self.run(ctx, |directory| directory.move_to(None)).await;
         };
@@ -98,11 +99,13 @@ impl Store {
         let _locked = ctx.jobs.lock([volume_lock(id)]).await;
         let volume = ctx.db.read(|tx| usable(tx, node, wanted)).await?;
         pools::mounted_pool(ctx, &volume.pool).await?;
+
         let path = pools::volume_path(ctx, &volume.pool, &volume.on_host()).entry(self.name);
         self.run(ctx, MovableDirectory::finish).await?;
         if volume.id != id || path.symlink_metadata().is_ok() {
             return Err(Error::invalid(format_args!("Storage volume \"{wanted}\" isn't empty")));
         }
+
         // The link stays valid if the daemon's directory is moved.
         let target = path.strip_prefix(&ctx.dir).unwrap_or(&path).to_owned();
         self.run(ctx, move |directory| directory.move_to(Some(&target))).await
@@ -118,6 +121,7 @@ impl Store {
         for named in Vec::from_iter(directory.targets().filter_map(|target| value(&target))) {
             pools::mounted_pool(ctx, named.split('/').next().unwrap_or_default()).await?;
         }
+
         let action = format!("move the {}", self.name);
         tokio::task::spawn_blocking(move || work(&directory))
             .await

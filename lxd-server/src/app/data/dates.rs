@@ -41,6 +41,7 @@ pub(in crate::app) fn surplus(
         #[serde(default)]
         taken_by: TakenBy,
     }
+
     let Some(rules) = config.get(SNAPSHOTS_KEEP).and_then(|rules| rules.parse::<Rules>().ok())
     else {
         return Ok(Vec::new());
@@ -48,6 +49,7 @@ pub(in crate::app) fn surplus(
     let mut all = snapshots::of::<Cause>(tx, volume)?;
     // Snapshots from a clock that was ahead would displace all newer ones.
     all.retain(|one| one.saved.taken_by == TakenBy::Schedule && time(&one.created) <= now);
+
     let times = Vec::from_iter(all.iter().map(|one| time(&one.created)));
     let all = all.into_iter().zip(rules.keeps(&times, &TimeZone::system()));
     let unneeded = all.filter(|(_, stays)| !stays);

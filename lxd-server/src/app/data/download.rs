@@ -20,16 +20,20 @@ impl Download {
     /// Creates the claimed volume, or one of its snapshots.
     pub(super) async fn fetch(
         &self,
-        (pool, claim): (&Pool, &Claim),
+        pool: &Pool,
+        claim: &Claim,
         snapshot: Option<&str>,
-        room: (Quota, TemporaryId),
+        quota: Quota,
+        id: TemporaryId,
     ) -> Result<()> {
-        let restore = || Box::pin(volumes::restore_saved(pool, claim, snapshot, &self.saved, room));
+        let restore =
+            || Box::pin(volumes::restore_saved(pool, claim, snapshot, &self.saved, quota, id));
         let restored = match restore().await {
             // Reads take no lock, so a prune can move their data.
             Err(storage::Error::Restic(restic::Error::Vanished(_))) => restore().await,
             restored => restored,
         };
+
         let problems = restored.map_err(|error| host_error(&error))?;
         problems.into_iter().for_each(|problem| self.notes.add(problem));
         Ok(())

@@ -54,21 +54,22 @@ impl Foreign {
         pool: &Pool,
         claim: &Claim,
         parts: &[Part],
-        (quota, id): (Quota, TemporaryId),
+        quota: Quota,
+        id: TemporaryId,
     ) -> Result<()> {
         match self {
             Self::Upload(upload) => {
                 let source = upload.source.lock().await.take().context("read the backup again")?;
-                let restored = volumes::restore_backup(pool, claim, source, parts, (quota, id));
+                let restored = volumes::restore_backup(pool, claim, source, parts, quota, id);
                 Box::pin(restored).await.map_err(|error| host_error(&error))
             }
-            Self::Download(files) => files.fetch((pool, claim), None, (quota, id)).await,
+            Self::Download(files) => files.fetch(pool, claim, None, quota, id).await,
             Self::Server(link) => {
                 let names = Vec::from_iter(parts.iter().map(|part| part.snapshot.clone()));
                 let snapshots = Vec::from_iter(names.iter().flatten().cloned());
                 let block_bytes = parts.last().and_then(|part| part.block_bytes);
                 let sizes = Limits { quota, block_bytes };
-                Box::pin(migration::receive(link, (pool, claim), (snapshots, &names), sizes)).await
+                Box::pin(migration::receive(link, pool, claim, snapshots, &names, sizes)).await
             }
         }
     }

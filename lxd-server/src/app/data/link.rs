@@ -93,6 +93,7 @@ pub(super) async fn run<F: Future<Output = Result<()>>>(
         () = progress.cancelled() => Err(Error::conflict("The operation was cancelled")),
     };
     link.0.closed.cancel();
+
     let done = match first {
         Ok(done) => done,
         Err(_) if link.0.is_complete.load(Ordering::Relaxed) => work.await,
@@ -106,6 +107,7 @@ pub(super) async fn run<F: Future<Output = Result<()>>>(
         // A socket that is closed with unread data can lose the data that it has sent.
         while incoming.next().await.is_some() {}
     };
+
     let _ = timeout(limits::DRAIN_TIMEOUT, farewell).await;
     done
 }
@@ -141,6 +143,7 @@ impl Link {
             let text = format_args!("A message of the other server exceeds {limit} bytes");
             return Err(Error::invalid(text));
         }
+
         let read = (&mut *from).take(length).read_to_end(&mut bytes).await;
         if read.is_ok_and(|read| read as u64 == length) { Ok(bytes) } else { Err(lost()) }
     }

@@ -61,7 +61,8 @@ struct Stored {}
 /// Forbidden if a restricted client names a peer, with which it could probe the networks of this host.
 pub(in crate::app) fn spawn(
     ctx: &Context,
-    (who, peer): (&Caller, Option<Peer>),
+    who: &Caller,
+    peer: Option<Peer>,
     task: NewOperation,
     work: impl FnOnce(Link) -> BoxFuture<'static, Result<()>> + Send + 'static,
 ) -> Result<Operation> {
@@ -77,12 +78,14 @@ pub(in crate::app) fn spawn(
             Box::pin(link::run(socket, &progress, work)).await
         });
     }
+
     let project = task.project.clone();
     let mut secret = String::new();
     let metadata = |secrets: Vec<String>| {
         secret = secrets.concat();
         Metadata::from_iter([(PROJECT.to_owned(), project.into())])
     };
+
     let spawned = ctx.operations.spawn_with_sockets(
         task,
         1,
@@ -121,9 +124,10 @@ impl Offer {
             Some(rate) => bandwidth::limit(Box::new(from), rate),
             None => Box::new(from),
         };
+
         let format = request.format();
         let id = TemporaryId::random();
-        let sent = read_volumes(ctx, &source, &pool, (&parts, id), async move |volumes| {
+        let sent = read_volumes(ctx, &source, &pool, &parts, id, async move |volumes| {
             let send = async { tokio::join!(volumes.send(format, base, to), link.send_all(from)) };
             let (read, sent) = link.unless_closed(Box::pin(send)).await?;
             sent.and(read.map_err(|error| host_error(&error)))
@@ -139,6 +143,7 @@ impl Offer {
             let text = format_args!("The other server does not send a volume of type \"{kind}\"");
             return Err(Error::invalid(text));
         }
+
         backup::check_index(&offer.index).map_err(|error| host_error(&error))?;
         let mut names = HashSet::new();
         let is_unique = offer.index.config.iter().all(|config| match config.container {
@@ -161,8 +166,10 @@ impl Request {
 /// receives snapshots, without the data that it already has.
 pub(super) async fn receive(
     link: &Link,
-    (pool, claim): (&Pool, &Claim),
-    (snapshots, names): (Vec<String>, &[Option<String>]),
+    pool: &Pool,
+    claim: &Claim,
+    snapshots: Vec<String>,
+    names: &[Option<String>],
     sizes: Limits,
 ) -> Result<()> {
     let host = |error: storage::Error| host_error(&error);
@@ -184,6 +191,7 @@ pub(super) async fn receive(
         let mut data = link.data().await;
         incoming.receive(names, id, &mut *data).await.map_err(host)
     };
+
     let received = Box::pin(received).await;
     received.and(incoming.delete().await.map_err(host))
 }

@@ -52,6 +52,7 @@ impl Holder<'_> {
         if *kind == Kind::Container {
             return remote.get(&self.url(&paths::instance_backups(name))).await;
         }
+
         let url = self.url(&paths::storage_volume_backups(pool, name));
         let stored = |backup: VolumeBackup| InstanceBackup {
             name: backup.name,

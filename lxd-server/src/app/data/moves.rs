@@ -103,9 +103,11 @@ impl<P: OldPlace> Departure<'_, P> {
         if self.has_snapshots {
             claims::require_known(ctx, self.volume).await?;
         }
+
         job.undo(&self.old).await?;
         let node = self.receiver.map_or(ctx.node.id(), |member| member.id);
         self.old.begin(ctx, self.request, node).await?;
+
         let answer = self.await_receiver(ctx, job).await;
         reached(P::ANSWERED);
         match (answer, settle(ctx, &self.old).await?) {
@@ -126,7 +128,7 @@ impl<P: OldPlace> Departure<'_, P> {
             lookup::gone(ctx, member.id).await;
         };
         tokio::select! {
-            answer = delegate(ctx, member, (self.path, self.request), self.progress) => answer,
+            answer = delegate(ctx, member,self.path, self.request, self.progress) => answer,
             () = gone => Err(member.remote.lost()),
         }
     }

@@ -46,11 +46,13 @@ impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {
         for snapshot in snapshots.iter_mut().filter(|_| copy != id) {
             (snapshot.id, snapshot.volume) = (SnapshotId::random(), copy);
         }
+
         let mut owner = None;
         if row.node != ctx.node.id() {
             let Some(member) = lookup::by_id(ctx, row.node).await? else { return Ok(None) };
             owner = Some(member);
         }
+
         let snapshot = None;
         let progress = progress.clone();
         Ok(Some(Self { row, snapshots, snapshot, purpose, copy, owner, progress, _locked: None }))
@@ -93,6 +95,7 @@ impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {
         if self.is_moving() {
             self.fetch_backups(ctx).await?;
         }
+
         let names = parts(self.snapshot_names(), None);
         let data = self.data(&names);
         match self.purpose {

@@ -26,6 +26,7 @@ pub(in crate::app) async fn during<T>(
             control(ctx, id, Control::Freeze).await?;
         }
     }
+
     let done = step.await;
     for pause in paused {
         control(ctx, pause.id, Control::Unfreeze).await?;
@@ -68,7 +69,7 @@ fn pauses(ctx: &Context) -> MutexGuard<'_, Vec<InstanceId>> {
     shared::state(ctx).pauses.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// An entry of [`Pauses`], which ends with this value.
+/// An entry of [`pauses`], which ends with this value.
 struct Pause {
     ctx: Context,
     id: InstanceId,

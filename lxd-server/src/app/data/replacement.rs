@@ -81,11 +81,22 @@ pub(in crate::app) fn without_data<'a, C>(
     all.iter().filter(|one| volumes::is_snapshot_lost(pool, volume, &one.name)).collect()
 }
 
+/// A volume whose files a download replaces.
+pub(in crate::app) struct Replaced<'a> {
+    pub id: VolumeId,
+    pub project: &'a str,
+    pub pool: &'a Pool,
+    pub volume: &'a Volume,
+    /// The limit of its size in bytes.
+    pub size: Option<u64>,
+}
+
 impl Replacement {
     /// Describes the change of a volume whose limit is `size` bytes.
     pub(in crate::app) fn new<C: Serialize>(
         pool: &Pool,
-        (volume, size): (&Volume, Option<u64>),
+        volume: &Volume,
+        size: Option<u64>,
         new: &[Snapshot<C>],
         outdated: &[&Snapshot<C>],
     ) -> Result<Self> {
@@ -96,6 +107,7 @@ impl Replacement {
             let volume = volume.clone();
             Contents { id, pool, volume, name }
         };
+
         let new = serde_json::to_value(new).and_then(serde_json::from_value);
         let id = SnapshotId::random();
         Ok(Self {
@@ -117,7 +129,7 @@ impl Replacement {
         let ids = self.new.iter().map(|new| new.id).chain([self.files.id]);
         let names = Vec::from_iter(ids.map(temporary));
         let received = Vec::from_iter(names.iter().cloned().map(Some));
-        let claim = claims::snapshots(job, pool, (&self.files.volume, names), User::Nobody).await?;
+        let claim = claims::snapshots(job, pool, &self.files.volume, names, User::Nobody).await?;
 
         let pool = &pool.clone().with_volume_size(self.size);
         match original {
@@ -126,13 +138,12 @@ impl Replacement {
             }
             Supplier::Backup { files, project, .. } => {
                 let quota = ctx.db.read(|tx| project_limits::quota(tx, project, self.size)).await?;
-                let room = (quota, self.files.id.temporary());
-                files.fetch((pool, &claim), Some(&self.files.name), room).await
+                let id = self.files.id.temporary();
+                files.fetch(pool, &claim, Some(&self.files.name), quota, id).await
             }
             Supplier::Server { link, snapshots, sizes } => {
                 let wanted = Vec::from_iter(snapshots.iter().map(|snapshot| snapshot.name.clone()));
-                Box::pin(migration::receive(link, (pool, &claim), (wanted, &received), *sizes))
-                    .await
+                Box::pin(migration::receive(link, pool, &claim, wanted, &received, *sizes)).await
             }
         }
     }
@@ -141,13 +152,12 @@ impl Replacement {
     pub(in crate::app) async fn download(
         ctx: &Context,
         job: &mut Job,
-        id: VolumeId,
-        (project, pool): (&str, &Pool),
-        (volume, size): (&Volume, Option<u64>),
+        target: Replaced<'_>,
         files: &Download,
     ) -> Result<Self> {
+        let Replaced { id, project, pool, volume, size } = target;
         let present = ctx.db.read(|tx| table::of::<Value>(tx, id)).await?;
-        let new = Self::new(pool, (volume, size), &[], &without_data(pool, volume, &present))?;
+        let new = Self::new(pool, volume, size, &[], &without_data(pool, volume, &present))?;
 
         let files = Box::new(files.clone());
         let project = project.to_owned();
@@ -177,19 +187,17 @@ impl Finish for Replacement {
         let Self { files, size, new, outdated } = &self;
         let pool = mounted_pool(ctx, &files.pool).await?.ok_or_else(no_pool)?;
         let volume = &files.volume;
+
         // A temporary snapshot only exists until its step is done.
         if volumes::has_snapshot(&pool, volume, &files.name) {
-            let restore = volumes::activate_snapshot(
-                &pool,
-                volume,
-                &files.name,
-                (*size, files.id.temporary()),
-            );
+            let restore =
+                volumes::activate_snapshot(&pool, volume, &files.name, *size, files.id.temporary());
             if let Err(failed) = Box::pin(restore).await {
                 return failed_exchange(failed);
             }
             files.delete(ctx).await?;
         }
+
         let node = ctx.node.id();
         let stored = ctx.db.write_idempotent(|tx| {
             let ids = outdated.iter().map(|old| old.id).chain(new.iter().map(|new| new.id));
@@ -203,6 +211,7 @@ impl Finish for Replacement {
             Err(error) if error.kind == Kind::Conflict => return Ok(Outcome::Impossible(error)),
             stored => stored?,
         }
+
         let has_arrived =
             |new: &Snapshot<Value>| !volumes::has_snapshot(&pool, volume, &temporary(new.id));
         for old in outdated {
@@ -210,6 +219,7 @@ impl Finish for Replacement {
                 old.delete(ctx).await?;
             }
         }
+
         for new in new {
             let received = temporary(new.id);
             // The job must also end on a new disk, because it blocks the restore of the volume.
@@ -246,6 +256,7 @@ mod tests {
             config: Map::new(),
             root: root.path().to_owned(),
         };
+
         let volume = Volume::custom("default", "data");
         let all = [Snapshot {
             id: SnapshotId::random(),

@@ -83,6 +83,7 @@ impl Finish for DeleteSnapshot {
             Err(error) if error.kind == Kind::Conflict => return Ok(Outcome::Impossible(error)),
             deleted => deleted?,
         }
+
         reached("snapshot: forgotten");
         self.0.delete(ctx).await.map(|()| Outcome::Complete)
     }
@@ -111,6 +112,7 @@ impl Finish for RenameSnapshot {
                 return if has_moved { Err(error) } else { Ok(Outcome::Impossible(error)) };
             }
         }
+
         let renamed = |tx: &mut Tx<'_>| {
             table::require_kept(tx, id, node).and_then(|()| table::rename(tx, id, &new))
         };

@@ -82,7 +82,7 @@ pub async fn update<K: ObjectKind>(
         let view = view.or_target(tx, target)?;
         let previous = rules.find(tx, name)?;
         unchanged(&K::show(previous.clone(), &rules.users(tx)?, view))?;
-        store(tx, rules, &previous, (view, is_standalone), update)?;
+        store(tx, rules, &previous, view, is_standalone, update)?;
         let stored = rules.find(tx, name)?;
         K::assign(tx, &stored, &previous.config)?;
         let current = rules.find(tx, name)?;
@@ -129,7 +129,8 @@ fn store(
     tx: &mut Tx<'_>,
     rules: &Rules,
     object: &Object,
-    (view, is_standalone): (View, bool),
+    view: View,
+    is_standalone: bool,
     update: &Update,
 ) -> Result<()> {
     let (config, description) = update.apply(object, view.show(object).0);
@@ -219,7 +220,8 @@ mod tests {
         let (db, object) = stored(state).await;
         let object = &object;
         let write = db.write_idempotent(|tx| {
-            store(tx, &RULES, object, shown, change)?;
+            let (view, is_standalone) = shown;
+            store(tx, &RULES, object, view, is_standalone, change)?;
             RULES.find(tx, "one")
         });
         write.await.map_err(|error| error.message)

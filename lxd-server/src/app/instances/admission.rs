@@ -86,7 +86,8 @@ pub(super) async fn check_inherited(
 pub(super) fn check_snapshots(
     tx: &mut Tx<'_>,
     who: &Caller,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     snapshots: &[Snapshot],
 ) -> Result<()> {
     if snapshots.is_empty() {

@@ -36,7 +36,7 @@ pub async fn read_file(
 ) -> Result<(FileInfo, impl Stream<Item = io::Result<Vec<u8>>> + Send + use<>)> {
     let found = open(ctx, project, name).await?.read(path.to_owned()).await;
     let found = found.map_err(lost)?.map_err(|error| refused(error, "open", path))?;
-    publish(ctx, who, "instance-file-retrieved", (project, name), path);
+    publish(ctx, who, "instance-file-retrieved", project, name, path);
     Ok(found)
 }
 
@@ -57,7 +57,7 @@ pub async fn change_file(
     };
     let changed = open(ctx, project, name).await?.change(request, contents).await;
     changed.map_err(lost)?.map_err(|error| refused(error, action, request.path()))?;
-    publish(ctx, who, event, (project, name), request.path());
+    publish(ctx, who, event, project, name, request.path());
     Ok(())
 }
 
@@ -86,7 +86,7 @@ async fn find(ctx: &Context, project: &str, name: &str) -> Result<(Access, PathB
     Ok((ctx.runtime.access(id).map_err(lost)?, volume))
 }
 
-fn publish(ctx: &Context, who: &Caller, event: &str, (project, name): (&str, &str), path: &str) {
+fn publish(ctx: &Context, who: &Caller, event: &str, project: &str, name: &str, path: &str) {
     let context = Metadata::from_iter([("path".to_owned(), path.into())]);
     ctx.events.lifecycle_in(project, event, instance_url(project, name), who, Some(context));
 }

@@ -54,22 +54,24 @@ pub async fn get_metadata(
 pub async fn replace_metadata(
     ctx: &Context,
     who: &Caller,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     unchanged: impl Fn(&ImageMetadata) -> Result<()>,
     new: ImageMetadata,
 ) -> Result<()> {
-    change(ctx, who, (project, name), unchanged, |_| new).await
+    change(ctx, who, project, name, unchanged, |_| new).await
 }
 
 /// Changes a part of the metadata of an instance of this member.
 pub async fn patch_metadata(
     ctx: &Context,
     who: &Caller,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     unchanged: impl Fn(&ImageMetadata) -> Result<()>,
     patch: MetadataPatch,
 ) -> Result<()> {
-    change(ctx, who, (project, name), unchanged, |mut new| {
+    change(ctx, who, project, name, unchanged, |mut new| {
         new.architecture = patch.architecture.unwrap_or(new.architecture);
         new.creation_date = patch.creation_date.unwrap_or(new.creation_date);
         new.expiry_date = patch.expiry_date.unwrap_or(new.expiry_date);
@@ -83,7 +85,8 @@ pub async fn patch_metadata(
 async fn change(
     ctx: &Context,
     who: &Caller,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     unchanged: impl Fn(&ImageMetadata) -> Result<()>,
     change: impl FnOnce(ImageMetadata) -> ImageMetadata,
 ) -> Result<()> {
@@ -115,7 +118,8 @@ pub async fn list_templates(
 pub async fn read_template(
     ctx: &Context,
     who: &Caller,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     template: &str,
 ) -> Result<Vec<u8>> {
     let subject = Subject::find(ctx, who, project, name).await?;
@@ -133,7 +137,8 @@ pub async fn read_template(
 pub async fn write_template(
     ctx: &Context,
     who: &Caller,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     template: &str,
     text: &[u8],
 ) -> Result<()> {
@@ -150,7 +155,8 @@ pub async fn write_template(
 pub async fn delete_template(
     ctx: &Context,
     who: &Caller,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     template: &str,
 ) -> Result<()> {
     let subject = Subject::find(ctx, who, project, name).await?;

@@ -51,7 +51,7 @@ pub async fn send_instance(
     let offered = if is_alone { Offered::Alone } else { Offered::WithSnapshots };
     let own = ctx.clone();
     let task = task("Migrating instance", place.project, name);
-    migration::spawn(ctx, (place.who, request.target), task, move |link| {
+    migration::spawn(ctx, place.who, request.target, task, move |link| {
         Box::pin(send(own, link, row, offered))
     })
 }
@@ -60,7 +60,8 @@ pub async fn send_instance(
 pub async fn send_snapshot(
     ctx: &Context,
     place: Place<'_>,
-    (name, snapshot): (&str, &str),
+    name: &str,
+    snapshot: &str,
     receiver: Option<Peer>,
 ) -> Result<Operation> {
     let row = ctx.db.read_local(|tx| expand::find(tx, place.project, name)).await?.row;
@@ -68,7 +69,7 @@ pub async fn send_snapshot(
     let found = found.ok_or_else(|| snapshots::missing(place.project, name, snapshot))?;
     let own = ctx.clone();
     let task = task("Transferring snapshot", place.project, name);
-    migration::spawn(ctx, (place.who, receiver), task, move |link| {
+    migration::spawn(ctx, place.who, receiver, task, move |link| {
         Box::pin(send(own, link, row, Offered::Snapshot(found.name)))
     })
 }
@@ -90,7 +91,7 @@ pub fn receive_migration(
     let own = ctx.clone();
     let mut draft = Draft::new(&place, request);
     let task = task("Creating instance", &draft.project, &draft.name);
-    migration::spawn(ctx, (place.who, sender), task, move |link| {
+    migration::spawn(ctx, place.who, sender, task, move |link| {
         Box::pin(async move {
             receive(&own, &link, &mut draft).await?;
             migration::confirm(&link).await;
@@ -153,7 +154,7 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
         let quota = ctx.db.read(|tx| project_limits::quota(tx, &copy.project, size)).await?;
         let sizes = Limits { quota: quota.of_backup(), block_bytes: None };
         let supplier = Supplier::Server { link: link.clone(), snapshots, sizes };
-        return Box::pin(refresh::replace(ctx, &draft.who, (&copy, has_snapshots), supplier)).await;
+        return Box::pin(refresh::replace(ctx, &draft.who, &copy, has_snapshots, supplier)).await;
     }
 
     let found = Box::pin(backups::find_substitutes(ctx, draft, &offer.index, &changes)).await?;

@@ -66,7 +66,7 @@ impl Origin {
                 let parts = parts(backup.snapshots.iter().map(|snapshot| &snapshot.name), None);
                 let parts = parts.into_iter().map(|snapshot| Part { snapshot, ..Part::default() });
                 let parts = Vec::from_iter(parts);
-                return backup.data.restore(pool, claim, &parts, (quota, id)).await;
+                return backup.data.restore(pool, claim, &parts, quota, id).await;
             }
             Self::Empty => volumes::Origin::Empty,
         };
@@ -145,6 +145,6 @@ pub(super) async fn unpack_image(
     let object = Object::named("image", &format!("{fingerprint} in {}", pool.name));
     let _unpacking = ctx.jobs.lock([object]).await;
     let files = images::files(ctx, fingerprint);
-    let unpacked = volumes::unpack_image(pool, &files, fingerprint, (quota, TemporaryId::random()));
+    let unpacked = volumes::unpack_image(pool, &files, fingerprint, quota, TemporaryId::random());
     Box::pin(unpacked).await.map_err(|error| host_error(&error))
 }

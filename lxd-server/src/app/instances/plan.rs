@@ -214,7 +214,7 @@ impl Planner<'_> {
     /// Checks the snapshots and the values. Backups may contain values that only need a repair after the import.
     fn check_values(&self, tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
         let Draft { who, project, name, request, .. } = self.draft;
-        admission::check_snapshots(tx, who, (project, name), self.origin.snapshots())?;
+        admission::check_snapshots(tx, who, project, name, self.origin.snapshots())?;
         values::check_privileges(&plan.expanded.config)?;
         if self.is_backup() {
             return Ok(());

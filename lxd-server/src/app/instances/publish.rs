@@ -110,7 +110,7 @@ async fn pack(
     let parts = [snapshot];
     let source = LocalVolume::instance(found.row.id, &found.row.project, &found.row.name);
     let packed =
-        read_volumes(ctx, &source, &pool, (&parts, TemporaryId::random()), async |volumes| {
+        read_volumes(ctx, &source, &pool, &parts, TemporaryId::random(), async |volumes| {
             for volume in &volumes.directories() {
                 let metadata = image::metadata(volume).map_err(|error| host_error(&error))?;
                 let architecture = facts::architecture_name(found.row.architecture).to_owned();

@@ -113,7 +113,7 @@ async fn prepare(
     let id = SnapshotId::random();
     let volume = instance_volume(&row.project, &row.name);
     let name = temporary(id);
-    let claim = claims::snapshots(job, &pool, (&volume, vec![name.clone()]), User::Nobody).await?;
+    let claim = claims::snapshots(job, &pool, &volume, vec![name.clone()], User::Nobody).await?;
     let origin = fingerprint.map_or(Origin::Empty, Origin::Image);
     let copied = async {
         volumes::copy_snapshot(&pool, origin, &claim, &name, id.temporary()).await?;
@@ -149,8 +149,15 @@ impl Finish for RebuildInstance {
         if volumes::has_snapshot(&pool, volume, name) {
             // The file helpers of the instance would still use the old files.
             ctx.runtime.close_files(self.instance).await;
-            let new = (root_size(&found.devices), id.temporary());
-            if let Err(error) = volumes::restore_snapshot(&pool, volume, name, new).await {
+            if let Err(error) = volumes::restore_snapshot(
+                &pool,
+                volume,
+                name,
+                root_size(&found.devices),
+                id.temporary(),
+            )
+            .await
+            {
                 return failed_exchange(error);
             }
             reached("rebuild: replaced");

@@ -39,7 +39,7 @@ pub(super) fn refresh(
         let to = Destination { node: copy.node, project: &copy.project, devices: &devices };
         let found = ctx.db.read(|tx| wanted.substitutes(tx, to)).await?;
 
-        replace(&ctx, &who, (&copy, wanted.has_snapshots), original).await?;
+        replace(&ctx, &who, &copy, wanted.has_snapshots, original).await?;
         substitutes::report(&progress, &copy.name, &found);
         Ok(())
     })
@@ -49,7 +49,8 @@ pub(super) fn refresh(
 pub(super) async fn replace(
     ctx: &Context,
     who: &Caller,
-    (copy, has_snapshots): (&Instance, bool),
+    copy: &Instance,
+    has_snapshots: bool,
     mut original: Supplier<Saved>,
 ) -> Result<()> {
     let id = copy.id;
@@ -72,12 +73,12 @@ pub(super) async fn replace(
         let project = copy.project.as_str();
         let name = copy.name.as_str();
         ctx.db
-            .read_local(|tx| admission::check_snapshots(tx, who, (project, name), &missing))
+            .read_local(|tx| admission::check_snapshots(tx, who, project, name, &missing))
             .await?;
         let pool = available_pool(ctx, &found).await?;
         let volume = instance_volume(&copy.project, &copy.name);
         let size = root_size(&found.devices);
-        let new = Replacement::new(&pool, (&volume, size), &missing, &outdated)?;
+        let new = Replacement::new(&pool, &volume, size, &missing, &outdated)?;
         new.receive(ctx, job, &pool, &original).await?;
         // The helpers of the instance would still use the old files.
         ctx.runtime.close_files(id).await;

@@ -54,7 +54,7 @@ pub fn choose(
 }
 
 /// Returns the addresses of a range, including both ends.
-pub fn between((from, to): (IpAddr, IpAddr)) -> impl Iterator<Item = IpAddr> {
+pub fn between(from: IpAddr, to: IpAddr) -> impl Iterator<Item = IpAddr> {
     (number(from)..=number(to)).map(|number| Ipv6Addr::from(number).to_canonical())
 }
 

@@ -111,21 +111,23 @@ pub async fn create(
 /// Replaces the writable part of a load balancer. `unchanged` fails if the client has seen another version.
 pub async fn replace(
     ctx: &Context,
-    place: (&str, &str),
+    network: &str,
+    address: &str,
     unchanged: impl Fn(&NetworkLoadBalancer) -> Result<()> + Sync,
     request: NetworkLoadBalancerPut,
 ) -> Result<()> {
-    change(ctx, place, &unchanged, &|_| request.clone()).await
+    change(ctx, network, address, &unchanged, &|_| request.clone()).await
 }
 
 /// Changes some fields of a load balancer. `unchanged` fails if the client has seen another version.
 pub async fn patch(
     ctx: &Context,
-    place: (&str, &str),
+    network: &str,
+    address: &str,
     unchanged: impl Fn(&NetworkLoadBalancer) -> Result<()> + Sync,
     request: Patch,
 ) -> Result<()> {
-    change(ctx, place, &unchanged, &|mut present| {
+    change(ctx, network, address, &unchanged, &|mut present| {
         let Patch { description, config, backends, ports } = request.clone();
         present.config.extend(config);
         NetworkLoadBalancerPut {
@@ -174,7 +176,8 @@ async fn stored(ctx: &Context, network: &str) -> Result<Vec<StoredBalancer>> {
 
 async fn change(
     ctx: &Context,
-    (network, address): (&str, &str),
+    network: &str,
+    address: &str,
     unchanged: &(dyn Fn(&NetworkLoadBalancer) -> Result<()> + Sync),
     change: &(dyn Fn(NetworkLoadBalancerPut) -> NetworkLoadBalancerPut + Sync),
 ) -> Result<()> {

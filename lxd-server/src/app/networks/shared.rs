@@ -14,7 +14,7 @@ use std::sync::atomic::AtomicU64;
 pub(super) struct State {
     /// The names of the changed networks.
     pub changed: Mutex<BTreeSet<String>>,
-    /// The keys with which changes of networks are detected.
+    /// The keys that each logical network had when it was last started.
     pub keys: Mutex<BTreeMap<String, Map>>,
     /// The number of requests to start all networks again.
     pub repeats: AtomicU64,

@@ -8,7 +8,7 @@ use std::sync::{Mutex, Weak};
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]
 pub(super) struct State {
-    /// The known memory of the members.
+    /// The free memory of each member in bytes.
     pub memory: Mutex<BTreeMap<u64, u64>>,
     /// The instances that members are expected to receive.
     pub reservations: tokio::sync::Mutex<Vec<Weak<Expected>>>,

@@ -97,8 +97,14 @@ pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
                 snapshot.name.push_str("-lost");
             }
 
-            let claimed = (&name, vec![snapshot.name.clone()]);
-            let claim = claims::snapshots(job, &pool, claimed, User::Snapshot(snapshot.id)).await?;
+            let claim = claims::snapshots(
+                job,
+                &pool,
+                &name,
+                vec![snapshot.name.clone()],
+                User::Snapshot(snapshot.id),
+            )
+            .await?;
             holder::require_begun(ctx, instance, point)?;
             store.seal(point).await.map_err(store_error)?;
             store.activate(point, &claim, Some(&snapshot.name)).await.map_err(store_error)?;

@@ -12,7 +12,7 @@ use std::sync::Mutex;
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]
 pub(super) struct State {
-    /// The rounds that have begun at this holder.
+    /// The latest point of each instance whose transfer to this member has begun.
     pub begun: Mutex<HashMap<InstanceId, PointId>>,
     /// The bandwidth that all rounds share.
     pub budget: Budget,

@@ -89,7 +89,7 @@ pub async fn create_backup(
         backups::store(&ctx, volume.id, &backup, async |new| {
             let has_snapshots = !backup.instance_only;
             let to = Destination::Stored(new);
-            write(&ctx, &progress, (&volume, has_snapshots), &compression, to).await
+            write(&ctx, &progress, &volume, has_snapshots, &compression, to).await
         })
         .await?;
         let source = url(&volume, &backup.name);
@@ -116,7 +116,7 @@ pub async fn export(
     let own = ctx.clone();
     let task = task("Creating custom volume backup", subject.project);
     let started = export::start(ctx, task, move |progress, to| async move {
-        write(&own, &progress, (&volume, !request.volume_only), &compression, to).await
+        write(&own, &progress, &volume, !request.volume_only, &compression, to).await
     });
     started.await
 }
@@ -125,7 +125,8 @@ pub async fn export(
 pub async fn rename_backup(
     ctx: &Context,
     subject: Subject<'_>,
-    (old, new): (&str, &str),
+    old: &str,
+    new: &str,
 ) -> Result<Operation> {
     backups::check_name(new)?;
     let (volume, backup) = find(ctx, subject, old).await?;
@@ -135,7 +136,7 @@ pub async fn rename_backup(
     let new = new.to_owned();
     ctx.operations.clone().spawn(task, move |_| async move {
         let old = Metadata::from_iter([("old_name".to_owned(), backup.name.clone().into())]);
-        backups::rename(&ctx, volume.id, &volume.name, (backup, &new))?;
+        backups::rename(&ctx, volume.id, &volume.name, backup, &new)?;
         let event = "storage-volume-backup-renamed";
         let source = url(&volume, &new);
         ctx.events.lifecycle_in(&volume.project, event, source, &who, Some(old));
@@ -257,7 +258,8 @@ fn remove_foreign_keys(described: &mut Config) -> BTreeSet<String> {
 async fn write(
     ctx: &Context,
     progress: &Progress,
-    (volume, has_snapshots): (&Volume, bool),
+    volume: &Volume,
+    has_snapshots: bool,
     compression: &Compression,
     to: Destination<'_>,
 ) -> Result<()> {
@@ -266,7 +268,7 @@ async fn write(
     let parts = parts(&index.snapshots, None);
     let (source, pool) = LocalVolume::find(ctx, volume.id, &parts).await?;
     let written =
-        read_volumes(ctx, &source, &pool, (&parts, TemporaryId::random()), async |volumes| {
+        read_volumes(ctx, &source, &pool, &parts, TemporaryId::random(), async |volumes| {
             to.write(ctx, &Contents { index, volumes: volumes.directories() }, compression).await
         });
     // The future is too large for the stack of a task.

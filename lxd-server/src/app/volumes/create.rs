@@ -203,7 +203,7 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         insert.await?;
         reached("volume: inserted");
         let claim = claims::volume(job, &pool, &row.on_host(), User::CustomVolume(row.id)).await?;
-        origin.fill(ctx, &pool, (&row, &claim)).await?;
+        origin.fill(ctx, &pool, &row, &claim).await?;
         reached("volume: filled");
         ctx.db.finish_request(Ok(()), |tx| origin.complete(tx, draft.id)).await
     });
@@ -226,12 +226,7 @@ impl Origin {
     }
 
     /// Creates the data of a volume, and limits its size.
-    async fn fill(
-        &self,
-        ctx: &Context,
-        pool: &Pool,
-        (row, claim): (&Volume, &Claim),
-    ) -> Result<()> {
+    async fn fill(&self, ctx: &Context, pool: &Pool, row: &Volume, claim: &Claim) -> Result<()> {
         let host = |error: storage::Error| host_error(&error);
         match self {
             Self::Empty => {
@@ -249,7 +244,7 @@ impl Origin {
                 let quota =
                     ctx.db.read(|tx| project_limits::quota(tx, &row.project, quota(row))).await?;
                 let quota = quota.of_backup();
-                data.restore(pool, claim, parts, (quota, row.id.temporary())).await?;
+                data.restore(pool, claim, parts, quota, row.id.temporary()).await?;
                 quota.tolerate(limit(ctx, row).await?).map_err(host)
             }
         }

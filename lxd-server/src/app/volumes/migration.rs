@@ -42,7 +42,7 @@ pub async fn offer(
     let has_snapshots = snapshot.is_none() && !request.volume_only;
     let own = ctx.clone();
     let task = task(DESCRIPTION, subject.project);
-    migration::spawn(ctx, (subject.who, request.target), task, move |link| {
+    migration::spawn(ctx, subject.who, request.target, task, move |link| {
         Box::pin(async move {
             let _locked = link.unless_closed(own.jobs.lock([volume_lock(named.id)])).await?;
             let volume = reload_named(&own, &named).await?;
@@ -114,7 +114,7 @@ pub(super) async fn receive(
     let who = subject.who.clone();
     let is_alone = request.source.volume_only;
     let task = task("Copying storage volume", subject.project);
-    migration::spawn(ctx, (subject.who, sender), task, move |link| {
+    migration::spawn(ctx, subject.who, sender, task, move |link| {
         Box::pin(async move {
             let mut offer = Offer::receive(&link, CUSTOM).await?;
             offer.has_snapshots &= !is_alone;
@@ -169,7 +169,7 @@ async fn update(
     let sizes = Limits { quota: quota.of_backup(), block_bytes: block_size(copy) };
     let supplier = Supplier::Server { link: link.clone(), snapshots, sizes };
     let supplier = Box::pin(async { Ok(supplier) });
-    refresh::replace(ctx, who, (copy, offer.has_snapshots), None, supplier).await
+    refresh::replace(ctx, who, copy, offer.has_snapshots, None, supplier).await
 }
 
 /// Returns the row of a copy with the id, the content type and the keys of the offered volume.

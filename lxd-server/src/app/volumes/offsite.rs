@@ -7,7 +7,7 @@ use super::{Subject, refresh, reload_named};
 use crate::access::Caller;
 use crate::app::data::download::Download;
 use crate::app::data::foreign::Foreign;
-use crate::app::data::replacement::{Replacement, Supplier};
+use crate::app::data::replacement::{Replaced, Replacement, Supplier};
 pub(in crate::app) use crate::app::model::volume_users::has_other_users;
 use crate::context::Context;
 use crate::db::tables::volumes::Volume;
@@ -26,7 +26,8 @@ pub(in crate::app) fn describe(volume: &Volume) -> volumes::Volume {
 pub(in crate::app) async fn create(
     ctx: &Context,
     subject: Subject<'_>,
-    (id, saved): (VolumeId, &volumes::Volume),
+    id: VolumeId,
+    saved: &volumes::Volume,
     files: Download,
 ) -> Result<()> {
     let mut config = saved.config.clone();
@@ -45,7 +46,8 @@ pub(in crate::app) async fn create(
 pub(in crate::app) async fn replace(
     ctx: &Context,
     who: &Caller,
-    (present, saved): (&Volume, &volumes::Volume),
+    present: &Volume,
+    saved: &volumes::Volume,
     files: Download,
 ) -> Result<()> {
     let config = saved.config.clone();
@@ -63,8 +65,7 @@ pub(in crate::app) async fn replace(
     }
     let project = present.project.clone();
     let supplier = Supplier::Backup { files: Box::new(files), project, snapshots: Vec::new() };
-    Box::pin(refresh::replace(ctx, who, (present, false), None, async { Ok(supplier) }.boxed()))
-        .await
+    Box::pin(refresh::replace(ctx, who, present, false, None, async { Ok(supplier) }.boxed())).await
 }
 
 /// Downloads the new files of a volume that a job has locked.
@@ -76,9 +77,14 @@ pub(in crate::app) async fn download(
 ) -> Result<Replacement> {
     let volume = reload_named(ctx, named).await?;
     let pool = pool_for(ctx, &volume).await?;
-    let place = (volume.project.as_str(), &pool);
-    Replacement::download(ctx, job, volume.id, place, (&volume.on_host(), quota(&volume)), files)
-        .await
+    let target = Replaced {
+        id: volume.id,
+        project: &volume.project,
+        pool: &pool,
+        volume: &volume.on_host(),
+        size: quota(&volume),
+    };
+    Replacement::download(ctx, job, target, files).await
 }
 
 /// Returns an error if another instance has begun to use a volume.

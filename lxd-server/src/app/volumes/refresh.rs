@@ -58,7 +58,7 @@ pub(super) async fn refresh(
             let original = Original::read(&ctx, found.id, copy.id, purpose, &progress).await?;
             original.map(Box::new).map(Supplier::Member).ok_or_else(gone)
         };
-        replace(&ctx, &who, (&copy, !source.volume_only), Some(found.id), Box::pin(original)).await
+        replace(&ctx, &who, &copy, !source.volume_only, Some(found.id), Box::pin(original)).await
     })
 }
 
@@ -81,7 +81,8 @@ pub(super) fn check(original: &Volume, copy: &Volume) -> Result<()> {
 pub(super) async fn replace(
     ctx: &Context,
     who: &Caller,
-    (named, has_snapshots): (&Volume, bool),
+    named: &Volume,
+    has_snapshots: bool,
     locked: Option<VolumeId>,
     original: BoxFuture<'_, Result<Supplier<SavedVolume>>>,
 ) -> Result<()> {
@@ -100,8 +101,7 @@ pub(super) async fn replace(
             original.snapshots().clear();
             outdated = without_data(&pool, &volume, &present);
         }
-        let new =
-            Replacement::new(&pool, (&volume, quota(&copy)), original.snapshots(), &outdated)?;
+        let new = Replacement::new(&pool, &volume, quota(&copy), original.snapshots(), &outdated)?;
         new.receive(ctx, job, &pool, &original).await?;
         new.activate(job, &pool).await?;
         for old in outdated {

@@ -101,7 +101,8 @@ pub async fn create_snapshot(
 pub async fn rename_snapshot(
     ctx: &Context,
     subject: Subject<'_>,
-    (old, new): (&str, &str),
+    old: &str,
+    new: &str,
 ) -> Result<Operation> {
     if new.is_empty() {
         return Err(Error::invalid("No name provided"));
@@ -166,7 +167,7 @@ pub async fn delete_snapshot(ctx: &Context, subject: Subject<'_>, name: &str) ->
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
     operations.spawn(task, move |_| async move {
-        remove(&ctx, &who, (&volume, &taken.name), |_, _| Ok(true)).await
+        remove(&ctx, &who, &volume, &taken.name, |_, _| Ok(true)).await
     })
 }
 
@@ -185,8 +186,14 @@ pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> 
         let checked =
             in_pool::check_snapshot_size(&pool, &on_host, &taken.name, quota(&volume)).await;
         checked.map_err(|error| host_error(&error))?;
-        let new = (quota(&volume), TemporaryId::random());
-        let restored = in_pool::restore_snapshot(&pool, &on_host, &taken.name, new).await;
+        let restored = in_pool::restore_snapshot(
+            &pool,
+            &on_host,
+            &taken.name,
+            quota(&volume),
+            TemporaryId::random(),
+        )
+        .await;
         restored.map_err(|error| host_error(&error))?;
         restore_size(ctx, &volume).await?;
         reached("volume: restored");
@@ -202,7 +209,8 @@ pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> 
 /// have expired `now` or that their keep rules do not need.
 pub async fn follow_schedule(
     ctx: &Context,
-    (last, minute): (DateTime, DateTime),
+    last: DateTime,
+    minute: DateTime,
     now: Timestamp,
 ) -> Result<()> {
     let node = ctx.node.id();
@@ -232,8 +240,7 @@ pub async fn follow_schedule(
         }
         let own = taken.iter().filter(|taken| taken.volume == volume.id);
         for expired in own.filter(|taken| has_expired(taken)) {
-            let removed =
-                remove(ctx, &who, (&volume, &expired.name), |_, one| Ok(has_expired(one)));
+            let removed = remove(ctx, &who, &volume, &expired.name, |_, one| Ok(has_expired(one)));
             if let Err(error) = removed.await {
                 let volume = volume.name.as_str();
                 tracing::warn!(volume, "An expired snapshot remains: {}", error.chain());
@@ -261,7 +268,7 @@ async fn delete_surplus(ctx: &Context, volume: &Volume) -> Result<()> {
     let is_surplus = |tx: &mut Tx<'_>, taken: &Taken| Ok(present(tx)?.contains(&taken.name));
     let mut result = Ok(());
     for name in ctx.db.read_local(present).await? {
-        result = result.and(remove(ctx, &Caller::Daemon, (volume, &name), is_surplus).await);
+        result = result.and(remove(ctx, &Caller::Daemon, volume, &name, is_surplus).await);
     }
     result
 }
@@ -297,8 +304,9 @@ async fn take(
         let created = now.to_string();
         let saved = SavedVolume { description, config, taken_by };
         let new = Snapshot { id: SnapshotId::random(), volume: id, name, created, expires, saved };
-        let names = (&on_host, vec![new.name.clone()]);
-        let claim = claims::snapshots(job, &pool, names, User::Snapshot(new.id)).await?;
+        let claim =
+            claims::snapshots(job, &pool, &on_host, vec![new.name.clone()], User::Snapshot(new.id))
+                .await?;
         let copy = async {
             let origin = Origin::Volume(&on_host);
             let draft = Draft::new(&pool, &claim, Some(&new.name), origin, new.id.temporary());
@@ -324,7 +332,8 @@ async fn take(
 async fn remove(
     ctx: &Context,
     who: &Caller,
-    (named, name): (&Volume, &str),
+    named: &Volume,
+    name: &str,
     condition: impl Fn(&mut Tx<'_>, &Taken) -> Result<bool> + Sync,
 ) -> Result<()> {
     let removed = ctx.jobs.run(ctx, "Deleting snapshot", [volume_lock(named.id)], async |job| {

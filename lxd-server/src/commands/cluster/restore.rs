@@ -108,7 +108,7 @@ async fn replace_database(mut backup: Backup, arguments: &Restore) -> Result<()>
     }
     let former = former.map(|former| peers::archive(&former)).transpose()?;
     let directory =
-        peers::restore_replica(&database, (backup, &copy), &own, former.as_deref()).await?;
+        peers::restore_replica(&database, backup, &copy, &own, former.as_deref()).await?;
     let mut config = local.config().await?;
     if arguments.address.is_some() {
         config.remove(HTTPS_ADDRESS);

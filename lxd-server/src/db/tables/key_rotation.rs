@@ -57,7 +57,8 @@ pub fn begin(tx: &mut Tx<'_>, new: &Authority) -> Result<()> {
 pub fn record(
     tx: &mut Tx<'_>,
     new: &Authority,
-    (node, key_fingerprint): (u64, &str),
+    node: u64,
+    key_fingerprint: &str,
     step: RotationStep,
 ) -> Result<()> {
     let replace = "REPLACE INTO key_rotation_members (node_id, step, key_fingerprint)

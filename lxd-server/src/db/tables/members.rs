@@ -277,7 +277,7 @@ pub fn set_config(tx: &mut Tx<'_>, id: u64, config: &BTreeMap<String, String>) -
 }
 
 /// Moves a member to the failure domain with this name. If the domain does not exist, it is created with the given id.
-pub fn set_failure_domain(tx: &mut Tx<'_>, member: u64, (name, id): (&str, i64)) -> Result<()> {
+pub fn set_failure_domain(tx: &mut Tx<'_>, member: u64, name: &str, id: i64) -> Result<()> {
     let insert = "INSERT OR IGNORE INTO nodes_failure_domains (id, name) VALUES (?, ?)";
     tx.execute(sqlx::query(insert).bind(id).bind(name)).context("create the failure domain")?;
     let update = "UPDATE nodes

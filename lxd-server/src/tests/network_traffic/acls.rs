@@ -92,7 +92,7 @@ fn bridges_reject_selectors() -> Outcome {
     one.post(ACLS, acl("web", "10.0.0.1"))?;
     one.post(ACLS, acl("inside", "@internal"))?;
     let assigned =
-        |key, names| problem(&one, (key, &format!("security.acls={names}")), check_network);
+        |key, names| problem(&one, key, &format!("security.acls={names}"), check_network);
     assert_eq!(assigned("blue", "web,inside"), "");
     assert_eq!(assigned("br0", "web"), "");
     assert_eq!(assigned("p/lan", "web"), "Network ACL \"web\" does not exist");

@@ -43,7 +43,8 @@ fn add_network(member: &Member, key: &str, kind: &str, keys: &str) {
 /// Returns the error of a check for a network with further keys, or an empty text.
 fn problem(
     member: &Member,
-    (key, keys): (&str, &str),
+    key: &str,
+    keys: &str,
     check: fn(&mut Tx<'_>, &Object) -> Result<()>,
 ) -> String {
     let read = member.ctx().db.read(|tx| {

@@ -95,8 +95,7 @@ fn routers_have_one_route_to_each_subnet() -> Outcome {
 
     one.post(GREEN, peer("lan", "p/lan"))?;
     one.project("p").post(LAN, peer("green", "default/green"))?;
-    let changed =
-        |subnet| problem(&one, ("blue", &format!("ipv4.address={subnet}")), check_subnets);
+    let changed = |subnet| problem(&one, "blue", &format!("ipv4.address={subnet}"), check_subnets);
     assert_eq!(changed("10.3.0.1/24"), "");
     assert!(changed("10.1.0.129/25").ends_with("the subnets of the two networks overlap"));
     assert!(changed("10.2.0.1/24").ends_with("overlaps with that of this network"));

@@ -34,7 +34,7 @@ pub(crate) async fn run<Of: HasDevices>(
     let Arguments { pool, volume, owner, device, .. } = arguments;
     let pool = ctx.resource(&pool)?;
     let detach = |object: &mut Of| {
-        let device = find(object.devices(), (pool.name_of("pool")?, &volume), device)?;
+        let device = find(object.devices(), pool.name_of("pool")?, &volume, device)?;
         object.devices().remove(&device);
         Ok(())
     };
@@ -44,7 +44,8 @@ pub(crate) async fn run<Of: HasDevices>(
 /// Returns the name of the device to remove.
 fn find(
     devices: &Devices,
-    (pool, volume): (&str, &str),
+    pool: &str,
+    volume: &str,
     wanted: Option<String>,
 ) -> anyhow::Result<String> {
     if let Some(name) = wanted {

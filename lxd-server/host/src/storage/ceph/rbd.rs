@@ -180,7 +180,7 @@ impl Manager for Images {
             self.rbd(&["resize", "--no-progress", "--allow-shrink", &size, &image])
         };
         let files = Ext4 { pool: &self.0, device: mapped.device() };
-        files.limit(at, bytes, (current, UNIT_BYTES), resize)
+        files.limit(at, bytes, current, UNIT_BYTES, resize)
     }
 }
 

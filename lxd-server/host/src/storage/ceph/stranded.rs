@@ -150,7 +150,7 @@ async fn clone(
     let path = volumes::unfinished(pool, &TemporaryId::random());
     let placed = async {
         driver.clone_volume(image.to_owned(), &path).await?;
-        volumes::place(pool, &driver, (claim, snapshot), &path).await
+        volumes::place(pool, &driver, claim, snapshot, &path).await
     };
     let placed = placed.await;
     driver.delete_volume(&path).await.and(placed.map(drop))

@@ -55,7 +55,8 @@ pub async fn set_size(pool: &Pool, volume: &Volume, bytes: u64) -> Result<(), Er
 /// Creates the file in the directory of a new volume of this size from the present part of a backup.
 pub(super) async fn extract(
     parts: &mut Parts,
-    (directory, bytes): (&Path, u64),
+    directory: &Path,
+    bytes: u64,
     rooms: &mut [Room],
 ) -> Result<(), Error> {
     let path = directory.join(FILE);

@@ -126,16 +126,19 @@ pub async fn unpack_image(
     pool: &Pool,
     image: &image::Files,
     fingerprint: &str,
-    (quota, id): (Quota, TemporaryId),
+    quota: Quota,
+    id: TemporaryId,
 ) -> Result<(), Error> {
     let target = image_path(pool, fingerprint);
     if target.exists() {
         return Ok(());
     }
+
     let driver = driver::of(pool)?;
     let new = unfinished(pool, &id);
     driver.delete_volume(&new).await?;
     driver.create_volume(&new).await?;
+
     let unpacked = async {
         image::unpack(image, &new, &[quota.for_volume(pool), quota::of_pool(pool).await?]).await?;
         let unpacked = new.clone();
@@ -147,6 +150,7 @@ pub async fn unpack_image(
         // Another instance may have needed the same image at the same time.
         return if target.exists() { Ok(()) } else { Err(error) };
     }
+
     // A read-only volume could not be moved.
     driver.protect_volume(&target, true).await
 }
@@ -189,6 +193,7 @@ pub async fn rename_volume(pool: &Pool, old: &Volume, new: &Volume) -> Result<()
         let _ = fs::remove_dir(&to);
         rename(&from, &to).await?;
     }
+
     let renamed = rename_once(&old.path(&root), &new.path(&root)).await;
     if renamed.is_err() && has_snapshots {
         rename(&to, &from).await?;
@@ -219,6 +224,7 @@ pub async fn delete_snapshot(
         // A directory that is no subvolume needs no change. Otherwise, the next step reports the failure.
         let _ = driver::of(pool)?.protect_volume(&path, false).await;
     }
+
     discard(pool, &path, &id).await?;
     // Fails while there are other snapshots.
     let _ = fs::remove_dir(volume.snapshots_path(&pool.path()));
@@ -250,24 +256,27 @@ pub async fn restore_snapshot(
     pool: &Pool,
     volume: &Volume,
     snapshot: &str,
-    (size, id): (Option<u64>, TemporaryId),
+    size: Option<u64>,
+    id: TemporaryId,
 ) -> Result<(), Error> {
     let source = snapshot_path(pool, volume, snapshot);
     let new = unfinished(pool, &id);
-    replace_files(pool, volume, (size, id), driver::of(pool)?.copy_volume(&source, &new)).await
+    replace_files(pool, volume, size, id, driver::of(pool)?.copy_volume(&source, &new)).await
 }
 
 /// Exchanges a volume with the one that `create` puts at `.new/ID`, and deletes the former files.
 async fn replace_files(
     pool: &Pool,
     volume: &Volume,
-    (size, id): (Option<u64>, TemporaryId),
+    size: Option<u64>,
+    id: TemporaryId,
     create: impl Future<Output = Result<(), Error>>,
 ) -> Result<(), Error> {
     let driver = driver::of(pool)?;
     let path = volume.path(&pool.path());
     let new = unfinished(pool, &id);
     driver.delete_volume(&new).await?;
+
     let replaced = async {
         create.await?;
         if size.is_some() {
@@ -283,6 +292,7 @@ async fn replace_files(
             _ => move_with(&new, &path, RenameFlags::EXCHANGE).await,
         }
     };
+
     let replaced = replaced.await;
     // A power failure may bring the former files back.
     if matches!(replaced, Err(Error::Undecided(_))) {

@@ -52,7 +52,7 @@ pub async fn accept(ctx: &Context, fingerprint: &str, request: &Accept) -> Resul
         };
         let node = insert_joiner(tx, request, name)?;
         if let Some(domain) = given.get(tokens::FAILURE_DOMAIN) {
-            members::set_failure_domain(tx, node, (domain.as_str(), id))?;
+            members::set_failure_domain(tx, node, domain.as_str(), id)?;
         }
         if given.contains_key(tokens::WITNESS) {
             members::make_witness(tx, node)?;

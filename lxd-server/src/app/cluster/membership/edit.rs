@@ -131,10 +131,9 @@ fn check(roles: &[String], wanted: &MemberPut) -> Result<()> {
 }
 
 fn store(tx: &mut Tx<'_>, id: u64, domain_id: i64, wanted: &MemberPut) -> Result<()> {
-    let domain = (wanted.failure_domain.as_str(), domain_id);
     members::set_description(tx, id, &wanted.description)?;
     members::set_config(tx, id, &wanted.config)?;
-    members::set_failure_domain(tx, id, domain)?;
+    members::set_failure_domain(tx, id, wanted.failure_domain.as_str(), domain_id)?;
     members::set_event_hub(tx, id, wanted.roles.iter().any(|role| role == EVENT_HUB))?;
     members::set_gateway(tx, id, wanted.roles.iter().any(|role| role == OVN_CHASSIS))?;
     let groups = groups::ids(tx, &wanted.groups).map_err(|error| match error.kind {

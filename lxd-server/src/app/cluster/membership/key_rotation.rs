@@ -157,7 +157,7 @@ async fn take_step(ctx: &Context) -> Result<()> {
         return Ok(());
     }
     tracing::info!(?step, "Rotating the keys of this member");
-    ctx.db.write_idempotent(|tx| key_rotation::record(tx, new, (node, &key), step)).await
+    ctx.db.write_idempotent(|tx| key_rotation::record(tx, new, node, &key, step)).await
 }
 
 /// Deletes the rotation, unless another one has begun.

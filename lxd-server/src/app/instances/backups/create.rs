@@ -29,7 +29,8 @@ use uuid::Uuid;
 pub async fn create_backup(
     ctx: &Context,
     who: &Caller,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     request: InstanceBackupsPost,
 ) -> Result<Operation> {
     let row = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row;
@@ -64,7 +65,8 @@ pub async fn create_backup(
 /// Returns a backup of an instance of this member without storing it.
 pub async fn export(
     ctx: &Context,
-    (project, name): (&str, &str),
+    project: &str,
+    name: &str,
     request: InstanceBackupsPost,
 ) -> Result<Export> {
     let row = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row;
@@ -96,7 +98,7 @@ async fn write(
     let parts = parts(&index.snapshots, None);
     let source = LocalVolume::instance(found.row.id, &found.row.project, &found.row.name);
     let written =
-        read_volumes(ctx, &source, &pool, (&parts, TemporaryId::random()), async |volumes| {
+        read_volumes(ctx, &source, &pool, &parts, TemporaryId::random(), async |volumes| {
             let contents = Contents { index: index.clone(), volumes: volumes.directories() };
             to.write(ctx, &contents, compression).await
         });

@@ -60,8 +60,10 @@ pub async fn get_backup(
 pub async fn rename_backup(
     ctx: &Context,
     who: &Caller,
-    (project, instance): (&str, &str),
-    (old, new): (&str, &str),
+    project: &str,
+    instance: &str,
+    old: &str,
+    new: &str,
 ) -> Result<Operation> {
     check_name(new)?;
     let (backup, _) = get_backup(ctx, project, instance, old).await?;
@@ -73,7 +75,7 @@ pub async fn rename_backup(
     let who = who.clone();
     operations.clone().spawn(task, move |_| async move {
         let _locked = lock_here(&ctx, &row).await?;
-        rename(&ctx, row.id.volume(), &instance, (backup, &new))?;
+        rename(&ctx, row.id.volume(), &instance, backup, &new)?;
         let old = Metadata::from_iter([("old_name".to_owned(), old.into())]);
         let source = backup_url(&project, &instance, &new);
         let event = "instance-backup-renamed";

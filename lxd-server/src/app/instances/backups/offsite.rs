@@ -7,7 +7,7 @@ use crate::app::data::claims;
 use crate::app::data::download::Download;
 use crate::app::data::failed_over;
 use crate::app::data::foreign::Foreign;
-use crate::app::data::replacement::Replacement;
+use crate::app::data::replacement::{Replaced, Replacement};
 use crate::app::instances::create::{self, Origin, build};
 use crate::app::instances::relocate::StartMoved;
 use crate::app::instances::state::{self, Stop};
@@ -43,12 +43,13 @@ use tokio_util::sync::CancellationToken;
 pub(in crate::app) async fn create(
     ctx: &Context,
     place: Place<'_>,
-    (id, index): (InstanceId, &Index),
+    id: InstanceId,
+    index: &Index,
     files: Download,
 ) -> Result<()> {
     let name = index.name.clone();
     let pool = index.pool.as_str();
-    let mut draft = draft(ctx, &place, name, index, (pool, &Overrides::default())).await?;
+    let mut draft = draft(ctx, &place, name, index, pool, &Overrides::default()).await?;
     draft.id = id;
     let template_event = draft.request.instance.config.remove(APPLY_TEMPLATE);
     let data = Foreign::Download(Box::new(files));
@@ -89,9 +90,12 @@ pub(in crate::app) async fn read_complete(ctx: &Context, id: InstanceId) -> Resu
 /// all files have arrived, and is started again afterwards. An instance that another member has [`lost`] comes to this one.
 pub(in crate::app) async fn replace(
     ctx: &Context,
-    (who, progress): (&Caller, &Progress),
-    (named, index): (&Instance, &Index),
-    (files, attached): (Download, Vec<(Volume, Download)>),
+    who: &Caller,
+    progress: &Progress,
+    named: &Instance,
+    index: &Index,
+    files: Download,
+    attached: Vec<(Volume, Download)>,
 ) -> Result<()> {
     let id = named.id;
     let node = ctx.node.id();
@@ -104,12 +108,12 @@ pub(in crate::app) async fn replace(
         check_replaceable(&found)?;
         let (_, size) = ctx.db.read(check).await?;
         let replaced = ctx.jobs.run(ctx, "Replacing instance", objects, async |job| {
-            let root = (&instance_volume(&named.project, &named.name), size);
+            let volume = &instance_volume(&named.project, &named.name);
             let pool =
                 pools::mounted_pool(ctx, &found.row.pool).await?.ok_or_else(pools::no_pool)?;
-            let place = (named.project.as_str(), &pool);
-            let mut volumes =
-                vec![Replacement::download(ctx, job, id.volume(), place, root, &files).await?];
+            let project = &named.project;
+            let root = Replaced { id: id.volume(), project, pool: &pool, volume, size };
+            let mut volumes = vec![Replacement::download(ctx, job, root, &files).await?];
             for (volume, files) in &attached {
                 volumes.push(volumes::offsite::download(ctx, job, volume, files).await?);
             }

@@ -40,7 +40,8 @@ pub async fn restore_backup(
     ctx: &Context,
     place: Place<'_>,
     mut upload: Upload,
-    (name, pool): (&str, &str),
+    name: &str,
+    pool: &str,
     overrides: &Overrides,
 ) -> Result<Operation> {
     let of_proxmox = Box::pin(proxmox::describe(ctx, &place, &mut upload, overrides)).await?;
@@ -55,7 +56,7 @@ pub async fn restore_backup(
     if !pool.is_empty() && pools::find_on_host(ctx, pool).await?.is_none() {
         return Err(Error::not_found("Storage pool not found: Storage pool not found"));
     }
-    let mut draft = draft(ctx, &place, name, index, (pool, overrides)).await?;
+    let mut draft = draft(ctx, &place, name, index, pool, overrides).await?;
     let template_event = draft.request.instance.config.remove("volatile.apply_template");
 
     let original = configuration(index)?;
@@ -106,7 +107,8 @@ pub(super) async fn draft(
     place: &Place<'_>,
     name: String,
     index: &Index,
-    (pool, overrides): (&str, &Overrides),
+    pool: &str,
+    overrides: &Overrides,
 ) -> Result<Draft> {
     let mut instance = configuration(index)?;
     instance.config.extend(index.addresses.clone().into_iter().filter(|(key, _)| is_address(key)));

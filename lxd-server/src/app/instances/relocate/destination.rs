@@ -60,6 +60,7 @@ pub(super) fn arrived(
     row.config.extend(config);
     row.config.retain(|_, value| !value.is_empty());
     row.devices.extend(devices);
+
     let home = projects::home(tx, &row.project)?.id;
     for name in &row.profiles {
         let missing = || Error::invalid(format_args!("Requested profile \"{name}\" doesn't exist"));
@@ -81,6 +82,7 @@ pub(super) fn check(
     let from = &present.row;
     let to = &arrived.row;
     project_limits::require_permanent(from)?;
+
     let policy = Policy::of(tx, who, &to.project)?;
     if (from.node, &from.project) != (to.node, &to.project) {
         policy.check_member(tx, to.node)?;
@@ -88,14 +90,16 @@ pub(super) fn check(
     if !is_changed(from, to) {
         return Ok(());
     }
+
     let mut counted = arrived.clone();
     if from.project == to.project {
         // The limits of the project recognise the instance by its present name.
         counted.row.name.clone_from(&from.name);
     } else {
         let taken = snapshots::of_instance(tx, from.id)?;
-        admission::check_snapshots(tx, who, (&to.project, &to.name), &taken)?;
+        admission::check_snapshots(tx, who, &to.project, &to.name, &taken)?;
     }
+
     create::check_settings(tx, who, &counted)?;
     check_limits(tx, present, arrived)?;
     policy.check(|rules| rules.check_volatile(&to.name, &from.config, &to.config))?;
@@ -109,10 +113,12 @@ pub(super) fn check_limits(tx: &mut Tx<'_>, present: &Expanded, arrived: &Expand
     if !is_changed(&present.row, row) {
         return Ok(());
     }
+
     let project = projects::find(tx, &row.project)?;
     if row.project == present.row.project {
         return project_limits::check_sums(tx, &project, &present.row.name, config, devices);
     }
+
     project_limits::check_count(tx, &project)?;
     project_limits::check_sums(tx, &project, &row.name, config, devices)
 }

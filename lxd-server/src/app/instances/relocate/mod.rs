@@ -116,6 +116,7 @@ pub async fn relocate(
     needs.leaves = Some(row.node);
     authorize(place.who, Action::Change, Entity::Project(&project))?;
     projects::check(&ctx.db, &project).await?;
+
     let member = receiver(ctx, Place { project: &project, ..place }, target, &needs).await?;
     ctx.db.read_local(|tx| pools::require_instance_support(tx, &new.pool)).await?;
     let is_there = member.is_none() && new.pool == row.pool && project == row.project;
@@ -128,6 +129,7 @@ pub async fn relocate(
             return Err(Error::conflict(format_args!("Name \"{}\" already in use", new.name)));
         }
     }
+
     let must_move = target.is_some() || !new.overrides.is_empty();
     let task =
         NewOperation { may_cancel: true, ..task("Migrating instance", place.project, &row.name) };

@@ -40,6 +40,7 @@ impl Sender<'_> {
         let ended = CancellationToken::new();
         let (sender, mut requests) = mpsc::channel(1);
         shared::state(ctx).precopies.lock().insert(id, sender);
+
         let moved = async {
             let _ended = ended.drop_guard_ref();
             moved.await
@@ -59,6 +60,7 @@ impl Sender<'_> {
             }
             served
         };
+
         let (moved, served) = tokio::join!(moved, served);
         shared::state(ctx).precopies.lock().remove(&id);
         // The receiver does not know why data is missing.

@@ -39,6 +39,7 @@ pub fn receive_instance(ctx: &Context, id: InstanceId, new: Move) -> Result<Oper
         may_cancel: true,
         ..NewOperation::default()
     };
+
     let own = ctx.clone();
     ctx.operations.spawn(task, move |progress| async move {
         // The same order as in a move away from this member, which may still be ending.
@@ -83,21 +84,25 @@ pub(super) async fn receive(
     });
     let (arrived, present) = read.await?;
     admit(ctx, new, &present, &arrived).await?;
+
     let purpose = match new.is_active {
         true => Purpose::Precopy { id: new.id, is_last: false },
         false => Purpose::Move(new.id),
     };
+
     // The rollback runs in reverse order, so it closes the move before it decides about these volumes.
     let mut arriving = Vec::new();
     for volume in &new.volumes {
         arriving.push(volume.reserve(ctx, job, purpose, progress).await?);
     }
+
     let size = root_size(&arrived.devices);
     let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?.with_volume_size(size);
     let volume = instance_volume(&arrived.row.project, &new.name);
     let claim = Claim::volume(&pool, &volume).map_err(claims::error)?;
     let place = MovingData::new(new, &arrived.row);
     job.undo(&ArrivingData { place: place.clone(), claim: claim.clone() }).await?;
+
     let original =
         Original::<Saved>::read(ctx, id.volume(), id.volume(), purpose, progress).await?;
     let mut original =
@@ -120,6 +125,7 @@ pub(super) async fn receive(
         let limited = volumes::set_initial_size(&pool, &volume, size).await;
         limited.map_err(|error| host_error(&error))?;
     }
+
     reached("move: received");
     let handover = Handover { id, new, node, volumes: &arriving };
     let device_id = new_id();
@@ -138,6 +144,7 @@ async fn admit(ctx: &Context, new: &Move, present: &Expanded, arrived: &Expanded
     if new.overrides.is_empty() {
         return Ok(());
     }
+
     let changes =
         Changes::of(&changed(&present.config, config), &changed(&present.devices, devices));
     admission::check_on_host(ctx, config, devices, &changes).await
@@ -160,22 +167,27 @@ impl Handover<'_> {
         if failovers::is_pending(tx, id, new.owner)? {
             return Err(cancelled());
         }
+
         let arrived = destination::arrived(tx, &present, new, node)?;
         pools::require_usable(tx, &new.pool)?;
         destination::check_limits(tx, &present, &arrived)?;
+
         // Another instance may have attached a volume of the new place during the transfer.
         substitutes::find(tx, &present, Destination::of(&arrived))?;
         moves::complete(tx, new.id, id, &place(&arrived.row))?;
+
         // Changes of the settings and snapshots cannot be undone. If this write is repeated, the instance is already here.
         let is_unchanged =
             present.row.pool == new.pool && new.has_snapshots && new.overrides.is_empty();
         if new.is_active && present.row.node != node && is_unchanged {
             moves::begin(tx, new.return_id, &place(&present.row))?;
         }
+
         destination::store(tx, device_id, &present, &arrived)?;
         addresses::require_after_move(tx, &present.row)?;
         volumes.iter().try_for_each(|volume| volume.take_over(tx))?;
         check_attached(tx, node, &arrived.row.project, &arrived.devices)?;
+
         for mut snapshot in snapshots::of_instance(tx, id)? {
             if !new.has_snapshots {
                 snapshots::delete(tx, snapshot.id)?;
@@ -207,6 +219,7 @@ impl Handover<'_> {
         if !is_possible {
             return Ok(());
         }
+
         moves::complete(tx, self.new.return_id, self.id, &place(former))?;
         addresses::follow_move(tx, self.id, &former.config)?;
         self.volumes.iter().try_for_each(|volume| volume.give_back(tx))

@@ -48,6 +48,7 @@ impl<'a> Holder<'a> {
         if !scope.replicas.iter().any(|one| one.node == member.id && one.complete().is_some()) {
             return Ok(None);
         }
+
         let _locked =
             progress.unless_cancelled(ctx.jobs.lock([replica_lock(id, member.id)])).await?;
         let updated =
@@ -109,9 +110,11 @@ impl Arrival<'_> {
         });
         let (activations, replica) = read.await?;
         original.fetch_backups(ctx).await?;
+
         for companion in companions {
             companion.original.fetch_backups(ctx).await?;
         }
+
         holder::settle(ctx, &replica).await?;
         let claims = std::iter::once(claim).chain(companions.iter().map(|one| &one.claim)).cloned();
         let used = UsedReplica {
@@ -121,6 +124,7 @@ impl Arrival<'_> {
             volumes: activations.into_iter().zip(claims).collect(),
         };
         job.undo(&used).await?;
+
         for (activation, claim) in &used.volumes {
             activation.run(ctx, claim).await?;
         }
@@ -144,6 +148,7 @@ impl Undo for UsedReplica {
         let id = self.instance;
         let node = ctx.node.id();
         self.place.close(ctx).await?;
+
         let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
         // After a handover, the replica is no longer complete, even if the instance has returned.
         let replica = ctx.db.read(|tx| replicas::get(tx, id, node)).await?;

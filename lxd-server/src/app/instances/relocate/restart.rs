@@ -27,6 +27,7 @@ impl Undo for StartMoved {
         if !*ctx.ready.borrow() {
             return Err(Error::unavailable("Storage and networks have not been started yet"));
         }
+
         match start_moved(ctx, self.0).await {
             Err(error)
                 if [Kind::Unavailable, Kind::Unreachable].contains(&error.kind)
@@ -60,7 +61,7 @@ pub(super) async fn start_moved(ctx: &Context, id: InstanceId) -> Result<()> {
         let owner = lookup::existing(ctx, row.node).await?;
         let query = [("project", row.project.as_str())];
         let path = paths::with_query(&paths::instance_state(&row.name), &query);
-        let start = perform(ctx, &owner, (Method::PUT, &path), json!({"action": "start"}));
+        let start = perform(ctx, &owner, Method::PUT, &path, json!({"action": "start"}));
         // The owner may be waiting for this job, to move the instance back.
         match timeout(limits::START_TIMEOUT, start).await.map_err(|_| owner.remote.lost())? {
             Err(error) if error.reason == Some(Reason::AlreadyRunning) => Ok(()),

@@ -25,7 +25,8 @@ pub async fn rename_snapshot(
     who: &Caller,
     project: &str,
     name: &str,
-    (old, new): (&str, &str),
+    old: &str,
+    new: &str,
 ) -> Result<Operation> {
     if new.is_empty() {
         return Err(Error::invalid("Response was missing `name`"));
@@ -100,7 +101,7 @@ pub async fn delete_snapshot(
     let who = who.clone();
     let snapshot = snapshot.to_owned();
     ctx.operations.clone().spawn(task, move |_| async move {
-        delete(&ctx, &who, (&named, &snapshot), |_, _| Ok(true)).await
+        delete(&ctx, &who, &named, &snapshot, |_, _| Ok(true)).await
     })
 }
 
@@ -121,7 +122,7 @@ pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> 
         ))
     });
     for (row, snapshot) in expired.await? {
-        match delete(ctx, &Caller::Daemon, (&row, &snapshot), |_, one| Ok(has_expired(one))).await {
+        match delete(ctx, &Caller::Daemon, &row, &snapshot, |_, one| Ok(has_expired(one))).await {
             // A client has renamed or deleted the snapshot in the meantime.
             Err(error) if error.kind == Kind::NotFound => {}
             deleted => deleted?,
@@ -146,7 +147,7 @@ pub(super) async fn delete_surplus(ctx: &Context, instances: &[Expanded]) -> Res
             Ok(of(tx, &found)?.contains(&snapshot.name))
         };
         for name in names {
-            match delete(ctx, &Caller::Daemon, (row, &name), is_surplus).await {
+            match delete(ctx, &Caller::Daemon, row, &name, is_surplus).await {
                 // A client has renamed or deleted the snapshot in the meantime.
                 Err(error) if error.kind == Kind::NotFound => {}
                 deleted => result = result.and(deleted),
@@ -171,7 +172,8 @@ pub(in crate::app::instances) fn announce_deletion(
 async fn delete(
     ctx: &Context,
     who: &Caller,
-    (named, name): (&Instance, &str),
+    named: &Instance,
+    name: &str,
     condition: impl Fn(&mut Tx<'_>, &Snapshot) -> Result<bool> + Sync,
 ) -> Result<()> {
     let (_locked, found) = lock_named(ctx, named).await?;

@@ -75,8 +75,9 @@ pub(super) async fn take(
         let volumes = ctx.db.read_local(|tx| links::volumes::identify(tx, &found)).await?;
         let saved = Saved { taken_by, volumes, ..Saved::of(&found.row, last_used) };
         let new = describe(&found, &used, request, saved)?;
-        let names = (&volume, vec![new.name.clone()]);
-        let claim = claims::snapshots(job, &pool, names, User::Snapshot(new.id)).await?;
+        let claim =
+            claims::snapshots(job, &pool, &volume, vec![new.name.clone()], User::Snapshot(new.id))
+                .await?;
         let copy = async {
             let origin = Origin::Volume(&volume);
             let draft = Draft::new(&pool, &claim, Some(&new.name), origin, new.id.temporary());

@@ -117,8 +117,14 @@ impl Finish for RestoreSnapshot {
         // The file helpers of the instance would still use the old files.
         ctx.runtime.close_files(self.instance).await;
         let volume = instance_volume(&found.row.project, &found.row.name);
-        let new = (size, self.snapshot.temporary());
-        let replaced = volumes::restore_snapshot(&pool, &volume, &snapshot.name, new).await;
+        let replaced = volumes::restore_snapshot(
+            &pool,
+            &volume,
+            &snapshot.name,
+            size,
+            self.snapshot.temporary(),
+        )
+        .await;
         if let Err(error) = replaced {
             return failed_exchange(error);
         }

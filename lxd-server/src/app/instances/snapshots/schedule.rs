@@ -55,7 +55,7 @@ pub async fn follow_schedule(ctx: &Context, last: Timestamp, now: Timestamp) -> 
         ),
         (
             "Snapshots of volumes are missing or still present",
-            volumes::follow_schedule(ctx, (minute(last), minute(now)), now).await,
+            volumes::follow_schedule(ctx, minute(last), minute(now), now).await,
         ),
         ("Expired backups are still present", backups::delete_expired(ctx, now)),
         ("Expired snapshots are still present", delete_expired(ctx, now).await),

@@ -49,7 +49,8 @@ pub(super) fn read(tx: &mut Tx<'_>, cluster: &str) -> Result<Topology> {
             config: network.config,
         });
     }
-    topology.acls = network_acls::with_ids(tx)?.into_iter().map(acl).collect();
+    topology.acls =
+        network_acls::with_ids(tx)?.into_iter().map(|(id, stored)| acl(id, stored)).collect();
     Ok(topology)
 }
 
@@ -92,7 +93,7 @@ fn port(network: &Object, attached: &Attached, names: &Names) -> Option<Port> {
     })
 }
 
-fn acl((id, acl): (i64, NetworkAcl)) -> Acl {
+fn acl(id: i64, acl: NetworkAcl) -> Acl {
     let scope = Scope::of_key(&acl.name);
     let name = name_of(&acl.name).to_owned();
     Acl { id, project: scope.project().to_owned(), acl: NetworkAcl { name, ..acl } }

@@ -183,7 +183,7 @@ fn router_address(
             NETWORKS.set_key(tx, network.id, 0, &router_key(family), None)?;
             used.extend(stored::used(tx, family, Owner::Member(0))?);
             let Wish::Given(address) = wish else {
-                let mut all = ranges.iter().flat_map(|range| addresses::between(*range));
+                let mut all = ranges.iter().flat_map(|(from, to)| addresses::between(*from, *to));
                 return all
                     .find(|address| !used.contains(address))
                     .map(Some)

@@ -54,21 +54,23 @@ pub async fn create(ctx: &Context, zone: &str, request: NetworkZoneRecordsPost) 
 /// Replaces the content of a record. `unchanged` fails if the client has seen another version.
 pub async fn replace(
     ctx: &Context,
-    place: (&str, &str),
+    zone: &str,
+    name: &str,
     unchanged: impl Fn(&NetworkZoneRecord) -> Result<()> + Sync,
     request: NetworkZoneRecordPut,
 ) -> Result<()> {
-    change(ctx, place, &unchanged, &|_| request.clone()).await
+    change(ctx, zone, name, &unchanged, &|_| request.clone()).await
 }
 
 /// Changes some fields of a record. `unchanged` fails if the client has seen another version.
 pub async fn patch(
     ctx: &Context,
-    place: (&str, &str),
+    zone: &str,
+    name: &str,
     unchanged: impl Fn(&NetworkZoneRecord) -> Result<()> + Sync,
     request: Patch,
 ) -> Result<()> {
-    change(ctx, place, &unchanged, &|mut present| {
+    change(ctx, zone, name, &unchanged, &|mut present| {
         let Patch { description, entries, config } = request.clone();
         present.config.extend(config);
         NetworkZoneRecordPut {
@@ -91,7 +93,8 @@ pub async fn delete(ctx: &Context, zone: &str, name: &str) -> Result<()> {
 
 async fn change(
     ctx: &Context,
-    (zone, name): (&str, &str),
+    zone: &str,
+    name: &str,
     unchanged: &(dyn Fn(&NetworkZoneRecord) -> Result<()> + Sync),
     change: &(dyn Fn(NetworkZoneRecordPut) -> NetworkZoneRecordPut + Sync),
 ) -> Result<()> {

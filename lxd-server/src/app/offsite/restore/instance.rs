@@ -92,15 +92,16 @@ impl Restore<'_> {
             report(self.progress, "Downloading the instance");
             let files = self.files(INSTANCE.into());
             let Some(found) = present else {
-                return Box::pin(offsite::create(ctx, self.place, (id, &index), files)).await;
+                return Box::pin(offsite::create(ctx, self.place, id, &index, files)).await;
             };
 
             let replaced = attachments.iter().filter_map(|one| match &one.fate {
                 Fate::Replaced(row) => Some((Volume::clone(row), self.files(one.saved.tree()))),
                 Fate::Created(_) | Fate::Reused => None,
             });
-            let files = (files, Vec::from_iter(replaced));
-            Box::pin(offsite::replace(ctx, (who, self.progress), (&found.row, &index), files)).await
+            let attached = Vec::from_iter(replaced);
+            Box::pin(offsite::replace(ctx, who, self.progress, &found.row, &index, files, attached))
+                .await
         });
         restored.await?;
 
@@ -165,7 +166,7 @@ impl Restore<'_> {
 
             let new = volumes::Subject { who, project, pool, kind: volumes::CUSTOM, name };
             let files = self.files(saved.tree());
-            let created = volumes::offsite::create(self.ctx, new, (id, &saved.volume), files).await;
+            let created = volumes::offsite::create(self.ctx, new, id, &saved.volume, files).await;
             created.map_err(|error| {
                 error.prefix(format_args!("Failed to restore volume \"{name}\""))
             })?;

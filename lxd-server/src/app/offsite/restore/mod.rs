@@ -243,7 +243,7 @@ impl<'a> Restore<'a> {
 
         report(self.progress, "Downloading the volume");
         if let Some(present) = present {
-            return volumes::offsite::replace(ctx, who, (present, &saved.volume), files).await;
+            return volumes::offsite::replace(ctx, who, present, &saved.volume, files).await;
         }
 
         let wanted = request.pool_for(&saved.pool);
@@ -251,7 +251,7 @@ impl<'a> Restore<'a> {
 
         let new = volumes::Subject { who, project, pool: &pool, kind: volumes::CUSTOM, name };
         let id = VolumeId::random();
-        volumes::offsite::create(ctx, new, (id, &saved.volume), files).await?;
+        volumes::offsite::create(ctx, new, id, &saved.volume, files).await?;
         self.inherit(request, saved.id, id).await
     }
 }

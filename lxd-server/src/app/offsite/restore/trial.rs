@@ -128,7 +128,7 @@ impl Restore<'_> {
             job.undo(&DeleteTested(id)).await?;
             report(self.progress, "Downloading the instance");
             let files = self.files(INSTANCE.into());
-            Box::pin(offsite::create(ctx, self.place, (id, &index), files)).await?;
+            Box::pin(offsite::create(ctx, self.place, id, &index, files)).await?;
             reached("backup test: restored");
 
             report(self.progress, "Running the command");

@@ -69,7 +69,8 @@ pub async fn restore_backup(
     claim: &Claim,
     file: impl Into<Source>,
     parts: &[Part],
-    (quota, id): (Quota, TemporaryId),
+    quota: Quota,
+    id: TemporaryId,
 ) -> Result<(), Error> {
     let driver = driver::of(pool)?;
     let new = unfinished(pool, &id);
@@ -78,6 +79,7 @@ pub async fn restore_backup(
         _ if parts.iter().any(|part| part.block_bytes.is_some()) => Layout::Block,
         Volume::Custom { .. } => Layout::Files,
     };
+
     let names = Vec::from_iter(parts.iter().map(|part| part.snapshot.as_deref()));
     let mut backup = Parts::open(file, layout, &names).await?;
     // The first room is that of the present part.
@@ -90,13 +92,14 @@ pub async fn restore_backup(
         driver.delete_volume(&new).await?;
         let restored = async {
             driver.create_volume(&new).await?;
-            extract(&mut backup, (layout, part), &new, &mut rooms).await?;
-            place(pool, &driver, (claim, snapshot), &new).await
+            extract(&mut backup, layout, part, &new, &mut rooms).await?;
+            place(pool, &driver, claim, snapshot, &new).await
         };
         let restored = Box::pin(restored).await;
         driver.delete_volume(&new).await?;
         restored?;
     }
+
     backup.finish().await?;
     Ok(())
 }
@@ -104,17 +107,20 @@ pub async fn restore_backup(
 /// Extracts the present part of a backup into a new volume, and gives its files the owners that volumes have here.
 async fn extract(
     backup: &mut Parts,
-    (layout, part): (Layout, &Part),
+    layout: Layout,
+    part: &Part,
     new: &Path,
     rooms: &mut [Room],
 ) -> Result<(), Error> {
     if let Some(bytes) = part.block_bytes {
-        return block::extract(backup, (new, bytes), rooms).await;
+        return block::extract(backup, new, bytes, rooms).await;
     }
+
     backup.extract(new, rooms).await?;
     if layout != Layout::Instance && part.owners.0.is_empty() {
         return Ok(());
     }
+
     let root = new.to_owned();
     let HostIds(ranges) = part.owners.clone();
     blocking(move || {

@@ -63,6 +63,7 @@ impl Guard {
             }
             Ok::<_, Error>(true)
         };
+
         let extracted = async {
             let mut reader = tar::Reader::uncompressed(from).await?;
             reader.extract(tar::receive(root), |_| true, &mut self.rooms).await?;

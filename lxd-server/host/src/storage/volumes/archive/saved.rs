@@ -61,7 +61,8 @@ pub async fn restore_saved(
     claim: &Claim,
     snapshot: Option<&str>,
     saved: &Saved,
-    (quota, id): (Quota, TemporaryId),
+    quota: Quota,
+    id: TemporaryId,
 ) -> Result<Vec<String>, Error> {
     let driver = driver::of(pool)?;
     let new = unfinished(pool, &id);
@@ -71,6 +72,7 @@ pub async fn restore_saved(
     Room::take(&mut rooms, plan.totals.files, plan.totals.data)?;
     Room::take(&mut rooms[1..], 0, plan.filled)?;
     driver.delete_volume(&new).await?;
+
     let restored = async {
         driver.create_volume(&new).await?;
         let tree = Tree::open(&contents(&new), matches!(driver, Kind::Btrfs))?;
@@ -79,8 +81,9 @@ pub async fn restore_saved(
             let root = new.clone();
             blocking(move || complete_instance(&root)).await?;
         }
-        place(pool, &driver, (claim, snapshot), &new).await.map(|_| problems)
+        place(pool, &driver, claim, snapshot, &new).await.map(|_| problems)
     };
+
     let restored = Box::pin(restored).await;
     driver.delete_volume(&new).await?;
     Ok(restored?.into_texts())
@@ -105,6 +108,7 @@ impl Plan {
         if !path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
             return Err(Error::host("restore", path)(ErrorKind::InvalidFilename.into()));
         }
+
         let path = path.to_owned();
         let has_room = self.except.len() < SEPARATE_FILES_MAX;
         match extra {
@@ -136,6 +140,7 @@ async fn fill(saved: &Saved, tree: Arc<Tree>, plan: Arc<Plan>) -> Result<Problem
     let empty = Arc::clone(&tree);
     let planned = Arc::clone(&plan);
     blocking(move || create_subvolumes(&empty, &planned.subvolumes)).await?;
+
     let target = restic::Tree { name: saved.tree.clone(), directory: tree.path.clone() };
     let mut problems = saved.repository.restore(&saved.id, &target, &plan.except).await?;
     for file in &plan.separate {
@@ -143,6 +148,7 @@ async fn fill(saved: &Saved, tree: Arc<Tree>, plan: Arc<Plan>) -> Result<Problem
             problems.push(format!("{:?} changed while it was backed up", file.path));
         }
     }
+
     blocking(move || {
         let mut repair = Repair { tree: &tree, written: &plan.except, problems: &mut problems };
         extras::read(&plan.extras, &target.name, |path, extra| {

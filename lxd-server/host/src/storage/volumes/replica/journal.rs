@@ -79,6 +79,7 @@ pub(super) fn settle(store: &Store, point: PointId) -> Result<(), Error> {
     let path = store.journal(point);
     let target = store.tree(point);
     let folder = &store.folder;
+
     // The thread of an earlier call continues even if its future was dropped.
     let lock = File::open(folder).and_then(|lock| lock.lock().map(|()| lock));
     let _lock = lock.map_err(Error::host("lock", folder))?;
@@ -90,10 +91,12 @@ pub(super) fn settle(store: &Store, point: PointId) -> Result<(), Error> {
         let base = Some(store.tree(base)).filter(|base| exists(base)).ok_or(Error::NoBase)?;
         fs::rename(&base, &target).map_err(Error::host("move", &base))?;
     }
+
     let tree = Tree::open(&target, store.is_btrfs())?;
     while !sections.fill_buf().map_err(Error::host("read", &path))?.is_empty() {
         apply::section(&tree, Shared::default(), &mut sections)?;
     }
+
     flush::file_system(folder)?;
     fs::remove_file(&path).map_err(Error::host("remove", &path))?;
     flush::entry(folder)

@@ -109,6 +109,7 @@ impl Store {
         for point in keep.clone() {
             keep.extend(journal::base(&self.journal(point))?);
         }
+
         for name in names(&self.folder)? {
             if point_of(&name).is_some_and(|at| among.contains(&at) && !keep.contains(&at)) {
                 self.remove(&self.folder.entry(&name)).await?;
@@ -150,6 +151,7 @@ impl Store {
         // The data must not end up in the mount point of a pool that is not mounted.
         let volumes = self.pool.path().join("custom");
         fs::metadata(&volumes).map_err(Error::host("find", &volumes))?;
+
         let folders = Vec::from_iter(self.folder.ancestors().take(3));
         let mut missing = folders.into_iter().rev().filter(|folder| !folder.exists());
         missing.try_for_each(|folder| {
@@ -187,6 +189,7 @@ pub async fn delete(pool: &Pool, instance: InstanceId, keep: &[Volume]) -> Resul
         }
         dir::gone(fs::remove_dir(&store.folder), &store.folder)?;
     }
+
     // This fails while a store is kept.
     let _ = fs::remove_dir(folder);
     Ok(())

@@ -54,6 +54,7 @@ impl Store {
         if !exists(&tree) {
             return Err(Error::Interrupted);
         }
+
         let driver = driver::of(&self.pool)?;
         driver.flush_file_system(&tree).await?;
         if !(self.is_btrfs() && native::is_base(&tree)) {
@@ -115,6 +116,7 @@ impl Store {
         if part.base.is_some_and(|base| !exists(&self.tree(base))) {
             return Err(Error::NoBase);
         }
+
         match part.format {
             Format::Btrfs => return native::receive(self, part, from).await,
             Format::Zfs => return zfs::receive(self, part, from).await,
@@ -131,6 +133,7 @@ impl Store {
         if part.number == 0 {
             self.create_tree(part).await?;
         }
+
         let tree = Tree::open(&self.tree(part.point), self.is_btrfs())?;
         bridge::consume(from, move |from| apply::section(&tree, Shared::default(), from)).await
     }

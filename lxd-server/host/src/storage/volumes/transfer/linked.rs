@@ -41,19 +41,20 @@ pub async fn activate_snapshot(
     pool: &Pool,
     volume: &Volume,
     snapshot: &str,
-    (size, id): (Option<u64>, TemporaryId),
+    size: Option<u64>,
+    id: TemporaryId,
 ) -> Result<(), Error> {
     // A file has only one project, and the former files need theirs until they are replaced.
     let needs_project = size.is_some() && enforces_sizes(pool);
     if needs_project || !matches!(driver::of(pool)?, Kind::Dir) {
-        return restore_snapshot(pool, volume, snapshot, (size, id)).await;
+        return restore_snapshot(pool, volume, snapshot, size, id).await;
     }
 
     // A volume that is lost or damaged cannot be listed, and has no use for its cache.
     let linked = Linked::begin(pool, volume).await.ok();
     let source = snapshot_path(pool, volume, snapshot);
     let new = unfinished(pool, &id);
-    replace_files(pool, volume, (size, id), dir::link(&source, &new)).await?;
+    replace_files(pool, volume, size, id, dir::link(&source, &new)).await?;
 
     // The deletion changes the versions, too. If it fails, the caller reports that.
     if delete_snapshot(pool, volume, snapshot, id).await.is_ok()

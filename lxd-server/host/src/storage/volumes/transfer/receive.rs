@@ -213,7 +213,7 @@ impl<'a> Incoming<'a> {
             self.driver.flush_volume(path).await?;
         }
 
-        place_flushed(self.pool, &self.driver, (self.claim, snapshot), path).await
+        place_flushed(self.pool, &self.driver, self.claim, snapshot, path).await
     }
 
     /// Makes the tree at `path` the base of the next part, and leaves a copy, because a snapshot needs separate files.
@@ -334,18 +334,20 @@ fn describe(reading: &Reading, format: Format, cache: &Cache) -> Result<Base, Er
 pub(in crate::storage) async fn place(
     pool: &Pool,
     driver: &Kind,
-    (claim, snapshot): (&Claim, Option<&str>),
+    claim: &Claim,
+    snapshot: Option<&str>,
     received: &Path,
 ) -> Result<PathBuf, Error> {
     // The copy of a subvolume would also flush the files, but without reporting errors.
     driver.flush_volume(received).await?;
-    place_flushed(pool, driver, (claim, snapshot), received).await
+    place_flushed(pool, driver, claim, snapshot, received).await
 }
 
 async fn place_flushed(
     pool: &Pool,
     driver: &Kind,
-    (claim, snapshot): (&Claim, Option<&str>),
+    claim: &Claim,
+    snapshot: Option<&str>,
     received: &Path,
 ) -> Result<PathBuf, Error> {
     if driver.copies_at_once() {

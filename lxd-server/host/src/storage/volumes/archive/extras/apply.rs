@@ -53,6 +53,7 @@ impl Repair<'_> {
         if found.attributes()? == *wanted {
             return Ok(());
         }
+
         found.set_attributes(wanted)?;
         if self.tree.find(path)?.ok_or(ErrorKind::NotFound)?.attributes()? == *wanted {
             return Ok(());

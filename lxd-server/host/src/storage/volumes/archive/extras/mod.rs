@@ -128,10 +128,12 @@ mod tests {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         let mut found = Vec::new();
         file.write_all(b"lxd-extras 1\n").unwrap();
+
         for record in RECORDS {
             file.write_all(&[&[0, 0, 0, record.len().try_into().unwrap()], record].concat())
                 .unwrap();
         }
+
         let totals = read(file.path(), Path::new("t"), |path, extra| {
             found.push(postcard::to_stdvec(&Record::Entry(path.to_owned(), extra)).unwrap());
             Ok(())
