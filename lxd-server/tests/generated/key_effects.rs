@@ -1,7 +1,7 @@
 //! Checks that the daemon reads every configuration key, unless its table says that it has no effect.
 //!
 //! A file reads a key if its string literals contain all parts of the name. `"{family}.{key}"` with `"ipv4"` and
-//! `"gateway"` reads `ipv4.gateway`. Tables, comments and tests do not count.
+//! `"gateway"` reads `ipv4.gateway`. A constant counts as its name. Tables, comments and tests do not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,7 +12,8 @@ use shared_api::config::{Usage, tables, volume};
 /// The folders of the daemon that use configurations.
 const DAEMON: [&str; 4] = ["src/app", "host/src", "src/http", "src/peers"];
 /// The files of shared-api with functions that read keys for the daemon.
-const ACCESSORS: [&str; 9] = [
+const ACCESSORS: [&str; 10] = [
+    "encryption.rs",
     "fan.rs",
     "load_balancer.rs",
     "network.rs",
@@ -94,7 +95,21 @@ fn readers() -> Vec<BTreeSet<String>> {
     let daemon =
         DAEMON.iter().flat_map(|folder| sources(&root.join(folder))).map(|path| code(&path));
     let accessors = ACCESSORS.into_iter().map(|name| public_functions(&shared(name)));
-    daemon.chain(accessors).map(|code| parts(&code, &constants)).collect()
+    let settings = shared("setting.rs");
+    let read = |code: String| &parts(&code, &constants) | &named_settings(&code, &settings);
+    daemon.chain(accessors).map(read).collect()
+}
+
+/// Returns the keys that the code names as `setting::object::CONSTANT`.
+fn named_settings(code: &str, settings: &str) -> BTreeSet<String> {
+    let name = |path: &str| {
+        let (_, rest) = path.split_once("::")?;
+        let constant =
+            rest.split(|char: char| !char.is_ascii_alphanumeric() && char != '_').next()?;
+        let (_, declaration) = settings.split_once(&format!(" {constant}: "))?;
+        declaration.split('"').nth(1).map(str::to_owned)
+    };
+    code.split("setting::").skip(1).filter_map(name).collect()
 }
 
 fn parts(code: &str, constants: &BTreeMap<String, String>) -> BTreeSet<String> {

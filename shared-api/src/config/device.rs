@@ -3,8 +3,8 @@
 
 use super::check::{any, ensure, hex_bytes, interface, mtu, number, reject, uint32};
 use super::keys::Type::{Boolean, OneOf, Size, Text};
-use super::keys::{Key, Problem, key, validate as check_keys};
-use super::{Devices, Effective, Invalid, Map, nic, proxy};
+use super::keys::{Key, Problem, key, row, validate as check_keys};
+use super::{Devices, Effective, Invalid, Map, nic, proxy, setting};
 
 /// The maximum length of a device's name in bytes.
 const NAME_BYTES_MAX: usize = 63;
@@ -215,12 +215,12 @@ pub(super) const DISK: &[Key] = &[
     key("limits.write", Text(any), "", "I/O limit in bytes/s or IOPS, for writes"),
     key("path", Text(any), "", "Mount point in the instance"),
     key("pool", Text(any), "", "Storage pool"),
-    key("propagation", OneOf(PROPAGATIONS), "private", "Mount propagation"),
+    row(setting::disk::PROPAGATION, OneOf(PROPAGATIONS), "Mount propagation"),
     key("raw.mount.options", Text(any), "", "Mount options of the file system"),
-    key("readonly", Boolean, "false", "Whether to mount it read-only"),
-    key("recursive", Boolean, "false", "Whether to include the mounts below the source"),
-    key("required", Boolean, "true", "Whether the instance needs it to start"),
-    key("shift", Boolean, "false", "Whether to shift the owners of files"),
+    row(setting::disk::READONLY, Boolean, "Whether to mount it read-only"),
+    row(setting::disk::RECURSIVE, Boolean, "Whether to include the mounts below the source"),
+    row(setting::disk::REQUIRED, Boolean, "Whether the instance needs it to start"),
+    row(setting::disk::SHIFT, Boolean, "Whether to shift the owners of files"),
     key("size", Size, "", "Size of the root disk"),
     key("size.state", Size, "", "Size of the volume for the state of VMs").ignored(),
     key("source", Text(any), "", "Path on the host, or volume of the pool"),
@@ -241,22 +241,22 @@ const INFINIBAND: &[Key] = &[
 
 /// The owner and mode of a device file.
 pub(super) const OWNER: &[Key] = &[
-    key("gid", Text(unix_id), "0", "Group in the instance"),
-    key("mode", Text(file_mode), "0660", "Mode in the instance"),
-    key("uid", Text(unix_id), "0", "Owner in the instance"),
+    row(setting::unix::GID, Text(unix_id), "Group in the instance"),
+    row(setting::unix::MODE, Text(file_mode), "Mode in the instance"),
+    row(setting::unix::UID, Text(unix_id), "Owner in the instance"),
 ];
 
 pub(super) const UNIX: &[Key] = &[
     key("major", Text(unix_number), "", "Major number, instead of the source's"),
     key("minor", Text(unix_number), "", "Minor number, instead of the source's"),
     key("path", Text(any), "", "Path in the instance"),
-    key("required", Boolean, "true", "Whether the instance needs it to start"),
+    row(setting::unix::REQUIRED, Boolean, "Whether the instance needs it to start"),
     key("source", Text(unix_source), "", "Path on the host"),
 ];
 
 pub(super) const USB: &[Key] = &[
     key("productid", Text(hex_id), "", "Product ID"),
-    key("required", Boolean, "false", "Whether the instance needs it to start"),
+    row(setting::usb::REQUIRED, Boolean, "Whether the instance needs it to start"),
     key("vendorid", Text(hex_id), "", "Vendor ID"),
 ];
 
@@ -320,15 +320,15 @@ fn check_disk(config: &Map) -> Result<(), String> {
             "Only the root disk may have a migration size quota",
         ),
         (
-            on("recursive") && (root || pool),
+            on(setting::disk::RECURSIVE) && (root || pool),
             "The recursive option is only supported for additional bind-mounted paths",
         ),
         (
-            on("recursive") && on("readonly"),
+            on(setting::disk::RECURSIVE) && on(setting::disk::READONLY),
             "Recursive read-only bind-mounts aren't currently supported by the kernel",
         ),
         (
-            pool && on("shift"),
+            pool && on(setting::disk::SHIFT),
             "The \"shift\" property cannot be used with custom storage volumes (set \
              \"security.shifted=true\" on the volume instead)",
         ),

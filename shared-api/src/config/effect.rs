@@ -4,7 +4,7 @@
 use super::device::{self, get};
 use super::keys::{Key, Type, Usage, matches};
 use super::proxy::{self, Endpoint};
-use super::{Devices, Effective, Invalid, Map, instance, is_true, nic};
+use super::{Devices, Effective, Invalid, Map, instance, is_true, nic, setting};
 
 /// Keys for the user IDs of unprivileged containers.
 const MAPPING: [&str; 4] =
@@ -230,7 +230,7 @@ pub fn check(config: &Map, devices: &Devices) -> Result<(), Invalid> {
         let text = "The value \"live-migrate\" of \"cluster.evacuate\" is not supported by this server yet";
         return Err(Invalid::new(text));
     }
-    if Effective::instance(config).is_on("security.privileged")
+    if Effective::instance(config).is_on(setting::instance::SECURITY_PRIVILEGED)
         && let Some(key) = MAPPING.iter().find(|key| get(config, key).is_some())
     {
         let text = format_args!("{key} has no effect together with security.privileged");
@@ -348,7 +348,7 @@ fn check_nic(device: &Map) -> Result<(), String> {
     })?;
     for family in ["ipv4", "ipv6"] {
         let filter = format!("security.{family}_filtering");
-        if Effective::nic(device).is_on(&filter)
+        if Effective::nic(device).is_on_by_name(&filter)
             && get(device, &format!("{family}.address")).is_none()
         {
             return Err(format!("\"{filter}\" requires \"{family}.address\""));
@@ -371,7 +371,7 @@ fn check_proxy(device: &Map) -> Result<(), String> {
 /// Checks that the targets of proxies with NAT are fixed addresses of the instance.
 fn check_nat(devices: &Devices) -> Result<(), Invalid> {
     for (name, device) in devices {
-        let is_nat = Effective::proxy(device).is_on("nat");
+        let is_nat = Effective::proxy(device).is_on(setting::proxy::NAT);
         let target = proxy::parse(get(device, "connect").unwrap_or_default());
         let Ok(Endpoint::Ip { address, .. }) = target else { continue };
         let word = if address.is_ipv4() { "IPv4" } else { "IPv6" };

@@ -1,8 +1,7 @@
-//! The effective values of configurations. Only the tables of keys contain defaults.
-
-use std::str::FromStr;
+//! The effective values of configurations. Only the tables of keys and their constants contain defaults.
 
 use super::keys::{Key, matches};
+use super::setting::{FileMode, Parsed, Setting};
 use super::{
     Map, device, instance, is_true, load_balancer, member, network, nic, pool, project, proxy,
     restrictions, server, target, volume, zone,
@@ -86,24 +85,39 @@ impl<'a> Effective<'a> {
         device::get(self.config, name).unwrap_or(self.default(name))
     }
 
+    /// Returns the value of a key that contains text.
+    pub fn text(self, key: Setting<String>) -> &'a str {
+        self.get(key.name)
+    }
+
     /// Returns whether a boolean key is true.
-    pub fn is_on(self, name: &str) -> bool {
+    pub fn is_on(self, key: Setting<bool>) -> bool {
+        self.is_on_by_name(key.name)
+    }
+
+    /// Like [`Self::is_on`], for a key whose name is computed or that has no default.
+    pub fn is_on_by_name(self, name: &str) -> bool {
         is_true(self.get(name))
     }
 
-    /// Parses a key that has a default. The default also replaces a value that `T` cannot represent.
-    pub fn parsed<T: FromStr>(self, name: &str) -> T {
-        self.read(name, |text| text.parse().ok())
+    /// Parses a key. The default also replaces a value that `T` cannot represent.
+    pub fn parsed<T: Parsed>(self, key: Setting<T>) -> T {
+        self.read(key, key.name)
     }
 
-    /// Parses the octal file mode in a key that has a default.
-    pub fn mode(self, name: &str) -> u32 {
-        self.read(name, |text| u32::from_str_radix(text, 8).ok())
+    /// Like [`Self::parsed`], with `part` in place of the `*` in the name.
+    pub fn parsed_for<T: Parsed>(self, key: Setting<T>, part: &str) -> T {
+        self.read(key, &key.name.replace('*', part))
     }
 
-    fn read<T>(self, name: &str, parse: fn(&str) -> Option<T>) -> T {
-        let value = parse(self.get(name)).or_else(|| parse(self.default(name)));
-        value.expect("the table has a default of this type")
+    /// Returns the bits of a file mode.
+    pub fn mode(self, key: Setting<FileMode>) -> u32 {
+        self.parsed(key).0
+    }
+
+    fn read<T: Parsed>(self, key: Setting<T>, name: &str) -> T {
+        let value = [self.get(name), key.default].into_iter().find_map(|text| text.parse().ok());
+        value.expect("a test parses the default of every constant")
     }
 
     fn default(self, name: &str) -> &'static str {
@@ -116,23 +130,23 @@ impl<'a> Effective<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::tables;
+    use crate::config::{setting, tables};
 
     #[test]
     fn unset_empty_and_unusable_values_read_as_the_default() {
-        const KEY: &str = "boot.host_shutdown_timeout";
-        assert_eq!(Effective::instance(&Map::new()).parsed::<u64>(KEY), 30);
+        const KEY: Setting<u64> = setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT;
+        assert_eq!(Effective::instance(&Map::new()).parsed(KEY), 30);
         for (value, seconds) in [("", 30), ("-1", 30), ("0", 0), ("45", 45)] {
-            let config = Map::from([(KEY.to_owned(), value.to_owned())]);
-            assert_eq!(Effective::instance(&config).parsed::<u64>(KEY), seconds, "{value}");
+            let config = Map::from([(KEY.name.to_owned(), value.to_owned())]);
+            assert_eq!(Effective::instance(&config).parsed(KEY), seconds, "{value}");
         }
     }
 
     #[test]
     fn a_key_has_the_default_of_its_kind_of_object() {
         let unset = Map::new();
-        assert_eq!(Effective::unix(&unset).mode("mode"), 0o660);
-        assert_eq!(Effective::proxy(&unset).mode("mode"), 0o644);
+        assert_eq!(Effective::unix(&unset).mode(setting::unix::MODE), 0o660);
+        assert_eq!(Effective::proxy(&unset).mode(setting::proxy::MODE), 0o644);
         assert_eq!(Effective::network(&unset).get("tunnel.cluster.port"), "4789");
         assert_eq!(Effective::network(&unset).get("tunnel.other.port"), "8472");
     }

@@ -5,10 +5,10 @@ use jiff::Timestamp;
 use super::check::{Checked, ensure, list};
 use super::device::get;
 use super::network::{has_tunnel, invalid};
-use super::{Effective, Invalid, Map, tunnel};
+use super::{Effective, Invalid, Map, setting, tunnel};
 
 /// The key that enables the encryption.
-pub const ENCRYPTION: &str = "tunnel.cluster.encryption";
+pub const ENCRYPTION: &str = setting::network::TUNNEL_CLUSTER_ENCRYPTION.name;
 /// The member-specific key with the public key of a member. It has two while the member replaces its key.
 pub const PUBLIC_KEYS: &str = "volatile.tunnel.public_keys";
 /// The member-specific key with the time at which a member replaces its key.
@@ -21,7 +21,7 @@ const PORT: u16 = 4790;
 
 /// Returns whether the keys of a network enable the encryption.
 pub fn is_enabled(config: &Map) -> bool {
-    Effective::network(config).is_on(ENCRYPTION)
+    Effective::network(config).is_on(setting::network::TUNNEL_CLUSTER_ENCRYPTION)
 }
 
 /// Returns the UDP port of WireGuard, if the network is encrypted.

@@ -7,7 +7,7 @@ use ipnet::Ipv4Net;
 
 use super::check::{self, Checked};
 use super::device::get;
-use super::{Effective, Invalid, Map};
+use super::{Effective, Invalid, Map, setting};
 
 /// The key with the subnet of the hosts.
 pub const UNDERLAY: &str = "fan.underlay_subnet";
@@ -36,7 +36,7 @@ impl Fan {
     pub fn of(config: &Map) -> Result<Self, Invalid> {
         let underlay = get(config, UNDERLAY).and_then(|subnet| subnet.parse().ok());
         let missing = || Invalid::new(format_args!("\"{UNDERLAY}\" must be set in 'fan' mode"));
-        let overlay = Effective::network(config).parsed("fan.overlay_subnet");
+        let overlay = Effective::network(config).parsed(setting::network::FAN_OVERLAY_SUBNET);
         Self::new(underlay.ok_or_else(missing)?, overlay)
     }
 

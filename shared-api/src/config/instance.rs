@@ -4,15 +4,15 @@ use std::str::FromStr;
 
 use super::check::{any, ensure, expiry, hwaddr, interface, ipv4, ipv6, priority, reject, uint32};
 use super::keys::Type::{Boolean, Integer, OneOf, Size, Text};
-use super::keys::{Key, Problem, key, validate as check_keys};
+use super::keys::{Key, Problem, key, row, validate as check_keys};
 use super::limits::{Allowance, Cpus, Memory};
-use super::{Effective, Invalid, Map, idmap, protect, replicas, schedule, snapshot_names};
+use super::{Effective, Invalid, Map, idmap, protect, replicas, schedule, setting, snapshot_names};
 
 /// The key of an evacuated instance with the member whose restoration starts it or moves it back.
 pub const EVACUATED_FROM: &str = "volatile.evacuate.origin";
 
 /// The key of an instance that must not start, because a restore has only replaced some of its parts.
-pub const PARTLY_RESTORED: &str = "volatile.restore.incomplete";
+pub const PARTLY_RESTORED: &str = setting::instance::VOLATILE_RESTORE_INCOMPLETE.name;
 
 /// The key that shows `RUNNING` or `STOPPED` once an instance has been started.
 pub const POWER: &str = "volatile.last_state.power";
@@ -35,20 +35,31 @@ pub const KEYS: &[Key] = &[
     protect::TARGET_ROW,
     key(protect::TEST_COMMAND, Text(any), "true", "Shell command that checks a restored backup"),
     key(protect::TEST_SCHEDULE, Text(protect::check_schedule), "", "Times of restore tests"),
-    key(protect::TEST_TIMEOUT, Text(protect::check_timeout), "120", "Seconds for a test to pass"),
+    row(
+        setting::instance::BACKUPS_TEST_TIMEOUT,
+        Text(protect::check_timeout),
+        "Seconds for a test to pass",
+    ),
     key("boot.autostart", Boolean, "", "Whether to start with the server"),
-    key("boot.autostart.delay", Integer, "0", "Seconds to wait before starting the next instance"),
-    key("boot.autostart.priority", Integer, "0", "Start order, highest first"),
-    key("boot.host_shutdown_timeout", Integer, "30", "Seconds to wait for it when the host stops"),
-    key("boot.stop.priority", Integer, "0", "Shutdown order, highest first"),
+    row(
+        setting::instance::BOOT_AUTOSTART_DELAY,
+        Integer,
+        "Seconds to wait before starting the next instance",
+    ),
+    row(setting::instance::BOOT_AUTOSTART_PRIORITY, Integer, "Start order, highest first"),
+    row(
+        setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT,
+        Integer,
+        "Seconds to wait for it when the host stops",
+    ),
+    row(setting::instance::BOOT_STOP_PRIORITY, Integer, "Shutdown order, highest first"),
     key("cloud-init.network-config", Text(network_config), "", "Network configuration, in YAML"),
     key("cloud-init.ssh-keys.*", Text(ssh_key), "", "SSH key as USER:KEY, or none"),
     key("cloud-init.user-data", Text(cloud_config), "#cloud-config", "User data of cloud-init"),
     key("cloud-init.vendor-data", Text(cloud_config), "#cloud-config", "Vendor data of cloud-init"),
-    key(
-        "cluster.evacuate",
+    row(
+        setting::instance::CLUSTER_EVACUATE,
         OneOf(&["auto", "migrate", "live-migrate", "stop"]),
-        "auto",
         "Action when its member is evacuated",
     ),
     key("environment.*", Text(any), "", "Environment variable for the instance"),
@@ -58,13 +69,12 @@ pub const KEYS: &[Key] = &[
         "",
         "Number of CPUs, or the CPUs to use, such as 0,2-3",
     ),
-    key(
-        "limits.cpu.allowance",
+    row(
+        setting::instance::LIMITS_CPU_ALLOWANCE,
         Text(parses::<Allowance>),
-        "100%",
         "CPU time, such as 50% or 25ms/100ms",
     ),
-    key("limits.cpu.priority", Text(priority), "10", "CPU priority from 0 to 10"),
+    row(setting::instance::LIMITS_CPU_PRIORITY, Text(priority), "CPU priority from 0 to 10"),
     key("limits.disk.priority", Text(priority), "5", "I/O priority from 0 to 10").ignored(),
     key("limits.hugepages.1GB", Size, "", "Limit of 1 GB huge pages"),
     key("limits.hugepages.1MB", Size, "", "Limit of 1 MB huge pages"),
@@ -77,10 +87,14 @@ pub const KEYS: &[Key] = &[
         "",
         "Memory limit, as a size or a share of the host's",
     ),
-    key("limits.memory.enforce", OneOf(&["soft", "hard"]), "hard", "Strictness of limits.memory"),
+    row(
+        setting::instance::LIMITS_MEMORY_ENFORCE,
+        OneOf(&["soft", "hard"]),
+        "Strictness of limits.memory",
+    ),
     key("limits.memory.hugepages", Boolean, "false", "Whether to use huge pages (VM)")
         .profile_only(),
-    key("limits.memory.swap", Boolean, "true", "Whether memory may be swapped out"),
+    row(setting::instance::LIMITS_MEMORY_SWAP, Boolean, "Whether memory may be swapped out"),
     key("limits.memory.swap.priority", Text(priority), "10", "Resistance to swapping from 0 to 10")
         .ignored(),
     key("limits.network.priority", Text(priority), "0", "Network priority from 0 to 10").ignored(),
@@ -99,8 +113,12 @@ pub const KEYS: &[Key] = &[
         .ignored(),
     key("nvidia.require.cuda", Text(any), "", "Required CUDA version").ignored(),
     key("nvidia.require.driver", Text(any), "", "Required driver version").ignored(),
-    key("nvidia.runtime", Boolean, "false", "Whether to pass the host's NVIDIA runtime through")
-        .profile_only(),
+    row(
+        setting::instance::NVIDIA_RUNTIME,
+        Boolean,
+        "Whether to pass the host's NVIDIA runtime through",
+    )
+    .profile_only(),
     protect::POLICY_ROW,
     key("raw.apparmor", Text(any), "", "Lines to add to the AppArmor profile"),
     key(
@@ -114,7 +132,11 @@ pub const KEYS: &[Key] = &[
     key("raw.qemu.conf", Text(any), "", "Changes to the QEMU configuration (VM)").profile_only(),
     key("raw.seccomp", Text(any), "", "Seccomp configuration that replaces the generated one")
         .profile_only(),
-    key(replicas::COUNT, Text(replicas::check_count), "0", "Number of replicas on other members"),
+    row(
+        setting::instance::REPLICAS_COUNT,
+        Text(replicas::check_count),
+        "Number of replicas on other members",
+    ),
     key(
         replicas::FAILOVER,
         OneOf(&["automatic", "manual"]),
@@ -124,15 +146,23 @@ pub const KEYS: &[Key] = &[
     key(replicas::INTERVAL, Text(replicas::check_interval), "60s", "Time between two rounds"),
     key("security.agent.metrics", Boolean, "true", "Whether the agent reports metrics (VM)")
         .profile_only(),
-    key("security.devlxd", Boolean, "true", "Whether /dev/lxd exists in the instance"),
-    key("security.devlxd.images", Boolean, "false", "Whether /dev/lxd offers the host's images"),
+    row(setting::instance::SECURITY_DEVLXD, Boolean, "Whether /dev/lxd exists in the instance"),
+    row(
+        setting::instance::SECURITY_DEVLXD_IMAGES,
+        Boolean,
+        "Whether /dev/lxd offers the host's images",
+    ),
     key("security.idmap.base", Text(uint32), "", "First host ID of the instance's users"),
-    key("security.idmap.isolated", Boolean, "false", "Whether its host IDs are exclusive"),
+    row(setting::instance::SECURITY_IDMAP_ISOLATED, Boolean, "Whether its host IDs are exclusive"),
     key("security.idmap.size", Text(uint32), "", "Number of host IDs"),
-    key("security.nesting", Boolean, "false", "Whether containers may run in the instance"),
-    key("security.privileged", Boolean, "false", "Whether its root is the host's root"),
-    key("security.protection.delete", Boolean, "false", "Whether to reject its deletion"),
-    key("security.protection.shift", Boolean, "false", "Whether to never shift file owners"),
+    row(setting::instance::SECURITY_NESTING, Boolean, "Whether containers may run in the instance"),
+    row(setting::instance::SECURITY_PRIVILEGED, Boolean, "Whether its root is the host's root"),
+    row(setting::instance::SECURITY_PROTECTION_DELETE, Boolean, "Whether to reject its deletion"),
+    row(
+        setting::instance::SECURITY_PROTECTION_SHIFT,
+        Boolean,
+        "Whether to never shift file owners",
+    ),
     key("security.secureboot", Boolean, "true", "Whether to enforce secure boot (VM)")
         .profile_only(),
     key("security.syscalls.allow", Text(any), "", "System calls to allow, and no others")
@@ -151,10 +181,9 @@ pub const KEYS: &[Key] = &[
         .profile_only(),
     key("security.syscalls.intercept.bpf.devices", Boolean, "false", "Whether to load its rules")
         .profile_only(),
-    key(
-        "security.syscalls.intercept.mknod",
+    row(
+        setting::instance::SECURITY_SYSCALLS_INTERCEPT_MKNOD,
         Boolean,
-        "false",
         "Whether it can create harmless device files",
     ),
     key("security.syscalls.intercept.mount", Boolean, "false", "Whether to intercept mount")
@@ -172,10 +201,9 @@ pub const KEYS: &[Key] = &[
         "Whether to intercept sched_setscheduler",
     )
     .profile_only(),
-    key(
-        "security.syscalls.intercept.setxattr",
+    row(
+        setting::instance::SECURITY_SYSCALLS_INTERCEPT_SETXATTR,
         Boolean,
-        "false",
         "Whether it can mark directories of overlayfs as opaque",
     ),
     key(
@@ -191,7 +219,11 @@ pub const KEYS: &[Key] = &[
     protect::SNAPSHOTS_KEEP_ROW,
     key("snapshots.pattern", Text(any), snapshot_names::DEFAULT, "Template of snapshot names"),
     key("snapshots.schedule", Text(schedule::check), "", "Cron expression or alias like @daily"),
-    key("snapshots.schedule.stopped", Boolean, "false", "Whether to snapshot it while stopped"),
+    row(
+        setting::instance::SNAPSHOTS_SCHEDULE_STOPPED,
+        Boolean,
+        "Whether to snapshot it while stopped",
+    ),
     key("user.*", Text(any), "", "Free text"),
 ];
 
@@ -206,7 +238,11 @@ pub(super) const OWN_KEYS: &[Key] = &[
     key("volatile.base_image", Text(any), "", "Fingerprint of the image"),
     key("volatile.cloud-init.instance-id", Text(any), "", "Instance ID for cloud-init"),
     key(EVACUATED_FROM, Text(any), "", "Evacuated member to which the instance returns"),
-    key(PARTLY_RESTORED, Boolean, "false", "Whether a failed restore prevents its start"),
+    row(
+        setting::instance::VOLATILE_RESTORE_INCOMPLETE,
+        Boolean,
+        "Whether a failed restore prevents its start",
+    ),
     key("volatile.uuid", Text(any), "", "UUID of the instance"),
 ];
 
@@ -260,7 +296,7 @@ pub fn require_unprivileged(config: &Map) -> Result<(), Invalid> {
         let mut keys = value("raw.lxc").lines().filter_map(|line| line.split_once('='));
         keys.any(|(key, _)| key.trim().eq_ignore_ascii_case(name))
     };
-    let start = if Effective::instance(config).is_on("security.privileged") {
+    let start = if Effective::instance(config).is_on(setting::instance::SECURITY_PRIVILEGED) {
         String::new()
     } else if maps_root {
         "Cannot map root user into container as ".to_owned()
@@ -287,7 +323,7 @@ fn check_known(keys: &[&'static [Key]], config: &Map) -> Result<(), Invalid> {
 /// Rejects keys that exclude each other.
 fn check_exclusions(config: &Map) -> Result<(), String> {
     let is_set = |key: &str| config.get(key).is_some_and(|value| !value.is_empty());
-    let is_on = |key: &str| Effective::instance(config).is_on(key);
+    let is_on = |key| Effective::instance(config).is_on(key);
     for (allow, deny) in [("allow", "deny"), ("whitelist", "blacklist")] {
         let key = |word: &str| format!("security.syscalls.{word}");
         let denied =
@@ -296,9 +332,11 @@ fn check_exclusions(config: &Map) -> Result<(), String> {
             format!("{} is mutually exclusive with {}*", key(allow), key(deny))
         })?;
     }
-    ensure(!(is_on("security.privileged") && is_on("nvidia.runtime")), || {
-        "nvidia.runtime is incompatible with privileged containers".to_owned()
-    })
+    ensure(
+        !(is_on(setting::instance::SECURITY_PRIVILEGED)
+            && is_on(setting::instance::NVIDIA_RUNTIME)),
+        || "nvidia.runtime is incompatible with privileged containers".to_owned(),
+    )
 }
 
 /// Checks a value with the parser that also reads it for the host.
@@ -370,109 +408,4 @@ fn raw_lxc(value: &str) -> Result<(), String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn problem(pairs: &[(&str, &str)]) -> String {
-        let config = pairs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
-        validate_profile(&config).err().map_or(String::new(), |error| error.to_string())
-    }
-
-    #[test]
-    fn valid_values_are_accepted() {
-        for pair in [
-            ("boot.autostart.delay", "-5"),
-            ("cloud-init.network-config", "version: 1"),
-            ("cloud-init.user-data", "#cloud-config\nfoo: bar"),
-            ("cloud-init.user-data", "#!/bin/sh\na: b: c"),
-            ("cloud-init.ssh-keys.a", "root:ssh-ed25519 AAAA me@home\r\n"),
-            ("cloud-init.ssh-keys.a", "none"),
-            ("environment.FOO", "bar"),
-            ("limits.cpu", "2"),
-            ("limits.cpu", "0,2-3"),
-            ("limits.cpu.allowance", "50%"),
-            ("limits.cpu.allowance", "25ms/100ms"),
-            ("limits.kernel.nofile", "100:200"),
-            ("limits.memory", "1GB"),
-            ("limits.memory", "50%"),
-            ("limits.memory", ""),
-            ("linux.sysctl.net.ipv4.ip_forward", "1"),
-            ("raw.lxc", "# c\n\nlxc.a = b = c\nlxc.net.0.ipv4.address=192.0.2.1"),
-            ("security.privileged", "TRUE"),
-            ("snapshots.schedule", "@daily, @startup"),
-            ("user.user-data", "x"),
-        ] {
-            assert_eq!(problem(&[pair]), "", "{pair:?}");
-        }
-    }
-
-    #[test]
-    fn invalid_keys_and_values_are_rejected_with_the_text_of_lxd() {
-        let net = "Only interface-specific ipv4/ipv6 lxc.net. keys are allowed";
-        for (key, text) in [
-            ("bogus", "Unknown configuration key: bogus"),
-            ("limits.kernel.", "Unknown configuration key: limits.kernel."),
-            ("placement.group", "Unknown configuration key: placement.group"),
-            (
-                "limits.mem",
-                "Unknown configuration key: limits.mem; did you mean \"limits.memory\"?",
-            ),
-            ("image.os", "Image keys can only be set on instances"),
-            ("volatile.uuid", "Volatile keys can only be set on instances"),
-        ] {
-            assert_eq!(problem(&[(key, "1")]), text);
-        }
-        for (key, value, text) in [
-            ("security.nesting", "maybe", "Invalid value for a boolean \"maybe\""),
-            ("boot.autostart.delay", "1.5", "Invalid value for an integer \"1.5\""),
-            (
-                "cluster.evacuate",
-                "foo",
-                "Invalid value \"foo\" (not one of [auto migrate live-migrate stop])",
-            ),
-            ("limits.cpu", "abc", "Invalid CPU limit syntax"),
-            ("limits.cpu", "1-2-3", "Invalid CPU limit syntax"),
-            ("limits.cpu", "3-1", "Invalid CPU limit syntax"),
-            ("limits.cpu", "2,", "Invalid CPU limit syntax"),
-            ("limits.cpu.allowance", "abc", "Invalid allowance: abc"),
-            ("limits.cpu.allowance", "10ms/0ms", "Invalid allowance: 10ms/0ms"),
-            (
-                "limits.cpu.priority",
-                "11",
-                "Invalid value for a limit \"11\". Must be between 0 and 10",
-            ),
-            ("limits.memory", "0%", "Memory limit can't be 0%"),
-            ("limits.memory", "1zz", "Invalid value: 1zz; write a size such as 10GiB or 1.5GB"),
-            ("security.idmap.base", "x", "Invalid value for uint32 \"x\""),
-            ("snapshots.expiry", "5x", "Invalid expiry expression"),
-            ("raw.idmap", "foo", "Invalid ID map line \"foo\""),
-            ("raw.lxc", "foo", "Invalid raw.lxc line: foo"),
-            ("raw.lxc", "lxc.ephemeral=1", "Setting lxc.ephemeral is not allowed"),
-            ("raw.lxc", "lxc.net.0.type = veth", net),
-            ("raw.lxc", "lxc.net.type = veth", net),
-            (
-                "cloud-init.ssh-keys.a",
-                "ssh-ed25519 AAAA a:b",
-                "The value must be USER:KEY with one public key, USER:gh:NAME, USER:lp:NAME or none",
-            ),
-            ("cloud-init.network-config", "plain", "yaml: not a map"),
-        ] {
-            assert_eq!(problem(&[(key, value)]), format!("{text} ({key})"));
-        }
-        assert!(
-            problem(&[("cloud-init.user-data", "#cloud-config\n\ta: b")]).starts_with("yaml: ")
-        );
-    }
-
-    #[test]
-    fn keys_that_exclude_each_other_are_rejected() {
-        assert_eq!(
-            problem(&[("security.syscalls.allow", "x"), ("security.syscalls.deny_default", "1")]),
-            "security.syscalls.allow is mutually exclusive with security.syscalls.deny*"
-        );
-        assert_eq!(
-            problem(&[("security.privileged", "true"), ("nvidia.runtime", "true")]),
-            "nvidia.runtime is incompatible with privileged containers"
-        );
-    }
-}
+mod tests;

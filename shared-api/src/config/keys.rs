@@ -4,7 +4,7 @@
 use std::fmt;
 
 use super::check::{self, Checked};
-use super::{Invalid, Map};
+use super::{Invalid, Map, Setting};
 
 /// A configuration key.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +72,11 @@ pub(super) const fn key(
     description: &'static str,
 ) -> Key {
     Key { name, kind, default, description, scope: Scope::Global, usage: Usage::Optional }
+}
+
+/// Returns the row of a key that code reads through a constant.
+pub(super) const fn row<T>(setting: Setting<T>, kind: Type, description: &'static str) -> Key {
+    key(setting.name, kind, setting.default, description)
 }
 
 /// Returns a row for a key of LXD that this server does not support.

@@ -7,19 +7,27 @@ use std::time::Duration;
 use super::check::{Checked, any, ensure};
 use super::forward::{check_protocol, check_target_address, check_target_ports, listen_ports};
 use super::keys::Type::{Boolean, Text};
-use super::keys::{Key, check_options, key};
-use super::{Effective, Invalid, Map};
+use super::keys::{Key, check_options, key, row};
+use super::{Effective, Invalid, Map, setting};
 use crate::load_balancers::{
     NetworkLoadBalancerBackend, NetworkLoadBalancerPort, NetworkLoadBalancerPut,
 };
 
 /// The keys of load balancers.
 pub const KEYS: &[Key] = &[
-    key("healthcheck", Boolean, "false", "Whether members check the backends"),
-    key("healthcheck.failure_count", Text(number), "3", "Failed checks until a backend is offline"),
-    key("healthcheck.interval", Text(number), "10", "Seconds between checks"),
-    key("healthcheck.success_count", Text(number), "3", "Passed checks until a backend is online"),
-    key("healthcheck.timeout", Text(number), "30", "Seconds until a check fails"),
+    row(setting::load_balancer::HEALTHCHECK, Boolean, "Whether members check the backends"),
+    row(
+        setting::load_balancer::HEALTHCHECK_FAILURE_COUNT,
+        Text(number),
+        "Failed checks until a backend is offline",
+    ),
+    row(setting::load_balancer::HEALTHCHECK_INTERVAL, Text(number), "Seconds between checks"),
+    row(
+        setting::load_balancer::HEALTHCHECK_SUCCESS_COUNT,
+        Text(number),
+        "Passed checks until a backend is online",
+    ),
+    row(setting::load_balancer::HEALTHCHECK_TIMEOUT, Text(number), "Seconds until a check fails"),
     key("user.*", Text(any), "", "Free text"),
 ];
 
@@ -38,11 +46,15 @@ impl HealthCheck {
     /// Reads the settings of a load balancer. Returns `None` if it has no health checks.
     pub fn of(config: &Map) -> Option<Self> {
         let config = Effective::load_balancer(config);
-        config.is_on("healthcheck").then(|| Self {
-            interval: Duration::from_secs(config.parsed("healthcheck.interval")),
-            timeout: Duration::from_secs(config.parsed("healthcheck.timeout")),
-            failure_count: config.parsed("healthcheck.failure_count"),
-            success_count: config.parsed("healthcheck.success_count"),
+        config.is_on(setting::load_balancer::HEALTHCHECK).then(|| Self {
+            interval: Duration::from_secs(
+                config.parsed(setting::load_balancer::HEALTHCHECK_INTERVAL),
+            ),
+            timeout: Duration::from_secs(
+                config.parsed(setting::load_balancer::HEALTHCHECK_TIMEOUT),
+            ),
+            failure_count: config.parsed(setting::load_balancer::HEALTHCHECK_FAILURE_COUNT),
+            success_count: config.parsed(setting::load_balancer::HEALTHCHECK_SUCCESS_COUNT),
         })
     }
 }

@@ -1,15 +1,14 @@
 //! The keys of cluster members.
 
 use super::check::any;
-use super::keys::{Key, Problem, Type, key, validate as check_keys};
-use super::{Invalid, Map};
+use super::keys::{Key, Problem, Type, key, row, validate as check_keys};
+use super::{Invalid, Map, setting};
 
 /// The keys of cluster members.
 pub const KEYS: &[Key] = &[
-    key(
-        "scheduler.instance",
+    row(
+        setting::member::SCHEDULER_INSTANCE,
         Type::OneOf(&["all", "group", "manual"]),
-        "all",
         "Instances that are placed on it automatically",
     ),
     key("user.*", Type::Text(any), "", "Free text"),

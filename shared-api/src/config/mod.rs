@@ -31,6 +31,7 @@ pub mod replicas;
 pub mod restrictions;
 mod schedule;
 pub mod server;
+pub mod setting;
 pub mod snapshot_names;
 pub mod syscalls;
 mod tables;
@@ -44,6 +45,7 @@ pub use check::{is_true, parse_bool};
 pub use effective::Effective;
 pub use keys::{Key, Scope, Type, Usage};
 pub use schedule::Schedule;
+pub use setting::Setting;
 pub use tables::{Table, ignored_keys, tables};
 
 use std::collections::BTreeMap;

@@ -6,8 +6,8 @@ use super::check::{
 };
 use super::encryption::{self, ENCRYPTION, KEY_EXPIRY, PUBLIC_KEYS};
 use super::keys::Type::{Boolean, OneOf, Text};
-use super::keys::{Key, Problem, Scope, key, unsupported, validate as check_keys};
-use super::{Effective, Invalid, Map, device, fan, ovn, tunnel};
+use super::keys::{Key, Problem, Scope, key, row, unsupported, validate as check_keys};
+use super::{Effective, Invalid, Map, device, fan, ovn, setting, tunnel};
 
 /// The type of a network whose request or job record names none.
 pub const DEFAULT_TYPE: &str = "bridge";
@@ -63,51 +63,71 @@ pub const BRIDGE: &[Key] = &[
     key("bridge.external_interfaces", Text(external_interfaces), "", "Attached interfaces").local(),
     key("bridge.hwaddr", Text(hwaddr), "", "MAC address of the bridge"),
     key("bridge.mode", OneOf(&["standard", "fan"]), "standard", "Mode of operation"),
-    key("bridge.mtu", Text(mtu), "1500", "MTU of the bridge, 1450 if it connects members"),
+    row(setting::network::BRIDGE_MTU, Text(mtu), "MTU of the bridge, 1450 if it connects members"),
     key("dns.domain", Text(domain), "lxd", "Domain of the instances' names"),
-    key("dns.mode", OneOf(&["dynamic", "managed", "none"]), "managed", "Source of DNS records"),
+    row(
+        setting::network::DNS_MODE,
+        OneOf(&["dynamic", "managed", "none"]),
+        "Source of DNS records",
+    ),
     key("dns.search", Text(domains), "", "Search domains, separated by commas"),
     key("dns.zone.forward", Text(any), "", "DNS zone for names"),
     key("dns.zone.reverse.ipv4", Text(any), "", "DNS zone for IPv4 addresses"),
     key("dns.zone.reverse.ipv6", Text(any), "", "DNS zone for IPv6 addresses"),
-    key("fan.overlay_subnet", Text(check::ipv4_network), "240.0.0.0/8", "Subnet of a Fan"),
+    row(setting::network::FAN_OVERLAY_SUBNET, Text(check::ipv4_network), "Subnet of a Fan"),
     key("fan.type", Text(fan_type), "vxlan", "Tunnel of a Fan; only `vxlan`").fixed(),
     key(fan::UNDERLAY, Text(fan::underlay), "", "Subnet of the hosts of a Fan, or auto"),
     key("ipv4.address", Text(ipv4_subnet), "", "Address with prefix length, auto or none"),
-    key("ipv4.dhcp", Boolean, "true", "Whether to offer DHCP"),
+    row(setting::network::IPV4_DHCP, Boolean, "Whether to offer DHCP"),
     key("ipv4.dhcp.expiry", Text(lease_time), "1h", "Lifetime of DHCP leases"),
     key("ipv4.dhcp.gateway", Text(ipv4), "", "Gateway for clients, instead of the bridge"),
     key("ipv4.dhcp.ranges", Text(ipv4_ranges), "", "Address ranges for DHCP, instead of all"),
-    key("ipv4.firewall", Boolean, "true", "Whether to add firewall rules"),
-    key("ipv4.nat", Boolean, "false", "Whether to translate source addresses"),
+    row(setting::network::IPV4_FIREWALL, Boolean, "Whether to add firewall rules"),
+    row(setting::network::IPV4_NAT, Boolean, "Whether to translate source addresses"),
     key("ipv4.nat.address", Text(ipv4), "", "Source address after translation"),
     key("ipv4.nat.order", OneOf(&["before", "after"]), "before", "Position of the NAT rules"),
     IPV4_OVN_RANGES,
     key("ipv4.routes", Text(ipv4_networks), "", "More subnets to route to the bridge"),
-    key("ipv4.routing", Boolean, "true", "Whether to route between the bridge and the host"),
+    row(
+        setting::network::IPV4_ROUTING,
+        Boolean,
+        "Whether to route between the bridge and the host",
+    ),
     key("ipv6.address", Text(ipv6_subnet), "", "Address with prefix length, auto or none"),
-    key("ipv6.dhcp", Boolean, "true", "Whether to offer DHCP"),
+    row(setting::network::IPV6_DHCP, Boolean, "Whether to offer DHCP"),
     key("ipv6.dhcp.expiry", Text(lease_time), "1h", "Lifetime of DHCP leases"),
     key("ipv6.dhcp.ranges", Text(ipv6_ranges), "", "Address ranges for DHCP, instead of all"),
-    key("ipv6.dhcp.stateful", Boolean, "false", "Whether DHCP assigns addresses"),
-    key("ipv6.firewall", Boolean, "true", "Whether to add firewall rules"),
-    key("ipv6.nat", Boolean, "false", "Whether to translate source addresses"),
+    row(setting::network::IPV6_DHCP_STATEFUL, Boolean, "Whether DHCP assigns addresses"),
+    row(setting::network::IPV6_FIREWALL, Boolean, "Whether to add firewall rules"),
+    row(setting::network::IPV6_NAT, Boolean, "Whether to translate source addresses"),
     key("ipv6.nat.address", Text(ipv6), "", "Source address after translation"),
     key("ipv6.nat.order", OneOf(&["before", "after"]), "before", "Position of the NAT rules"),
     IPV6_OVN_RANGES,
     key("ipv6.routes", Text(ipv6_networks), "", "More subnets to route to the bridge"),
-    key("ipv6.routing", Boolean, "true", "Whether to route between the bridge and the host"),
+    row(
+        setting::network::IPV6_ROUTING,
+        Boolean,
+        "Whether to route between the bridge and the host",
+    ),
     key("raw.dnsmasq", Text(any), "", "Lines to add to the configuration of dnsmasq"),
     key("security.acls", Text(any), "", "ACLs for routed traffic, separated by commas"),
     key("security.acls.default.egress.action", OneOf(ACTIONS), "reject", "Without a match"),
     key("security.acls.default.egress.logged", Boolean, "false", "Whether to log it"),
     key("security.acls.default.ingress.action", OneOf(ACTIONS), "reject", "Without a match"),
     key("security.acls.default.ingress.logged", Boolean, "false", "Whether to log it"),
-    key(ENCRYPTION, Boolean, "false", "Whether WireGuard encrypts the traffic between members"),
+    row(
+        setting::network::TUNNEL_CLUSTER_ENCRYPTION,
+        Boolean,
+        "Whether WireGuard encrypts the traffic between members",
+    ),
     key("tunnel.cluster.id", Text(tunnel::id), "", "VXLAN ID; by default derived from the name"),
     key("tunnel.cluster.local", Text(ip), "", "Address to use instead of the cluster address")
         .local(),
-    key("tunnel.cluster.port", Text(tunnel::port), "4789", "UDP port; Fan 8472, encrypted 4790"),
+    row(
+        setting::network::TUNNEL_CLUSTER_PORT,
+        Text(tunnel::port),
+        "UDP port; Fan 8472, encrypted 4790",
+    ),
     key(
         "tunnel.cluster.protocol",
         OneOf(&["vxlan", "none"]),
@@ -115,14 +135,14 @@ pub const BRIDGE: &[Key] = &[
         "Connection to the same network of the other members",
     ),
     unsupported("tunnel.cluster.*"),
-    key("tunnel.*.group", Text(ip), "239.0.0.1", "Multicast address of VXLAN"),
-    key("tunnel.*.id", Text(tunnel::id), "1", "VXLAN ID"),
+    row(setting::network::TUNNEL_GROUP, Text(ip), "Multicast address of VXLAN"),
+    row(setting::network::TUNNEL_ID, Text(tunnel::id), "VXLAN ID"),
     key("tunnel.*.interface", Text(interface), "", "Interface for multicast"),
     key("tunnel.*.local", Text(ip), "", "Address of the member that has the tunnel"),
     key("tunnel.*.port", Text(tunnel::port), "8472", "UDP port of VXLAN"),
     key("tunnel.*.protocol", OneOf(&["gre", "vxlan"]), "", "Protocol of a tunnel to another host"),
     key("tunnel.*.remote", Text(ip), "", "Address of the other host"),
-    key("tunnel.*.ttl", Text(tunnel::ttl), "1", "TTL of multicast packets"),
+    row(setting::network::TUNNEL_TTL, Text(tunnel::ttl), "TTL of multicast packets"),
     key("user.*", Text(any), "", "Free text"),
     key(fan::UNDERLAY_ADDRESS, Text(ipv4), "", "Address of the member in the underlay").local(),
     key("volatile.network.ipv4.address", Text(ipv4), "", "Address of the member").local(),
@@ -144,7 +164,7 @@ const IPV4_OVN_RANGES: Key =
     key("ipv4.ovn.ranges", Text(ipv4_ranges), "", "Addresses for the routers of OVN networks");
 const IPV6_OVN_RANGES: Key =
     key("ipv6.ovn.ranges", Text(ipv6_ranges), "", "Addresses for the routers of OVN networks");
-const GVRP: Key = key("gvrp", Boolean, "false", "Whether to register the VLAN with GVRP");
+const GVRP: Key = row(setting::network::GVRP, Boolean, "Whether to register the VLAN with GVRP");
 const VLAN: Key = key("vlan", Text(vlan), "", "VLAN on the parent to connect the instances to");
 
 /// The keys of networks of type `macvlan`.
@@ -166,11 +186,19 @@ const PHYSICAL: &[Key] = &[
     key("ipv4.gateway", Text(ovn::ipv4_gateway), "", "Gateway of OVN networks, with prefix length"),
     IPV4_OVN_RANGES,
     key("ipv4.routes", Text(ipv4_networks), "", "Subnets that OVN networks may use outside"),
-    key("ipv4.routes.anycast", Boolean, "false", "Whether several may use the same of these"),
+    row(
+        setting::network::IPV4_ROUTES_ANYCAST,
+        Boolean,
+        "Whether several may use the same of these",
+    ),
     key("ipv6.gateway", Text(ovn::ipv6_gateway), "", "Gateway of OVN networks, with prefix length"),
     IPV6_OVN_RANGES,
     key("ipv6.routes", Text(ipv6_networks), "", "Subnets that OVN networks may use outside"),
-    key("ipv6.routes.anycast", Boolean, "false", "Whether several may use the same of these"),
+    row(
+        setting::network::IPV6_ROUTES_ANYCAST,
+        Boolean,
+        "Whether several may use the same of these",
+    ),
     key("mtu", Text(mtu), "", "MTU of the interface while an instance uses it"),
     key("ovn.ingress_mode", OneOf(&["l2proxy", "routed"]), "l2proxy", "How such subnets arrive"),
     key("parent", Text(interface), "", "Interface on the host").local(),
@@ -201,7 +229,7 @@ pub fn has_tunnel(config: &Map) -> bool {
 pub fn subnet<'a>(config: &'a Map, family: &str) -> Option<&'a str> {
     match family {
         "ipv4" if fan::is_enabled(config) => {
-            Some(Effective::network(config).get("fan.overlay_subnet"))
+            Some(Effective::network(config).get(setting::network::FAN_OVERLAY_SUBNET.name))
         }
         _ => device::get(config, &format!("{family}.address")),
     }

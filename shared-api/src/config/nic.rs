@@ -11,9 +11,9 @@ use super::check::{
 };
 use super::device::{Rules, Tables, get, independent, present};
 use super::keys::Type::{Boolean, OneOf, Text};
-use super::keys::{Key, key, unsupported};
+use super::keys::{Key, key, row, unsupported};
 use super::network::subnet;
-use super::{Effective, Map};
+use super::{Effective, Map, setting};
 
 /// Returns the rules for an interface by its `network` or `nictype`, or `None` if there is no such
 /// type.
@@ -83,7 +83,8 @@ pub(super) fn check_addresses(device: &Map, name: &str, network: &Map) -> Result
     for family in ["ipv4", "ipv6"] {
         let Some(address) = get(device, &format!("{family}.address")) else { continue };
         if address == "none" {
-            let filtered = Effective::nic(device).is_on(&format!("security.{family}_filtering"));
+            let filtered =
+                Effective::nic(device).is_on_by_name(&format!("security.{family}_filtering"));
             ensure(filtered, || {
                 format!(
                     "Cannot have {family}.address as none unless using security.{family}_filtering"
@@ -98,7 +99,7 @@ pub(super) fn check_addresses(device: &Map, name: &str, network: &Map) -> Result
             let shown = address.map_or(String::new(), |address| address.to_string());
             format!("Device IP address \"{shown}\" not within network \"{name}\" subnet")
         })?;
-        let is_stateful = Effective::network(network).is_on("ipv6.dhcp.stateful");
+        let is_stateful = Effective::network(network).is_on(setting::network::IPV6_DHCP_STATEFUL);
         ensure(family == "ipv4" || is_stateful, || {
             format!(
                 "Cannot specify \"ipv6.address\" when \"ipv6.dhcp.stateful\" is disabled on network \"{name}\""
@@ -146,9 +147,9 @@ const HOST_NAME: &[Key] =
 const ANY_PARENT: &[Key] = &[key("parent", Text(any), "", "Interface on the host")];
 const PARENT: &[Key] = &[key("parent", Text(present), "", "Interface on the host").required()];
 const MAC_FILTER: &[Key] =
-    &[key("security.mac_filtering", Boolean, "false", "Whether to drop other source MACs")];
+    &[row(setting::nic::SECURITY_MAC_FILTERING, Boolean, "Whether to drop other source MACs")];
 const VLAN: &[Key] = &[key("vlan", Text(vlan), "", "VLAN on the parent")];
-const GVRP: &[Key] = &[key("gvrp", Boolean, "false", "Whether to register the VLAN with GVRP")];
+const GVRP: &[Key] = &[row(setting::nic::GVRP, Boolean, "Whether to register the VLAN with GVRP")];
 
 const MAAS: &[Key] = &[
     key("maas.subnet.ipv4", Text(any), "", "MAAS subnet for IPv4"),
@@ -172,9 +173,9 @@ const PORT: &[Key] = &[
     key("ipv4.routes.external", Text(ipv4_networks), "", "Subnets to announce by BGP"),
     key("ipv6.address", Text(ipv6_or_none), "", "Fixed address from DHCP"),
     key("ipv6.routes.external", Text(ipv6_networks), "", "Subnets to announce by BGP"),
-    key("security.ipv4_filtering", Boolean, "false", "Whether to drop other source addresses"),
-    key("security.ipv6_filtering", Boolean, "false", "Whether to drop other source addresses"),
-    key("security.port_isolation", Boolean, "false", "Whether to isolate it from such ports"),
+    row(setting::nic::SECURITY_IPV4_FILTERING, Boolean, "Whether to drop other source addresses"),
+    row(setting::nic::SECURITY_IPV6_FILTERING, Boolean, "Whether to drop other source addresses"),
+    row(setting::nic::SECURITY_PORT_ISOLATION, Boolean, "Whether to isolate it from such ports"),
     key("vlan", Text(vlan_or_none), "", "VLAN ID of untagged traffic"),
     key("vlan.tagged", Text(vlans), "", "VLAN IDs of tagged traffic"),
 ];
@@ -190,15 +191,19 @@ const LAYER3: &[Key] = &[
 ];
 
 const ROUTED_ONLY: &[Key] = &[
-    key("ipv4.host_address", Text(ipv4), "169.254.0.1", "Address on the host's end"),
+    row(setting::nic::IPV4_HOST_ADDRESS, Text(ipv4), "Address on the host's end"),
     key("ipv4.neighbor_probe", Boolean, "true", "Whether to check that addresses are free"),
-    key("ipv6.host_address", Text(ipv6), "fe80::1", "Address on the host's end"),
+    row(setting::nic::IPV6_HOST_ADDRESS, Text(ipv6), "Address on the host's end"),
     key("ipv6.neighbor_probe", Boolean, "true", "Whether to check that addresses are free"),
 ];
 
 const IPVLAN_ONLY: &[Key] = &[
     key("hwaddr", Text(hwaddr), "", "MAC address; always that of the parent").ignored(),
-    key("mode", Text(ipvlan_mode), "l3s", "`l3s`: the host routes the packets; `l2`: it does not"),
+    row(
+        setting::nic::MODE,
+        Text(ipvlan_mode),
+        "`l3s`: the host routes the packets; `l2`: it does not",
+    ),
 ];
 
 /// The keys that replace those of [`LAYER3`] in the mode `l2`.
@@ -277,7 +282,10 @@ fn check_vlans(config: &Map) -> Result<(), String> {
         ));
     }
     let is_on = |key| Effective::nic(config).is_on(key);
-    if has_vlans(config) && (is_on("security.ipv4_filtering") || is_on("security.ipv6_filtering")) {
+    if has_vlans(config)
+        && (is_on(setting::nic::SECURITY_IPV4_FILTERING)
+            || is_on(setting::nic::SECURITY_IPV6_FILTERING))
+    {
         return reject("IP filtering cannot be used with VLAN filtering");
     }
     if untagged == Some(0) {

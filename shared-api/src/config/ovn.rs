@@ -7,11 +7,11 @@ use ipnet::IpNet;
 use super::acl::ACTIONS;
 use super::check::{self, any, boolean, ensure, hwaddr, ipv4, ipv6, is_true, list, mtu};
 use super::keys::Type::{Boolean, OneOf, Text};
-use super::keys::{Key, key, unsupported};
+use super::keys::{Key, key, row, unsupported};
 use super::network::{
     check_dhcp_ranges, domain, domains, invalid, ipv4_ranges, ipv4_subnet, ipv6_subnet,
 };
-use super::{Effective, Invalid, Map, device, fan};
+use super::{Effective, Invalid, Map, device, fan, setting};
 
 /// The families of addresses, as keys name them.
 pub const FAMILIES: [&str; 2] = ["ipv4", "ipv6"];
@@ -20,7 +20,7 @@ pub const UPLINK: &str = "network";
 /// The key with the MAC address of the router.
 pub const HWADDR: &str = "bridge.hwaddr";
 /// The key with the MTU.
-pub const MTU: &str = "bridge.mtu";
+pub const MTU: &str = setting::network::BRIDGE_MTU.name;
 /// The value of [`UPLINK`] for a network without a connection to the outside.
 pub const NO_UPLINK: &str = "none";
 
@@ -38,23 +38,23 @@ pub const CLIENT_KEY: &str = "network.ovn.client_key";
 /// The keys of networks of type `ovn`.
 pub(super) const KEYS: &[Key] = &[
     key(HWADDR, Text(hwaddr), "", "MAC address of the router"),
-    key(MTU, Text(mtu), "1500", "MTU; set to 1442 or less at the creation"),
+    row(setting::network::BRIDGE_MTU, Text(mtu), "MTU; set to 1442 or less at the creation"),
     key("dns.domain", Text(domain), "lxd", "Domain of the instances' names"),
     key("dns.search", Text(domains), "", "Search domains, separated by commas"),
     key("dns.zone.forward", Text(any), "", "DNS zone for names"),
     key("dns.zone.reverse.ipv4", Text(any), "", "DNS zone for IPv4 addresses"),
     key("dns.zone.reverse.ipv6", Text(any), "", "DNS zone for IPv6 addresses"),
     key("ipv4.address", Text(ipv4_subnet), "", "Address with prefix length, auto or none"),
-    key("ipv4.dhcp", Boolean, "true", "Whether to offer DHCP"),
+    row(setting::network::IPV4_DHCP, Boolean, "Whether to offer DHCP"),
     key("ipv4.dhcp.ranges", Text(ipv4_ranges), "", "Address ranges for DHCP, instead of all"),
     key("ipv4.l3only", Text(only_false), "false", "Only `false`").fixed(),
-    key("ipv4.nat", Boolean, "false", "Whether to translate source addresses"),
+    row(setting::network::IPV4_NAT, Boolean, "Whether to translate source addresses"),
     key("ipv4.nat.address", Text(ipv4), "", "Source address after translation"),
     key("ipv6.address", Text(ipv6_subnet), "", "Address with prefix length, auto or none"),
-    key("ipv6.dhcp", Boolean, "true", "Whether to offer DHCP"),
-    key("ipv6.dhcp.stateful", Boolean, "false", "Whether DHCP assigns addresses"),
+    row(setting::network::IPV6_DHCP, Boolean, "Whether to offer DHCP"),
+    row(setting::network::IPV6_DHCP_STATEFUL, Boolean, "Whether DHCP assigns addresses"),
     key("ipv6.l3only", Text(only_false), "false", "Only `false`").fixed(),
-    key("ipv6.nat", Boolean, "false", "Whether to translate source addresses"),
+    row(setting::network::IPV6_NAT, Boolean, "Whether to translate source addresses"),
     key("ipv6.nat.address", Text(ipv6), "", "Source address after translation"),
     key(UPLINK, Text(any), "", "Uplink, or none; optional if there is only one"),
     key("security.acls", Text(any), "", "ACLs of all interfaces, separated by commas"),
@@ -100,7 +100,11 @@ pub fn router_ranges(uplink: &Map, family: &str) -> Vec<(IpAddr, IpAddr)> {
 
 /// Returns whether several networks may use the same external subnets of an uplink.
 pub fn is_anycast(uplink: &Map, address: IpAddr) -> bool {
-    let key = if address.is_ipv4() { "ipv4.routes.anycast" } else { "ipv6.routes.anycast" };
+    let key = if address.is_ipv4() {
+        setting::network::IPV4_ROUTES_ANYCAST
+    } else {
+        setting::network::IPV6_ROUTES_ANYCAST
+    };
     Effective::network(uplink).is_on(key)
 }
 
@@ -131,7 +135,7 @@ pub(super) fn check(name: &str, config: &Map) -> Result<(), Invalid> {
     check_dhcp_ranges(config, "ipv4")
         .map_err(|reason| invalid(name, "ipv4.dhcp.ranges", &reason))?;
     let is_small = subnets(config, "ipv6.address").iter().any(|net| net.prefix_len() > 64);
-    if is_small && !Effective::network(config).is_on("ipv6.dhcp.stateful") {
+    if is_small && !Effective::network(config).is_on(setting::network::IPV6_DHCP_STATEFUL) {
         return Err(Invalid::new("IPv6 subnet must be at least a /64"));
     }
     Ok(())
@@ -152,8 +156,8 @@ pub(super) fn check_bridge(name: &str, config: &Map) -> Result<(), Invalid> {
             return Err(invalid(name, &key, "A Fan cannot be an uplink"));
         }
         check_inside(name, config, &key, &format!("{family}.address"))?;
-        let assigns = family == "ipv4" || keys.is_on("ipv6.dhcp.stateful");
-        if !assigns || !keys.is_on(&format!("{family}.dhcp")) {
+        let assigns = family == "ipv4" || keys.is_on(setting::network::IPV6_DHCP_STATEFUL);
+        if !assigns || !keys.is_on_by_name(&format!("{family}.dhcp")) {
             continue;
         }
         let overlaps = |(from, to): &(IpAddr, IpAddr)| {

@@ -2,16 +2,15 @@
 
 use super::check::{Checked, any, boolean, ensure, expiry, is_true, list, one_of, uint32};
 use super::keys::Type::{Boolean, OneOf, Size, Text};
-use super::keys::{Key, Scope, check_options, key, unsupported};
-use super::{Effective, Invalid, Map, schedule, snapshot_names};
-use crate::size;
+use super::keys::{Key, Scope, check_options, key, row, unsupported};
+use super::{Effective, Invalid, Map, schedule, setting, snapshot_names};
 use std::num::NonZeroU64;
 
 /// The key with the `source` that the user gave, before the server replaced it.
 pub const INITIAL_SOURCE: &str = "volatile.initial_source";
 
 /// The key that allows the server to wipe the device of a new pool.
-pub const WIPE: &str = "source.wipe";
+pub const WIPE: &str = setting::pool::SOURCE_WIPE.name;
 
 /// The key with the random id that marks the data of a member in Ceph.
 pub const MEMBER_ID: &str = "volatile.member_id";
@@ -176,16 +175,21 @@ pub const COMMON: &[Key] = &[
 
 /// The additional keys of btrfs pools.
 const BTRFS: &[Key] = &[
-    key("btrfs.mount_options", Text(any), "user_subvol_rm_allowed", "Mount options"),
+    row(setting::pool::BTRFS_MOUNT_OPTIONS, Text(any), "Mount options"),
     key("size", Size, "", "Size of the loop file").local(),
-    key(WIPE, Boolean, "false", "Whether to wipe the device in source before using it").local(),
+    row(
+        setting::pool::SOURCE_WIPE,
+        Boolean,
+        "Whether to wipe the device in source before using it",
+    )
+    .local(),
 ];
 
 /// The additional keys of pools of RBD images.
 const CEPH: &[Key] = &[
     key("ceph.cluster_name", Text(word), "ceph", "Name of the Ceph cluster"),
     key("ceph.osd.data_pool_name", Text(word), "", "Existing OSD pool for the data of images"),
-    key("ceph.osd.pg_num", Text(uint32), "32", "Placement groups of a new OSD pool"),
+    row(setting::pool::CEPH_OSD_PG_NUM, Text(uint32), "Placement groups of a new OSD pool"),
     key("ceph.osd.pool_name", Text(word), "", "OSD pool, by default with the name of the pool"),
     key("ceph.rbd.clone_copy", Text(only_true), "true", "Whether copies share data; only `true`")
         .fixed(),
@@ -202,7 +206,11 @@ const CEPH: &[Key] = &[
 /// The additional keys of pools in a Ceph file system.
 const CEPHFS: &[Key] = &[
     key("cephfs.cluster_name", Text(word), "ceph", "Name of the Ceph cluster"),
-    key("cephfs.fscache", Boolean, "false", "Whether to cache files on the host with cachefilesd"),
+    row(
+        setting::pool::CEPHFS_FSCACHE,
+        Boolean,
+        "Whether to cache files on the host with cachefilesd",
+    ),
     key("cephfs.path", Text(path), "", "File system and directory, by default the source"),
     key("cephfs.user.name", Text(word), "admin", "Name of the Ceph user"),
     key(MEMBER_ID, Text(word), "", "Directory with this member's unfinished volumes").local(),
@@ -213,20 +221,26 @@ const CEPHFS: &[Key] = &[
 const DIR: &[Key] = &[BANDWIDTH, COMPRESSION];
 
 /// The keys for transfers, which LXD makes with rsync.
-const BANDWIDTH: Key =
-    key("rsync.bwlimit", Size, "0", "Bytes per second of each transfer to another pool or member");
-const COMPRESSION: Key =
-    key("rsync.compression", Boolean, "true", "Whether to compress transfers to other members");
+const BANDWIDTH: Key = row(
+    setting::pool::RSYNC_BWLIMIT,
+    Size,
+    "Bytes per second of each transfer to another pool or member",
+);
+const COMPRESSION: Key = row(
+    setting::pool::RSYNC_COMPRESSION,
+    Boolean,
+    "Whether to compress transfers to other members",
+);
 
 /// The keys for volumes that are file systems on block devices.
 const FILESYSTEM: Key =
     key("volume.block.filesystem", OneOf(&["ext4"]), "ext4", "File system of volumes").fixed();
 const MOUNT_OPTIONS: Key =
-    key("volume.block.mount_options", Text(any), "discard", "Mount options of volumes");
+    row(setting::pool::VOLUME_BLOCK_MOUNT_OPTIONS, Text(any), "Mount options of volumes");
 
 /// The additional keys of LVM pools.
 const LVM: &[Key] = &[
-    key("lvm.thinpool_name", Text(name), "LXDThinPool", "Thin pool in the volume group").local(),
+    row(setting::pool::LVM_THINPOOL_NAME, Text(name), "Thin pool in the volume group").local(),
     key("lvm.use_thinpool", Text(only_true), "true", "Whether to use a thin pool; only `true`")
         .fixed(),
     key("lvm.vg_name", Text(name), "", "Volume group, by default with the name of the pool")
@@ -234,7 +248,12 @@ const LVM: &[Key] = &[
     BANDWIDTH,
     COMPRESSION,
     key("size", Size, "", "Size of the loop file").local(),
-    key(WIPE, Boolean, "false", "Whether to wipe the device in source before using it").local(),
+    row(
+        setting::pool::SOURCE_WIPE,
+        Boolean,
+        "Whether to wipe the device in source before using it",
+    )
+    .local(),
     FILESYSTEM,
     MOUNT_OPTIONS,
     unsupported("lvm.thinpool_metadata_size"),
@@ -246,10 +265,15 @@ const LVM: &[Key] = &[
 /// The additional keys of ZFS pools.
 const ZFS: &[Key] = &[
     key("size", Size, "", "Size of the file").local(),
-    key(WIPE, Boolean, "false", "Whether to wipe the device in source before using it").local(),
+    row(
+        setting::pool::SOURCE_WIPE,
+        Boolean,
+        "Whether to wipe the device in source before using it",
+    )
+    .local(),
     key("zfs.clone_copy", Text(only_true), "true", "Whether copies share data; only `true`")
         .fixed(),
-    key("zfs.export", Boolean, "true", "Whether to export the zpool when the host shuts down"),
+    row(setting::pool::ZFS_EXPORT, Boolean, "Whether to export the zpool when the host shuts down"),
     key("zfs.pool_name", Text(name), "", "Zpool, by default with the name of the pool").local(),
     unsupported("volume.zfs.blocksize"),
     unsupported("volume.zfs.remove_snapshots"),
@@ -314,14 +338,14 @@ pub fn is_member_key(key: &str) -> bool {
 
 /// Returns the limit for transfers from a pool, in bytes per second.
 pub fn bandwidth(config: &Map) -> Option<NonZeroU64> {
-    NonZeroU64::new(Effective::pool(config).parsed::<size::Size>(BANDWIDTH.name).bytes())
+    NonZeroU64::new(Effective::pool(config).parsed(setting::pool::RSYNC_BWLIMIT).bytes())
 }
 
 /// Returns whether transfers from a pool to other members are compressed.
 pub fn is_compressed(driver_name: &str, config: &Map) -> bool {
     driver(driver_name)
         .is_ok_and(|driver| driver.keys.iter().any(|key| key.name == COMPRESSION.name))
-        && Effective::pool(config).is_on(COMPRESSION.name)
+        && Effective::pool(config).is_on(setting::pool::RSYNC_COMPRESSION)
 }
 
 /// Checks the configuration of a pool. Keys of the cluster and of a member may be mixed.

@@ -57,7 +57,7 @@ const UNSUPPORTED: &[Key] = &[
 
 /// Returns whether a feature is on.
 pub fn has(config: &Map, feature: &str) -> bool {
-    Effective::project(config).is_on(feature)
+    Effective::project(config).is_on_by_name(feature)
 }
 
 /// Returns whether the restrictions of a project apply to all clients.

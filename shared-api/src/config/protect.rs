@@ -6,7 +6,7 @@ use super::check::{Checked, any, ensure};
 use super::device::get;
 use super::keys::Type::Text;
 use super::keys::{Key, Suggestion, key};
-use super::{Effective, Invalid, Map, Schedule, instance, keep};
+use super::{Effective, Invalid, Map, Schedule, instance, keep, setting};
 
 pub const POLICY: &str = "protect.policy";
 pub const SNAPSHOTS_KEEP: &str = "snapshots.keep";
@@ -15,7 +15,7 @@ pub const SCHEDULE: &str = "backups.schedule";
 pub const KEEP: &str = "backups.keep";
 pub const TEST_SCHEDULE: &str = "backups.test.schedule";
 pub const TEST_COMMAND: &str = "backups.test.command";
-pub const TEST_TIMEOUT: &str = "backups.test.timeout";
+pub const TEST_TIMEOUT: &str = setting::instance::BACKUPS_TEST_TIMEOUT.name;
 
 /// The longest time for a restore test, in seconds.
 const TEST_TIMEOUT_MAX: u64 = 24 * 3600;
@@ -52,7 +52,9 @@ impl Backups {
             keep: config.get(KEEP).parse().unwrap_or_default(),
             test_schedule: config.get(TEST_SCHEDULE).parse().unwrap_or_default(),
             test_command: config.get(TEST_COMMAND).to_owned(),
-            test_timeout: Duration::from_secs(config.parsed(TEST_TIMEOUT)),
+            test_timeout: Duration::from_secs(
+                config.parsed(setting::instance::BACKUPS_TEST_TIMEOUT),
+            ),
         }
     }
 }

@@ -5,20 +5,20 @@ use std::net::IpAddr;
 use super::check::{ensure, reject};
 use super::device::{file_mode, get, unix_id};
 use super::keys::Type::{Boolean, Text};
-use super::keys::{Key, key};
-use super::{Devices, Effective, Map};
+use super::keys::{Key, key, row};
+use super::{Devices, Effective, Map, setting};
 
 pub(super) const KEYS: &[Key] = &[
-    key("bind", Text(bind), "host", "Side that listens: host or instance"),
+    row(setting::proxy::BIND, Text(bind), "Side that listens: host or instance"),
     key("connect", Text(endpoint), "", "Target address, such as tcp:127.0.0.1:80").required(),
-    key("gid", Text(unix_id), "0", "Group of the listening socket"),
+    row(setting::proxy::GID, Text(unix_id), "Group of the listening socket"),
     key("listen", Text(endpoint), "", "Address to listen on, such as tcp:0.0.0.0:80").required(),
-    key("mode", Text(file_mode), "0644", "Mode of the listening socket"),
-    key("nat", Boolean, "false", "Whether to forward by NAT"),
-    key("proxy_protocol", Boolean, "false", "Whether to send a PROXY header with the client"),
-    key("security.gid", Text(unix_id), "0", "Group of the proxy process"),
-    key("security.uid", Text(unix_id), "0", "User of the proxy process"),
-    key("uid", Text(unix_id), "0", "Owner of the listening socket"),
+    row(setting::proxy::MODE, Text(file_mode), "Mode of the listening socket"),
+    row(setting::proxy::NAT, Boolean, "Whether to forward by NAT"),
+    row(setting::proxy::PROXY_PROTOCOL, Boolean, "Whether to send a PROXY header with the client"),
+    row(setting::proxy::SECURITY_GID, Text(unix_id), "Group of the proxy process"),
+    row(setting::proxy::SECURITY_UID, Text(unix_id), "User of the proxy process"),
+    row(setting::proxy::UID, Text(unix_id), "Owner of the listening socket"),
 ];
 
 /// The addresses that a proxy listens on or connects to.
@@ -46,7 +46,7 @@ pub(super) fn check(config: &Map) -> Result<(), String> {
     let endpoint = |key| parse(get(config, key).unwrap_or_default());
     let listen = endpoint("listen")?;
     let connect = endpoint("connect")?;
-    let nat = Effective::proxy(config).is_on("nat");
+    let nat = Effective::proxy(config).is_on(setting::proxy::NAT);
     let is_file = matches!(listen, Endpoint::Unix(path) if !path.starts_with('@'));
     let owned = ["uid", "gid", "mode"].iter().any(|key| get(config, key).is_some());
     if owned && !is_file {
@@ -56,10 +56,10 @@ pub(super) fn check(config: &Map) -> Result<(), String> {
         );
     }
     let to_tcp = matches!(connect, Endpoint::Ip { protocol: "tcp", .. });
-    if Effective::proxy(config).is_on("proxy_protocol") && (!to_tcp || nat) {
+    if Effective::proxy(config).is_on(setting::proxy::PROXY_PROTOCOL) && (!to_tcp || nat) {
         return reject("The PROXY header can only be sent to tcp servers in non-nat mode");
     }
-    if nat && Effective::proxy(config).get("bind") != "host" {
+    if nat && Effective::proxy(config).text(setting::proxy::BIND) != "host" {
         return reject("Only host-bound proxies can use NAT");
     }
     match (&listen, &connect) {

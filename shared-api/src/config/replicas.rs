@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::check::{Checked, ensure};
-use super::{Devices, Effective, Map, device};
+use super::{Devices, Effective, Map, device, setting};
 
-pub const COUNT: &str = "replicas.count";
+pub const COUNT: &str = setting::instance::REPLICAS_COUNT.name;
 pub const FAILOVER: &str = "replicas.failover";
 pub const INTERVAL: &str = "replicas.interval";
 
@@ -37,7 +37,7 @@ impl Settings {
     pub fn of(config: &Map) -> Self {
         let config = Effective::instance(config);
         Self {
-            count: config.parsed(COUNT),
+            count: config.parsed(setting::instance::REPLICAS_COUNT),
             interval: parse_interval(config.get(INTERVAL)).unwrap_or(INTERVAL_MIN),
             failover: if config.get(FAILOVER) == "manual" { Mode::Manual } else { Mode::Automatic },
         }

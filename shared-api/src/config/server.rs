@@ -4,8 +4,8 @@ pub use super::keys::Scope;
 
 use super::check::{any, ensure, expiry, interface, parse_bool, uint32};
 use super::keys::Type::{Boolean, Integer, Size, Text};
-use super::keys::{Key, Suggestion, key};
-use super::{Map, ovn};
+use super::keys::{Key, Suggestion, key, row};
+use super::{Map, ovn, setting};
 use crate::address::Address;
 use crate::architecture::Architecture;
 
@@ -39,9 +39,9 @@ pub const METRICS_AUTHENTICATION: &str = "core.metrics_authentication";
 /// The address at which the other members reach this one.
 pub const CLUSTER_ADDRESS: &str = "cluster.https_address";
 /// The delay of automatic failovers. Instances in Ceph only fail over automatically if it is not 0.
-pub const HEALING_THRESHOLD: &str = "cluster.healing_threshold";
+pub const HEALING_THRESHOLD: &str = setting::server::CLUSTER_HEALING_THRESHOLD.name;
 /// The limit for all rounds that one member sends, or 0.
-pub const REPLICAS_BANDWIDTH: &str = "cluster.replicas_bandwidth";
+pub const REPLICAS_BANDWIDTH: &str = setting::server::CLUSTER_REPLICAS_BANDWIDTH.name;
 
 const OVN_SOCKET: &str = "unix:/var/run/ovn/ovnnb_db.sock";
 
@@ -49,13 +49,25 @@ const OVN_SOCKET: &str = "unix:/var/run/ovn/ovnnb_db.sock";
 pub const KEYS: &[Key] = &[
     key("backups.compression_algorithm", Text(compression), "gzip", "Compression of backups"),
     key(CLUSTER_ADDRESS, Text(member_address), "", "Address for the other members").local(),
-    key(HEALING_THRESHOLD, Text(uint32), "0", "Least seconds of silence before a failover"),
+    row(
+        setting::server::CLUSTER_HEALING_THRESHOLD,
+        Text(uint32),
+        "Least seconds of silence before a failover",
+    ),
     key("cluster.images_minimal_replica", Text(replicas), "3", "Copies of each image (-1: all)"),
-    key("cluster.join_token_expiry", Text(expiry), "3H", "Lifetime of join tokens"),
-    key("cluster.max_standby", Text(standbys), "2", "Maximum number of standby replicas"),
-    key("cluster.max_voters", Text(voters), "3", "Maximum number of voters"),
-    key("cluster.offline_threshold", Text(threshold), "20", "Seconds until a member is offline"),
-    key(REPLICAS_BANDWIDTH, Size, "0", "Bytes per second with which a member sends replicas"),
+    row(setting::server::CLUSTER_JOIN_TOKEN_EXPIRY, Text(expiry), "Lifetime of join tokens"),
+    row(setting::server::CLUSTER_MAX_STANDBY, Text(standbys), "Maximum number of standby replicas"),
+    row(setting::server::CLUSTER_MAX_VOTERS, Text(voters), "Maximum number of voters"),
+    row(
+        setting::server::CLUSTER_OFFLINE_THRESHOLD,
+        Text(threshold),
+        "Seconds until a member is offline",
+    ),
+    row(
+        setting::server::CLUSTER_REPLICAS_BANDWIDTH,
+        Size,
+        "Bytes per second with which a member sends replicas",
+    ),
     key(DNS_ADDRESS, Text(address), "", "Address of the DNS server for zones").local(),
     key(HTTPS_ADDRESS, Text(address), "", "Address of the API").local(),
     key("core.https_allowed_credentials", Boolean, "false", "Access-Control-Allow-Credentials"),
@@ -71,11 +83,15 @@ pub const KEYS: &[Key] = &[
     key("core.shutdown_timeout", Integer, "5", "Minutes to wait for operations at shutdown")
         .ignored(),
     key(TRUST_PASSWORD, Text(any), "", "Password with which clients add themselves"),
-    key("images.auto_update_cached", Boolean, "true", "Whether to update cached images"),
-    key("images.auto_update_interval", Integer, "6", "Hours between updates of images"),
+    row(setting::server::IMAGES_AUTO_UPDATE_CACHED, Boolean, "Whether to update cached images"),
+    row(setting::server::IMAGES_AUTO_UPDATE_INTERVAL, Integer, "Hours between updates of images"),
     key("images.compression_algorithm", Text(compression), "gzip", "Compression of images"),
     key("images.default_architecture", Text(architecture), "", "Preferred architecture of images"),
-    key("images.remote_cache_expiry", Integer, "10", "Days until unused images are deleted"),
+    row(
+        setting::server::IMAGES_REMOTE_CACHE_EXPIRY,
+        Integer,
+        "Days until unused images are deleted",
+    ),
     key(ovn::CA_CERT, Text(ovn::pem), "", "Authority of OVN, instead of /etc/ovn/ovn-central.crt"),
     key(ovn::CLIENT_CERT, Text(ovn::pem), "", "Certificate for OVN, instead of /etc/ovn/cert_host"),
     key(ovn::CLIENT_KEY, Text(ovn::pem), "", "Private key for OVN, instead of /etc/ovn/key_host"),

@@ -2,8 +2,8 @@
 
 use super::check::{Checked, any, ensure};
 use super::keys::Type::{Size, Text};
-use super::keys::{Key, check_options, key};
-use super::{Effective, Invalid, Map, Schedule, keep, schedule};
+use super::keys::{Key, check_options, key, row};
+use super::{Effective, Invalid, Map, Schedule, keep, schedule, setting};
 use crate::size;
 
 const JOBS_MAX: usize = 64;
@@ -13,14 +13,26 @@ const NAME_BYTES_MAX: usize = 63;
 
 /// The keys of backup targets.
 pub const KEYS: &[Key] = &[
-    key("check.parts", Text(parts), "30", "Scheduled checks that together read all data"),
-    key("check.schedule", Text(schedule::check), "@daily", "Times of checks of the repository"),
-    key("database.keep", Text(keep::check), "daily=14,monthly=12", "Database backups to keep"),
-    key("database.schedule", Text(schedule::check), "@daily", "Times of backups of the database"),
-    key("limits.download", Size, "0", "Bytes per second that each restore reads"),
-    key("limits.jobs", Text(jobs), "2", "Backups and tests that a member runs at once"),
-    key("limits.upload", Size, "0", "Bytes per second that a member writes"),
-    key("prune.schedule", Text(schedule::check), "@daily", "Times at which keep rules are applied"),
+    row(setting::target::CHECK_PARTS, Text(parts), "Scheduled checks that together read all data"),
+    row(
+        setting::target::CHECK_SCHEDULE,
+        Text(schedule::check),
+        "Times of checks of the repository",
+    ),
+    row(setting::target::DATABASE_KEEP, Text(keep::check), "Database backups to keep"),
+    row(
+        setting::target::DATABASE_SCHEDULE,
+        Text(schedule::check),
+        "Times of backups of the database",
+    ),
+    row(setting::target::LIMITS_DOWNLOAD, Size, "Bytes per second that each restore reads"),
+    row(setting::target::LIMITS_JOBS, Text(jobs), "Backups and tests that a member runs at once"),
+    row(setting::target::LIMITS_UPLOAD, Size, "Bytes per second that a member writes"),
+    row(
+        setting::target::PRUNE_SCHEDULE,
+        Text(schedule::check),
+        "Times at which keep rules are applied",
+    ),
     key("s3.region", Text(any), "", "Region of the S3 bucket"),
     key("tls.ca", Text(certificates), "", "Certificates that sign that of the server (PEM)"),
     key("user.*", Text(any), "", "Free text"),
@@ -47,16 +59,16 @@ impl Settings {
     pub fn of(config: &Map) -> Self {
         let config = Effective::target(config);
         let rate = |key| Some(config.parsed::<size::Size>(key).bytes()).filter(|rate| *rate > 0);
-        let jobs: usize = config.parsed("limits.jobs");
+        let jobs: usize = config.parsed(setting::target::LIMITS_JOBS);
         Self {
-            check_parts: config.parsed("check.parts"),
-            check_schedule: config.parsed("check.schedule"),
-            database_keep: config.parsed("database.keep"),
-            database_schedule: config.parsed("database.schedule"),
-            download: rate("limits.download"),
+            check_parts: config.parsed(setting::target::CHECK_PARTS),
+            check_schedule: config.parsed(setting::target::CHECK_SCHEDULE),
+            database_keep: config.parsed(setting::target::DATABASE_KEEP),
+            database_schedule: config.parsed(setting::target::DATABASE_SCHEDULE),
+            download: rate(setting::target::LIMITS_DOWNLOAD),
             jobs,
-            upload: rate("limits.upload").map(|rate| rate.div_ceil(jobs as u64)),
-            prune_schedule: config.parsed("prune.schedule"),
+            upload: rate(setting::target::LIMITS_UPLOAD).map(|rate| rate.div_ceil(jobs as u64)),
+            prune_schedule: config.parsed(setting::target::PRUNE_SCHEDULE),
             region: config.get("s3.region").to_owned(),
             ca: config.get("tls.ca").to_owned(),
         }

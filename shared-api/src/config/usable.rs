@@ -15,7 +15,7 @@ use super::keys::matches;
 use super::limits::{Allowance, KERNEL_LIMITS, KernelLimit, Memory};
 use super::proxy::{self, Endpoint};
 use super::{
-    Devices, Effective, Invalid, Map, Schedule, effect, idmap, interface_names, protect,
+    Devices, Effective, Invalid, Map, Schedule, effect, idmap, interface_names, protect, setting,
     snapshot_names, syscalls,
 };
 
@@ -166,9 +166,12 @@ fn claims(config: &Map, name: &str, device: &Map) -> Vec<String> {
             let on_host = on_host.map(|name| format!("the interface \"{name}\" of the host"));
             on_host.into_iter().chain([name]).collect()
         }
-        Some("proxy") if !Effective::proxy(device).is_on("nat") => {
-            let side =
-                if Effective::proxy(device).get("bind") == "host" { "host" } else { "instance" };
+        Some("proxy") if !Effective::proxy(device).is_on(setting::proxy::NAT) => {
+            let side = if Effective::proxy(device).text(setting::proxy::BIND) == "host" {
+                "host"
+            } else {
+                "instance"
+            };
             match proxy::parse(get(device, "listen").unwrap_or_default()) {
                 Ok(Endpoint::Ip { protocol, address, ports }) => {
                     let claim = |port| format!("{protocol} port {port} of {address} on the {side}");

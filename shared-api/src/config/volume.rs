@@ -2,8 +2,8 @@
 
 use super::check::{any, expiry};
 use super::keys::Type::{Boolean, Size, Text};
-use super::keys::{Key, Problem, key, matches, unsupported, validate as check_keys};
-use super::{Invalid, Map, protect, schedule, snapshot_names};
+use super::keys::{Key, Problem, key, matches, row, unsupported, validate as check_keys};
+use super::{Invalid, Map, protect, schedule, setting, snapshot_names};
 
 /// The keys of custom volumes. A pool has some of them with the prefix `volume.`, as the initial value.
 pub const KEYS: &[Key] = &[
@@ -18,10 +18,9 @@ pub const KEYS: &[Key] = &[
         "Whether instances with other IDs can use it; they always can",
     )
     .ignored(),
-    key(
-        "security.unmapped",
+    row(
+        setting::volume::SECURITY_UNMAPPED,
         Boolean,
-        "false",
         "Whether files keep the IDs of the host in instances",
     ),
     key("size", Size, "", "Maximum size"),

@@ -3,14 +3,14 @@
 use super::acl::check_options;
 use super::check::{any, ip};
 use super::keys::Type::{Boolean, Text};
-use super::keys::{Key, key, unsupported};
+use super::keys::{Key, key, row, unsupported};
 use super::network::{domain, domains};
-use super::{Invalid, Map};
+use super::{Invalid, Map, setting};
 
 /// The keys of zones.
 pub const KEYS: &[Key] = &[
     key("dns.nameservers", Text(domains), "", "Name servers of the zone, separated by commas"),
-    key("network.nat", Boolean, "true", "Whether to include subnets with NAT"),
+    row(setting::zone::NETWORK_NAT, Boolean, "Whether to include subnets with NAT"),
     key("peers.*.address", Text(ip), "", "Address of a DNS server that may copy the zone"),
     unsupported("peers.*.key"),
     key("user.*", Text(any), "", "Free text"),

@@ -27,8 +27,13 @@ pub(crate) fn defaults(files: &[File]) -> Vec<String> {
     violations
 }
 
-/// Returns the name in a row `key("name", type, "default", "description")` that has a default.
+/// Returns the name in a row `key("name", type, "default", "description")` that has a default, or in a constant
+/// `NAME: type = ("name", "default");`.
 fn key_with_default(line: &str) -> Option<&str> {
+    if let Some((_, constant)) = line.split_once(" = (\"") {
+        return constant.split('"').next().filter(|name| name.contains('.'));
+    }
+
     let mut texts = line.trim().strip_prefix("key(\"")?.split('"').step_by(2);
     let name = texts.next()?;
     let default = Vec::from_iter(texts).into_iter().nth_back(1)?;
@@ -40,6 +45,7 @@ fn key_with_default(line: &str) -> Option<&str> {
 fn a_default_outside_of_the_tables_is_found() {
     let table = "key(\"a.b\", Integer, \"3\", \"B\"),\nkey(\"a.c\", Integer, \"\", \"C\"),\n";
     for (code, violations) in [
+        ("A_D: u8 = (\"a.d\", \"3\");\nget(config, \"a.d\").unwrap_or(\"3\")", 1),
         ("get(config, \"a.b\").unwrap_or(\"3\")", 1),
         ("get(config, name).is_none_or(is_true)", 1),
         ("get(config, \"a.c\").unwrap_or(pool_name)", 0),

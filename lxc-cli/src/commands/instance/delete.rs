@@ -2,7 +2,7 @@
 
 use anyhow::{anyhow, bail, ensure};
 use serde::de::IgnoredAny;
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::instances::{Instance, InstanceStatePut};
 use shared_api::operations::StatusCode;
 use shared_api::paths;
@@ -92,7 +92,7 @@ async fn delete(target: &Target, force: bool) -> anyhow::Result<()> {
         let stopped = state::put(client, name, &stop).await;
         stopped.map_err(|error| anyhow!("Stopping the instance failed: {error}"))?;
         let config = Effective::instance(&instance.expanded_config);
-        if instance.ephemeral && !config.is_on("security.protection.delete") {
+        if instance.ephemeral && !config.is_on(setting::instance::SECURITY_PROTECTION_DELETE) {
             return Ok(());
         }
     }

@@ -6,7 +6,7 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use shared_api::backups::Overrides;
 use shared_api::config::instance::APPLY_TEMPLATE;
-use shared_api::config::{Effective, device};
+use shared_api::config::{Effective, device, setting};
 use shared_api::instances::{Instance, InstancePost, InstancePut, InstanceStatePut, InstancesPost};
 use shared_api::migration::Peer;
 use shared_api::operations::StatusCode;
@@ -66,7 +66,10 @@ impl Transfer<'_> {
     /// anything fails, it continues at the old one.
     pub(super) async fn relocate(&self, found: &Instance) -> anyhow::Result<()> {
         let config = Effective::instance(&found.expanded_config);
-        ensure!(!config.is_on("security.protection.delete"), "Instance is protected");
+        ensure!(
+            !config.is_on(setting::instance::SECURITY_PROTECTION_DELETE),
+            "Instance is protected"
+        );
         let backups = self.source.in_project(&paths::instance_backups(self.name), &[]);
         ensure!(
             self.source.get::<Vec<String>>(&backups).await?.is_empty(),
@@ -80,7 +83,8 @@ impl Transfer<'_> {
                 "An ephemeral instance would be deleted when it stops; copy it"
             );
             self.require_vacant().await?;
-            let timeout = config.parsed("boot.host_shutdown_timeout");
+            // The API also accepts a negative timeout.
+            let timeout = config.get(setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT.name).parse()?;
             let stop = InstanceStatePut { timeout, ..action("stop") };
             let stopped = state::put(self.source, self.name, &stop).await;
             stopped.context("Stopping the instance failed")?;

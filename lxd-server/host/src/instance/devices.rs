@@ -3,7 +3,7 @@
 use containers::{Device, Disk, Node, Propagation};
 use nix::sys::stat::{major, minor};
 use shared_api::config::device::get;
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
@@ -48,7 +48,7 @@ async fn disk(name: &str, device: &Map) -> Result<Option<Disk>, Error> {
     let source = Path::new(source);
     let path = Path::new(path);
     let options = Effective::disk(device);
-    if !options.is_on("required") && !source.exists() {
+    if !options.is_on(setting::disk::REQUIRED) && !source.exists() {
         return Ok(None);
     }
     // Below /dev, the device file itself is meant.
@@ -60,10 +60,10 @@ async fn disk(name: &str, device: &Map) -> Result<Option<Disk>, Error> {
     Ok(Some(Disk {
         source: source.into(),
         path: path.into(),
-        readonly: options.is_on("readonly"),
-        recursive: options.is_on("recursive"),
-        shift: options.is_on("shift"),
-        propagation: match options.get("propagation").trim_start_matches('r') {
+        readonly: options.is_on(setting::disk::READONLY),
+        recursive: options.is_on(setting::disk::RECURSIVE),
+        shift: options.is_on(setting::disk::SHIFT),
+        propagation: match options.text(setting::disk::PROPAGATION).trim_start_matches('r') {
             "shared" => Propagation::Shared,
             "slave" => Propagation::Slave,
             "unbindable" => Propagation::Unbindable,
@@ -107,16 +107,20 @@ fn node(name: &str, device: &Map) -> Result<Option<Node>, Error> {
         number("major").or(device_number(major)).zip(number("minor").or(device_number(minor)));
     let Some((major, minor)) = numbers else {
         let reason = "The required device path doesn't exist and the major and minor settings are not specified";
-        return if unix.is_on("required") { Err(failed(name, reason)) } else { Ok(None) };
+        return if unix.is_on(setting::unix::REQUIRED) {
+            Err(failed(name, reason))
+        } else {
+            Ok(None)
+        };
     };
     Ok(Some(Node {
         path: get(device, "path").unwrap_or(source).into(),
         block,
         major,
         minor,
-        mode: unix.mode("mode"),
-        uid: unix.parsed("uid"),
-        gid: unix.parsed("gid"),
+        mode: unix.mode(setting::unix::MODE),
+        uid: unix.parsed(setting::unix::UID),
+        gid: unix.parsed(setting::unix::GID),
     }))
 }
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use containers::{Device, Node};
 use nix::sys::stat::{major, minor};
 use shared_api::config::device::get;
-use shared_api::config::{Devices, Effective, Map};
+use shared_api::config::{Devices, Effective, Map, setting};
 use shared_api::resources::Card;
 
 use super::Error;
@@ -47,7 +47,7 @@ pub(super) fn require(
     for (name, device) in devices.iter().filter(|(name, _)| !attached.contains_key(*name)) {
         let reason = match get(device, "type") {
             Some("gpu") => "Failed to detect requested GPU device",
-            Some("usb") if Effective::usb(device).is_on("required") => {
+            Some("usb") if Effective::usb(device).is_on(setting::usb::REQUIRED) => {
                 "Required USB device not found"
             }
             _ => continue,
@@ -76,9 +76,9 @@ fn nodes(root: &Path, device: &Map) -> Vec<Node> {
             block: false,
             major: major(number).try_into().ok()?,
             minor: minor(number).try_into().ok()?,
-            mode: owner.mode("mode"),
-            uid: owner.parsed("uid"),
-            gid: owner.parsed("gid"),
+            mode: owner.mode(setting::unix::MODE),
+            uid: owner.parsed(setting::unix::UID),
+            gid: owner.parsed(setting::unix::GID),
         })
     };
     names.into_iter().filter_map(node).collect()

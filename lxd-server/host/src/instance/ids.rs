@@ -3,7 +3,7 @@
 use containers::{Container, IdKind, Ids, SharedIds};
 use serde_json::json;
 use shared_api::config::device::get;
-use shared_api::config::{Effective, Map, idmap};
+use shared_api::config::{Effective, Map, idmap, setting};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -24,13 +24,13 @@ const RESERVED: &str = "ids";
 /// Chooses how the owners of files are mapped. If the file system cannot map them at the mount, the owners of its files
 /// are changed on disk.
 pub(super) fn choose(root: &Path, container: &Container, config: &Map) -> io::Result<Ids> {
-    let is_privileged = Effective::instance(config).is_on("security.privileged");
+    let is_privileged = Effective::instance(config).is_on(setting::instance::SECURITY_PRIVILEGED);
     let (base, count) = if is_privileged { (0, 0) } else { wanted_range(container, config)? };
     let supports_idmap = containers::supports_idmap(root);
     let wanted = if is_privileged || supports_idmap { 0 } else { base };
     let current = shift(root)?;
     if current != wanted {
-        if Effective::instance(config).is_on("security.protection.shift") {
+        if Effective::instance(config).is_on(setting::instance::SECURITY_PROTECTION_SHIFT) {
             let text = "The owners of its files must be changed, which security.protection.shift does not allow";
             return Err(io::Error::new(ErrorKind::PermissionDenied, text));
         }
@@ -103,7 +103,9 @@ fn requested(config: &Map, all: (u32, u32)) -> (Option<u32>, u32) {
     let number = |key: &str| get(config, key).and_then(|value| value.parse::<u32>().ok());
     let base = number("security.idmap.base");
     let size = number("security.idmap.size");
-    if base.is_some() || Effective::instance(config).is_on("security.idmap.isolated") {
+    if base.is_some()
+        || Effective::instance(config).is_on(setting::instance::SECURITY_IDMAP_ISOLATED)
+    {
         return (base, size.unwrap_or(ISOLATED_IDS));
     }
     (Some(all.0), size.unwrap_or(all.1).min(all.1))

@@ -5,7 +5,7 @@ use containers::{DiskLimit, Limits};
 use nix::sys::stat::{major, minor};
 use shared_api::config::device::{Rate, get, parse_rate};
 use shared_api::config::limits::{Allowance, Cpus, KernelLimit, Memory, ranges};
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 use shared_api::size::Size;
 use std::fs;
 use std::num::NonZero;
@@ -80,8 +80,8 @@ fn of(id: InstanceId, config: &Map) -> Limits {
     let memory = get("limits.memory").and_then(|value| value.parse::<Memory>().ok());
     let memory = memory.map(|memory| memory.bytes(facts::system().total_ram));
     let effective = Effective::instance(config);
-    let is_soft = effective.get("limits.memory.enforce") == "soft";
-    let (shares, cpu_quota) = match effective.parsed("limits.cpu.allowance") {
+    let is_soft = effective.text(setting::instance::LIMITS_MEMORY_ENFORCE) == "soft";
+    let (shares, cpu_quota) = match effective.parsed(setting::instance::LIMITS_CPU_ALLOWANCE) {
         Allowance::Share(percent) => (SHARES * u64::from(percent) / 100, None),
         Allowance::Quota { time, period } => {
             (SHARES, Some((u64::from(time) * 1000, u64::from(period) * 1000)))
@@ -89,12 +89,13 @@ fn of(id: InstanceId, config: &Map) -> Limits {
     };
     let has_share = cpu_quota.is_none() && get("limits.cpu.allowance").is_some();
     let shares = (has_share || get("limits.cpu.priority").is_some()).then(|| {
-        shares.saturating_sub(10 - effective.parsed::<u64>("limits.cpu.priority").min(10))
+        shares.saturating_sub(10 - effective.parsed(setting::instance::LIMITS_CPU_PRIORITY).min(10))
     });
     Limits {
         memory: memory.filter(|_| !is_soft),
         memory_soft: memory.map(|memory| if is_soft { memory } else { memory / 10 * 9 }),
-        swap: get("limits.memory.swap").map(|_| effective.is_on("limits.memory.swap")),
+        swap: get("limits.memory.swap")
+            .map(|_| effective.is_on(setting::instance::LIMITS_MEMORY_SWAP)),
         processes: get("limits.processes").and_then(|value| value.parse().ok()),
         cpus: get("limits.cpu").and_then(|value| Some(cpus(id, &value.parse().ok()?))),
         cpu_quota,

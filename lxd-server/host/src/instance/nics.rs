@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use sha2::{Digest, Sha256};
 use shared_api::config::device::get;
 use shared_api::config::nic::{has_vlans, tagged_vlans};
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -96,7 +96,7 @@ pub(super) fn nic(instance: &Instance, name: &str, device: &Map) -> Result<Nic, 
         },
         vlan: match &link {
             Link::Bridge { .. } => None,
-            _ => vlan.map(|id| Vlan { id, gvrp: Effective::nic(device).is_on("gvrp") }),
+            _ => vlan.map(|id| Vlan { id, gvrp: Effective::nic(device).is_on(setting::nic::GVRP) }),
         },
         link,
     })
@@ -138,7 +138,7 @@ fn link(device: &Map) -> Result<Link, String> {
         },
         _ => Link::Bridge {
             name: parent?,
-            isolated: Effective::nic(device).is_on("security.port_isolation"),
+            isolated: Effective::nic(device).is_on(setting::nic::SECURITY_PORT_ISOLATION),
             vlans: has_vlans(device).then(|| port_vlans(device)),
         },
     })
@@ -153,7 +153,7 @@ fn port_vlans(device: &Map) -> PortVlans {
 }
 
 fn ipvlan(device: &Map, parent: String) -> Ipvlan {
-    let is_routed = Effective::nic(device).get("mode") != "l2";
+    let is_routed = Effective::nic(device).text(setting::nic::MODE) != "l2";
     let with_prefix = |item: &str| {
         let Ok(address) = item.parse::<IpAddr>() else { return item.parse().ok() };
         let length = if address.is_ipv4() { DEFAULT_PREFIX.0 } else { DEFAULT_PREFIX.1 };
@@ -180,7 +180,10 @@ fn routes(device: &Map, family: &str) -> Option<Routes> {
     get(device, &key("address"))?;
     Some(Routes {
         addresses: addresses(device, family),
-        host: nic.parsed(&key("host_address")),
+        host: nic.parsed(match family {
+            "ipv4" => setting::nic::IPV4_HOST_ADDRESS,
+            _ => setting::nic::IPV6_HOST_ADDRESS,
+        }),
         is_gateway: nic.get(&key("gateway")) != "none",
         table: table(device, family),
     })

@@ -3,7 +3,7 @@
 use containers::{Address, Proxy, Side};
 use shared_api::config::device::get;
 use shared_api::config::proxy::{Endpoint, nat_target, parse};
-use shared_api::config::{Devices, Effective, Map};
+use shared_api::config::{Devices, Effective, Map, setting};
 use std::net::SocketAddr;
 
 use crate::network::Forward;
@@ -38,7 +38,9 @@ impl Listener {
 pub fn listeners(devices: &Devices) -> Vec<Listener> {
     let mut all = Vec::new();
     for (name, device) in devices {
-        if get(device, "type") != Some("proxy") || Effective::proxy(device).get("bind") != "host" {
+        if get(device, "type") != Some("proxy")
+            || Effective::proxy(device).text(setting::proxy::BIND) != "host"
+        {
             continue;
         }
         for (address, _) in routes(device).unwrap_or_default() {
@@ -50,18 +52,29 @@ pub fn listeners(devices: &Devices) -> Vec<Listener> {
 
 /// Returns whether the firewall forwards the connections of a proxy.
 pub(super) fn is_nat(device: &Map) -> bool {
-    Effective::proxy(device).is_on("nat")
+    Effective::proxy(device).is_on(setting::proxy::NAT)
 }
 
 /// Returns a proxy without NAT.
 pub(super) fn proxy(device: &Map) -> Result<Proxy, String> {
     let proxy = Effective::proxy(device);
     Ok(Proxy {
-        listens_on: if proxy.get("bind") == "host" { Side::Host } else { Side::Container },
+        listens_on: if proxy.text(setting::proxy::BIND) == "host" {
+            Side::Host
+        } else {
+            Side::Container
+        },
         routes: routes(device)?,
-        header: proxy.is_on("proxy_protocol"),
-        socket: (proxy.parsed("uid"), proxy.parsed("gid"), proxy.mode("mode")),
-        user: (proxy.parsed("security.uid"), proxy.parsed("security.gid")),
+        header: proxy.is_on(setting::proxy::PROXY_PROTOCOL),
+        socket: (
+            proxy.parsed(setting::proxy::UID),
+            proxy.parsed(setting::proxy::GID),
+            proxy.mode(setting::proxy::MODE),
+        ),
+        user: (
+            proxy.parsed(setting::proxy::SECURITY_UID),
+            proxy.parsed(setting::proxy::SECURITY_GID),
+        ),
     })
 }
 

@@ -9,7 +9,7 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
-use shared_api::config::{Devices, Effective, Map};
+use shared_api::config::{Devices, Effective, Map, setting};
 
 use super::{Instance, django};
 use crate::programs::{Program, Status};
@@ -82,7 +82,8 @@ impl Job {
             let value = config.get(key).map(|value| value.trim_end_matches('\n'));
             value.map_or(default.unwrap_or_default(), Value::from)
         });
-        let privileged = Effective::instance(&self.config).is_on("security.privileged");
+        let privileged =
+            Effective::instance(&self.config).is_on(setting::instance::SECURITY_PRIVILEGED);
         let subject = context! {
             name => self.name.clone(),
             type => "container",

@@ -1,6 +1,6 @@
 //! The requirements that an image declares in its properties.
 
-use shared_api::config::{Effective, Map, parse_bool};
+use shared_api::config::{Effective, Map, parse_bool, setting};
 use std::path::Path;
 
 /// A file that only exists on hosts whose controllers are all in cgroup v2.
@@ -14,10 +14,14 @@ pub(super) fn unmet(config: &Map) -> Option<&'static str> {
 fn unmet_on(config: &Map, has_only_cgroup_v2: bool) -> Option<&'static str> {
     let wanted = |key: &str| config.get(key).and_then(|value| parse_bool(value));
     let is_on = |key| Effective::instance(config).is_on(key);
-    if wanted("image.requirements.privileged") == Some(false) && is_on("security.privileged") {
+    if wanted("image.requirements.privileged") == Some(false)
+        && is_on(setting::instance::SECURITY_PRIVILEGED)
+    {
         return Some("The image used by this instance is incompatible with privileged containers");
     }
-    if wanted("image.requirements.nesting") == Some(true) && !is_on("security.nesting") {
+    if wanted("image.requirements.nesting") == Some(true)
+        && !is_on(setting::instance::SECURITY_NESTING)
+    {
         return Some("The image used by this instance requires security.nesting=true");
     }
     let needs_v1 = config.get("image.requirements.cgroup").is_some_and(|value| value == "v1");

@@ -3,7 +3,7 @@
 use containers::{Link, Nic};
 use shared_api::config::device::get;
 use shared_api::config::nic::parse_rate;
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 use std::net::Ipv6Addr;
 
 use super::{Error, Instance, devices, nics, proxies};
@@ -33,12 +33,12 @@ pub(super) fn of(instance: &Instance) -> Result<InstanceRules, Error> {
 
 /// Returns the restrictions of an interface, if it has any.
 fn filter(device: &Map, nic: &Nic) -> Option<Filter> {
-    let is_on = |key: &str| Effective::nic(device).is_on(key);
+    let is_on = |key| Effective::nic(device).is_on(key);
     let rate = |key: &str| get(device, "limits.max").or(get(device, key)).and_then(parse_rate);
-    let has_ipv4 = is_on("security.ipv4_filtering");
-    let has_ipv6 = is_on("security.ipv6_filtering");
+    let has_ipv4 = is_on(setting::nic::SECURITY_IPV4_FILTERING);
+    let has_ipv6 = is_on(setting::nic::SECURITY_IPV6_FILTERING);
     // An address is only worth something together with the MAC address.
-    let has_hwaddr = has_ipv4 || has_ipv6 || is_on("security.mac_filtering");
+    let has_hwaddr = has_ipv4 || has_ipv6 || is_on(setting::nic::SECURITY_MAC_FILTERING);
     let address = |key: &str| get(device, key);
     let ipv6 = || {
         let address = address("ipv6.address")?.parse().ok()?;

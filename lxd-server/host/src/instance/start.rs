@@ -1,7 +1,7 @@
 //! Starts containers, and changes the limits and devices of running ones.
 
 use containers::{Container, IdKind, Setting, Spec};
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use std::os::unix::fs::chown;
 use std::path::PathBuf;
 
@@ -63,7 +63,8 @@ fn prepare(container: &Container, instance: &Instance, guest_api: PathBuf) -> Re
     if !rootfs.is_dir() {
         return Err(Error::NoRoot(rootfs));
     }
-    let has_guest_api = Effective::instance(&instance.config).is_on("security.devlxd");
+    let has_guest_api =
+        Effective::instance(&instance.config).is_on(setting::instance::SECURITY_DEVLXD);
     let guest_api = Some(guest_api).filter(|_| has_guest_api);
     let spec = Spec { guest_api, ..spec(container, instance, rootfs)? };
     // Only the container's root may enter the volume.
@@ -94,7 +95,7 @@ fn spec(container: &Container, instance: &Instance, root: PathBuf) -> Result<Spe
         limits: limits::all(instance)?,
         guest_api: None,
         settings: personality(instance).into_iter().chain(settings(config)?).collect(),
-        nesting: Effective::instance(config).is_on("security.nesting"),
+        nesting: Effective::instance(config).is_on(setting::instance::SECURITY_NESTING),
         syscalls: syscalls::of(config)?,
         apparmor: config.get("raw.apparmor").cloned().unwrap_or_default(),
         raw: config.get("raw.lxc").cloned().unwrap_or_default(),

@@ -1,7 +1,7 @@
 //! The rules for the system calls of containers.
 
 use containers::Syscalls;
-use shared_api::config::{Effective, Map, syscalls};
+use shared_api::config::{Effective, Map, setting, syscalls};
 
 use super::Error;
 
@@ -12,10 +12,11 @@ pub(super) const DENY: [&str; 2] = ["security.syscalls.blacklist", "security.sys
 pub(super) fn of(config: &Map) -> Result<Syscalls, Error> {
     let config = Effective::instance(config);
     // The kernel allows these calls to privileged containers.
-    let intercepts = |key: &str| config.is_on(key) && !config.is_on("security.privileged");
+    let intercepts =
+        |key| config.is_on(key) && !config.is_on(setting::instance::SECURITY_PRIVILEGED);
     let mut rules = Syscalls {
-        mknod: intercepts("security.syscalls.intercept.mknod"),
-        setxattr: intercepts("security.syscalls.intercept.setxattr"),
+        mknod: intercepts(setting::instance::SECURITY_SYSCALLS_INTERCEPT_MKNOD),
+        setxattr: intercepts(setting::instance::SECURITY_SYSCALLS_INTERCEPT_SETXATTR),
         ..Syscalls::default()
     };
     for key in DENY {

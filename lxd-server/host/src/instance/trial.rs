@@ -4,7 +4,7 @@ use base::id::InstanceId;
 use containers::{Device, Trial};
 use shared_api::config::device::get;
 use shared_api::config::usable::Changes;
-use shared_api::config::{Devices, Effective, Map};
+use shared_api::config::{Devices, Effective, Map, setting};
 use std::path::{Path, PathBuf};
 
 use super::{Instance, devices, ids, limits, no_apparmor, reason, syscalls};
@@ -13,7 +13,7 @@ use crate::programs::Program;
 
 /// Returns the reason why the changes prevent a start. The configuration and the devices include those of the profiles.
 pub(super) async fn check(config: &Map, all: &Devices, changes: &Changes) -> Result<(), String> {
-    let is_privileged = Effective::instance(config).is_on("security.privileged");
+    let is_privileged = Effective::instance(config).is_on(setting::instance::SECURITY_PRIVILEGED);
     let mut trial = Trial::default();
     let changed = changes.keys.iter().filter_map(|key| Some((key.as_str(), get(config, key)?)));
     for (key, value) in changed {
@@ -92,7 +92,7 @@ async fn check_devices(config: &Map, all: &Devices, names: &[String]) -> Result<
         devices: changed,
     };
     let is_plain = get(config, "raw.idmap").is_none()
-        && !Effective::instance(config).is_on("security.privileged");
+        && !Effective::instance(config).is_on(setting::instance::SECURITY_PRIVILEGED);
     for (name, device) in devices::all(&instance).await.map_err(|error| error.to_string())? {
         let reason = match device {
             Device::Disk(disk) if !disk.source.exists() => {

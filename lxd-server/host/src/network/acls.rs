@@ -33,7 +33,7 @@ impl Access {
             let config = Effective::network(config);
             let key = |name: &str| format!("security.acls.default.{direction}.{name}");
             let action = config.get(&key("action")).to_owned();
-            DefaultRule { action, is_logged: config.is_on(&key("logged")) }
+            DefaultRule { action, is_logged: config.is_on_by_name(&key("logged")) }
         };
         Some(Self { ingress: default("ingress"), egress: default("egress") })
     }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use rtnetlink::packet_route::link::{InfoKind, LinkMessage};
 use rtnetlink::{LinkGre, LinkVxlan};
-use shared_api::config::{Effective, Map, device, tunnel};
+use shared_api::config::{Effective, Map, device, setting, tunnel};
 
 use super::Error;
 use super::netlink::{Link, Netlink};
@@ -57,12 +57,12 @@ fn parse(network: &str, tunnel: &str, config: &Map) -> Option<ExternalTunnel> {
     let ends = match value("protocol")? {
         "gre" => Ends::Gre { remote: remote.filter(|_| local.is_some())? },
         _ => Ends::Vxlan {
-            id: effective.parsed(&key("id")),
+            id: effective.parsed_for(setting::network::TUNNEL_ID, tunnel),
             port: value("port").and_then(|port| port.parse().ok()),
             remote: remote.filter(|_| local.is_some()),
-            group: effective.parsed(&key("group")),
+            group: effective.parsed_for(setting::network::TUNNEL_GROUP, tunnel),
             interface: value("interface").map(str::to_owned),
-            ttl: effective.parsed(&key("ttl")),
+            ttl: effective.parsed_for(setting::network::TUNNEL_TTL, tunnel),
         },
     };
     Some(ExternalTunnel { name: format!("{network}-{tunnel}"), local, ends })

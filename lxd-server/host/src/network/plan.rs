@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use sha2::{Digest, Sha256};
-use shared_api::config::{Effective, Map, fan};
+use shared_api::config::{Effective, Map, Setting, fan, setting};
 
 use super::acls::Access;
 use super::address::{autoconfigured, parse_hwaddr};
@@ -147,7 +147,7 @@ impl Plan {
             ports: config.list("bridge.external_interfaces").map(str::to_owned).collect(),
             ovn_port: super::local_gateway::port(network),
             dns: Dns {
-                names: Effective::network(config.0).get("dns.mode") != "none",
+                names: Effective::network(config.0).text(setting::network::DNS_MODE) != "none",
                 is_dynamic: has_dynamic_names(&network.config),
                 domain: domain(&network.config)?,
                 search: config.words("dns.search")?,
@@ -177,7 +177,7 @@ impl Plan {
             dns: Dns {
                 names: false,
                 is_dynamic: false,
-                domain: Effective::network(&Map::new()).parsed("dns.domain"),
+                domain: domain(&Map::new()).expect("the default domain is a word"),
                 search: Vec::new(),
             },
             tunnel: None,
@@ -272,7 +272,7 @@ pub fn address_ranges(config: &Map, family: &str) -> Vec<(IpAddr, IpAddr)> {
 
 /// Returns whether instances can register names by DHCP.
 pub fn has_dynamic_names(config: &Map) -> bool {
-    Effective::network(config).get("dns.mode") == "dynamic"
+    Effective::network(config).text(setting::network::DNS_MODE) == "dynamic"
 }
 
 /// Returns the domain of the names of instances.
@@ -293,18 +293,18 @@ fn v4(config: &Config) -> Result<Option<V4>, Error> {
     Ok(Some(V4 {
         address,
         is_shared: !fan::is_enabled(config.0),
-        nat: config.nat("ipv4.nat", "ipv4.nat.address")?,
-        dhcp: config.is_enabled("ipv4.dhcp").then_some(dhcp),
-        routing: config.is_enabled("ipv4.routing"),
-        firewall: config.is_enabled("ipv4.firewall"),
+        nat: config.nat(setting::network::IPV4_NAT, "ipv4.nat.address")?,
+        dhcp: config.is_enabled(setting::network::IPV4_DHCP).then_some(dhcp),
+        routing: config.is_enabled(setting::network::IPV4_ROUTING),
+        firewall: config.is_enabled(setting::network::IPV4_FIREWALL),
     }))
 }
 
 fn v6(config: &Config) -> Result<Option<V6>, Error> {
     let Some(address) = config.address::<Ipv6Net>("ipv6.address")? else { return Ok(None) };
-    let dhcp = if !config.is_enabled("ipv6.dhcp") {
+    let dhcp = if !config.is_enabled(setting::network::IPV6_DHCP) {
         Dhcp6::Off
-    } else if config.is_enabled("ipv6.dhcp.stateful") {
+    } else if config.is_enabled(setting::network::IPV6_DHCP_STATEFUL) {
         Dhcp6::Stateful {
             ranges: match config.ranges("ipv6.dhcp.ranges")? {
                 ranges if ranges.is_empty() => default_range_v6(address),
@@ -317,10 +317,10 @@ fn v6(config: &Config) -> Result<Option<V6>, Error> {
     };
     Ok(Some(V6 {
         address,
-        nat: config.nat("ipv6.nat", "ipv6.nat.address")?,
+        nat: config.nat(setting::network::IPV6_NAT, "ipv6.nat.address")?,
         dhcp,
-        routing: config.is_enabled("ipv6.routing"),
-        firewall: config.is_enabled("ipv6.firewall"),
+        routing: config.is_enabled(setting::network::IPV6_ROUTING),
+        firewall: config.is_enabled(setting::network::IPV6_FIREWALL),
     }))
 }
 
@@ -347,7 +347,7 @@ impl<'a> Config<'a> {
         self.0.get(key).map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    fn is_enabled(&self, key: &str) -> bool {
+    fn is_enabled(&self, key: Setting<bool>) -> bool {
         Effective::network(self.0).is_on(key)
     }
 
@@ -382,13 +382,13 @@ impl<'a> Config<'a> {
 
     fn nat<A: FromStr>(
         &self,
-        key: &'static str,
+        key: Setting<bool>,
         address: &'static str,
     ) -> Result<Option<Nat<A>>, Error> {
         if !self.is_enabled(key) {
             return Ok(None);
         }
-        let order = match Effective::network(self.0).get(&format!("{key}.order")) {
+        let order = match Effective::network(self.0).get(&format!("{}.order", key.name)) {
             "after" => Order::After,
             _ => Order::Before,
         };

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use rtnetlink::packet_route::link::InfoKind;
 use sha2::{Digest, Sha256};
-use shared_api::config::{Effective, Map, device, encryption};
+use shared_api::config::{Effective, Map, device, encryption, setting};
 
 use super::netlink::{Entry, Link, Netlink};
 use super::nft::{Script, bits, delete_table, nft};
@@ -52,7 +52,7 @@ impl Segment {
         let chosen = device::get(config, "tunnel.cluster.id").and_then(|id| id.parse().ok());
         let port = match encryption::is_enabled(config) {
             true => encryption::INNER_PORT,
-            false => Effective::network(config).parsed("tunnel.cluster.port"),
+            false => Effective::network(config).parsed(setting::network::TUNNEL_CLUSTER_PORT),
         };
         Self { id: chosen.unwrap_or_else(|| id(name)), port }
     }

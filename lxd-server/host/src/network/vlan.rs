@@ -11,7 +11,7 @@ use rtnetlink::packet_route::link::VlanFlags;
 use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 use shared_api::config::device::get;
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 
 use super::netlink::Netlink;
 use super::plan::Plan;
@@ -34,7 +34,12 @@ impl Vlan {
         let id = get(config, "vlan")?.parse().ok()?;
         let hash = Sha256::digest(format!("{network} {parent} {id}"));
         let name = format!("lxdvl{}", &format!("{hash:x}")[..10]);
-        Some(Self { name, parent, id, gvrp: Effective::network(config).is_on("gvrp") })
+        Some(Self {
+            name,
+            parent,
+            id,
+            gvrp: Effective::network(config).is_on(setting::network::GVRP),
+        })
     }
 
     /// Creates the interface unless it exists, and brings the parent up. `root` is the daemon's directory.

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 
 use nix::sys::statfs::{BTRFS_SUPER_MAGIC, statfs};
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
@@ -203,7 +203,7 @@ pub(super) fn mount_file_system(pool: &Pool) -> Result<(), Error> {
 }
 
 fn mount_at(pool: &Pool, device: &Path) -> Result<(), Error> {
-    let options = Effective::pool(&pool.config).get("btrfs.mount_options");
+    let options = Effective::pool(&pool.config).text(setting::pool::BTRFS_MOUNT_OPTIONS);
     let program = Program::new("mount").args(["--types", "btrfs", "--options", options]);
     device::run(program.arg(device).arg(pool.path()))?;
     Ok(())

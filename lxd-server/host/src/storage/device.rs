@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::libc::O_EXCL;
 use rustix::fs::{major, minor};
-use shared_api::config::Effective;
-use shared_api::config::pool::WIPE;
+use shared_api::config::{Effective, setting};
 use tokio::runtime::Handle;
 
 use super::{Error, Pool};
@@ -63,7 +62,7 @@ pub(super) fn prepare_source(pool: &Pool, path: &Path) -> Result<PathBuf, Error>
 }
 
 fn may_wipe(pool: &Pool) -> bool {
-    Effective::pool(&pool.config).is_on(WIPE)
+    Effective::pool(&pool.config).is_on(setting::pool::SOURCE_WIPE)
 }
 
 /// Returns an error if a block device is missing or in use: mounted, or a part of another device.

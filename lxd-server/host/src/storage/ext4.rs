@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::path::Path;
 
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::size::Size;
 
 use super::managed::POOL;
@@ -27,7 +27,8 @@ pub(super) fn initial_bytes(pool: &Pool, id: &str) -> u64 {
 
 impl Ext4<'_> {
     pub(super) fn mount(&self, at: &Path) -> Result<(), Error> {
-        let options = Effective::pool(&self.pool.config).get("volume.block.mount_options");
+        let options =
+            Effective::pool(&self.pool.config).text(setting::pool::VOLUME_BLOCK_MOUNT_OPTIONS);
         // systemd has to unmount it before it stops the network.
         let network = if self.pool.capabilities().is_remote { ",_netdev" } else { "" };
         let options = format!("{options},noinit_itable{network}");

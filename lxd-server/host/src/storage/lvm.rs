@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 
 use super::ceph::rbd;
 use super::ext4::{self, Ext4};
@@ -37,7 +37,7 @@ impl ThinPool {
 
     /// Returns the name of the thin pool.
     fn thin_pool(&self) -> &str {
-        Effective::pool(&self.0.config).get("lvm.thinpool_name")
+        Effective::pool(&self.0.config).text(setting::pool::LVM_THINPOOL_NAME)
     }
 
     /// Returns fields of the volume group, or an empty text if it does not exist.

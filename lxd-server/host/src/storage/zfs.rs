@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 
 use super::managed::{Manager, POOL, Source};
 use super::{Error, Pool, Resources, device, file};
@@ -185,7 +185,7 @@ impl Manager for Dataset {
     }
 
     fn stop(&self) -> Result<(), Error> {
-        let exports = Effective::pool(&self.0.config).is_on("zfs.export");
+        let exports = Effective::pool(&self.0.config).is_on(setting::pool::ZFS_EXPORT);
         if exports && !matches!(Source::of(&self.0), Source::Existing(_)) {
             run("zpool", &["export", self.parent()])?;
         }

@@ -14,7 +14,7 @@ use crate::tasks::Task;
 use base::clock;
 use jiff::Timestamp;
 use shared_api::architecture::Architecture;
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::operations::Operation;
 use std::fs;
 use std::time::Duration;
@@ -108,9 +108,9 @@ impl Work {
     fn read(tx: &mut Tx<'_>, now: Timestamp) -> Result<Self> {
         let keys = config::all(tx)?;
         let settings = Effective::server(&keys);
-        let days: i64 = settings.parsed("images.remote_cache_expiry");
-        let interval: i64 = settings.parsed("images.auto_update_interval");
-        let with_cached = settings.is_on("images.auto_update_cached");
+        let days: i64 = settings.parsed(setting::server::IMAGES_REMOTE_CACHE_EXPIRY);
+        let interval: i64 = settings.parsed(setting::server::IMAGES_AUTO_UPDATE_INTERVAL);
+        let with_cached = settings.is_on(setting::server::IMAGES_AUTO_UPDATE_CACHED);
         let oldest = hours_before(now, days.saturating_mul(24));
 
         let mut work = Self { expired: Vec::new(), updatable: Vec::new(), interval };

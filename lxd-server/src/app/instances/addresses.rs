@@ -346,7 +346,7 @@ fn source(tx: &mut Tx<'_>, holder: &Holder, family: &str, nic: &Map) -> Result<O
         logical: capabilities(&network.kind).is_logical.then_some(network.id),
     });
     Ok(found.filter(|Source { config, .. }| {
-        Effective::network(config).is_on(&format!("{family}.dhcp"))
+        Effective::network(config).is_on_by_name(&format!("{family}.dhcp"))
             && !address_ranges(config, family).is_empty()
     }))
 }

@@ -12,7 +12,7 @@ use base::{clock, limits};
 use host::instance;
 use serde_json::{Value, json};
 use shared_api::config::device::get;
-use shared_api::config::{Devices, Effective, Map};
+use shared_api::config::{Devices, Effective, Map, setting};
 use shared_api::events::Kind;
 use shared_api::images::Image;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -51,7 +51,7 @@ impl Guest {
         let id = self.id.ok_or_else(|| Error::internal("pid not in container?"))?;
         let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
         // The socket only disappears at the next start.
-        match Effective::instance(&found.config).is_on("security.devlxd") {
+        match Effective::instance(&found.config).is_on(setting::instance::SECURITY_DEVLXD) {
             true => Ok(found),
             false => Err(not_authorized()),
         }
@@ -87,7 +87,7 @@ impl Guest {
     /// Returns an image that programs in the instance may download.
     pub async fn image(&self, ctx: &Context, fingerprint: &str) -> Result<Image> {
         let Expanded { row, config, .. } = self.instance(ctx).await?;
-        if !Effective::instance(&config).is_on("security.devlxd.images") {
+        if !Effective::instance(&config).is_on(setting::instance::SECURITY_DEVLXD_IMAGES) {
             return Err(not_authorized());
         }
         let image = images::get(&ctx.db, &row.project, fingerprint, false).await?;

@@ -19,7 +19,7 @@ use futures::StreamExt;
 use futures::stream;
 use host::instance::Mark;
 use host::{instance, network};
-use shared_api::config::{Effective, device, is_true};
+use shared_api::config::{Effective, Setting, device, is_true, setting};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs;
@@ -82,8 +82,8 @@ async fn catch_up(ctx: &Context) {
 }
 
 async fn start_in_order(ctx: &Context, all: Vec<Expanded>, occasion: Occasion) {
-    for group in by_priority(all.into_iter(), "boot.autostart.priority") {
-        let delay = |one: &Expanded| seconds(one, "boot.autostart.delay");
+    for group in by_priority(all.into_iter(), setting::instance::BOOT_AUTOSTART_PRIORITY) {
+        let delay = |one: &Expanded| seconds(one, setting::instance::BOOT_AUTOSTART_DELAY);
         let has_delay = group.iter().any(|one| !delay(one).is_zero());
         let at_once = if has_delay { 1 } else { AT_ONCE };
         let each = stream::iter(group);
@@ -258,7 +258,7 @@ pub(super) async fn starts_with_host(ctx: &Context, one: &Expanded) -> Result<bo
 pub async fn stop_all(ctx: &Context, is_selected: impl Fn(InstanceId) -> bool) {
     let mut all = stored(ctx).await;
     all.retain(|one| is_selected(one.row.id));
-    for group in by_priority(all.into_iter(), "boot.stop.priority") {
+    for group in by_priority(all.into_iter(), setting::instance::BOOT_STOP_PRIORITY) {
         let each = stream::iter(group);
         each.for_each_concurrent(None, async |one| {
             if let Err(error) = stop_one(ctx, &one).await {
@@ -289,7 +289,7 @@ pub(super) async fn stored(ctx: &Context) -> Vec<Expanded> {
 /// Groups instances by a key with their priority, highest first.
 fn by_priority(
     all: impl Iterator<Item = Expanded>,
-    key: &str,
+    key: Setting<i64>,
 ) -> impl Iterator<Item = Vec<Expanded>> {
     let mut groups: BTreeMap<Reverse<i64>, Vec<Expanded>> = BTreeMap::new();
     for one in all {
@@ -298,7 +298,7 @@ fn by_priority(
     groups.into_values()
 }
 
-fn seconds(one: &Expanded, key: &str) -> Duration {
+fn seconds(one: &Expanded, key: Setting<u64>) -> Duration {
     Duration::from_secs(Effective::instance(&one.config).parsed(key))
 }
 
@@ -309,7 +309,7 @@ fn report(one: &Expanded, error: &Error) {
 
 async fn stop_one(ctx: &Context, one: &Expanded) -> Result<()> {
     let id = one.row.id;
-    let timeout = seconds(one, "boot.host_shutdown_timeout");
+    let timeout = seconds(one, setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT);
     if !ctx.runtime.is_running(id) {
         return Ok(());
     }

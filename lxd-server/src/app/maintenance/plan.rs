@@ -25,7 +25,7 @@ use futures::{StreamExt, stream};
 use host::storage::volumes;
 use shared_api::cluster::EvacuationStep;
 use shared_api::config::pool::capabilities;
-use shared_api::config::{Effective, Map, device};
+use shared_api::config::{Effective, Map, device, setting};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Instances whose data is measured at the same time.
@@ -165,7 +165,7 @@ fn check_substitutes(tx: &mut Tx<'_>, member: &Candidate, instance: &Expanded) -
 /// Returns the mode of an evacuation, or else that of an instance.
 fn mode_of<'a>(instance: &'a Expanded, mode: &'a str) -> &'a str {
     if mode.is_empty() {
-        Effective::instance(&instance.config).get("cluster.evacuate")
+        Effective::instance(&instance.config).text(setting::instance::CLUSTER_EVACUATE)
     } else {
         mode
     }

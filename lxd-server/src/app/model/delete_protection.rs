@@ -6,14 +6,14 @@ use crate::db::Tx;
 use crate::db::tables::instances;
 use crate::error::{Error, Result};
 use base::id::VolumeId;
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 
 /// The key of instances and profiles.
-pub const KEY: &str = "security.protection.delete";
+pub const KEY: &str = setting::instance::SECURITY_PROTECTION_DELETE.name;
 
 /// Returns whether an expanded configuration protects its instance.
 pub fn is_on(config: &Map) -> bool {
-    Effective::instance(config).is_on(KEY)
+    Effective::instance(config).is_on(setting::instance::SECURITY_PROTECTION_DELETE)
 }
 
 /// Returns an error if an instance is protected. `action` ends the error, as in "to rebuild it".

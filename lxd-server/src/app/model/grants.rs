@@ -11,7 +11,7 @@ use crate::db::tables::{instances, profiles};
 use crate::error::{Error, Result};
 use base::id::InstanceId;
 use shared_api::config::project::VOLUMES;
-use shared_api::config::{Devices, Effective, device};
+use shared_api::config::{Devices, Effective, device, setting};
 use std::fmt;
 
 const EGRESS_ACTION: &str = "security.acls.default.egress.action";
@@ -79,7 +79,7 @@ fn grants(tx: &mut Tx<'_>, project: &str, devices: &Devices) -> Result<Vec<Grant
     if projects::owner(tx, project, VOLUMES)?.name == DEFAULT {
         for (disk, pool, volume) in device::volumes(devices) {
             all.push(Grant::Read { pool: pool.to_owned(), volume: volume.to_owned() });
-            if !Effective::disk(&devices[disk]).is_on("readonly") {
+            if !Effective::disk(&devices[disk]).is_on(setting::disk::READONLY) {
                 all.push(Grant::Write { pool: pool.to_owned(), volume: volume.to_owned() });
             }
         }

@@ -14,7 +14,7 @@ use crate::db::tables::{instances, load_balancers, network_forwards};
 use crate::error::Result;
 use ipnet::IpNet;
 use shared_api::config::network::subnet;
-use shared_api::config::{Effective, ovn};
+use shared_api::config::{Effective, ovn, setting};
 use shared_api::networks::NetworkAllocation;
 use shared_api::paths;
 use std::collections::BTreeSet;
@@ -124,6 +124,10 @@ fn single(address: &str) -> Option<IpNet> {
 }
 
 fn has_nat(network: &Object, address: IpNet) -> bool {
-    let key = if address.addr().is_ipv4() { "ipv4.nat" } else { "ipv6.nat" };
+    let key = if address.addr().is_ipv4() {
+        setting::network::IPV4_NAT
+    } else {
+        setting::network::IPV6_NAT
+    };
     Effective::network(&network.config).is_on(key)
 }

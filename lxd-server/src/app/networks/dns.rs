@@ -12,7 +12,7 @@ use crate::error::{ErrorContext, Result};
 use crate::tasks::{LastRun, Task};
 use futures::FutureExt;
 use host::network::{self, HostName, Outdated, autoconfigured, parse_hwaddr};
-use shared_api::config::{Effective, Map, device};
+use shared_api::config::{Effective, Map, device, setting};
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::sync::Arc;
@@ -219,7 +219,7 @@ pub(super) fn hosts<'a>(
 pub(in crate::app) fn addresses(network: &Map, config: &Map, name: &str, nic: &Map) -> Vec<String> {
     let value = |key| value(config, name, nic, key);
     let autoconfigured = || {
-        let is_stateful = Effective::network(network).is_on("ipv6.dhcp.stateful");
+        let is_stateful = Effective::network(network).is_on(setting::network::IPV6_DHCP_STATEFUL);
         let subnet = device::get(network, "ipv6.address").filter(|_| !is_stateful)?;
         let subnet: Ipv6Addr = subnet.split('/').next()?.parse().ok()?;
         Some(autoconfigured(subnet, parse_hwaddr(value("hwaddr")?)?).to_string())

@@ -15,7 +15,7 @@ use crate::db::tables::{instances, warnings};
 use crate::error::{Error, Result};
 use crate::peers::lookup;
 use shared_api::config::limits::Memory;
-use shared_api::config::{Devices, Effective, Map, device};
+use shared_api::config::{Devices, Effective, Map, device, setting};
 use shared_api::size::Size;
 use shared_api::{architecture, paths};
 
@@ -75,7 +75,7 @@ impl Needs {
     /// Returns the pools, networks and memory for a configuration and devices, which include those of the profiles.
     pub fn of(scope: &Scope, config: &Map, devices: &Devices) -> Self {
         let config = Effective::instance(config);
-        let is_hard = config.get("limits.memory.enforce") == "hard";
+        let is_hard = config.text(setting::instance::LIMITS_MEMORY_ENFORCE) == "hard";
         Self {
             memory: match config.get("limits.memory").parse() {
                 Ok(Memory::Bytes(bytes)) if is_hard => Some(bytes),
@@ -233,7 +233,7 @@ pub(super) async fn outdated(ctx: &Context) -> Result<Vec<u64>> {
 
 /// Returns whether `scheduler.instance` lets a member take an instance that is meant for a group or for any member.
 fn is_scheduled(member: &Member, group: Option<&str>) -> bool {
-    match (Effective::member(&member.config).get("scheduler.instance"), group) {
+    match (Effective::member(&member.config).text(setting::member::SCHEDULER_INSTANCE), group) {
         ("manual", _) | ("group", None) => false,
         (_, group) => group.is_none_or(|group| member.groups.iter().any(|name| name == group)),
     }

@@ -19,7 +19,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
 use replicated_sqlite::leases::ExpiredFence;
 use serde::{Deserialize, Serialize};
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::protection::PlannedFailover;
@@ -276,7 +276,8 @@ pub(super) async fn ask(ctx: &Context, node: u64, request: Takeover) -> Result<(
 
 /// Returns the pause between the start of an instance and the next takeover.
 fn delay(step: &Step) -> Duration {
-    let seconds = Effective::instance(&step.scope.instance.config).parsed("boot.autostart.delay");
+    let seconds = Effective::instance(&step.scope.instance.config)
+        .parsed(setting::instance::BOOT_AUTOSTART_DELAY);
     Duration::from_secs(if step.starts() { seconds } else { 0 })
 }
 

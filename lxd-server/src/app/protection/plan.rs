@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::peers::lookup;
 use base::clock;
 use jiff::Timestamp;
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::protection::PlannedFailover;
 use std::cmp::Reverse;
 
@@ -57,7 +57,8 @@ impl Step {
     }
 
     pub(super) fn priority(&self) -> i64 {
-        Effective::instance(&self.scope.instance.config).parsed("boot.autostart.priority")
+        Effective::instance(&self.scope.instance.config)
+            .parsed(setting::instance::BOOT_AUTOSTART_PRIORITY)
     }
 
     /// Returns whether the new member tries to start the instance.

@@ -14,8 +14,7 @@ use crate::tasks::{LastRun, Task};
 use base::limits::FENCE_AFTER;
 use futures::FutureExt;
 use replicated_sqlite::leases::{Fence, LEASE, MARGIN};
-use shared_api::config::Effective;
-use shared_api::config::server::HEALING_THRESHOLD;
+use shared_api::config::{Effective, setting};
 use std::collections::HashMap;
 use std::future::pending;
 use std::sync::{MutexGuard, PoisonError};
@@ -57,7 +56,9 @@ impl Task<Context> for Supervisor {
         };
 
         let settings = ctx.db.read_local(config::all).await?;
-        let threshold = Duration::from_secs(Effective::server(&settings).parsed(HEALING_THRESHOLD));
+        let threshold = Duration::from_secs(
+            Effective::server(&settings).parsed(setting::server::CLUSTER_HEALING_THRESHOLD),
+        );
         let patience = threshold.saturating_sub(LEASE + MARGIN).max(FENCE_AFTER);
 
         self.0.retain(|node, _| members.contains(node));

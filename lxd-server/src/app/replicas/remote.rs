@@ -5,9 +5,8 @@ use crate::db::tables::objects::POOLS;
 use crate::db::tables::replicas::Replicated;
 use crate::db::tables::{config, members, reports};
 use crate::error::Result;
-use shared_api::config::Effective;
 use shared_api::config::pool::capabilities;
-use shared_api::config::server::HEALING_THRESHOLD;
+use shared_api::config::{Effective, setting};
 
 /// The pools in which a member can take over the volumes of another.
 #[derive(Default)]
@@ -26,7 +25,9 @@ impl RemotePools {
             return Ok(Self::default());
         }
 
-        let heals = Effective::server(&config::all(tx)?).parsed::<u64>(HEALING_THRESHOLD) != 0;
+        let heals = Effective::server(&config::all(tx)?)
+            .parsed(setting::server::CLUSTER_HEALING_THRESHOLD)
+            != 0;
         Ok(Self { names: pools.into_iter().map(|pool| pool.name).collect(), heals })
     }
 

@@ -14,10 +14,8 @@ use base::id::{InstanceId, PointId, TemporaryId};
 use host::storage::volumes::replica::{Capture, Part, Source, Store};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared_api::config::server::REPLICAS_BANDWIDTH;
-use shared_api::config::{Effective, pool as pool_config};
+use shared_api::config::{Effective, pool as pool_config, setting};
 use shared_api::paths;
-use shared_api::size::Size;
 use std::fmt::Display;
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -178,7 +176,9 @@ impl Sender<'_> {
     /// Counts the bytes of a stream, and limits it together with the other streams of this member.
     async fn metered(&self, data: Data) -> Result<Data> {
         let settings = self.ctx.db.read_local(config::all).await?;
-        let rate = Effective::server(&settings).parsed::<Size>(REPLICAS_BANDWIDTH).bytes();
+        let rate = Effective::server(&settings)
+            .parsed(setting::server::CLUSTER_REPLICAS_BANDWIDTH)
+            .bytes();
         let data = match NonZeroU64::new(rate).filter(|_| !self.is_urgent) {
             Some(rate) => shared::state(self.ctx).budget.limit(data, rate),
             None => data,

@@ -11,7 +11,7 @@ use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, Result};
 use crate::jobs::Locked;
 use base::id::VolumeId;
-use shared_api::config::{Devices, Effective, device};
+use shared_api::config::{Devices, Effective, device, setting};
 
 /// Number of users that an error names.
 const NAMED_USERS_MAX: usize = 3;
@@ -88,7 +88,8 @@ pub(in crate::app) async fn attach(
         let volume = usable(volume, &format!("Failed to start device \"{name}\""))?;
         let pool = super::pool(ctx, &volume.pool).await?;
         pools::require_data(&pool, &volume.on_host(), &volume.name)?;
-        let is_unmapped = Effective::volume(&volume.config).is_on("security.unmapped");
+        let is_unmapped =
+            Effective::volume(&volume.config).is_on(setting::volume::SECURITY_UNMAPPED);
         let path = pools::volume_path(ctx, &volume.pool, &volume.on_host());
         let disk = found.devices.entry(name).or_default();
         disk.remove("pool");

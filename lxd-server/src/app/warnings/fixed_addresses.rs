@@ -10,7 +10,7 @@ use crate::db::tables::instances::{Instance, State};
 use crate::db::tables::objects::Object;
 use crate::db::tables::warnings::Condition;
 use crate::error::Result;
-use shared_api::config::{Effective, device};
+use shared_api::config::{Effective, device, setting};
 use shared_api::warnings::Severity;
 
 /// The type of the warnings.
@@ -31,7 +31,8 @@ fn findings(tx: &mut Tx<'_>, mut rows: Vec<Instance>, _: u64) -> Result<Values<F
     let all = expand::expand_devices(tx, rows)?;
 
     let mut networks = ByNetwork::new(&all).networks(tx)?;
-    networks.retain(|network| !Effective::network(&network.config).is_on("ipv4.dhcp"));
+    networks
+        .retain(|network| !Effective::network(&network.config).is_on(setting::network::IPV4_DHCP));
 
     let finding = |one: &Expanded| Some((one.row.id, Finding(condition(one, &networks)?)));
     Ok(all.iter().filter_map(finding).collect())
@@ -42,7 +43,7 @@ fn condition(instance: &Expanded, networks: &[Object]) -> Option<Condition> {
     for (name, nic) in networks.iter().flat_map(|one| scoped::interfaces_on(instance, one)) {
         // A filter needs the address even without DHCP.
         if let Some(address) = device::get(nic, "ipv4.address")
-            && !Effective::nic(nic).is_on("security.ipv4_filtering")
+            && !Effective::nic(nic).is_on(setting::nic::SECURITY_IPV4_FILTERING)
         {
             addresses.push(format!("{address} of device \"{name}\""));
         }

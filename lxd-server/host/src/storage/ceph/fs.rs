@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use nix::libc::ENOENT;
 use rustix::fs::{RenameFlags, XattrFlags};
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 use uuid::Uuid;
 
 use super::{ceph, login, member_id, unless};
@@ -160,7 +160,7 @@ fn attach(pool: &Pool, directory: &str) -> Result<(), Error> {
     let (cluster, user) = login(pool);
     let (name, _) = source(pool);
     // The kernel rejects a second mount of the cluster whose cache has the same name.
-    let is_cached = Effective::pool(&pool.config).is_on("cephfs.fscache");
+    let is_cached = Effective::pool(&pool.config).is_on(setting::pool::CEPHFS_FSCACHE);
     let cache = if is_cached { format!(",fsc={}", member_id(pool)) } else { String::new() };
     let timeout = limits::CEPH_TIMEOUT.as_secs();
     // Ceph evicts hosts that were unreachable for some minutes. By default, their mounts never work again.

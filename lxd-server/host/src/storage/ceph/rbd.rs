@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use nix::libc::{EBUSY, ENOENT, ENOTEMPTY, EPERM};
 use shared_api::config::pool::PRISTINE;
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 
 use super::{ceph, member_id, program, query, unless};
 use crate::programs::{Failed, Program, Status};
@@ -59,7 +59,7 @@ impl Manager for Images {
     fn create(&self) -> Result<(), Error> {
         let name = self.osd_pool();
         if self.list(name)?.is_none() {
-            let groups = Effective::pool(&self.0.config).get("ceph.osd.pg_num");
+            let groups = Effective::pool(&self.0.config).text(setting::pool::CEPH_OSD_PG_NUM);
             ceph(&self.0, &["osd", "pool", "create", name, groups])?;
             self.rbd(&["pool", "init", name])?;
             reached("pool: formatted");
@@ -95,7 +95,7 @@ impl Manager for Images {
         let (own, others): (Vec<_>, Vec<_>) =
             images.lines().partition(|image| image.starts_with(&self.prefix()));
         own.iter().try_for_each(|image| self.delete_volume(image))?;
-        if Effective::pool(&self.0.config).is_on(PRISTINE)
+        if Effective::pool(&self.0.config).is_on_by_name(PRISTINE)
             && others.is_empty()
             && self.is_empty()?
         {

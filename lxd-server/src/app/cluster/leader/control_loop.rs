@@ -19,7 +19,7 @@ use futures::FutureExt;
 use jiff::Timestamp;
 use replicated_sqlite::{Db, Status};
 use shared_api::cluster::MemberRoles;
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::health::LAG_MAX;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -192,8 +192,8 @@ pub(super) fn view(stored: &Stored, status: &Status) -> View {
         addresses: status.addresses.clone(),
         changing: status.changing,
         members: stored.members.iter().map(member_view).collect(),
-        voters_max: settings.parsed("cluster.max_voters"),
-        standbys_max: settings.parsed("cluster.max_standby"),
+        voters_max: settings.parsed(setting::server::CLUSTER_MAX_VOTERS),
+        standbys_max: settings.parsed(setting::server::CLUSTER_MAX_STANDBY),
     }
 }
 
@@ -220,7 +220,8 @@ async fn update_online_state(
     led_since: Instant,
     now: Timestamp,
 ) -> Result<bool> {
-    let threshold = Effective::server(&stored.settings).parsed("cluster.offline_threshold");
+    let threshold =
+        Effective::server(&stored.settings).parsed(setting::server::CLUSTER_OFFLINE_THRESHOLD);
     let threshold = Duration::from_secs(threshold);
     // Joins have a separate timeout. A member that waits for a new replica cannot respond either.
     let replica = ctx.db.replica();

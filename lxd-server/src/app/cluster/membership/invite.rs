@@ -19,7 +19,7 @@ use base::failpoint::reached;
 use jiff::Timestamp;
 use serde_json::Map;
 use shared_api::cluster::{JoinToken, JoinTokenMetadata, MembersPost};
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::expiry::Expiry;
 use shared_api::name::MemberName;
 use shared_api::operations::Operation;
@@ -105,7 +105,8 @@ fn expiry(tx: &mut Tx<'_>, request: &MembersPost, now: Timestamp) -> Result<Time
         return now.checked_add(Duration::from_secs(seconds.into())).map_err(Error::invalid);
     }
 
-    let expiry: Expiry = Effective::server(&config::all(tx)?).parsed("cluster.join_token_expiry");
+    let expiry: Expiry =
+        Effective::server(&config::all(tx)?).parsed(setting::server::CLUSTER_JOIN_TOKEN_EXPIRY);
     Ok(expiry.after(now))
 }
 

@@ -35,7 +35,7 @@ use host::storage::volumes::Claim;
 use serde::{Deserialize, Serialize};
 use shared_api::backups::{Index, Overrides};
 use shared_api::config::instance::{APPLY_TEMPLATE, PARTLY_RESTORED, remove_state_keys};
-use shared_api::config::{Effective, Map};
+use shared_api::config::{Effective, Map, setting};
 use shared_api::instances::identity::{is_own_key, remove_own_keys};
 use tokio_util::sync::CancellationToken;
 
@@ -67,7 +67,7 @@ pub(in crate::app) fn check_replaceable(found: &Expanded) -> Result<()> {
 
 /// Returns an error if the parts of an instance are of different times.
 pub(in crate::app::instances) fn require_complete(row: &Instance) -> Result<()> {
-    if Effective::instance(&row.config).is_on(PARTLY_RESTORED) {
+    if Effective::instance(&row.config).is_on(setting::instance::VOLATILE_RESTORE_INCOMPLETE) {
         return Err(Error::conflict(format_args!(
             "The instance is only partly restored; repeat the restore, or unset {PARTLY_RESTORED} to use it as it is"
         )));

@@ -18,7 +18,7 @@ use base::clock;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::instances::InstanceSnapshotsPost;
 use std::time::Duration;
 
@@ -106,7 +106,8 @@ async fn follow_instances(ctx: &Context, last: DateTime, now: DateTime) -> Resul
     });
     let all = all.await?;
     for one in &all {
-        let with_stopped = Effective::instance(&one.config).is_on("snapshots.schedule.stopped");
+        let with_stopped =
+            Effective::instance(&one.config).is_on(setting::instance::SNAPSHOTS_SCHEDULE_STOPPED);
         let is_running = || ctx.runtime.is_running(one.row.id);
         if schedule(&one.config).is_due(last, now) && (with_stopped || is_running()) {
             take_scheduled(ctx, one).await;

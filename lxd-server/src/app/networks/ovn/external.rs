@@ -229,7 +229,7 @@ fn claims(tx: &mut Tx<'_>, networks: &[Object]) -> Result<Vec<Claim>> {
 
 /// Returns the subnet with which the packets of a network's instances appear outside, unless it is the router's address.
 fn of_network(config: &Map, family: &str) -> Vec<IpNet> {
-    match Effective::network(config).is_on(&format!("{family}.nat")) {
+    match Effective::network(config).is_on_by_name(&format!("{family}.nat")) {
         true => addresses(config, &format!("{family}.nat.address"))
             .into_iter()
             .map(IpNet::from)

@@ -7,8 +7,8 @@ use crate::error::Result;
 use host::network::hwaddr_text;
 use host::network::ovn::router_hwaddr;
 use ipnet::IpNet;
-use shared_api::config::Effective;
-use shared_api::config::ovn::{FAMILIES, MTU, subnets, uplink};
+use shared_api::config::ovn::{FAMILIES, subnets, uplink};
+use shared_api::config::{Effective, setting};
 use shared_api::instances::InstanceStateNetworkAddress;
 use shared_api::networks::{NetworkState, NetworkStateOvn};
 
@@ -26,7 +26,7 @@ pub(in crate::app::networks) async fn state(
     Ok(NetworkState {
         addresses: gateways.map(address).collect(),
         hwaddr: hwaddr_text(router_hwaddr(network.id, config)),
-        mtu: Effective::network(config).parsed(MTU),
+        mtu: Effective::network(config).parsed(setting::network::BRIDGE_MTU).into(),
         state: "up".to_owned(),
         kind: "broadcast".to_owned(),
         ovn: Some(NetworkStateOvn { chassis: chassis.unwrap_or_default() }),

@@ -16,8 +16,7 @@ use crate::peers::lookup::{self, OtherMember};
 use crate::tasks;
 use futures::future::join_all;
 use host::network::probe::{End, Interfaces, Probe, Route, geneve_ends};
-use shared_api::config::Effective;
-use shared_api::config::ovn::MTU;
+use shared_api::config::{Effective, setting};
 use shared_api::paths;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -146,7 +145,14 @@ fn logical_mtus(networks: &[Object], node: u64) -> BTreeMap<String, u32> {
     let logical =
         networks.iter().filter(|one| ovn::is_logical(&one.kind) && !one.state.is_pending());
     logical
-        .map(|one| (one.name.clone(), Effective::network(&one.config_on(node)).parsed(MTU)))
+        .map(|one| {
+            (
+                one.name.clone(),
+                Effective::network(&one.config_on(node))
+                    .parsed(setting::network::BRIDGE_MTU)
+                    .into(),
+            )
+        })
         .collect()
 }
 

@@ -11,7 +11,7 @@ use crate::db::tables::scope::Scope;
 use crate::db::tables::{instances, zones};
 use crate::error::Result;
 use host::dns::{Entry, Zone, reverse_name};
-use shared_api::config::{Effective, Map, device};
+use shared_api::config::{Effective, Map, device, setting};
 use shared_api::zones::NetworkZone;
 use std::net::IpAddr;
 
@@ -69,9 +69,9 @@ fn network_entries(
     if !is_forward && is_reverse == [false; 2] {
         return entries;
     }
-    let includes_nat = Effective::zone(&zone.config).is_on("network.nat");
-    let has_nat =
-        ["ipv4.nat", "ipv6.nat"].map(|key| Effective::network(&network.config).is_on(key));
+    let includes_nat = Effective::zone(&zone.config).is_on(setting::zone::NETWORK_NAT);
+    let has_nat = [setting::network::IPV4_NAT, setting::network::IPV6_NAT]
+        .map(|key| Effective::network(&network.config).is_on(key));
     let scope = Scope::of_key(&network.name);
     // Networks of several projects can have the same name and zone.
     let suffix = if scope.is_default() { String::new() } else { format!(".{}", scope.project()) };

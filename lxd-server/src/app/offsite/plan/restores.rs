@@ -9,7 +9,7 @@ use crate::app::model::objects;
 use crate::app::offsite::dependencies;
 use crate::db::inventory::Object;
 use serde_json::json;
-use shared_api::config::Effective;
+use shared_api::config::{Effective, setting};
 use shared_api::offsite::{RestorePost, Selector};
 use shared_api::paths;
 use std::cmp::Reverse;
@@ -34,7 +34,8 @@ pub(super) fn restore(planner: &mut Planner<'_>, data: &Data<'_>) {
     order.sort_by_cached_key(|index| {
         let Instance { object, saved, .. } = &data.instances[*index];
         let config = expand(planner, object).config;
-        let priority: i64 = Effective::instance(&config).parsed("boot.autostart.priority");
+        let priority: i64 =
+            Effective::instance(&config).parsed(setting::instance::BOOT_AUTOSTART_PRIORITY);
         Reverse((priority, source::quality(&saved.backup)))
     });
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use shared_api::config::ovn::{FAMILIES, addresses, family, router_key, subnets};
-use shared_api::config::{Effective, Map, device};
+use shared_api::config::{Effective, Map, device, setting};
 
 use super::super::row::{Id, List};
 use super::super::table::Table;
@@ -79,7 +79,7 @@ impl<'a> Network<'a> {
             keys,
             names: Names(logical.id),
             hwaddr: hwaddr_text(router_hwaddr(logical.id, config)),
-            mtu: keys.parsed("bridge.mtu"),
+            mtu: keys.parsed(setting::network::BRIDGE_MTU),
             internal,
             external: gateways.filter_map(external).collect(),
             interfaces,
@@ -94,7 +94,7 @@ impl<'a> Network<'a> {
 
     /// Returns whether a boolean key such as `nat` is true for the family of an address.
     pub(super) fn is_on(&self, address: IpAddr, key: &str) -> bool {
-        self.keys.is_on(&format!("{}.{key}", family(address)))
+        self.keys.is_on_by_name(&format!("{}.{key}", family(address)))
     }
 
     /// Returns the router's internal address in the family of another address.
