@@ -205,24 +205,35 @@ fn cancelled_copies_and_moves_leave_only_the_original() -> Result<()> {
     let lxc = |line: &str| run(owner, Flavour::Ours, line);
     lxc("launch demo:busybox web --target node1")?;
     lxc(&format!("storage volume create {POOL} data --target node1"))?;
-    // The receiver's tar never reads.
-    other.sh(r"printf '#!/bin/sh\nexec tail -f /dev/null\n' >/run/tar && chmod +x /run/tar")?;
-    other.sh("mount --bind /run/tar $(command -v tar)")?;
-    for line in [
-        "move web --stateless --target node2",
-        "copy web copy --stateless --target node2",
-        &format!("storage volume move {POOL}/data {POOL}/data --destination-target node2"),
-    ] {
+
+    let received = || other.sh(&format!("find /run/lxd/storage-pools/{POOL}/ -mindepth 2"));
+    let cancel = |line: &str, programs| {
         let client = start_waiting(owner, line)?;
-        wait_programs(other, 1)?;
+        wait_until("the transfer begins", LIMIT, || received().ok().filter(|all| !all.is_empty()))?;
+        wait_programs(other, programs)?;
+
         interrupt(client).context(line.to_owned())?;
         for host in [owner, other] {
             wait_programs(host, 0)?;
         }
-        let left = other.sh(&format!("find /run/lxd/storage-pools/{POOL}/ -mindepth 2"))?;
+
+        let left = received()?;
         ensure!(left.is_empty(), "{line}: {left}");
         ensure!(lxc("list --format csv --columns nsL")? == "web,RUNNING,node1\n", "{line}");
-    }
+        Ok(())
+    };
+
+    // The daemon itself writes the files of a running move.
+    lxc(&format!("storage set {POOL} rsync.bwlimit=1KiB"))?;
+    cancel("move web --stateless --target node2", 0)?;
+    lxc(&format!("storage unset {POOL} rsync.bwlimit"))?;
+
+    // The receiver's tar never reads.
+    other.sh(r"printf '#!/bin/sh\nexec tail -f /dev/null\n' >/run/tar && chmod +x /run/tar")?;
+    other.sh("mount --bind /run/tar $(command -v tar)")?;
+    cancel("copy web copy --stateless --target node2", 1)?;
+    cancel(&format!("storage volume move {POOL}/data {POOL}/data --destination-target node2"), 1)?;
+
     lxc(&format!("storage volume delete {POOL} data --target node1"))?;
     lxc("delete --force web")?;
     rack.finish()
