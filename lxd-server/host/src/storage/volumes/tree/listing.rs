@@ -70,12 +70,8 @@ struct Access {
 
 /// The reason why a tree cannot be listed. Only replicas report it, because transfers send a tarball instead.
 #[derive(Debug, thiserror::Error)]
-enum TooLarge {
-    #[error("its directories are nested too deeply for a replica")]
-    Depth,
-    #[error("the volume has too many files for a replica")]
-    Files,
-}
+#[error("{0}")]
+struct TooLarge(&'static str);
 
 /// A function that returns whether the caller of a walk already has an entry.
 type IsKnown<'a> = &'a (dyn Fn(&OsStr, &Found) -> bool + Sync);
@@ -191,10 +187,12 @@ impl Visitor for Collector<'_> {
         let is_directory = entry.file_type() == FileType::Directory;
         let bytes = self.bytes.fetch_add(path.len() + ENTRY_BYTES, Ordering::Relaxed);
         if bytes > limits::TREE_LISTING_BYTES_MAX {
-            return Err(io::Error::other(TooLarge::Files));
+            let reason = TooLarge("the volume has too many files for a replica");
+            return Err(io::Error::other(reason));
         }
         if is_directory && parent.depth >= limits::TREE_DEPTH_MAX {
-            return Err(io::Error::other(TooLarge::Depth));
+            let reason = TooLarge("its directories are nested too deeply for a replica");
+            return Err(io::Error::other(reason));
         }
 
         let is_subvolume = is_directory && entry.status.stx_ino == ROOT_INODE;
