@@ -284,7 +284,7 @@ impl Managed {
     /// Unmounts a snapshot or an image, because nothing reads its files.
     pub(super) fn unmount_volume(&self, path: &Path) -> Result<(), Error> {
         let (id, at) = volume(path)?;
-        mount::unmount(&at)?;
+        mount::unmount_closed(&at)?;
         self.manager.release_volume(&id)
     }
 
@@ -307,7 +307,7 @@ impl Managed {
             }
             found => found?,
         };
-        mount::unmount(&at)?;
+        mount::unmount_closed(&at)?;
         self.manager.delete_volume(&id)?;
         for directory in at.ancestors().take(2) {
             dir::gone(fs::remove_dir(directory), directory)?;

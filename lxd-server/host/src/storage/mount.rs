@@ -1,14 +1,19 @@
 //! Mounting and measuring file systems.
 
-use std::fs;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::time::Duration;
+use std::{fs, thread};
 
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags};
 
 use super::{Error, Resources};
+
+/// The attempts to unmount a busy volume, and the pause between two.
+const ATTEMPTS_MAX: u32 = 250;
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// Bind-mounts the directory `source` at `target`, which must be an empty directory.
 pub(super) fn bind(source: &Path, target: &Path) -> Result<(), Error> {
@@ -23,6 +28,13 @@ pub(super) fn unmount(target: &Path) -> Result<(), Error> {
         Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => Ok(()),
         Err(errno) => Err(Error::host("unmount", target)(errno.into())),
     }
+}
+
+/// Like [`unmount`], for a volume whose files the daemon has just closed. Blocks for some seconds if it is in use.
+///
+/// A program that another thread is starting has copies of all descriptors until it is executed.
+pub(super) fn unmount_closed(target: &Path) -> Result<(), Error> {
+    while_busy(|| unmount(target))
 }
 
 /// Removes the mount at `target` and those below it, even if they are in use.
@@ -57,4 +69,30 @@ pub(super) fn resources(path: &Path) -> Result<Resources, Error> {
         inodes_used: found.f_files.saturating_sub(found.f_ffree),
         inodes_total: found.f_files,
     })
+}
+
+fn while_busy(mut attempt: impl FnMut() -> Result<(), Error>) -> Result<(), Error> {
+    for _ in 1..ATTEMPTS_MAX {
+        match attempt() {
+            Err(Error::Host { source, .. }) if source.kind() == ErrorKind::ResourceBusy => {
+                thread::sleep(PAUSE)
+            }
+            done => return done,
+        }
+    }
+
+    attempt()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_busy_mount_is_tried_again() {
+        for (errno, succeeds) in [(Errno::EBUSY, true), (Errno::EPERM, false)] {
+            let mut first = Some(Error::host("unmount", Path::new("volume"))(errno.into()));
+            assert_eq!(while_busy(|| first.take().map_or(Ok(()), Err)).is_ok(), succeeds);
+        }
+    }
 }
