@@ -264,7 +264,7 @@ fn growing_file_gets_the_space_of_a_shrinking_one() {
     inside("rounds::growing_file_gets_the_space_of_a_shrinking_one", |sandbox| async move {
         let from = pool(&sandbox, "dir").await;
         let to = dir_pool(&sandbox, "tmpfs").await;
-        sh(&sandbox.scratch(), "mount -o remount,size=10M tmpfs/mount", &to.path());
+        sh(sandbox.scratch(), "mount -o remount,size=10M tmpfs/mount", &to.path());
         let [original, copy] = [&from, &to].map(|pool| claim(pool, &volume("c1")));
         volumes::create_volume(&from, &original, Origin::Empty, TemporaryId::new(9)).await.unwrap();
 

@@ -82,10 +82,10 @@ impl History {
         self.end.index = entry.log_id.index;
         match &entry.payload {
             EntryPayload::Blank | EntryPayload::Membership(_) => {
-                self.group_changed = self.end.index
+                self.group_changed = self.end.index;
             }
             EntryPayload::Normal(Command::Change { changeset, .. }) => {
-                self.add_changeset(changeset)
+                self.add_changeset(changeset);
             }
             EntryPayload::Normal(Command::Ddl { .. }) => *self = Self::new(),
             EntryPayload::Normal(Command::Check { .. } | Command::Unknown { .. }) => {}

@@ -97,7 +97,7 @@ async fn rename(
             .map(Accepted);
     }
     let project = query.project();
-    instances::rename_snapshot(&ctx, &who, project, &name, &*snapshot, &*request.name)
+    instances::rename_snapshot(&ctx, &who, project, &name, &snapshot, &request.name)
         .await
         .map(Accepted)
 }

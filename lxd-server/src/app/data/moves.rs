@@ -128,7 +128,7 @@ impl<P: OldPlace> Departure<'_, P> {
             lookup::gone(ctx, member.id).await;
         };
         tokio::select! {
-            answer = delegate(ctx, member,self.path, self.request, self.progress) => answer,
+            answer = delegate(ctx, member, self.path, self.request, self.progress) => answer,
             () = gone => Err(member.remote.lost()),
         }
     }

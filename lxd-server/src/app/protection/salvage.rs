@@ -116,11 +116,12 @@ pub async fn accept_delivery(ctx: &Context, delivery: Delivery) -> Result<()> {
     ctx.jobs.run(ctx, "Receiving snapshot", [data_lock(id)], steps).await
 }
 
+/// Delivers the data that this member still has of an instance that has failed over, deletes it here, and ends the failover.
 async fn salvage(ctx: &Context, mut failover: Failover) -> Result<()> {
     let id = failover.instance;
     set_mark(ctx, id, Some(Mark::Revoked)).await?;
 
-    // The instance has ended, so its data no longer changes.
+    // The mark has ended the instance, so its data no longer changes.
     let names = failover.remains.iter().map(|volume| name_lock(&volume.name.on_host()));
     let names = Vec::from_iter(names);
     let data =

@@ -23,7 +23,9 @@ pub(crate) struct Moment {
     pub(crate) driver: Kind,
     pub(crate) path: PathBuf,
     pub(crate) is_copy: bool,
+    /// Whether the files can change while they are read, and which of their versions are reliable.
     pub(crate) activity: Activity,
+    /// The changes that the source has reported. Without a report, a changed file is read completely.
     pub(crate) ranges: ChangedRanges,
     /// The directory with the original files.
     origin: PathBuf,
