@@ -75,7 +75,7 @@ fn while_busy(mut attempt: impl FnMut() -> Result<(), Error>) -> Result<(), Erro
     for _ in 1..ATTEMPTS_MAX {
         match attempt() {
             Err(Error::Host { source, .. }) if source.kind() == ErrorKind::ResourceBusy => {
-                thread::sleep(PAUSE)
+                thread::sleep(PAUSE);
             }
             done => return done,
         }
