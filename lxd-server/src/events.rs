@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
+use base::id::MemberId;
 use serde_json::{Map, Value};
 use shared_api::events::{Change, Event, Kind, Lifecycle, Logging};
 use shared_api::operations::Operation;
@@ -33,7 +34,7 @@ struct Published {
 
 /// This member, as its events and operations name it.
 struct Location {
-    node: u64,
+    node: MemberId,
     name: String,
 }
 
@@ -55,7 +56,7 @@ pub struct Subscription {
 impl Default for Events {
     fn default() -> Self {
         let (sender, _) = broadcast::channel(limits::EVENT_BACKLOG);
-        let location = Location { node: 0, name: "none".to_owned() };
+        let location = Location { node: MemberId::NONE, name: "none".to_owned() };
         Self(Arc::new(Inner {
             sender,
             location: RwLock::new(location),
@@ -66,7 +67,7 @@ impl Default for Events {
 
 impl Events {
     /// Sets this member's node id and name. Outside a cluster the name is `none`.
-    pub fn set_location(&self, node: u64, name: &str) {
+    pub fn set_location(&self, node: MemberId, name: &str) {
         let name = name.to_owned();
         *self.0.location.write().unwrap_or_else(PoisonError::into_inner) = Location { node, name };
     }
@@ -77,7 +78,7 @@ impl Events {
     }
 
     /// Returns the node id of this member.
-    pub fn node(&self) -> u64 {
+    pub fn node(&self) -> MemberId {
         self.0.location.read().unwrap_or_else(PoisonError::into_inner).node
     }
 
@@ -234,7 +235,7 @@ mod tests {
     #[tokio::test]
     async fn listeners_receive_only_matching_events() {
         let events = Events::default();
-        events.set_location(1, "n1");
+        events.set_location(MemberId::new(1), "n1");
         let mut blue = events.subscribe(all(Some("blue")));
         let mut logs = events.subscribe(Filter { kinds: vec![Kind::Logging], project: None });
         let root = Caller::Socket { uid: 0 };

@@ -98,6 +98,76 @@ ids! {
     TemporaryId;
 }
 
+/// The id of a member, which is also the node id of its replica of the database. No member has the default.
+///
+/// It is serialized without a sign, unlike the other ids. Columns have the same bits with a sign.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct MemberId(u64);
+
+impl MemberId {
+    /// The id that no member has. It marks the keys of an object that apply to all members.
+    pub const NONE: Self = Self(0);
+
+    /// Returns the id with this number.
+    pub const fn new(number: u64) -> Self {
+        Self(number)
+    }
+
+    /// Returns the number.
+    pub const fn get(self) -> u64 {
+        self.0
+    }
+}
+
+/// Shows only the number, because messages and logs contain sets of ids.
+impl fmt::Debug for MemberId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, f)
+    }
+}
+
+impl fmt::Display for MemberId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl FromStr for MemberId {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, ParseIntError> {
+        text.parse().map(Self)
+    }
+}
+
+impl<D: Database> Type<D> for MemberId
+where
+    i64: Type<D>,
+{
+    fn type_info() -> D::TypeInfo {
+        <i64 as Type<D>>::type_info()
+    }
+}
+
+impl<'q, D: Database> Encode<'q, D> for MemberId
+where
+    i64: Encode<'q, D>,
+{
+    fn encode_by_ref(&self, buffer: &mut D::ArgumentBuffer) -> Result<IsNull, BoxDynError> {
+        <i64 as Encode<'q, D>>::encode_by_ref(&self.0.cast_signed(), buffer)
+    }
+}
+
+impl<'r, D: Database> Decode<'r, D> for MemberId
+where
+    i64: Decode<'r, D>,
+{
+    fn decode(value: D::ValueRef<'r>) -> Result<Self, BoxDynError> {
+        <i64 as Decode<'r, D>>::decode(value).map(i64::cast_unsigned).map(Self)
+    }
+}
+
 impl InstanceId {
     /// Returns the id of the root volume, which has the number of its instance.
     pub const fn volume(self) -> VolumeId {
@@ -133,5 +203,36 @@ impl MoveId {
     /// Returns the id of the move whose new place is reserved by this volume.
     pub const fn to(reserved: VolumeId) -> Self {
         Self(reserved.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    const NUMBERS: [u64; 4] = [0, 1, 300, u64::MAX];
+
+    #[test]
+    fn a_member_id_is_serialized_like_its_number() {
+        let numbers = BTreeMap::from(NUMBERS.map(|number| (number, number)));
+        let ids = BTreeMap::from(NUMBERS.map(MemberId::new).map(|id| (id, id)));
+
+        let json = serde_json::to_string(&numbers).unwrap();
+        assert_eq!(serde_json::to_string(&ids).unwrap(), json);
+        assert_eq!(serde_json::from_str::<BTreeMap<MemberId, MemberId>>(&json).unwrap(), ids);
+
+        let bytes = postcard::to_stdvec(&numbers).unwrap();
+        assert_eq!(postcard::to_stdvec(&ids).unwrap(), bytes);
+        assert_eq!(postcard::from_bytes::<BTreeMap<MemberId, MemberId>>(&bytes).unwrap(), ids);
+    }
+
+    #[test]
+    fn a_member_id_is_shown_and_parsed_like_its_number() {
+        for number in NUMBERS {
+            let id = MemberId::new(number);
+            assert_eq!(format!("{id} {id:04} {id:?}"), format!("{number} {number:04} {number:?}"));
+            assert_eq!(number.to_string().parse(), Ok(id));
+        }
     }
 }

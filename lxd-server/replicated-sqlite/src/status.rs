@@ -6,11 +6,11 @@ use std::time::Instant;
 
 /// A member's view of itself and its group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Status {
+pub struct Status<Id = NodeId> {
     /// The id of this member.
-    pub node: NodeId,
+    pub node: Id,
     /// The leader, as far as this member knows.
-    pub leader: Option<NodeId>,
+    pub leader: Option<Id>,
     /// Number of the last election.
     pub term: u64,
     /// Index of the last entry that this member has applied, or 0.
@@ -20,17 +20,17 @@ pub struct Status {
     /// Number of schema steps applied.
     pub schema: u32,
     /// The voters. During a change these are the old and the new ones.
-    pub voters: BTreeSet<NodeId>,
+    pub voters: BTreeSet<Id>,
     /// A change of voters is in progress. If its leader died, [`Db::change_voters`] completes it.
     ///
     /// [`Db::change_voters`]: crate::Db::change_voters
     pub changing: bool,
     /// The members that hold a replica but do not vote.
-    pub learners: BTreeSet<NodeId>,
+    pub learners: BTreeSet<Id>,
     /// The addresses of all members, including this one.
-    pub addresses: BTreeMap<NodeId, String>,
+    pub addresses: BTreeMap<Id, String>,
     /// The other members.
-    pub peers: BTreeMap<NodeId, PeerStatus>,
+    pub peers: BTreeMap<Id, PeerStatus>,
     /// Whether this member reaches a majority of the voters.
     pub quorum: bool,
     /// The last time at which this replica had all committed entries, which is its age without a quorum. It may be up
@@ -59,7 +59,29 @@ pub struct PeerStatus {
     pub removed: bool,
 }
 
-impl Status {
+impl<Id: Copy + Ord> Status<Id> {
+    /// Returns the status with the application's type for the ids of members.
+    #[must_use]
+    pub fn map_ids<New: Ord>(self, convert: fn(Id) -> New) -> Status<New> {
+        Status {
+            node: convert(self.node),
+            leader: self.leader.map(convert),
+            term: self.term,
+            applied: self.applied,
+            committed: self.committed,
+            schema: self.schema,
+            voters: self.voters.into_iter().map(convert).collect(),
+            changing: self.changing,
+            learners: self.learners.into_iter().map(convert).collect(),
+            addresses: self.addresses.into_iter().map(|(id, one)| (convert(id), one)).collect(),
+            peers: self.peers.into_iter().map(|(id, one)| (convert(id), one)).collect(),
+            quorum: self.quorum,
+            current: self.current,
+            stopped: self.stopped,
+            problem: self.problem,
+        }
+    }
+
     /// Returns whether this member leads.
     #[must_use]
     pub fn leads(&self) -> bool {

@@ -1,7 +1,7 @@
 //! `/1.0/protection`: replicas and failovers, and the requests that members exchange for them.
 
 use axum::extract::State;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use shared_api::paths;
 use shared_api::protection::{FailoverPost, PlannedFailover, Protection};
 
@@ -105,7 +105,7 @@ async fn survey(
     protection::answer(&ctx, &ids).await.map(Sync)
 }
 
-async fn note_renewal(State(ctx): State<Context>, Body(node): Body<u64>) -> Empty {
+async fn note_renewal(State(ctx): State<Context>, Body(node): Body<MemberId>) -> Empty {
     protection::note_renewal(&ctx, node);
     Empty
 }

@@ -5,6 +5,7 @@ use crate::context::{Context, FeatureState};
 use crate::error::Result;
 use crate::events::{Filter, Subscription};
 use crate::peers::lookup;
+use base::id::MemberId;
 use base::limits;
 use futures::StreamExt;
 use shared_api::events::Event;
@@ -28,7 +29,7 @@ pub struct Listener {
 
 /// The streams from the other members. The last listener drops them.
 struct Streams {
-    open: watch::Receiver<BTreeSet<u64>>,
+    open: watch::Receiver<BTreeSet<MemberId>>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -87,11 +88,12 @@ impl SharedStreams {
 }
 
 /// Runs one task for each other member, and updates the tasks when members join or leave.
-async fn follow_members(ctx: Context, opened: watch::Sender<BTreeSet<u64>>) {
+async fn follow_members(ctx: Context, opened: watch::Sender<BTreeSet<MemberId>>) {
     let mut tasks = BTreeMap::new();
     loop {
         let mut changes = ctx.db.replica().watch();
-        let members: BTreeSet<u64> = changes.borrow_and_update().peers.keys().copied().collect();
+        let members: BTreeSet<MemberId> =
+            changes.borrow_and_update().peers.keys().copied().map(MemberId::new).collect();
         tasks.retain(|id, _| members.contains(id));
         for id in members {
             let follow = || {
@@ -108,7 +110,7 @@ async fn follow_members(ctx: Context, opened: watch::Sender<BTreeSet<u64>>) {
 }
 
 /// Relays the events of one member, and opens the stream again whenever it ends.
-async fn follow(ctx: Context, id: u64, opened: watch::Sender<BTreeSet<u64>>) {
+async fn follow(ctx: Context, id: MemberId, opened: watch::Sender<BTreeSet<MemberId>>) {
     loop {
         lookup::connected(&ctx, id).await;
         tokio::select! {
@@ -123,7 +125,11 @@ async fn follow(ctx: Context, id: u64, opened: watch::Sender<BTreeSet<u64>>) {
     }
 }
 
-async fn relay(ctx: &Context, id: u64, opened: &watch::Sender<BTreeSet<u64>>) -> Result<()> {
+async fn relay(
+    ctx: &Context,
+    id: MemberId,
+    opened: &watch::Sender<BTreeSet<MemberId>>,
+) -> Result<()> {
     let Some(member) = lookup::by_id(ctx, id).await? else { return Ok(()) };
     let mut events = member.remote.stream(paths::INTERNAL_EVENTS).await?;
     opened.send_modify(|open| {

@@ -19,6 +19,7 @@ use crate::db::tables::warnings::{self, Condition};
 use crate::error::{self, Error, Result};
 use crate::tasks::Task;
 use base::clock;
+use base::id::MemberId;
 use host::instance;
 use host::path::Directory;
 use jiff::ToSpan;
@@ -99,7 +100,7 @@ pub struct Recorder {
 #[derive(PartialEq)]
 struct Observed {
     /// The node id, which changes when a server joins a cluster.
-    node: u64,
+    node: MemberId,
     leads: bool,
     conditions: Vec<Condition>,
 }
@@ -110,7 +111,7 @@ impl Task<Context> for Recorder {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let node = ctx.node.id();
-        let leads = ctx.db.replica().status().leads();
+        let leads = ctx.db.status().leads();
         if !leads {
             self.clocks.clear();
         } else if self.runs.is_multiple_of(CLOCK_RUNS) {
@@ -173,7 +174,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
     all.extend(super::instances::outages::conditions(ctx).await.unwrap_or_default());
     all.extend(super::protection::conditions(ctx).await.unwrap_or_default());
     all.extend(Box::pin(super::instances::unknown_data(ctx)).await);
-    if ctx.db.replica().status().leads() {
+    if ctx.db.status().leads() {
         all.extend(expiring_certificate(ctx));
         all.extend(offline_members(ctx).await);
         all.extend(images_without_files(ctx).await);

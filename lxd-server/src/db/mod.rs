@@ -19,6 +19,7 @@ pub use replicated_sqlite::Tx;
 
 use crate::error::{Error, Kind, Result};
 use crate::release;
+use base::id::MemberId;
 use futures::FutureExt;
 use outage::Action;
 use replicated_sqlite::{Db, ExpectedSchema, MissingStep, Options, Table};
@@ -33,6 +34,14 @@ use tokio::sync::watch;
 /// The schema that all queries are written for. During an upgrade, the tables that the database lacks are empty.
 static EXPECTED: LazyLock<ExpectedSchema> =
     LazyLock::new(|| ExpectedSchema::new(release::schema()));
+
+/// A replica's view of the members.
+pub type Status = replicated_sqlite::Status<MemberId>;
+
+/// Returns the status of a replica.
+pub fn status_of(replica: &Db) -> Status {
+    replica.status().map_ids(MemberId::new)
+}
 
 /// Returns the options with which a replica of the cluster database must be opened.
 pub fn replica_options(options: &Options) -> Options {
@@ -104,6 +113,16 @@ impl Database {
         self.replicas.borrow().clone()
     }
 
+    /// Returns the status of the replica that is currently in use.
+    pub fn status(&self) -> Status {
+        status_of(&self.replica())
+    }
+
+    /// Returns the id of the member that the current replica belongs to.
+    pub fn member_id(&self) -> MemberId {
+        MemberId::new(self.replica().node())
+    }
+
     /// Switches to another replica and returns the previous one, which is still open.
     pub fn exchange(&self, db: Db) -> Db {
         self.replicas.send_replace(db)
@@ -154,7 +173,7 @@ impl Database {
     }
 
     /// Returns the member that first received the current request, if the request has an `Idempotency-Key`.
-    pub fn begun_at(&self) -> Option<u64> {
+    pub fn begun_at(&self) -> Option<MemberId> {
         RequestScope::current().map(|scope| scope.begun_at())
     }
 

@@ -104,7 +104,7 @@ fn stopped(status: &Status) -> String {
 async fn no_majority(db: &Db, action: Action) -> String {
     // The names may be outdated, but addresses alone would be less helpful.
     let members = db.read_local(members::list).await.unwrap_or_default();
-    let names = members.into_iter().map(|member| (member.id, member.name)).collect();
+    let names = members.into_iter().map(|member| (member.id.get(), member.name)).collect();
     describe_outage(&db.status(), &names, action, clock::now())
 }
 

@@ -4,6 +4,7 @@
 use crate::db::tables::requests::{self, END, RESPONSE};
 use crate::db::{Database, Tx};
 use crate::error::{Error, ErrorContext, Kind, Result};
+use base::id::MemberId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -18,7 +19,7 @@ tokio::task_local! {
 pub struct RequestScope {
     /// The request's id.
     request: String,
-    begun_at: u64,
+    begun_at: MemberId,
     /// Number of writes in this run by name.
     steps: Mutex<HashMap<String, u32>>,
     /// The outcome of the final write in an earlier run.
@@ -34,7 +35,7 @@ struct Outcome(Option<(Kind, String)>);
 impl RequestScope {
     /// Creates a run of a stored request. `begun_at` is the node id of the member that received it first, and `end` the
     /// recorded outcome of its final write.
-    pub fn new(request: &str, begun_at: u64, end: Option<&str>) -> Result<Arc<Self>> {
+    pub fn new(request: &str, begun_at: MemberId, end: Option<&str>) -> Result<Arc<Self>> {
         let end = end.map(decode::<Outcome>).transpose()?;
         Ok(Arc::new(Self {
             request: request.to_owned(),
@@ -68,7 +69,7 @@ impl RequestScope {
         CURRENT.try_with(Arc::clone).ok()
     }
 
-    pub(crate) fn begun_at(&self) -> u64 {
+    pub(crate) fn begun_at(&self) -> MemberId {
         self.begun_at
     }
 

@@ -3,6 +3,7 @@
 
 use super::{Database, Local, Tx};
 use crate::error::{Error, ErrorContext, Result};
+use base::id::MemberId;
 use replicated_sqlite::{Table, Value};
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
@@ -25,7 +26,7 @@ pub const RAFT_NODES: &str =
 /// A member of the replicated database, as a row of LXD's table `raft_nodes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftNode {
-    pub id: u64,
+    pub id: MemberId,
     pub address: String,
     /// 0 for a voter, 1 for a standby, 2 for a spare.
     pub role: u8,

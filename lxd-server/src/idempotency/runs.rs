@@ -9,6 +9,7 @@ use crate::db::tables::requests::{self, Runner, Stored};
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::peers::{Method, Remote, lookup};
 use crate::tasks::Task;
+use base::id::MemberId;
 use base::limits;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -142,7 +143,7 @@ impl Task<Context> for Expiry {
     const RUNS_AT_START: bool = false;
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        if !ctx.db.replica().status().leads() {
+        if !ctx.db.status().leads() {
             return Ok(());
         }
         count_minute(ctx).await.inspect_err(|error| {
@@ -213,7 +214,7 @@ impl Drop for Guard {
 /// The state of a request in the database.
 enum Claim {
     Completed(String),
-    Own { begun_at: u64, end: Option<String> },
+    Own { begun_at: MemberId, end: Option<String> },
     At(Runner),
 }
 

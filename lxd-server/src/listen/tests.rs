@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::extract::Extension;
 use axum::routing::get;
+use base::id::MemberId;
 use futures::future::BoxFuture;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -28,7 +29,7 @@ impl ReplicaHandler for Counter {
     ) -> BoxFuture<'static, ()> {
         let count = self.0.clone();
         Box::pin(async move {
-            assert_eq!(Membership::of_certificate(&peer).unwrap().node, 7);
+            assert_eq!(Membership::of_certificate(&peer).unwrap().node, MemberId::new(7));
             count.fetch_add(1, Ordering::Relaxed);
             stream.write_all(b"raft").await.unwrap();
             stream.shutdown().await.unwrap();
@@ -214,7 +215,7 @@ async fn replica_connections_are_passed_to_their_handler() {
     let address = server.listen().await;
     let authority = Authority::generate("c0ffee").unwrap();
     let (key, public_key) = tls::member_key().unwrap();
-    let member = Membership { cluster: "c0ffee".into(), incarnation: 1, node: 7 };
+    let member = Membership { cluster: "c0ffee".into(), incarnation: 1, node: MemberId::new(7) };
     let node = KeyPair::from_pem(authority.sign(&public_key, &member).unwrap(), key).unwrap();
     let client = Arc::unwrap_or_clone(tls::replica_client(&authority, &node).unwrap());
     let name = member.host_name();

@@ -1,5 +1,6 @@
 //! Tests the lifecycle of operations.
 
+use base::id::MemberId;
 use shared_api::events::Kind;
 use tokio::sync::oneshot;
 
@@ -21,7 +22,7 @@ fn task(description: &str) -> NewOperation {
 #[tokio::test]
 async fn states_and_progress_are_published() {
     let events = Events::default();
-    events.set_location(1, "n1");
+    events.set_location(MemberId::new(1), "n1");
     let mut published = events.subscribe(Filter { kinds: vec![Kind::Operation], project: None });
     let operations = Operations::new(events);
     let started = operations.spawn(task("Joining cluster"), |progress| async move {

@@ -5,6 +5,7 @@ use crate::db::Tx;
 use crate::db::tables::members::{self, Member, State};
 use crate::error::{Error, Result};
 use crate::peers::Remote;
+use base::id::MemberId;
 use base::limits;
 use replicated_sqlite::Status;
 use serde::de::DeserializeOwned;
@@ -14,7 +15,7 @@ use tokio::time::timeout;
 #[derive(Clone)]
 pub struct OtherMember {
     /// Its node id.
-    pub id: u64,
+    pub id: MemberId,
     pub name: String,
     pub remote: Remote,
 }
@@ -66,7 +67,7 @@ pub async fn by_name(ctx: &Context, name: &str) -> Result<Option<OtherMember>> {
 }
 
 /// Returns the member with this node id, if it exists. The id must not be this member's.
-pub async fn by_id(ctx: &Context, id: u64) -> Result<Option<OtherMember>> {
+pub async fn by_id(ctx: &Context, id: MemberId) -> Result<Option<OtherMember>> {
     let member = ctx.db.read_local(|tx| members::get(tx, id)).await?;
     member.filter(has_joined).map(|member| other(ctx, member)).transpose()
 }
@@ -75,7 +76,7 @@ pub async fn by_id(ctx: &Context, id: u64) -> Result<Option<OtherMember>> {
 ///
 /// # Errors
 /// Not found if it no longer exists.
-pub async fn existing(ctx: &Context, id: u64) -> Result<OtherMember> {
+pub async fn existing(ctx: &Context, id: MemberId) -> Result<OtherMember> {
     by_id(ctx, id).await?.ok_or_else(|| Error::not_found("Cluster member not found"))
 }
 
@@ -85,7 +86,7 @@ pub async fn answering(ctx: &Context) -> Result<Vec<OtherMember>> {
 }
 
 /// Returns another member, if it is connected.
-pub async fn if_answering(ctx: &Context, id: u64) -> Result<Option<OtherMember>> {
+pub async fn if_answering(ctx: &Context, id: MemberId) -> Result<Option<OtherMember>> {
     if !ctx.node.is_clustered() || !is_connected(&ctx.db.replica().status(), id) {
         return Ok(None);
     }
@@ -109,7 +110,7 @@ pub async fn ask<T: DeserializeOwned>(
 
 /// Returns the leader, if it is another member and connected.
 pub async fn leader(ctx: &Context) -> Result<Option<OtherMember>> {
-    let Some(leader) = ctx.db.replica().status().leader else { return Ok(None) };
+    let Some(leader) = ctx.db.status().leader else { return Ok(None) };
     if_answering(ctx, leader).await
 }
 
@@ -139,20 +140,20 @@ pub async fn online(ctx: &Context, list: fn(&mut Tx<'_>) -> Result<Vec<Member>>)
 }
 
 /// Waits until a member's replica is connected to this one.
-pub async fn connected(ctx: &Context, id: u64) {
+pub async fn connected(ctx: &Context, id: MemberId) {
     // Fails if this replica is closed, because another one replaces it.
     let _ = ctx.db.replica().watch().wait_for(|status| is_connected(status, id)).await;
 }
 
 /// Waits until a member's replica is disconnected from this one.
-pub async fn lost(ctx: &Context, id: u64) {
+pub async fn lost(ctx: &Context, id: MemberId) {
     // Fails if this replica is closed, because another one replaces it.
     let _ = ctx.db.replica().watch().wait_for(|status| !is_connected(status, id)).await;
 }
 
 /// Waits until a member's replica has not answered this one's for [`limits::PEER_TIMEOUT`]. Long requests to or from it end
 /// then.
-pub async fn gone(ctx: &Context, id: u64) {
+pub async fn gone(ctx: &Context, id: MemberId) {
     let mut watch = ctx.db.replica().watch();
     loop {
         // Fails if this replica is closed, because another one replaces it.
@@ -170,11 +171,11 @@ pub async fn gone(ctx: &Context, id: u64) {
 ///
 /// A member does not count as silent if its replica has stopped, or if it rejects this member's replica because this
 /// member was removed. It still serves requests that do not need the database.
-pub async fn silent(ctx: &Context, id: u64) {
+pub async fn silent(ctx: &Context, id: MemberId) {
     let mut watch = ctx.db.replica().watch();
     // Without a working replica, this member cannot detect silence.
     let is_silent = |status: &Status| {
-        let peer = status.peers.get(&id).filter(|_| status.stopped.is_none());
+        let peer = status.peers.get(&id.get()).filter(|_| status.stopped.is_none());
         peer.is_some_and(|peer| !peer.connected && peer.problem.is_none() && !peer.removed)
     };
     loop {
@@ -188,8 +189,8 @@ pub async fn silent(ctx: &Context, id: u64) {
     }
 }
 
-fn is_connected(status: &Status, id: u64) -> bool {
-    status.peers.get(&id).is_some_and(|peer| peer.connected)
+fn is_connected(status: &Status, id: MemberId) -> bool {
+    status.peers.get(&id.get()).is_some_and(|peer| peer.connected)
 }
 
 fn has_joined(member: &Member) -> bool {

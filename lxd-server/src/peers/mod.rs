@@ -31,6 +31,7 @@ pub use transport::Transport;
 
 use crate::error::Result;
 use crate::tls::{self, Acceptors, ReplicaHandler};
+use base::id::MemberId;
 use clients::Clients;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -80,7 +81,7 @@ impl Node {
     }
 
     /// Returns this member's node id.
-    pub fn id(&self) -> u64 {
+    pub fn id(&self) -> MemberId {
         self.replica().membership.node
     }
 

@@ -3,7 +3,7 @@
 
 use crate::error::{ErrorContext, Result};
 use crate::tls::{NewFile, write_files};
-use replicated_sqlite::NodeId;
+use base::id::MemberId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -15,7 +15,7 @@ const FILE: &str = "addresses.json";
 
 /// The members that have new addresses. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct MovedMembers(Arc<Mutex<BTreeMap<NodeId, NewAddress>>>);
+pub struct MovedMembers(Arc<Mutex<BTreeMap<MemberId, NewAddress>>>);
 
 /// The change of a member's address, `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,13 +36,13 @@ impl MovedMembers {
     }
 
     /// Writes the addresses to a replica's directory.
-    pub fn save(dir: &Path, moved: &BTreeMap<NodeId, NewAddress>) -> Result<()> {
+    pub fn save(dir: &Path, moved: &BTreeMap<MemberId, NewAddress>) -> Result<()> {
         let content = serde_json::to_string(moved).context("write the new addresses")?;
         write_files(dir, &[NewFile { name: FILE.into(), content: &content, mode: 0o600 }])
     }
 
     /// Adds the change of a running member.
-    pub fn add(&self, dir: &Path, node: NodeId, new: NewAddress) -> Result<()> {
+    pub fn add(&self, dir: &Path, node: MemberId, new: NewAddress) -> Result<()> {
         let mut all = self.all();
         all.insert(node, new);
         Self::save(dir, &all)?;
@@ -51,12 +51,12 @@ impl MovedMembers {
     }
 
     /// Returns all changes.
-    pub fn all(&self) -> BTreeMap<NodeId, NewAddress> {
+    pub fn all(&self) -> BTreeMap<MemberId, NewAddress> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the address at which to connect to a member. `known` is the address in the database.
-    pub fn address(&self, node: NodeId, known: &str) -> String {
+    pub fn address(&self, node: MemberId, known: &str) -> String {
         let moved = self.all().remove(&node).filter(|moved| moved.from == known);
         moved.map_or_else(|| known.to_owned(), |moved| moved.to)
     }

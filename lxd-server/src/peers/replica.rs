@@ -9,6 +9,7 @@ use crate::db::tables::{cluster_certificate, members};
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::release;
 use crate::tls::{self, Authority, KeyPair, Membership, ReplicaKeys, write_files};
+use base::id::MemberId;
 use replicated_sqlite::{Db, Options};
 use std::collections::BTreeSet;
 use std::fs;
@@ -44,10 +45,18 @@ pub struct Accepted {
 }
 
 impl Replica {
+    /// Returns this replica's view of the members.
+    pub fn status(&self) -> crate::db::Status {
+        crate::db::status_of(&self.db)
+    }
+
     /// Creates the replica of a standalone server, which is a group of one.
     pub async fn create(database: &Path, options: &Options) -> Result<Self> {
-        let membership =
-            Membership { cluster: uuid::Uuid::new_v4().to_string(), incarnation: 1, node: 1 };
+        let membership = Membership {
+            cluster: uuid::Uuid::new_v4().to_string(),
+            incarnation: 1,
+            node: MemberId::new(1),
+        };
         let authority = Authority::generate(&membership.cluster)?;
         let (key, public) = tls::member_key()?;
         let member = KeyPair::from_pem(authority.sign(&public, &membership)?, key)?;
@@ -68,8 +77,11 @@ impl Replica {
         reason: String,
         options: &Options,
     ) -> Result<Self> {
-        let membership =
-            Membership { cluster: uuid::Uuid::new_v4().to_string(), incarnation: 1, node: 0 };
+        let membership = Membership {
+            cluster: uuid::Uuid::new_v4().to_string(),
+            incarnation: 1,
+            node: MemberId::NONE,
+        };
         let authority = Authority::generate(&membership.cluster)?;
         let (key, public) = tls::member_key()?;
         let member = KeyPair::from_pem(authority.sign(&public, &membership)?, key)?;
@@ -82,7 +94,7 @@ impl Replica {
 
     /// Returns whether this is a placeholder for a lost replica.
     pub fn is_placeholder(&self) -> bool {
-        self.membership.node == 0
+        self.membership.node == MemberId::NONE
     }
 
     /// Creates the replica directory of an accepted joiner.
@@ -106,7 +118,7 @@ impl Replica {
         let who = replicated_sqlite::MemberIdentity {
             cluster: membership.cluster.clone(),
             incarnation: membership.incarnation,
-            node: membership.node,
+            node: membership.node.get(),
         };
         let db = Db::open(&path, who, transport, &replica_options(options)).await?;
         Ok(Self { directory: directory.to_owned(), membership, keys, cluster, db, moved, path })

@@ -9,6 +9,7 @@ use crate::db::tables::members::{self, Member};
 use crate::error::{Error, ErrorContext, Result};
 use crate::tls::{self, Authority, KeyPair, Membership, NewFile, ReplicaKeys, write_files};
 use base::clock;
+use base::id::MemberId;
 use replicated_sqlite::{Db, LogEnd, MemberIdentity, Network, NodeId, Options};
 use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
 use shared_api::paths;
@@ -49,7 +50,7 @@ impl StoppedReplica {
         let cluster = KeyPair::load(&path, "cluster")?
             .ok_or_else(|| Error::invalid("This server is not a member of a cluster"))?;
         let Membership { cluster: id, incarnation, node } = membership.clone();
-        let identity = MemberIdentity { cluster: id, incarnation, node };
+        let identity = MemberIdentity { cluster: id, incarnation, node: node.get() };
         let db = Db::open(&path, identity, Offline, &replica_options(&Options::default())).await?;
         // The file is older if the certificate was replaced since the last start.
         let cluster = match db.read_local(cluster_certificate::get).await? {
@@ -77,8 +78,8 @@ impl StoppedReplica {
     }
 
     /// Returns the node ids of the voters.
-    pub fn voters(&self) -> BTreeSet<u64> {
-        self.db.status().voters
+    pub fn voters(&self) -> BTreeSet<MemberId> {
+        crate::db::status_of(&self.db).voters
     }
 
     /// Returns whether another member has newer data. `own` is the certificate of this server.
@@ -92,7 +93,7 @@ impl StoppedReplica {
     }
 
     /// Sets the addresses of members by node id. They take effect when the daemon starts.
-    pub async fn set_addresses(&self, new: &BTreeMap<NodeId, String>) -> Result<()> {
+    pub async fn set_addresses(&self, new: &BTreeMap<MemberId, String>) -> Result<()> {
         let known: Vec<Member> = self.db.read_local(members::list).await?;
         let moved = known.into_iter().filter_map(|Member { id, address: from, .. }| {
             let to = new.get(&id).filter(|to| **to != from)?.clone();
@@ -110,7 +111,7 @@ impl StoppedReplica {
         let new = self.path.with_file_name("recovering");
         let _ = fs::remove_dir_all(&new);
         copy_files(&self.path, &new).context("copy the database")?;
-        Db::make_only_member(&new, self.membership.node, address).await?;
+        Db::make_only_member(&new, self.membership.node.get(), address).await?;
         let authority = Authority::load(&self.path)?.context("find the members' authority")?;
         let incarnation = next_incarnation(self.membership.incarnation);
         let next = Membership { incarnation, ..self.membership };
@@ -157,7 +158,7 @@ pub async fn restore_replica(
     };
     let directory = directory_name();
     Replica::prepare(database, &directory, &parts)?;
-    Db::restore(&database.join(&directory), file, own.id, &own.address).await?;
+    Db::restore(&database.join(&directory), file, own.id.get(), &own.address).await?;
     Ok(directory)
 }
 

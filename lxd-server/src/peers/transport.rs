@@ -5,6 +5,7 @@ use super::retransmission::retransmit_quickly;
 use super::revocable::Revocable;
 use crate::error::{ErrorContext, Result};
 use crate::tls::{Membership, ReplicaKeys};
+use base::id::MemberId;
 use base::limits;
 use replicated_sqlite::{Network, NodeId};
 use rustls::pki_types::ServerName;
@@ -38,6 +39,7 @@ impl Network for Transport {
     type Stream = Revocable<TlsStream<TcpStream>>;
 
     async fn connect(&self, target: NodeId, address: &str) -> io::Result<Self::Stream> {
+        let target = MemberId::new(target);
         // The certificate must contain this name, so the connection reaches the intended member or fails.
         let name = Membership { node: target, ..self.own.clone() }.host_name();
         let name = ServerName::try_from(name).map_err(io::Error::other)?;
@@ -61,6 +63,6 @@ pub(super) fn sender(certificate: &[u8], own: &Membership) -> Result<NodeId> {
         Membership::of_certificate(certificate).context("identify the connecting replica")?;
     // The replica checks the incarnation.
     (peer.cluster == own.cluster)
-        .then_some(peer.node)
+        .then_some(peer.node.get())
         .context("accept a connection from another cluster")
 }

@@ -3,6 +3,7 @@
 use super::failover::{FAILOVER, wait_until_delivered, wait_until_guarded};
 use super::replicas::*;
 use super::*;
+use base::id::MemberId;
 
 /// Launches `web` with the volume `data` on node1, and waits until node2 has the text "old" in both.
 pub(super) fn replicate_web(one: &Member, count: u8, failover: &str) -> Outcome {
@@ -30,7 +31,7 @@ fn a_point_without_a_new_volume_survives_the_removal_of_the_owner() -> Outcome {
     one.write(ROOT, "old");
     replicate(&one);
 
-    let _held = hold_rounds(&one, 2);
+    let _held = hold_rounds(&one, MemberId::new(2));
     one.post(LOCAL, json!({"name": "data"}))?;
     one.patch(WEB, disk("data"))?;
     assert_eq!(two.get(&format!("{FAILOVER}?instance=web"))?[0]["lacks"], json!(["data"]));
@@ -49,7 +50,7 @@ fn an_instance_returns_to_the_pool_and_the_volumes_of_its_point() -> Outcome {
     let [one, two, _three] = cluster()?;
     replicate_web(&one, 1, "manual")?;
 
-    let _held = [2, 3].map(|holder| hold_rounds(&one, holder));
+    let _held = [2, 3].map(|holder| hold_rounds(&one, MemberId::new(holder)));
     one.post(LOCAL, json!({"name": "next"}))?;
     one.patch(WEB, disk("next"))?;
     one.post(DATA, json!({"name": "former"}))?;
@@ -73,7 +74,7 @@ fn a_replica_follows_a_volume_that_has_moved_with_its_instance() -> Outcome {
     let [one, two, three] = cluster()?;
     replicate_web(&one, 1, "manual")?;
 
-    let _held = hold_rounds(&three, 2);
+    let _held = hold_rounds(&three, MemberId::new(2));
     one.on("node3").relocate("web", json!({}))?;
     use_replica(&two)?;
 
@@ -88,7 +89,7 @@ fn a_volume_that_another_instance_uses_by_now_stays_and_is_copied() -> Outcome {
     let [one, two, _three] = cluster()?;
     replicate_web(&one, 1, "manual")?;
 
-    let _held = hold_rounds(&one, 2);
+    let _held = hold_rounds(&one, MemberId::new(2));
     one.on("node1").launch("reader", disk("data"))?;
     one.write(FILES, "new");
     use_replica(&two)?;

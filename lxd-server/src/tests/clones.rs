@@ -24,7 +24,7 @@ fn the_only_voter_on_another_machine_does_not_own_shared_ovn_rows() -> Outcome {
 #[test]
 fn one_of_several_voters_can_move_to_another_machine() -> Outcome {
     let [one, _two, _three] = cluster()?;
-    wait_until_eq(|| one.ctx().db.replica().status().voters.len(), 3);
+    wait_until_eq(|| one.ctx().db.status().voters.len(), 3);
     share_northbound(&one)?;
     assert!(!is_copy(&one));
 

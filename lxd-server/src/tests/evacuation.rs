@@ -102,7 +102,7 @@ fn an_evacuation_follows_its_plan_and_reports_instances_that_cannot_move() -> Ou
     let after = "local Stopped node1, pinned Stopped node1, stuck Running node1, web Running node2";
     assert_eq!(two.places(), after);
     assert_eq!(two.get(&format!("{LOCAL}/own"))?["location"], "node2");
-    wait_until_eq(|| one.ctx().db.replica().status().leads(), false);
+    wait_until_eq(|| one.ctx().db.status().leads(), false);
     rejected(change(&two, "node3", "evacuate", ""), "no majority");
     change(&two, "node1", "restore", "")?;
     assert_eq!(two.places(), before);

@@ -8,7 +8,7 @@ use crate::app::model::locks::volume_lock;
 use crate::daemon::StopReason;
 use crate::db::tables::{failovers, instances, moves, snapshots};
 use crate::jobs::{self, Finish};
-use base::id::MoveId;
+use base::id::{MemberId, MoveId};
 
 pub(super) const FAILOVER: &str = "/1.0/protection/failover";
 const KEEP_RUNNING: &str = "/1.0/protection/keep-running";
@@ -189,7 +189,8 @@ fn unfinished_work_of_the_former_owner_changes_nothing_and_loses_nothing() -> Ou
     let begun = one.block_on(one.ctx().db.write_idempotent(|tx| {
         let id = instances::by_name(tx, "default", "web")?.unwrap().id;
         // The owner is lost while it moves the instance to its holder.
-        let place = moves::Place { node: 2, pool: "local", project: "default", name: "web" };
+        let place =
+            moves::Place { node: MemberId::new(2), pool: "local", project: "default", name: "web" };
         moves::begin(tx, MoveId::new(7), &place)?;
         Ok((id, snapshots::ids(tx, id.volume())?[0]))
     }));

@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::db::tables::replicas as table;
 use crate::error::{Error, Result};
 use crate::jobs::{Locked, Undo};
+use base::id::MemberId;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -126,7 +127,7 @@ fn a_pool_stays_while_it_has_the_last_copy_of_a_moved_instance() -> Outcome {
     one.on("node1").init("web", request)?;
     wait_until_eq(|| holders(&one, "web"), ["node2"]);
 
-    let _held = hold_rounds(&one, 2);
+    let _held = hold_rounds(&one, MemberId::new(2));
     one.relocate("web", json!({"pool": "local"}))?;
     unplug(&one);
     rejected(one.delete("/1.0/storage-pools/other"), "may be the last copy");
@@ -155,7 +156,7 @@ fn the_row_of_another_replica_does_not_count_as_a_copy() -> Outcome {
     unplug(&one);
 
     // The lock keeps node3 from recording its loss.
-    let _held = hold_rounds(&three, 3);
+    let _held = hold_rounds(&three, MemberId::new(3));
     std::fs::remove_dir_all(three.path("local/.replicas")).unwrap();
     rejected(one.delete(&format!("{MEMBERS}/node2")), "the last copy of instance \"web\"");
     assert_eq!(two.count_files("storage-pools/local/.replicas", "phase"), 2);
@@ -192,7 +193,7 @@ fn a_missing_snapshot_does_not_keep_a_stranded_copy_from_becoming_a_volume() -> 
     let [one, two] = cluster()?;
     lose_disk_after_snapshot(&one)?;
 
-    let held = hold_rounds(&two, 2);
+    let held = hold_rounds(&two, MemberId::new(2));
     let row = two.block_on(two.ctx().db.read(table::list)).unwrap().remove(0);
     let point = row.complete().unwrap().volumes[1].snapshots[0].point();
     let store = store_of_data(&two);
@@ -218,7 +219,7 @@ fn split_replicas(one: &Member, three: &Member) -> Outcome<Locked> {
     one.on("node1").launch("web", replicated(2, "manual"))?;
     wait_until_eq(|| holders(one, "web").len(), 2);
 
-    let held = hold_rounds(one, 2);
+    let held = hold_rounds(one, MemberId::new(2));
     one.post(LOCAL, json!({"name": "data"}))?;
     one.write(FILES, "old");
     one.patch(WEB, disk("data"))?;
@@ -264,7 +265,7 @@ fn a_member_stays_while_an_unfinished_job_has_the_last_copy_of_its_volume() -> O
 
     let ctx = three.ctx();
     let id = three.block_on(ctx.db.read(table::list)).unwrap()[0].instance;
-    let held = hold_rounds(&three, 3);
+    let held = hold_rounds(&three, MemberId::new(3));
     let interrupted = ctx.jobs.run::<()>(ctx, "Lending", [place_lock(id)], async |job| {
         job.undo(&Stuck).await?;
         std::fs::rename(store_of_data(&three), three.path(KEPT)).unwrap();

@@ -4,6 +4,7 @@ use super::*;
 use crate::db::new_id;
 use crate::db::tables::members;
 use crate::db::tables::objects::{NETWORKS, New, State};
+use base::id::MemberId;
 use shared_api::config::Map;
 
 /// Returns a cluster without background tasks, which would create its networks on this machine. Its northbound database
@@ -32,7 +33,7 @@ pub(super) fn add_in_state(
     let config = &map(keys);
     let written = member.ctx().db.write_idempotent(|tx| {
         NETWORKS.insert(tx, new)?;
-        NETWORKS.set_config(tx, new.id, 0, config)?;
+        NETWORKS.set_config(tx, new.id, MemberId::NONE, config)?;
         for one in members::list(tx)? {
             NETWORKS.set_part(tx, new.id, one.id, state)?;
         }

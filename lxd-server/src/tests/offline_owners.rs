@@ -54,7 +54,7 @@ fn a_deletion_in_a_restored_database_spares_a_later_instance_with_the_name() -> 
     one.block_on(restore).unwrap();
 
     one.block_on(ctx.tasks.run_once("abandoned-instances")).unwrap();
-    assert_eq!(one.block_on(ctx.db.read(deletions::members)).unwrap(), [0; 0]);
+    assert_eq!(one.block_on(ctx.db.read(deletions::members)).unwrap(), []);
     assert_eq!(one.stored(), "local/containers/web");
     Ok(())
 }

@@ -4,6 +4,7 @@ use super::protection_status::warned;
 use super::replicas::*;
 use super::*;
 use crate::app::replicas::replica_lock;
+use base::id::MemberId;
 use shared_api::health;
 use std::fs;
 
@@ -43,7 +44,9 @@ fn missing_data_members_and_votes_end_the_readiness() -> Outcome {
 
     // These locks delay rounds and repairs.
     let id = one.containers.instance("web").unwrap().id;
-    let lock = |member: &Member| member.block_on(member.ctx().jobs.lock([replica_lock(id, 2)]));
+    let lock = |member: &Member| {
+        member.block_on(member.ctx().jobs.lock([replica_lock(id, MemberId::new(2))]))
+    };
     let locked = [lock(&one), lock(&two)];
     one.post(LOCAL, json!({"name": "data"}))?;
     one.patch(WEB, disk("data"))?;

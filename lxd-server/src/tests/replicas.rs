@@ -4,6 +4,7 @@ use super::*;
 use crate::app::replicas::{replica_lock, replicate_now};
 use crate::db::tables::instances;
 use crate::jobs::Locked;
+use base::id::MemberId;
 
 pub(super) const WEB: &str = "/1.0/instances/web";
 pub(super) const ROOT: &str = "local/containers/web/rootfs";
@@ -43,7 +44,7 @@ pub(super) fn replicate(member: &Member) {
 }
 
 /// Keeps a member from sending rounds of `web` to the member with the node id `holder`.
-pub(super) fn hold_rounds(member: &Member, holder: u64) -> Locked {
+pub(super) fn hold_rounds(member: &Member, holder: MemberId) -> Locked {
     let row = member.ctx().db.read(|tx| instances::by_name(tx, "default", "web"));
     let id = member.block_on(row).unwrap().unwrap().id;
     member.block_on(member.ctx().jobs.lock([replica_lock(id, holder)]))

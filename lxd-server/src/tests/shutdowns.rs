@@ -12,7 +12,7 @@ fn a_member_is_shown_as_shut_down_and_is_no_standby_until_it_returns() -> Outcom
     };
     let running = json!(["Online", "Fully operational", true, ["database-standby"]]);
     wait_until_eq(shown, running.clone());
-    wait_until_eq(|| two.ctx().db.replica().status().quorum, true);
+    wait_until_eq(|| two.ctx().db.status().quorum, true);
 
     two.stop(StopReason::Shutdown);
     wait_until_eq(|| one.block_on(one.ctx().tasks.run_once("control-loop")).is_ok(), true);

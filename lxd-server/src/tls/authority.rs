@@ -5,6 +5,7 @@
 
 use super::{KeyPair, NewFile, read_file};
 use crate::error::{Error, ErrorContext, Result};
+use base::id::MemberId;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, IsCa, Issuer, PKCS_ECDSA_P256_SHA256,
     PublicKeyData, SubjectPublicKeyInfo,
@@ -23,7 +24,7 @@ pub struct Membership {
     /// A number that each recovery of the cluster increases.
     pub incarnation: u64,
     /// The node id, which is never reused.
-    pub node: u64,
+    pub node: MemberId,
 }
 
 impl Membership {
@@ -168,7 +169,8 @@ mod tests {
     #[test]
     fn signed_certificate_carries_the_members_identity() {
         let authority = Authority::generate("c0ffee").unwrap();
-        let member = Membership { cluster: "c0ffee".into(), incarnation: 2, node: 7 };
+        let member =
+            Membership { cluster: "c0ffee".into(), incarnation: 2, node: MemberId::new(7) };
         let (_, public) = member_key().unwrap();
         let pem = authority.sign(&public, &member).unwrap();
         let der = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();

@@ -13,6 +13,7 @@ use crate::http::respond::{Empty, Sync};
 use crate::http::routing::{Router, Scope, delete, get, post, put};
 use crate::peers::lookup;
 use axum::extract::State;
+use base::id::MemberId;
 use shared_api::paths;
 
 /// Returns the routes of this module.
@@ -62,7 +63,7 @@ async fn reach(
 async fn activate(
     joiner: Caller,
     State(ctx): State<Context>,
-    Path(node): Path<u64>,
+    Path(node): Path<MemberId>,
 ) -> Result<Empty> {
     cluster::activate(&ctx, fingerprint(&joiner)?, node).await?;
     // If the request is repeated, its sender is a member already.

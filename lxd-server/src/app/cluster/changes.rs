@@ -8,6 +8,7 @@ use crate::db::tables::members::{self, State};
 use crate::error::Result;
 use crate::tasks::Task;
 use base::clock;
+use base::id::MemberId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ struct View {
 #[derive(Clone, Debug)]
 struct Member {
     /// The node id, which stays the same if the member is renamed.
-    id: u64,
+    id: MemberId,
     online: bool,
     /// The reason why the member is offline, as in `lxc cluster list`.
     message: String,
@@ -67,7 +68,7 @@ async fn observe(ctx: &Context) -> View {
         return view;
     }
     let members = cache::list(ctx, |tx, _| members::list(tx)).await.unwrap_or_default();
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     let now = clock::now();
     for member in members.iter().filter(|member| member.state != State::Joining).cloned() {
         let id = member.id;
@@ -111,7 +112,7 @@ fn changes(before: &View, after: &View) -> Vec<String> {
             changes.push(format!("The database role of {name} is now: {role}"));
         }
     }
-    let remains = |name: &String, id: u64| {
+    let remains = |name: &String, id: MemberId| {
         after.members.contains_key(name) || after.members.values().any(|member| member.id == id)
     };
     let removed = before.members.iter().filter(|(name, member)| !remains(name, member.id));

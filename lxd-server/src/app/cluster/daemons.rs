@@ -6,6 +6,7 @@ use crate::error::Result;
 use crate::peers::lookup;
 use crate::release;
 use base::clock;
+use base::id::MemberId;
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -39,7 +40,7 @@ pub async fn daemons(ctx: &Context) -> Result<BTreeMap<String, Daemon>> {
 /// Returns whether the schema is about to be upgraded, because it is older than this release's, all members support
 /// the newer one, and they have a quorum.
 pub async fn is_upgrade_due(ctx: &Context) -> Result<bool> {
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     let supported = release::schema_version();
     if u64::from(status.schema) >= supported || !status.quorum {
         return Ok(false);
@@ -58,8 +59,12 @@ pub async fn upgrade_status(ctx: &Context) -> Result<Upgrade> {
 }
 
 /// Compares the releases of the members. `recorded` has the schema that each supported at its last start.
-async fn compare(ctx: &Context, all: Vec<Member>, recorded: BTreeMap<u64, u64>) -> Result<Upgrade> {
-    let schema = u64::from(ctx.db.replica().status().schema);
+async fn compare(
+    ctx: &Context,
+    all: Vec<Member>,
+    recorded: BTreeMap<MemberId, u64>,
+) -> Result<Upgrade> {
+    let schema = u64::from(ctx.db.status().schema);
     let newest_schema = recorded.values().copied().fold(schema, u64::max);
     let daemons = daemons(ctx).await?;
     let connected = lookup::answering(ctx).await?;

@@ -4,16 +4,17 @@ use crate::app::everywhere::ObjectKind;
 use crate::app::networks::Networks;
 use crate::app::pools::Pools;
 use crate::context::Context;
+use crate::db::Status;
 use crate::db::sql::RaftNode;
 use crate::db::tables::deletions;
 use crate::db::tables::members::{self, State};
 use crate::db::tables::objects::{NETWORKS, POOLS};
 use crate::error::{Error, Result};
 use base::clock;
+use base::id::MemberId;
 use host::facts;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
-use replicated_sqlite::Status;
 use shared_api::cluster::{Cluster, Member, UNREACHABLE, WITNESS};
 use std::collections::BTreeSet;
 
@@ -48,11 +49,11 @@ pub async fn members(ctx: &Context) -> Result<Vec<Member>> {
         Ok((members::list(tx)?, missed.concat()))
     });
     let (rows, missed) = read.await?;
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     let now = clock::now();
     let members = rows.into_iter().filter(|member| member.state != State::Joining);
     let shown = members.map(|member| {
-        let is_behind = !member.witness && missed.contains(&member.id.cast_signed());
+        let is_behind = !member.witness && missed.contains(&member.id);
         let is_operational = trouble(&member, &status, now).is_none();
         let mut shown = show(member, &status, now);
         if is_behind && is_operational {
@@ -76,13 +77,13 @@ pub async fn raft_nodes(ctx: &Context) -> Result<Vec<RaftNode>> {
         return Ok(Vec::new());
     }
     let members = ctx.db.read_local(members::list).await?;
-    Ok(database_members(members, &ctx.db.replica().status().voters))
+    Ok(database_members(members, &ctx.db.status().voters))
 }
 
 /// Returns these members as rows of `raft_nodes`.
 pub fn database_members(
     mut members: Vec<members::Member>,
-    voters: &BTreeSet<u64>,
+    voters: &BTreeSet<MemberId>,
 ) -> Vec<RaftNode> {
     members.sort_by_key(|member| member.id);
     let node = |member: members::Member| {
@@ -217,7 +218,7 @@ mod tests {
 
     fn member(id: u64, online: bool) -> members::Member {
         members::Member {
-            id,
+            id: MemberId::new(id),
             name: format!("node{id}"),
             description: String::new(),
             address: format!("10.0.0.{id}:8443"),
@@ -244,8 +245,11 @@ mod tests {
             (false, false, true, BLOCKED),
             (true, true, true, OPERATIONAL),
         ] {
-            let peers = [(2, PeerStatus { connected, calls, ..PeerStatus::default() })].into();
-            let status = Status { node: 1, quorum: true, peers, ..Status::default() };
+            let peers =
+                [(MemberId::new(2), PeerStatus { connected, calls, ..PeerStatus::default() })]
+                    .into();
+            let status =
+                Status { node: MemberId::new(1), quorum: true, peers, ..Status::default() };
             let stopped = members::Member { shut_down: true, ..member(2, online) };
             assert_eq!(state(&stopped, &status, Timestamp::UNIX_EPOCH).1, message);
         }
@@ -256,15 +260,19 @@ mod tests {
         let now = Timestamp::from_second(75).unwrap();
         let full = || Some("no space left on device".to_owned());
         let peer = PeerStatus { problem: full(), ..PeerStatus::default() };
-        let healthy = Status { node: 1, quorum: true, ..Status::default() };
-        let reported = Status { peers: [(2, peer)].into(), ..healthy.clone() };
+        let healthy = Status { node: MemberId::new(1), quorum: true, ..Status::default() };
+        let reported = Status { peers: [(MemberId::new(2), peer)].into(), ..healthy.clone() };
         let cut_off = PeerStatus { connected: false, ..PeerStatus::default() };
         let connected = PeerStatus { connected: true, calls: true, ..PeerStatus::default() };
         let one_way = PeerStatus { connected: false, ..connected.clone() };
         let blocked = PeerStatus { calls: false, ..connected.clone() };
-        let one_way = Status { peers: [(2, one_way)].into(), ..healthy.clone() };
-        let blocked = Status { peers: [(2, blocked)].into(), quorum: false, ..healthy.clone() };
-        let peers = [(2, cut_off), (3, connected)].into();
+        let one_way = Status { peers: [(MemberId::new(2), one_way)].into(), ..healthy.clone() };
+        let blocked = Status {
+            peers: [(MemberId::new(2), blocked)].into(),
+            quorum: false,
+            ..healthy.clone()
+        };
+        let peers = [(MemberId::new(2), cut_off), (MemberId::new(3), connected)].into();
         let without_quorum = Status { quorum: false, peers, ..healthy.clone() };
         let own = Status { problem: full(), ..healthy.clone() };
         for (id, online, status, state, message) in [

@@ -33,7 +33,7 @@ pub fn database_disk(ctx: &Context) -> Result<Usage> {
 }
 
 async fn health(ctx: &Context, caller: &Caller) -> Result<Health> {
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     let peers = &status.peers;
     let lag = |member: &members::Member| {
         let is_own = member.id == status.node;

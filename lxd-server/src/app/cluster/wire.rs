@@ -1,6 +1,7 @@
 //! Messages between members about joining and leaving. Clients never see them.
 
 use crate::jobs::SharedUndo;
+use base::id::MemberId;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use shared_api::cluster::MemberConfigKey;
@@ -91,7 +92,7 @@ pub struct Rejoin {
 #[derive(Serialize, Deserialize)]
 pub struct Accepted {
     /// Its node id.
-    pub node: u64,
+    pub node: MemberId,
     /// The certificate of its replica in PEM.
     pub certificate: String,
     /// The certificate of the members' authority in PEM.
@@ -112,7 +113,7 @@ pub struct Accepted {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Removal {
     /// Its former node id.
-    pub node: u64,
+    pub node: MemberId,
     /// Its former name.
     pub name: String,
     /// The time of the removal, if known.

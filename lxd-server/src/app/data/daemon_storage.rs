@@ -13,6 +13,7 @@ use crate::db::Tx;
 use crate::db::tables::snapshots;
 use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::error::{Error, ErrorContext, Result};
+use base::id::MemberId;
 use host::movable_directory::MovableDirectory;
 use host::path::Directory;
 use shared_api::config::Map;
@@ -141,7 +142,7 @@ fn value(target: &Path) -> Option<String> {
 }
 
 /// Returns the volume `POOL/VOLUME` of a member, if nothing else can reach its files.
-fn usable(tx: &mut Tx<'_>, node: u64, named: &str) -> Result<Volume> {
+fn usable(tx: &mut Tx<'_>, node: MemberId, named: &str) -> Result<Volume> {
     let (pool, name) = named.split_once('/').unwrap_or((named, ""));
     let mut all = table::by_name(tx, Kind::Custom, pool, DEFAULT, name)?.into_iter();
     let volume = all.find(|volume| volume.is_available_on(node)).ok_or_else(|| {

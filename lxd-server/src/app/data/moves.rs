@@ -12,7 +12,7 @@ use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::reconnect::delegate;
 use base::failpoint::reached;
-use base::id::{MoveId, VolumeId};
+use base::id::{MemberId, MoveId, VolumeId};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
@@ -32,7 +32,7 @@ pub(in crate::app) trait OldPlace: Undo + Sync {
         &self,
         ctx: &Context,
         request: &Self::Request,
-        node: u64,
+        node: MemberId,
     ) -> impl Future<Output = Result<()>> + Send;
 
     /// Takes the receiver's steps on this member, for a move to another pool or project.

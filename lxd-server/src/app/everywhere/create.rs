@@ -13,6 +13,7 @@ use crate::jobs::Undo;
 use crate::peers::lookup;
 use crate::peers::notify::{self, Notice};
 use base::failpoint::reached;
+use base::id::MemberId;
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
 use std::marker::PhantomData;
@@ -183,7 +184,7 @@ fn begin(
     tx: &mut Tx<'_>,
     rules: &Rules,
     id: i64,
-    node: u64,
+    node: MemberId,
     requested: &Requested,
     config: &Map,
 ) -> Result<(i64, Before)> {
@@ -201,7 +202,7 @@ fn begin(
         }
         let (own, shared) = rules.split(&requested.kind, config);
         rules.tables.insert(tx, &new(id, requested))?;
-        rules.tables.set_config(tx, id, 0, &shared)?;
+        rules.tables.set_config(tx, id, MemberId::NONE, &shared)?;
         for member in &members {
             rules.tables.set_part(tx, id, member.id, State::Pending)?;
         }
@@ -213,7 +214,7 @@ fn begin(
     // A repetition keeps the values that it omits.
     let is_first = object.state == State::Pending;
     if is_first || !requested.config.is_empty() {
-        rules.tables.set_config(tx, object.id, 0, config)?;
+        rules.tables.set_config(tx, object.id, MemberId::NONE, config)?;
     }
     if is_first || !requested.description.is_empty() {
         rules.tables.set_description(tx, object.id, &requested.description)?;
@@ -290,16 +291,22 @@ mod tests {
     async fn a_single_member_needs_no_definition() {
         let db = testing::database().await;
         let requested = &requested(&[("source", "/x"), ("user.a", "1")]);
-        let begin_result =
-            db.write_idempotent(|tx| begin(tx, &RULES, 7, 1, requested, &requested.config)).await;
+        let begin_result = db
+            .write_idempotent(|tx| {
+                begin(tx, &RULES, 7, MemberId::new(1), requested, &requested.config)
+            })
+            .await;
         assert_eq!(begin_result.unwrap(), (7, Before::Nothing));
         let object = db.read(|tx| RULES.find(tx, "one")).await.unwrap();
         assert_eq!((object.state, &object.config), (State::Creating, &map(&[("user.a", "1")])));
         assert_eq!(object.parts[0].config, map(&[("source", "/x")]));
 
         db.write_idempotent(|tx| RULES.tables.set_state(tx, 7, State::Created)).await.unwrap();
-        let again =
-            db.write_idempotent(|tx| begin(tx, &RULES, 8, 1, requested, &requested.config)).await;
+        let again = db
+            .write_idempotent(|tx| {
+                begin(tx, &RULES, 8, MemberId::new(1), requested, &requested.config)
+            })
+            .await;
         let error = again.unwrap_err();
         assert_eq!((error.kind, error.message.as_str()), (Kind::Conflict, "It exists"));
     }
@@ -310,8 +317,9 @@ mod tests {
         let own = &requested(&[("source", "/x")]);
         let shared = &requested(&[("user.a", "1")]);
         let begin = async |requested: &Requested| {
-            let begin_result =
-                db.write_idempotent(|tx| begin(tx, &RULES, 7, 1, requested, &requested.config));
+            let begin_result = db.write_idempotent(|tx| {
+                begin(tx, &RULES, 7, MemberId::new(1), requested, &requested.config)
+            });
             begin_result.await.map_err(|error| error.message)
         };
         let define = async |target: &str, requested: &Requested| {

@@ -11,6 +11,7 @@ use crate::error::Result;
 use crate::jobs::{StoredAction, Undo};
 use crate::peers::notify::{self, Notice};
 use base::failpoint::reached;
+use base::id::MemberId;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::marker::PhantomData;
@@ -137,13 +138,16 @@ pub(super) async fn delete_missed<K: ObjectKind>(ctx: &Context) -> Result<()> {
 }
 
 /// Returns the recorded deletions of a member, oldest first, with their ids.
-pub(super) fn missed<K: ObjectKind>(tx: &mut Tx<'_>, node: u64) -> Result<Vec<(i64, Delete<K>)>> {
+pub(super) fn missed<K: ObjectKind>(
+    tx: &mut Tx<'_>,
+    node: MemberId,
+) -> Result<Vec<(i64, Delete<K>)>> {
     missed::of_member(tx, node)
 }
 
 /// Returns the actions that delete the cluster's objects from a member's host, also those that were deleted while it was
 /// offline.
-pub fn delete_actions<K: ObjectKind>(tx: &mut Tx<'_>, node: u64) -> Result<Vec<StoredAction>> {
+pub fn delete_actions<K: ObjectKind>(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<StoredAction>> {
     let objects = K::RULES.tables.list(tx)?;
     let existing = objects.iter().filter(|object| exists_on(object, node));
     let missed = missed::<K>(tx, node)?.into_iter().map(|(_, delete)| delete.object);
@@ -252,10 +256,16 @@ mod tests {
     async fn parts_of_offline_members_are_recorded() {
         let (db, object) = stored(State::Created).await;
         let delete = db.write_idempotent(|tx| {
-            RULES.tables.remove_part(tx, object.id, 1)?;
+            RULES.tables.remove_part(tx, object.id, MemberId::new(1))?;
             end::<Pools>(tx, object.id)?;
-            assert!(missed::<Pools>(tx, 1)?.is_empty() && missed::<Networks>(tx, 2)?.is_empty());
-            Ok((missed::<Pools>(tx, 2)?.len(), delete_actions::<Pools>(tx, 2)?))
+            assert!(
+                missed::<Pools>(tx, MemberId::new(1))?.is_empty()
+                    && missed::<Networks>(tx, MemberId::new(2))?.is_empty()
+            );
+            Ok((
+                missed::<Pools>(tx, MemberId::new(2))?.len(),
+                delete_actions::<Pools>(tx, MemberId::new(2))?,
+            ))
         });
         let (missed, actions) = delete.await.unwrap();
         // A removed server deletes them, too. It cannot read the cluster's database any more.

@@ -8,6 +8,7 @@ use crate::db::tables::objects::State;
 use crate::error::{Error, Result};
 use crate::jobs::{Job, StoredAction};
 use crate::peers::Remotes;
+use base::id::MemberId;
 use serde::Deserialize;
 use shared_api::cluster::MemberConfigKey;
 use shared_api::config::Map;
@@ -174,7 +175,7 @@ impl Rules {
     pub fn add_member(
         &self,
         tx: &mut Tx<'_>,
-        node: u64,
+        node: MemberId,
         own: &BTreeMap<String, Map>,
     ) -> Result<()> {
         for object in self.tables.list(tx)? {

@@ -12,6 +12,7 @@ use crate::db::tables::references::Reference;
 use crate::db::tables::scope::{Scope, name_of};
 use crate::error::{Error, Kind, Result};
 use crate::jobs::{self, Job};
+use base::id::MemberId;
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
 use shared_api::config::network::DEFAULT_TYPE;
@@ -169,7 +170,7 @@ pub struct HostObject {
 
 impl HostObject {
     /// Returns a member's part of an object.
-    pub fn of(object: &Object, node: u64) -> Self {
+    pub fn of(object: &Object, node: MemberId) -> Self {
         let config = object.config_on(node);
         Self { name: object.name.clone(), kind: object.kind.clone(), config }
     }
@@ -262,6 +263,6 @@ impl Rules {
 }
 
 /// Returns whether an object exists on a member.
-pub(in crate::app) fn exists_on(object: &Object, node: u64) -> bool {
+pub(in crate::app) fn exists_on(object: &Object, node: MemberId) -> bool {
     object.part(node).is_some_and(|part| part.state == State::Created)
 }

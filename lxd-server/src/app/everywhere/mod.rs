@@ -30,6 +30,7 @@ mod tests {
     use crate::db::tables::references;
     use crate::db::testing::{self, Testing};
     use crate::error::Kind;
+    use base::id::MemberId;
     use shared_api::config::Map;
 
     /// Simplified rules of storage pools.
@@ -64,7 +65,7 @@ mod tests {
             let joiner = &Joiner { address: format!("{name}:8443"), name, architecture: 2 };
             let write = db.write_idempotent(|tx| {
                 if number == 1 {
-                    return members::bootstrap(tx, 1, joiner);
+                    return members::bootstrap(tx, MemberId::new(1), joiner);
                 }
                 let id = members::accept(tx, joiner)?;
                 members::activate(tx, id)
@@ -81,10 +82,10 @@ mod tests {
         let write = db.write_idempotent(|tx| {
             RULES.tables.insert(tx, new)?;
             RULES.tables.set_state(tx, 7, state)?;
-            RULES.tables.set_config(tx, 7, 0, &map(&[("user.a", "1")]))?;
+            RULES.tables.set_config(tx, 7, MemberId::NONE, &map(&[("user.a", "1")]))?;
             for node in [1, 2] {
-                RULES.tables.set_part(tx, 7, node, state)?;
-                RULES.tables.set_config(tx, 7, node, &map(&[("source", "/x")]))?;
+                RULES.tables.set_part(tx, 7, MemberId::new(node), state)?;
+                RULES.tables.set_config(tx, 7, MemberId::new(node), &map(&[("source", "/x")]))?;
             }
             RULES.find(tx, "one")
         });
@@ -100,9 +101,14 @@ mod tests {
         let write = db.write_idempotent(|tx| {
             POOLS.insert(tx, new)?;
             POOLS.set_state(tx, 7, State::Created)?;
-            POOLS.set_part(tx, 7, 1, State::Created)?;
-            POOLS.set_config(tx, 7, 1, &map(&[("source", "/x"), ("volatile.a", "1")]))?;
-            RULES.add_member(tx, 2, own)?;
+            POOLS.set_part(tx, 7, MemberId::new(1), State::Created)?;
+            POOLS.set_config(
+                tx,
+                7,
+                MemberId::new(1),
+                &map(&[("source", "/x"), ("volatile.a", "1")]),
+            )?;
+            RULES.add_member(tx, MemberId::new(2), own)?;
             Ok((RULES.member_config(tx)?, RULES.find(tx, "one")?))
         });
         let (keys, object) = write.await.unwrap();
@@ -110,7 +116,10 @@ mod tests {
         assert_eq!((keys[0].entity.as_str(), keys[0].key.as_str()), ("storage-pool", "source"));
         assert_eq!(keys[0].description, "\"source\" property for storage pool \"one\"");
         assert_eq!(object.locations(), ["n1", "n2"]);
-        assert_eq!(View::Member(2).show(&object), (map(&[("source", "/y")]), "Created".to_owned()));
+        assert_eq!(
+            View::Member(MemberId::new(2)).show(&object),
+            (map(&[("source", "/y")]), "Created".to_owned())
+        );
 
         let mut chosen = keys;
         chosen[0].value = "/z".to_owned();

@@ -11,6 +11,7 @@ use crate::db::tables::objects::{Object, State};
 use crate::error::{Error, Result};
 use crate::peers::notify::{self, Notice};
 use crate::tasks::{LastRun, Task};
+use base::id::MemberId;
 use futures::{FutureExt, StreamExt, stream};
 use shared_api::config::Map;
 use shared_api::config::pool::WIPE;
@@ -62,7 +63,7 @@ pub async fn apply_to_host<K: ObjectKind>(ctx: &Context, name: &str) -> Result<(
                 added.retain(|key, _| !object.config.contains_key(key));
                 if !added.is_empty() {
                     added.extend(current.config);
-                    rules.tables.set_config(tx, object.id, 0, &added)?;
+                    rules.tables.set_config(tx, object.id, MemberId::NONE, &added)?;
                 }
                 rules.tables.set_config(tx, object.id, node, own)?;
             }
@@ -124,7 +125,7 @@ pub struct Reconciliation<K> {
     /// The objects that were being deleted at the first run.
     interrupted: Option<Vec<Object>>,
     /// The addresses of the members at the last run.
-    addresses: BTreeMap<u64, String>,
+    addresses: BTreeMap<MemberId, String>,
     /// The inputs of the last run, if it has left nothing to do.
     settled: Option<Inputs>,
     kind: PhantomData<fn() -> K>,
@@ -201,7 +202,7 @@ impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let former = std::mem::replace(&mut self.addresses, ctx.db.replica().status().addresses);
+        let former = std::mem::replace(&mut self.addresses, ctx.db.status().addresses);
         // The inputs are taken before the work, so that a change during it causes another run.
         let disturbances = K::disturbances(ctx).await;
         let is_clustered = ctx.node.is_clustered();
@@ -228,7 +229,10 @@ impl<K: ObjectKind> Task<Context> for Reconciliation<K> {
     /// Waits for a change of the members' addresses, because networks connect the members.
     async fn wake_up(&mut self, ctx: &Context, _: LastRun) {
         let mut status = ctx.db.replica().watch();
-        let is_closed = status.wait_for(|now| now.addresses != self.addresses).await.is_err();
+        let known = self.addresses.iter().map(|(id, address)| (id.get(), address.clone()));
+        let known = BTreeMap::from_iter(known);
+
+        let is_closed = status.wait_for(|now| now.addresses != known).await.is_err();
         if is_closed {
             pending::<()>().await;
         }

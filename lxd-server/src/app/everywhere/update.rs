@@ -11,6 +11,7 @@ use crate::error::{Error, Result};
 use crate::peers::lookup;
 use crate::peers::notify::{self, Notice};
 use base::failpoint::reached;
+use base::id::MemberId;
 use serde::{Deserialize, Serialize};
 use shared_api::config::{self, Map};
 
@@ -40,7 +41,7 @@ struct Change {
     previous: Object,
     current: Object,
     /// The node ids of these hosts.
-    members: Vec<u64>,
+    members: Vec<MemberId>,
 }
 
 impl Update {
@@ -106,7 +107,7 @@ pub async fn update<K: ObjectKind>(
 }
 
 /// Returns the node ids of the members that have to apply an update of the keys in `view`.
-fn concerned(object: &Object, view: View) -> Vec<u64> {
+fn concerned(object: &Object, view: View) -> Vec<MemberId> {
     let nodes = object.parts.iter().map(|part| part.node).filter(|node| exists_on(object, *node));
     nodes.filter(|node| [View::Cluster, View::Member(*node)].contains(&view)).collect()
 }
@@ -149,7 +150,7 @@ fn store(
         rules.tables.set_config(tx, object.id, node, &own)?;
     }
     if is_standalone || view == View::Cluster {
-        rules.tables.set_config(tx, object.id, 0, &shared)?;
+        rules.tables.set_config(tx, object.id, MemberId::NONE, &shared)?;
     }
     rules.tables.set_description(tx, object.id, &description)
 }
@@ -160,7 +161,7 @@ fn restore(tx: &mut Tx<'_>, rules: &Rules, change: &Change) -> Result<()> {
     let now = rules.tables.by_name(tx, &previous.name)?.filter(|now| now.id == previous.id);
     let Some(now) = now else { return Ok(()) };
     let shared = restored(&previous.config, &current.config, &now.config);
-    rules.tables.set_config(tx, now.id, 0, &shared)?;
+    rules.tables.set_config(tx, now.id, MemberId::NONE, &shared)?;
     for (before, after) in previous.parts.iter().zip(&current.parts) {
         let Some(part) = now.part(before.node) else { continue };
         let own = restored(&before.config, &after.config, &part.config);
@@ -203,7 +204,7 @@ fn check_member_keys(object: &Object, shared: &Map) -> Result<()> {
 }
 
 /// Rejects a changed source of an existing pool.
-fn check_source(object: &Object, node: u64, own: &Map) -> Result<()> {
+fn check_source(object: &Object, node: MemberId, own: &Map) -> Result<()> {
     let part = object.part(node).filter(|part| part.state != State::Pending);
     if part.is_some_and(|part| part.config.get("source") != own.get("source")) {
         return Err(Error::invalid("Pool source cannot be changed when not in pending state"));
@@ -273,7 +274,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn member_specific_keys_change_on_one_member() {
-        let shown = (View::Member(2), false);
+        let shown = (View::Member(MemberId::new(2)), false);
         let change = replace(&[("source", "/y"), ("user.a", "1")]);
         let object = updated(State::Pending, shown, &change).await.unwrap();
         assert_eq!(object.parts[1].config, map(&[("source", "/y")]));
@@ -287,7 +288,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn standalone_servers_update_all_keys_together() {
-        let shown = (View::Member(1), true);
+        let shown = (View::Member(MemberId::new(1)), true);
         let change = patch(&[("user.a", ""), ("user.b", "2")]);
         let object = updated(State::Created, shown, &change).await.unwrap();
         assert_eq!(object.config, map(&[("user.b", "2")]));

@@ -10,6 +10,7 @@ use crate::db::tables::scope::Scope;
 use crate::db::tables::warnings;
 use crate::error::{Error, Result};
 use crate::peers::lookup;
+use base::id::MemberId;
 use shared_api::config::Map;
 
 /// Returns the objects of the default project sorted by name, followed by the unmanaged objects of this host.
@@ -79,7 +80,7 @@ pub enum View {
     /// The shared keys, and the overall status.
     Cluster,
     /// The effective keys on one member, and the status there.
-    Member(u64),
+    Member(MemberId),
 }
 
 impl View {

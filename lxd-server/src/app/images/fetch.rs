@@ -12,6 +12,7 @@ use crate::db::tables::images::{self, Image};
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
+use base::id::MemberId;
 use host::image::download::{self, Client, Progress};
 use host::image::{Files, simplestreams};
 use host::path::Directory;
@@ -39,7 +40,7 @@ enum Step {
     /// This member has it.
     Done,
     /// This member with a copy is online.
-    Copy(u64),
+    Copy(MemberId),
     /// Another member is downloading it.
     Wait,
     Download,
@@ -62,7 +63,7 @@ pub async fn fetch(
     let mut unverified = offer;
     loop {
         let members = lookup::answering(ctx).await?;
-        let online: BTreeSet<u64> = members.iter().map(|member| member.id).collect();
+        let online: BTreeSet<MemberId> = members.iter().map(|member| member.id).collect();
         let step = ctx.db.write_idempotent(|tx| match unverified {
             Some(offer) if is_foreign(tx, fingerprint, offer.project)? => Ok(Step::Verify),
             _ => plan(tx, fingerprint, node, &online, offer),
@@ -125,8 +126,8 @@ fn is_foreign(tx: &mut Tx<'_>, fingerprint: &str, project: &str) -> Result<bool>
 fn plan(
     tx: &mut Tx<'_>,
     fingerprint: &str,
-    node: u64,
-    online: &BTreeSet<u64>,
+    node: MemberId,
+    online: &BTreeSet<MemberId>,
     offer: Option<&Offer<'_>>,
 ) -> Result<Step> {
     let members = images::members(tx, fingerprint)?;
@@ -150,7 +151,7 @@ fn plan(
 fn complete(
     tx: &mut Tx<'_>,
     fingerprint: &str,
-    node: u64,
+    node: MemberId,
     offer: Option<&Offer<'_>>,
 ) -> Result<()> {
     images::set_member(tx, fingerprint, node, true)?;

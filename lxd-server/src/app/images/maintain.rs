@@ -58,7 +58,7 @@ impl Task<Context> for Maintenance {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(60));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        if !ctx.db.replica().status().leads() {
+        if !ctx.db.status().leads() {
             return Ok(());
         }
         let done = self.run_due(ctx, clock::now()).await;

@@ -7,6 +7,7 @@ use crate::db::tables::{config, images, members};
 use crate::error::Result;
 use crate::peers::lookup::{self, OtherMember};
 use crate::tasks::{LastRun, Task};
+use base::id::MemberId;
 use futures::FutureExt;
 use futures::future::join_all;
 use shared_api::config::server;
@@ -67,11 +68,11 @@ struct Distribution {
     /// The other members that are connected.
     others: Vec<OtherMember>,
     /// The node ids of this member and the connected ones, without witnesses.
-    online: BTreeSet<u64>,
+    online: BTreeSet<MemberId>,
     /// The wanted number of copies.
     copies: usize,
     /// The node ids of the members that have each image, by fingerprint.
-    images: BTreeMap<String, BTreeSet<u64>>,
+    images: BTreeMap<String, BTreeSet<MemberId>>,
 }
 
 impl Distribution {
@@ -93,7 +94,7 @@ impl Distribution {
     }
 
     /// Returns whether a member has to copy an image.
-    fn assigns(&self, fingerprint: &str, node: u64) -> bool {
+    fn assigns(&self, fingerprint: &str, node: MemberId) -> bool {
         let Some(present) = self.images.get(fingerprint) else { return false };
         is_next(fingerprint, present, &self.online, self.copies, node)
     }
@@ -136,16 +137,16 @@ async fn request_copy(ctx: &Context, member: &OtherMember, fingerprint: &str) ->
 /// Returns whether the member `own` has to copy an image. All members choose the same ones, which differ between images.
 fn is_next(
     fingerprint: &str,
-    present: &BTreeSet<u64>,
-    online: &BTreeSet<u64>,
+    present: &BTreeSet<MemberId>,
+    online: &BTreeSet<MemberId>,
     copies: usize,
-    own: u64,
+    own: MemberId,
 ) -> bool {
     // An image without any copy is still being downloaded.
     if present.is_empty() || present.contains(&own) {
         return false;
     }
-    let mut candidates: Vec<u64> = online.difference(present).copied().collect();
+    let mut candidates: Vec<MemberId> = online.difference(present).copied().collect();
     let start = fingerprint.get(..8).and_then(|start| usize::from_str_radix(start, 16).ok());
     let first = start.unwrap_or_default() % candidates.len().max(1);
     candidates.rotate_left(first);
@@ -159,13 +160,14 @@ mod tests {
 
     #[test]
     fn as_many_members_copy_an_image_as_copies_are_missing() {
-        let online = BTreeSet::from([1, 2, 3, 5, 8]);
+        let online = BTreeSet::from([1, 2, 3, 5, 8].map(MemberId::new));
         let mut first = BTreeSet::new();
         for fingerprint in ["00000000", "00000001", "00000002", "00000003"] {
             let chosen = |present: &[u64], copies| -> Vec<u64> {
-                let present = present.iter().copied().collect();
-                let is_next = |own: &u64| is_next(fingerprint, &present, &online, copies, *own);
-                online.iter().copied().filter(is_next).collect()
+                let present = present.iter().copied().map(MemberId::new).collect();
+                let is_next =
+                    |own: &MemberId| is_next(fingerprint, &present, &online, copies, *own);
+                online.iter().copied().filter(is_next).map(MemberId::get).collect()
             };
             assert_eq!(chosen(&[1], 3).len(), 2);
             assert_eq!(chosen(&[1, 4], 3).len(), 1, "a copy on an offline member counts");

@@ -13,7 +13,7 @@ use crate::db::tables::objects::Object;
 use crate::db::tables::scope::Scope;
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use host::network::{address_ranges, capabilities};
 use sha2::{Digest, Sha256};
 use shared_api::config::nic::{bridge, is_in_default_vlan};
@@ -30,7 +30,7 @@ const FAMILIES: [(&str, &str); 2] = [("ipv4", "IPv4"), ("ipv6", "IPv6")];
 pub(super) struct Holder {
     pub id: InstanceId,
     /// The node id of its member.
-    pub node: u64,
+    pub node: MemberId,
     pub scope: Scope,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Sources(HashMap<Interface, Option<Source>>);
 /// Everything that selects a [`Source`].
 #[derive(PartialEq, Eq, Hash)]
 struct Interface {
-    node: u64,
+    node: MemberId,
     /// The project in which its network is named.
     project: String,
     family: &'static str,
@@ -166,7 +166,7 @@ pub(super) fn require_after_move(tx: &mut Tx<'_>, former: &Instance) -> Result<(
 pub(in crate::app) fn shortage_on(
     tx: &mut Tx<'_>,
     found: &Expanded,
-    node: u64,
+    node: MemberId,
 ) -> Result<Option<String>> {
     let here = Holder::of(found);
     let mut needy = Vec::new();

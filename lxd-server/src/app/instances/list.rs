@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::{ErrorContext, Result};
 use crate::peers::lookup;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use futures::future::join_all;
 use host::{facts, instance};
 use jiff::Timestamp;
@@ -56,7 +56,7 @@ pub async fn list(
         Ok((expand::expand_all(tx, rows)?, taken))
     });
     let (found, mut snapshots) = found.await?;
-    let owners: BTreeSet<u64> = found.iter().map(|one| one.row.node).collect();
+    let owners: BTreeSet<MemberId> = found.iter().map(|one| one.row.node).collect();
     let states = states(ctx, &owners, is_detailed).await?;
     let full = |one: Expanded| {
         let snapshots = snapshots.remove(&one.row.id);
@@ -118,7 +118,7 @@ pub async fn here(ctx: &Context, is_detailed: bool) -> Result<HashMap<InstanceId
 /// Returns the states of the instances of these members. Members that do not answer in time are left out.
 async fn states(
     ctx: &Context,
-    owners: &BTreeSet<u64>,
+    owners: &BTreeSet<MemberId>,
     is_detailed: bool,
 ) -> Result<HashMap<InstanceId, HostState>> {
     let others = lookup::answering(ctx).await?;

@@ -17,7 +17,7 @@ use crate::db::tables::projects::Project;
 use crate::db::tables::scope::Scope;
 use crate::db::tables::{images as image_table, snapshots};
 use crate::error::{Error, Result};
-use base::id::ProjectId;
+use base::id::{MemberId, ProjectId};
 use host::storage::volumes::Quota;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map, instance, interface_names};
@@ -28,7 +28,7 @@ pub(super) struct Planner<'a> {
     pub draft: &'a Draft,
     pub origin: &'a Origin,
     /// The node id of this member.
-    pub node: u64,
+    pub node: MemberId,
 }
 
 /// The settings of a new instance.

@@ -37,7 +37,7 @@ pub async fn evacuate(ctx: &Context, mode: &str) -> Result<Operation> {
     // Members are evacuated for upgrades, too. Until all have the new version, an interruption ends the evacuation.
     let is_recorded = schema::require_step(&ctx.db, schema::EVACUATIONS).is_ok();
     let node = ctx.node.id();
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     let begun = ctx.db.write_idempotent(|tx| {
         cluster::require_dispensable(tx, &status)?;
         members::set_state(tx, node, State::Evacuated)?;

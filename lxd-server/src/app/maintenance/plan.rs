@@ -51,7 +51,7 @@ pub(super) enum Action {
 /// Returns the plan for an evacuation of this member, with the size of each instance.
 pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<EvacuationStep>> {
     check_mode(ctx, mode)?;
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     ctx.db.read(|tx| cluster::require_dispensable(tx, &status)).await?;
     let steps = stream::iter(steps(ctx, mode).await?).map(async |step| {
         let size = size(ctx, &step.instance).await;

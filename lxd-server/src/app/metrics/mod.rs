@@ -10,10 +10,12 @@ use crate::app::model::member;
 use crate::context::Context;
 use crate::db::tables::config;
 use crate::db::tables::members::{self, Member, State};
+use crate::db::{Status, status_of};
 use crate::error::Result;
 use crate::metrics::openmetrics::Text;
 use crate::metrics::process;
-use replicated_sqlite::{Metrics, Status};
+use base::id::MemberId;
+use replicated_sqlite::Metrics;
 use shared_api::config::parse_bool;
 use shared_api::config::server::{METRICS_AUTHENTICATION, default};
 
@@ -39,7 +41,7 @@ pub async fn text(ctx: &Context, project: Option<&str>) -> Result<String> {
     server(ctx, &mut text);
     requests(ctx, &mut text);
     tasks::add(ctx, &mut text);
-    raft(&mut text, &replica.status(), &members);
+    raft(&mut text, &status_of(&replica), &members);
     database(&mut text, &replica.metrics());
     if member::is_clustered(ctx) {
         online(&mut text, &members);
@@ -87,7 +89,7 @@ fn raft(text: &mut Text, status: &Status, members: &[Member]) {
     ] {
         text.gauge(name, help).sample(&[], value);
     }
-    let name = |id: &u64| {
+    let name = |id: &MemberId| {
         let member = members.iter().find(|member| member.id == *id);
         member.map_or_else(|| id.to_string(), |member| member.name.clone())
     };

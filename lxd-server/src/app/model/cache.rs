@@ -5,6 +5,7 @@ use super::shared;
 use crate::context::Context;
 use crate::db::{Revision, Tx};
 use crate::error::Result;
+use base::id::MemberId;
 use futures::FutureExt;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -27,14 +28,14 @@ impl<F, T> Default for Cache<F, T> {
 /// `read` receives the node id. Its type identifies the list, so it must not capture anything.
 pub(in crate::app) async fn list<F, T>(ctx: &Context, read: F) -> Result<Arc<Vec<T>>>
 where
-    F: Fn(&mut Tx<'_>, u64) -> Result<Vec<T>> + Send + Sync + 'static,
+    F: Fn(&mut Tx<'_>, MemberId) -> Result<Vec<T>> + Send + Sync + 'static,
     T: Send + Sync + 'static,
 {
     const { assert!(size_of::<F>() == 0) };
     let mut cache = shared::state(ctx).caches.get::<Mutex<Cache<F, T>>>().lock().await;
 
     if !cache.revision.as_ref().is_some_and(|revision| ctx.db.is_current(revision)) {
-        let items = ctx.db.read_local(|tx| read(tx, ctx.db.replica().node()));
+        let items = ctx.db.read_local(|tx| read(tx, ctx.db.member_id()));
         let (items, revision) = ctx.db.track(items.boxed()).await;
         cache.items = Arc::new(items?);
         cache.revision = Some(revision);

@@ -5,7 +5,7 @@ use super::volume_users::users_of;
 use crate::db::Tx;
 use crate::db::tables::instances;
 use crate::error::{Error, Result};
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use shared_api::config::{Effective, Map, setting};
 
 /// The key of instances and profiles.
@@ -37,7 +37,7 @@ pub fn check_volume(tx: &mut Tx<'_>, volume: VolumeId) -> Result<()> {
 }
 
 /// Returns an error if the removal of a member would delete a protected instance.
-pub fn check_member(tx: &mut Tx<'_>, node: u64) -> Result<()> {
+pub fn check_member(tx: &mut Tx<'_>, node: MemberId) -> Result<()> {
     let rows = instances::on_member(tx, node)?;
     for instance in expand::expand_all(tx, rows)? {
         check(&instance, &format!("delete \"{}\" with its member", instance.row.name))?;

@@ -7,7 +7,7 @@ use crate::db::tables::changed_instances::{self, Affected, Device};
 use crate::db::tables::instances::{self, Instance};
 use crate::db::{Database, Revision, Tx};
 use crate::error::Result;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use futures::FutureExt;
 use replicated_sqlite::Changed;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ pub(in crate::app) type Values<T> = BTreeMap<InstanceId, T>;
 /// The function that computes the values of some instances, which are in any state. It also receives this member's node id.
 ///
 /// It may read any table. Of the instances, volumes, members and profiles, a value may only depend on those of its instance.
-pub(in crate::app) type Derive<T> = fn(&mut Tx<'_>, Vec<Instance>, u64) -> Result<Values<T>>;
+pub(in crate::app) type Derive<T> = fn(&mut Tx<'_>, Vec<Instance>, MemberId) -> Result<Values<T>>;
 
 /// The instances that a view covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,11 +79,11 @@ impl<T: PartialEq + Send + Sync + 'static> InstanceView<T> {
             return Ok(None);
         }
 
-        let node = db.replica().node();
+        let node = db.member_id();
         db.read_local(|tx| self.read(tx, &changed, node)).await.map(Some)
     }
 
-    fn read(&self, tx: &mut Tx<'_>, changed: &Changed, node: u64) -> Result<Update<T>> {
+    fn read(&self, tx: &mut Tx<'_>, changed: &Changed, node: MemberId) -> Result<Update<T>> {
         let affected = changed_instances::affected(tx, changed, &self.devices)?;
         let owner = (self.selection == Selection::Own).then_some(node);
         let rows = match (&affected, owner) {

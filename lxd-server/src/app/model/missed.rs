@@ -4,15 +4,16 @@ use crate::db::Tx;
 use crate::db::tables::deletions;
 use crate::error::{ErrorContext, Result};
 use crate::jobs::{StoredAction, Undo};
+use base::id::MemberId;
 
 /// Records a deletion for a member.
-pub fn record(tx: &mut Tx<'_>, node: u64, deletion: &impl Undo) -> Result<()> {
+pub fn record(tx: &mut Tx<'_>, node: MemberId, deletion: &impl Undo) -> Result<()> {
     let action = serde_json::to_string(&StoredAction::undo(deletion)?);
     deletions::insert(tx, node, &action.context("record a deletion")?)
 }
 
 /// Returns a member's deletions of one type, oldest first, with the ids of their records.
-pub fn of_member<A: Undo>(tx: &mut Tx<'_>, node: u64) -> Result<Vec<(i64, A)>> {
+pub fn of_member<A: Undo>(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<(i64, A)>> {
     let mut found = Vec::new();
     for (id, action) in deletions::of_member(tx, node)? {
         let action: StoredAction = serde_json::from_str(&action).context("read a deletion")?;

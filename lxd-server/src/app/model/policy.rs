@@ -10,6 +10,7 @@ use crate::db::tables::scope::{self, Scope};
 use crate::db::tables::{members, profiles, volumes};
 use crate::db::{Database, Tx};
 use crate::error::{Error, Result};
+use base::id::MemberId;
 use shared_api::config::project::is_restricted;
 use shared_api::config::restrictions::{GROUPS, RESTRICTED, Restrictions, Subject, Violation};
 use shared_api::paths;
@@ -80,7 +81,7 @@ impl Policy {
     }
 
     /// Checks that a member may receive an instance or a volume of the project.
-    pub fn check_member(&self, tx: &mut Tx<'_>, node: u64) -> Result<()> {
+    pub fn check_member(&self, tx: &mut Tx<'_>, node: MemberId) -> Result<()> {
         if self.0.is_none() {
             return Ok(());
         }
@@ -148,7 +149,7 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
         return Ok(all);
     }
     let members = members::list(tx)?;
-    let misplaced = |subject: Subject<'_>, node: u64| {
+    let misplaced = |subject: Subject<'_>, node: MemberId| {
         let member =
             members.iter().find(|member| member.id == node && member.name != STANDALONE)?;
         let violation = rules.check_member(&member.groups).err()?;

@@ -41,6 +41,6 @@ pub fn require_done(db: &Database) -> Result<()> {
 /// # Errors
 /// Unavailable until all members support the step.
 pub fn require_step(db: &Database, step: u64) -> Result<()> {
-    let is_applied = u64::from(db.replica().status().schema) >= step;
+    let is_applied = u64::from(db.status().schema) >= step;
     if is_applied { Ok(()) } else { Err(upgrade_unfinished()) }
 }

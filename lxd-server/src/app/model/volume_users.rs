@@ -6,7 +6,7 @@ use crate::db::tables::instances::{self as instance_table, State};
 use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::db::tables::{profiles, projects as project_table};
 use crate::error::Result;
-use base::id::{InstanceId, VolumeId};
+use base::id::{InstanceId, MemberId, VolumeId};
 use shared_api::config::project::{VOLUMES, has};
 use shared_api::config::{Devices, device};
 use shared_api::paths;
@@ -36,7 +36,7 @@ pub(in crate::app) fn users(
     if by_name.is_empty() {
         return Ok(users);
     }
-    let mut add = |home: &str, devices: &Devices, node: Option<u64>, user: User| {
+    let mut add = |home: &str, devices: &Devices, node: Option<MemberId>, user: User| {
         for (_, pool, source) in device::volumes(devices) {
             let named = by_name.get(&(home, pool, source)).into_iter().flatten();
             for volume in
@@ -79,7 +79,7 @@ pub fn users_of(tx: &mut Tx<'_>, id: VolumeId) -> Result<Vec<User>> {
 /// Returns the volume that a disk of an instance uses.
 pub(in crate::app) fn find(
     tx: &mut Tx<'_>,
-    node: u64,
+    node: MemberId,
     project: &str,
     pool: &str,
     source: &str,

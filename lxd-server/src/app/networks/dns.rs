@@ -10,6 +10,7 @@ use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::{Changes, Tx};
 use crate::error::{ErrorContext, Result};
 use crate::tasks::{LastRun, Task};
+use base::id::MemberId;
 use futures::FutureExt;
 use host::network::{self, HostName, Outdated, autoconfigured, parse_hwaddr};
 use shared_api::config::{Effective, Map, device, setting};
@@ -37,7 +38,7 @@ struct Publisher {
 #[derive(PartialEq)]
 struct Presence {
     /// The node id of its owner.
-    node: u64,
+    node: MemberId,
     hwaddrs: Vec<[u8; 6]>,
     records: Vec<Record>,
 }
@@ -159,7 +160,7 @@ fn by_network<'a>(
 }
 
 /// Returns the ready ones among these instances, as the member `node` needs them.
-fn presences(tx: &mut Tx<'_>, mut rows: Vec<Instance>, node: u64) -> Result<Values<Presence>> {
+fn presences(tx: &mut Tx<'_>, mut rows: Vec<Instance>, node: MemberId) -> Result<Values<Presence>> {
     rows.retain(|row| row.state == State::Ready);
     let instances = expand::expand_devices(tx, rows)?;
     let groups = ByNetwork::new(&instances);

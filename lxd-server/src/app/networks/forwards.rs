@@ -9,6 +9,7 @@ use crate::db::tables::{load_balancers, members};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::peers::lookup;
+use base::id::MemberId;
 use serde::Deserialize;
 use shared_api::config::forward::validate;
 use shared_api::config::{self, Map, device};
@@ -190,7 +191,7 @@ async fn apply(ctx: &Context, network: &str, id: i64, former: Option<StoredForwa
 fn check_new(
     tx: &mut Tx<'_>,
     network: &Object,
-    node: Option<u64>,
+    node: Option<MemberId>,
     listen: &str,
     new: &NetworkForwardPut,
 ) -> Result<StoredForward> {
@@ -218,7 +219,7 @@ fn check_new(
 fn check(
     tx: &mut Tx<'_>,
     network: &Object,
-    node: Option<u64>,
+    node: Option<MemberId>,
     listen: IpAddr,
     forward: &NetworkForwardPut,
 ) -> Result<()> {
@@ -237,7 +238,7 @@ fn find(
     tx: &mut Tx<'_>,
     network: &Object,
     place: Place<'_>,
-    here: Option<u64>,
+    here: Option<MemberId>,
 ) -> Result<StoredForward> {
     let address =
         place.address.parse().map_or(place.address.to_owned(), |ip: IpAddr| ip.to_string());
@@ -260,7 +261,7 @@ fn find(
 }
 
 /// Returns the member that first received the request.
-fn here(ctx: &Context) -> u64 {
+fn here(ctx: &Context) -> MemberId {
     ctx.db.begun_at().unwrap_or(ctx.node.id())
 }
 

@@ -4,13 +4,14 @@
 
 use super::repeat;
 use crate::context::Context;
+use base::id::MemberId;
 use shared_api::address::{Address, PORT};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 
 /// The IP addresses of members by node id, with `None` for a name that cannot be resolved.
-pub(super) type Hosts = BTreeMap<u64, Option<IpAddr>>;
+pub(super) type Hosts = BTreeMap<MemberId, Option<IpAddr>>;
 
 /// The last known IP addresses of host names.
 static RESOLVED: Mutex<BTreeMap<String, IpAddr>> = Mutex::new(BTreeMap::new());
@@ -30,8 +31,8 @@ pub async fn look_up(address: &Address) -> std::io::Result<SocketAddr> {
 /// which this host reaches the oldest other member.
 pub(super) async fn resolve_all(
     ctx: &Context,
-    addresses: &BTreeMap<u64, String>,
-    own: u64,
+    addresses: &BTreeMap<MemberId, String>,
+    own: MemberId,
 ) -> Hosts {
     let lookups = Vec::from_iter(addresses.values().map(|address| resolve(ctx, address)));
     let resolved = futures::future::join_all(lookups).await;

@@ -11,6 +11,7 @@ use crate::db::tables::addresses::{self, Owner};
 use crate::db::tables::instances::{self, Instance, State};
 use crate::db::tables::members;
 use crate::error::Result;
+use base::id::MemberId;
 use shared_api::config::nic;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -75,7 +76,7 @@ impl Lookups {
 }
 
 /// Returns `host:port` of the members, except witnesses, by node id.
-pub(super) async fn cluster_addresses(ctx: &Context) -> Result<BTreeMap<u64, String>> {
+pub(super) async fn cluster_addresses(ctx: &Context) -> Result<BTreeMap<MemberId, String>> {
     let members = ctx.db.read_local(members::without_witnesses).await?;
     Ok(members.into_iter().map(|member| (member.id, member.address)).collect())
 }
@@ -84,7 +85,7 @@ pub(super) async fn cluster_addresses(ctx: &Context) -> Result<BTreeMap<u64, Str
 async fn once<'a, T: Send + Sync + 'static>(
     ctx: &Context,
     cell: &'a OnceCell<T>,
-    read: fn(&mut Tx<'_>, u64) -> Result<T>,
+    read: fn(&mut Tx<'_>, MemberId) -> Result<T>,
 ) -> Result<&'a T> {
     let node = ctx.node.id();
     cell.get_or_try_init(|| ctx.db.read_local(move |tx| read(tx, node))).await
@@ -105,7 +106,11 @@ async fn vlans(ctx: &Context) -> Result<Vlans> {
     Ok(all)
 }
 
-fn chosen_vlans(tx: &mut Tx<'_>, mut rows: Vec<Instance>, _: u64) -> Result<Values<ChosenVlans>> {
+fn chosen_vlans(
+    tx: &mut Tx<'_>,
+    mut rows: Vec<Instance>,
+    _: MemberId,
+) -> Result<Values<ChosenVlans>> {
     rows.retain(|row| row.state != State::Deleting);
     let instances = expand::expand_devices(tx, rows)?;
     let groups = ByNetwork::new(&instances);

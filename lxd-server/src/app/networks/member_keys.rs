@@ -6,10 +6,11 @@ use crate::app::model::errors::host_error;
 use crate::context::Context;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::error::Result;
+use base::id::MemberId;
 use shared_api::config::Map;
 
 /// Returns the keys that apply on a member, including those that follow from the stored ones.
-pub(in crate::app) fn effective(network: &Object, node: u64) -> Map {
+pub(in crate::app) fn effective(network: &Object, node: MemberId) -> Map {
     let config = network.config_on(node);
     match driver(&network.kind) {
         Ok(driver) => driver.effective(config),

@@ -12,6 +12,7 @@ use crate::db::tables::addresses::{self, MEMBER_KEY, Owner};
 use crate::db::tables::members;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::error::{Error, Result};
+use base::id::MemberId;
 use host::network::{Tunnel, driver};
 use shared_api::config::Map;
 use shared_api::config::encryption::port as wireguard_port;
@@ -35,7 +36,7 @@ pub(super) async fn tunnel(
     };
 
     let chosen_by = |node| Tunnel::chosen_address(&effective(stored.as_ref()?, node));
-    let mut hosts: BTreeMap<u64, IpAddr> =
+    let mut hosts: BTreeMap<MemberId, IpAddr> =
         all.iter().filter_map(|(node, host)| Some((*node, chosen_by(*node).or(*host)?))).collect();
     hosts.remove(&ctx.node.id());
     // A tunnel uses one version of IP.
@@ -147,7 +148,7 @@ mod tests {
                     NETWORKS.set_key(
                         tx,
                         id,
-                        0,
+                        MemberId::NONE,
                         &format!("tunnel.cluster.{key}"),
                         Some(value.into()),
                     )?;

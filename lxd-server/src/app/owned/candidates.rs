@@ -14,6 +14,7 @@ use crate::db::tables::volumes::Volume;
 use crate::db::tables::{instances, warnings};
 use crate::error::{Error, Result};
 use crate::peers::lookup;
+use base::id::MemberId;
 use shared_api::config::limits::Memory;
 use shared_api::config::{Devices, Effective, Map, device, setting};
 use shared_api::size::Size;
@@ -34,9 +35,9 @@ pub struct Needs {
     /// Whether the member has to start the instance when it has created it.
     pub starts: bool,
     /// The node ids of the members that are chosen first, because they hold a replica.
-    pub preferred: Vec<u64>,
+    pub preferred: Vec<MemberId>,
     /// The node id of the member that the instance leaves, which is only chosen if no other one is suitable.
-    pub leaves: Option<u64>,
+    pub leaves: Option<MemberId>,
     /// The hard limit in bytes.
     memory: Option<u64>,
     pools: Vec<String>,
@@ -52,7 +53,7 @@ pub struct Candidates(Vec<Candidate>);
 #[derive(Clone, Debug, Default)]
 pub struct Candidate {
     /// Its node id.
-    pub id: u64,
+    pub id: MemberId,
     pub name: String,
     /// LXD's id of the architecture.
     architecture: i64,
@@ -142,7 +143,7 @@ impl Candidates {
     pub async fn find(ctx: &Context, group: Option<&str>) -> Result<Self> {
         let mut online = lookup::answering(ctx).await?;
         let own = ctx.node.id();
-        let peers = ctx.db.replica().status().peers;
+        let peers = ctx.db.status().peers;
         online.retain(|other| peers.get(&other.id).is_none_or(|peer| peer.problem.is_none()));
         let accepts = |member: &Member| {
             let is_online = member.id == own || online.iter().any(|other| other.id == member.id);
@@ -216,13 +217,13 @@ impl Candidates {
     }
 
     /// Counts one more instance for a member.
-    pub(super) fn count(&mut self, node: u64) {
+    pub(super) fn count(&mut self, node: MemberId) {
         self.0.iter_mut().filter(|one| one.id == node).for_each(|one| one.instances += 1);
     }
 }
 
 /// Returns the node ids of the other members whose release ignores the field `start` of new instances.
-pub(super) async fn outdated(ctx: &Context) -> Result<Vec<u64>> {
+pub(super) async fn outdated(ctx: &Context) -> Result<Vec<MemberId>> {
     if schema::require_step(&ctx.db, schema::AFTER_SECOND_RELEASE).is_ok() {
         return Ok(Vec::new());
     }
@@ -243,7 +244,7 @@ fn is_scheduled(member: &Member, group: Option<&str>) -> bool {
 /// the objects that no member can use.
 fn missing(
     tx: &mut Tx<'_>,
-    node: u64,
+    node: MemberId,
     collection: &str,
     absences: &[Absence],
 ) -> Result<Vec<String>> {
@@ -276,7 +277,7 @@ mod tests {
     /// Returns members of x86_64 with their instances and memory. The first is this one.
     fn members(all: &[(i64, Option<u64>)]) -> Candidates {
         let member = |(id, (instances, memory)): (u64, &(i64, Option<u64>))| Candidate {
-            id,
+            id: MemberId::new(id),
             name: format!("n{id}"),
             architecture: 2,
             instances: *instances,

@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::error::Result;
 use crate::peers::lookup::{self, OtherMember};
 use crate::tasks::Task;
+use base::id::MemberId;
 use base::limits;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -22,7 +23,7 @@ pub struct MemoryReport {
     /// The bytes that the member can give to new programs without swapping.
     own: u64,
     /// The last known values of all members, by node id.
-    members: BTreeMap<u64, u64>,
+    members: BTreeMap<MemberId, u64>,
 }
 
 /// The task that collects the free memory.
@@ -56,12 +57,12 @@ pub fn memory_report(ctx: &Context) -> MemoryReport {
 }
 
 /// Returns the last known free memory of a member in bytes. Members of earlier releases report none.
-pub fn of(ctx: &Context, node: u64) -> Option<u64> {
+pub fn of(ctx: &Context, node: MemberId) -> Option<u64> {
     look_up(&known(ctx), ctx.node.id(), node)
 }
 
 /// Only uses a survey that includes this member. Another one is from before its join, when the ids meant other servers.
-fn look_up(survey: &BTreeMap<u64, u64>, own: u64, node: u64) -> Option<u64> {
+fn look_up(survey: &BTreeMap<MemberId, u64>, own: MemberId, node: MemberId) -> Option<u64> {
     if survey.contains_key(&own) { survey.get(&node).copied() } else { (node == own).then(measure) }
 }
 
@@ -75,7 +76,7 @@ pub fn measure() -> u64 {
     memory.total.saturating_sub(memory.used)
 }
 
-fn known(ctx: &Context) -> MutexGuard<'_, BTreeMap<u64, u64>> {
+fn known(ctx: &Context) -> MutexGuard<'_, BTreeMap<MemberId, u64>> {
     shared::state(ctx).memory.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -85,8 +86,21 @@ mod tests {
 
     #[test]
     fn a_survey_from_before_the_join_is_ignored() {
-        assert_eq!(look_up(&BTreeMap::from([(1, 5)]), 2, 1), None);
-        assert!(look_up(&BTreeMap::from([(1, 5)]), 2, 2).is_some());
-        assert_eq!(look_up(&BTreeMap::from([(1, 5), (2, 7)]), 2, 1), Some(5));
+        assert_eq!(
+            look_up(&BTreeMap::from([(MemberId::new(1), 5)]), MemberId::new(2), MemberId::new(1)),
+            None
+        );
+        assert!(
+            look_up(&BTreeMap::from([(MemberId::new(1), 5)]), MemberId::new(2), MemberId::new(2))
+                .is_some()
+        );
+        assert_eq!(
+            look_up(
+                &BTreeMap::from([(MemberId::new(1), 5), (MemberId::new(2), 7)]),
+                MemberId::new(2),
+                MemberId::new(1)
+            ),
+            Some(5)
+        );
     }
 }

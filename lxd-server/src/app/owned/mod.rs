@@ -22,6 +22,7 @@ use crate::db::tables::instances;
 use crate::error::{Kind, Result};
 use crate::operations;
 use crate::peers::lookup::{self, OtherMember};
+use base::id::MemberId;
 use shared_api::operations::Operation;
 use uuid::Uuid;
 
@@ -80,7 +81,7 @@ pub fn source<'a>(
 
 pub(in crate::app) async fn other_owner(
     ctx: &Context,
-    find: impl Fn(&mut Tx<'_>) -> Result<Option<u64>> + Send + Sync,
+    find: impl Fn(&mut Tx<'_>) -> Result<Option<MemberId>> + Send + Sync,
 ) -> Result<Option<OtherMember>> {
     let node = match ctx.db.read_local(&find).await? {
         Some(node) => Some(node),

@@ -7,6 +7,7 @@ use crate::app::model::policy::Policy;
 use crate::context::Context;
 use crate::db::tables::instances;
 use crate::error::Result;
+use base::id::MemberId;
 use serde::de::IgnoredAny;
 use shared_api::paths;
 use std::sync::{Arc, Weak};
@@ -20,7 +21,7 @@ pub struct Reservation {
 
 #[derive(Debug)]
 pub(super) struct Expected {
-    node: u64,
+    node: MemberId,
     project: String,
     /// Empty if the member chooses the name.
     name: String,

@@ -2,6 +2,7 @@
 
 use super::reservations::Expected;
 use crate::context::{Context, FeatureState};
+use base::id::MemberId;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, Weak};
 
@@ -9,7 +10,7 @@ use std::sync::{Mutex, Weak};
 #[derive(Default)]
 pub(super) struct State {
     /// The free memory of each member in bytes.
-    pub memory: Mutex<BTreeMap<u64, u64>>,
+    pub memory: Mutex<BTreeMap<MemberId, u64>>,
     /// The instances that members are expected to receive.
     pub reservations: tokio::sync::Mutex<Vec<Weak<Expected>>>,
 }

@@ -13,6 +13,7 @@ use crate::db::tables::objects::{Object, POOLS, State};
 use crate::db::tables::{places, replicas};
 use crate::error::{Error, Result};
 use crate::tasks::{self, Task};
+use base::id::MemberId;
 use host::storage::identity::{self, Expected};
 use host::storage::{self, Pool, health};
 use shared_api::config::pool::capabilities;
@@ -139,7 +140,7 @@ async fn expectation(ctx: &Context, pool: &Pool) -> Result<Option<Expected>> {
 }
 
 /// Returns whether a member has volumes or replicas in a pool.
-fn has_data(tx: &mut Tx<'_>, node: u64, pool: &str) -> Result<bool> {
+fn has_data(tx: &mut Tx<'_>, node: MemberId, pool: &str) -> Result<bool> {
     if places::on_member(tx, node)?.iter().any(|place| place.is_ready && place.pool == pool) {
         return Ok(true);
     }
@@ -149,7 +150,7 @@ fn has_data(tx: &mut Tx<'_>, node: u64, pool: &str) -> Result<bool> {
     Ok(held.flat_map(|contents| &contents.volumes).any(|volume| volume.pool == pool))
 }
 
-fn local_pools(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Object>> {
+fn local_pools(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Object>> {
     let mut all = POOLS.list(tx)?;
     all.retain(|pool| {
         exists_on(pool, node)

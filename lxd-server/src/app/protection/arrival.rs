@@ -10,6 +10,7 @@ use crate::db::tables::replicas::{Contents, Replicated};
 use crate::db::tables::snapshots;
 use crate::db::tables::volumes::{self, Kind, Volume};
 use crate::error::{ErrorContext, Result};
+use base::id::MemberId;
 use shared_api::config::{Devices, Map, device};
 
 /// An instance as its new owner receives it.
@@ -47,7 +48,12 @@ impl Arrival {
     }
 
     /// Returns the arrival of an instance on the member `node`, which has the point `held`.
-    pub(super) fn of(tx: &mut Tx<'_>, scope: &Scope, held: &Contents, node: u64) -> Result<Self> {
+    pub(super) fn of(
+        tx: &mut Tx<'_>,
+        scope: &Scope,
+        held: &Contents,
+        node: MemberId,
+    ) -> Result<Self> {
         let instance = &scope.instance;
         let former = scope.volumes.first().context("read the root volume")?.clone();
         let copy = held.copy_of(former.id).context("read the replica")?;
@@ -124,7 +130,7 @@ impl Arriving {
         scope: &Scope,
         row: &Volume,
         copy: &Replicated,
-        node: u64,
+        node: MemberId,
     ) -> Result<Self> {
         let former = replicated(row, snapshots::ids(tx, row.id)?);
         let mut new = former.as_in(copy);

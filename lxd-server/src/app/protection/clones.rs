@@ -18,7 +18,7 @@ use crate::db::tables::{instances, snapshots};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::jobs::{Job, Undo};
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use host::storage::volumes::Claim;
 use host::storage::{Pool, Stranded};
 use serde::{Deserialize, Serialize};
@@ -83,7 +83,7 @@ impl Takeover {
 
 impl Arriving {
     /// Finds a volume of the member `owner`.
-    async fn find(ctx: &Context, owner: u64, volume: &Replicated) -> Result<Self> {
+    async fn find(ctx: &Context, owner: MemberId, volume: &Replicated) -> Result<Self> {
         let pool = pool(ctx, volume).await?;
         let claim = Claim::volume(&pool, &volume.name.on_host()).map_err(claims::error)?;
 

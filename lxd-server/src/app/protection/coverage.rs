@@ -12,7 +12,7 @@ use crate::db::tables::instances::{self, State};
 use crate::db::tables::volumes::{self, Volume};
 use crate::db::tables::{policies, projects, snapshots};
 use crate::error::Result;
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use jiff::Timestamp;
 use shared_api::config::protect::{Backups, POLICY, SCHEDULE, TEST_SCHEDULE, is_protection_key};
 use shared_api::config::restrictions::{Restrictions, Subject};
@@ -78,7 +78,7 @@ pub(super) struct Facts {
 
 impl Facts {
     /// Reads the facts for the objects of a member, or for all objects.
-    pub(super) fn read(tx: &mut Tx<'_>, node: Option<u64>) -> Result<Self> {
+    pub(super) fn read(tx: &mut Tx<'_>, node: Option<MemberId>) -> Result<Self> {
         let mut records: HashMap<_, Vec<_>> = HashMap::new();
         for (key, record) in backup_records::list(tx, node)? {
             records.entry(key.volume).or_default().push((key, record));
@@ -240,7 +240,7 @@ impl Facts {
 }
 
 /// Returns the coverage of a member's instances and volumes, and that of the database.
-pub(super) fn of_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Coverage>> {
+pub(super) fn of_member(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Coverage>> {
     let facts = Facts::read(tx, Some(node))?;
     let mut rows = instances::on_member(tx, node)?;
     rows.retain(|row| row.state == State::Ready);

@@ -114,6 +114,7 @@ fn enumerate(names: impl ExactSizeIterator<Item = String>) -> String {
 mod tests {
     use super::*;
     use crate::db::tables::backup_records::Run;
+    use base::id::MemberId;
     use base::id::RunId;
     use jiff::ToSpan;
 
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn work_is_late_after_an_hour_or_after_a_day_while_it_runs() {
-        let run = Some(Run { node: 1, id: RunId::random() });
+        let run = Some(Run { node: MemberId::new(1), id: RunId::random() });
         for (schedule, minutes, run, is_online, is_late) in [
             ("* * * * *", Some(59), None, true, false),
             ("* * * * *", Some(62), None, true, true),

@@ -13,7 +13,7 @@ use crate::db::tables::{failovers, instances};
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::operations::NewOperation;
 use crate::peers::lookup;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use base::limits::TAKEOVERS_MAX;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
@@ -142,7 +142,7 @@ pub(super) async fn run(
     fence: ExpiredFence,
     request: Request,
 ) -> Result<Vec<PlannedFailover>> {
-    let steps = steps(ctx, fence.node(), request).await?;
+    let steps = steps(ctx, MemberId::new(fence.node()), request).await?;
     Ok(in_order(&steps, |step| take(ctx, Proof::Fence(fence), request.extent, step).boxed()).await)
 }
 
@@ -198,7 +198,7 @@ pub(super) async fn ask_owner(
 
 /// Fences a member and waits for the end of its lease. It is an error if the member returns meanwhile.
 pub(super) async fn fence(ctx: &Context, member: &Member) -> Result<ExpiredFence> {
-    let fence = ctx.db.replica().fence_member(member.id).await?.wait().await;
+    let fence = ctx.db.replica().fence_member(member.id.get()).await?.wait().await;
 
     let is_back = lookup::answering(ctx).await?.iter().any(|one| one.id == member.id);
     if is_back || !ctx.db.read(|tx| Ok(fence.holds(tx)?)).await? {
@@ -208,7 +208,7 @@ pub(super) async fn fence(ctx: &Context, member: &Member) -> Result<ExpiredFence
 }
 
 /// Plans the failover of instances of the member `node`.
-pub(super) async fn steps(ctx: &Context, node: u64, request: Request) -> Result<Vec<Step>> {
+pub(super) async fn steps(ctx: &Context, node: MemberId, request: Request) -> Result<Vec<Step>> {
     let read = ctx.db.read(|tx| {
         let rows = instances::on_member(tx, node)?;
         scope::of(tx, rows)
@@ -262,7 +262,7 @@ pub(super) async fn take(
 }
 
 /// Asks the member `node` to take over.
-pub(super) async fn ask(ctx: &Context, node: u64, request: Takeover) -> Result<()> {
+pub(super) async fn ask(ctx: &Context, node: MemberId, request: Takeover) -> Result<()> {
     if node == ctx.node.id() {
         return take_over(ctx, request).await;
     }

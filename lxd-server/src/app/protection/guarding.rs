@@ -15,7 +15,7 @@ use crate::db::{Changes, Tx, new_id};
 use crate::error::{Error, ErrorContext, Result};
 use crate::jobs::{Locked, Object};
 use crate::tasks::{GUARDED_STARTS, LastRun, Task};
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use base::limits::LAST_ROUNDS_TIMEOUT;
 use futures::FutureExt;
 use host::instance::Mark;
@@ -247,7 +247,12 @@ async fn release_unused(ctx: &Context, id: InstanceId) -> Result<()> {
 
 /// Reports that the member `node` does not guard an instance. Returns `None` if its mark has to stay, because the instance
 /// has failed over.
-fn unguard(tx: &mut Tx<'_>, id: InstanceId, node: u64, version: i64) -> Result<Option<InstanceId>> {
+fn unguard(
+    tx: &mut Tx<'_>,
+    id: InstanceId,
+    node: MemberId,
+    version: i64,
+) -> Result<Option<InstanceId>> {
     if instances::is_on_member(tx, id, node)? {
         let old = reports::get(tx, id)?.unwrap_or_default();
         reports::store(tx, id, Report { is_guarded: false, version, ..old })?;

@@ -14,7 +14,7 @@ use crate::db::tables::volumes;
 use crate::db::{Tx, new_id};
 use crate::error::{ErrorContext, Result};
 use base::clock;
-use base::id::{FailoverId, PointId, SnapshotId, VolumeId};
+use base::id::{FailoverId, MemberId, PointId, SnapshotId, VolumeId};
 use jiff::Timestamp;
 use serde_json::Value;
 use shared_api::protection;
@@ -24,14 +24,14 @@ use shared_api::protection;
 pub(super) struct Handover {
     id: FailoverId,
     date: Timestamp,
-    node: u64,
+    node: MemberId,
     /// The first id for changed devices.
     device_id: i64,
 }
 
 impl Handover {
     /// Returns a failover to a member at the present time.
-    pub(super) fn to(node: u64) -> Self {
+    pub(super) fn to(node: MemberId) -> Self {
         Self { id: FailoverId::random(), date: clock::now(), node, device_id: new_id() }
     }
 

@@ -6,7 +6,7 @@ use crate::app::owned::{self, Needs};
 use crate::app::replicas::scope::Scope;
 use crate::context::Context;
 use crate::db::tables::members::Member;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use jiff::{SignedDuration, Timestamp};
 use shared_api::protection::{Mode, Readiness};
 use std::cmp::Reverse;
@@ -36,12 +36,12 @@ pub(super) struct Verdict {
 pub(super) struct Outlook<'a> {
     /// A member only counts as online if it responds.
     members: &'a [Member],
-    voters: BTreeSet<u64>,
-    answers: BTreeMap<u64, Answer>,
+    voters: BTreeSet<MemberId>,
+    answers: BTreeMap<MemberId, Answer>,
     /// The free memory of the members.
-    free: HashMap<u64, u64>,
+    free: HashMap<MemberId, u64>,
     /// For each owner, the memory that the members have left after its steps so far. Only one member fails at a time.
-    left: HashMap<u64, HashMap<u64, u64>>,
+    left: HashMap<MemberId, HashMap<MemberId, u64>>,
 }
 
 impl<'a> Outlook<'a> {
@@ -58,7 +58,7 @@ impl<'a> Outlook<'a> {
         });
         let free = free.collect();
 
-        let voters = ctx.db.replica().status().voters;
+        let voters = ctx.db.status().voters;
         Self { members, voters, answers, free, left: HashMap::new() }
     }
 
@@ -104,7 +104,7 @@ impl<'a> Outlook<'a> {
     }
 
     /// Returns the forecast of the member `node`, including the effect that the loss of the owner has on OVN.
-    fn forecast(&self, scope: &Scope, node: u64, starts: bool) -> Forecast {
+    fn forecast(&self, scope: &Scope, node: MemberId, starts: bool) -> Forecast {
         let Some(answer) = self.answers.get(&node) else { return Forecast::Unchecked };
         match answer.forecasts.get(&scope.id()).cloned().unwrap_or_default() {
             Forecast::Fine if starts => self.loss_of_ovn(scope, answer).unwrap_or(Forecast::Fine),
@@ -234,8 +234,8 @@ fn unchecked(member: &str) -> String {
 }
 
 /// Returns the instances that each member has to examine. All owners are asked, because they know the outages.
-fn questions(steps: &[Step]) -> BTreeMap<u64, Vec<InstanceId>> {
-    let mut all: BTreeMap<u64, Vec<InstanceId>> = BTreeMap::new();
+fn questions(steps: &[Step]) -> BTreeMap<MemberId, Vec<InstanceId>> {
+    let mut all: BTreeMap<MemberId, Vec<InstanceId>> = BTreeMap::new();
     for Step { scope, targets, .. } in steps {
         let id = scope.id();
         all.entry(scope.instance.row.node).or_default().extend(scope.is_protected().then_some(id));
@@ -243,7 +243,7 @@ fn questions(steps: &[Step]) -> BTreeMap<u64, Vec<InstanceId>> {
         let mut nodes = Vec::from_iter(targets.iter().map(|target| target.node));
         if scope.is_remote {
             // Ids are random, so the instances spread over the members.
-            nodes.sort_by_key(|node| node ^ id.get().cast_unsigned());
+            nodes.sort_by_key(|node| node.get() ^ id.get().cast_unsigned());
             nodes.truncate(REMOTE_CHECKS);
         }
 
@@ -255,7 +255,7 @@ fn questions(steps: &[Step]) -> BTreeMap<u64, Vec<InstanceId>> {
 }
 
 /// Sorts the best target first. A better forecast is worth the data of one interval, but no more.
-fn rank(targets: &mut [Target], interval: Duration, free: &HashMap<u64, u64>) {
+fn rank(targets: &mut [Target], interval: Duration, free: &HashMap<MemberId, u64>) {
     let times = targets.iter().filter(|target| target.has_data()).map(|target| target.taken);
     let latest = times.max().unwrap_or(Timestamp::MAX);
 
@@ -284,15 +284,22 @@ mod tests {
 
     fn target(node: u64, second: i64, forecast: Forecast) -> Target {
         let taken = Timestamp::from_second(second).unwrap();
-        Target { node, taken, forecast, ..Target::default() }
+        Target { node: MemberId::new(node), taken, forecast, ..Target::default() }
     }
 
     #[test]
     fn memory_only_decides_between_equally_fresh_replicas() {
         let times = [(1, 90), (2, 100), (3, 99), (4, 80)];
         let mut targets = times.map(|(node, second)| target(node, second, Forecast::Fine));
-        rank(&mut targets, INTERVAL, &HashMap::from([(1, 50), (2, 10), (3, 20), (4, 99)]));
-        assert_eq!(targets.map(|target| target.node), [3, 2, 1, 4]);
+        rank(
+            &mut targets,
+            INTERVAL,
+            &HashMap::from(
+                [(1, 50), (2, 10), (3, 20), (4, 99)]
+                    .map(|(node, free)| (MemberId::new(node), free)),
+            ),
+        );
+        assert_eq!(targets.map(|target| target.node.get()), [3, 2, 1, 4]);
     }
 
     #[test]
@@ -306,6 +313,6 @@ mod tests {
             target(6, 60, Forecast::Unchecked),
         ];
         rank(&mut targets, INTERVAL, &HashMap::new());
-        assert_eq!(targets.map(|target| target.node), [6, 5, 4, 3, 2, 1]);
+        assert_eq!(targets.map(|target| target.node.get()), [6, 5, 4, 3, 2, 1]);
     }
 }

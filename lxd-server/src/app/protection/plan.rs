@@ -9,6 +9,7 @@ use crate::db::tables::members::{self, Member, State};
 use crate::error::Result;
 use crate::peers::lookup;
 use base::clock;
+use base::id::MemberId;
 use jiff::Timestamp;
 use shared_api::config::{Effective, setting};
 use shared_api::protection::PlannedFailover;
@@ -30,7 +31,7 @@ pub(super) struct Step {
 /// A member that can take over an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Target {
-    pub node: u64,
+    pub node: MemberId,
     pub name: String,
     /// The time of its replica.
     pub taken: Timestamp,

@@ -15,6 +15,7 @@ use crate::db::tables::instances;
 use crate::error::{Error, Result};
 use crate::peers::lookup;
 use base::clock;
+use base::id::MemberId;
 use shared_api::instances::InstancePost;
 use shared_api::operations::Operation;
 
@@ -122,7 +123,7 @@ fn needs(scope: &Scope) -> Needs {
 }
 
 /// Returns whether the names of an instance's volumes are free on a member.
-fn has_room(scope: &Scope, node: u64) -> bool {
+fn has_room(scope: &Scope, node: MemberId) -> bool {
     !scope.occupied.contains(&node) && !scope.has_remains_on(node)
 }
 

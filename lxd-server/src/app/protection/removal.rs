@@ -11,6 +11,7 @@ use crate::db::tables::members::Member;
 use crate::db::tables::{failovers, instances, replicas};
 use crate::error::{Error, Kind, Result};
 use crate::peers::lookup::{self, OtherMember};
+use base::id::MemberId;
 use shared_api::paths;
 
 /// The circumstances of a member's removal.
@@ -74,7 +75,7 @@ pub async fn delete_pool(ctx: &Context, name: &str) -> Result<()> {
 }
 
 /// Returns an error if an instance of the member `node` has a replica, which would be deleted with it.
-pub fn require_rescued(tx: &mut Tx<'_>, node: u64) -> Result<()> {
+pub fn require_rescued(tx: &mut Tx<'_>, node: MemberId) -> Result<()> {
     for row in instances::on_member(tx, node)? {
         if row.state == instances::State::Ready && !replicas::holders(tx, row.id)?.is_empty() {
             return Err(Error::conflict(format_args!(

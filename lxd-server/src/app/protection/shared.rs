@@ -2,7 +2,7 @@
 
 use super::checks::Checked;
 use crate::context::{Context, FeatureState};
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::Instant;
@@ -13,7 +13,7 @@ pub(super) struct State {
     /// The result of the latest dry run for each instance.
     pub checks: Mutex<HashMap<InstanceId, Checked>>,
     /// The renewals of leases that members have reported.
-    pub renewals: Mutex<HashMap<u64, Instant>>,
+    pub renewals: Mutex<HashMap<MemberId, Instant>>,
 }
 
 impl FeatureState for State {}

@@ -99,7 +99,7 @@ async fn dry_run(ctx: &Context, mut scopes: Vec<Scope>) -> Result<HashMap<Instan
 
 fn show_own(ctx: &Context, all: &[Coverage]) -> Vec<Protection> {
     let now = clock::now();
-    let leads = ctx.db.replica().status().leads();
+    let leads = ctx.db.status().leads();
     let shown = all.iter().map(|one| one.show(now, true, Errors::Shown));
     shown.filter(|one| leads || one.kind != Kind::Database).collect()
 }

@@ -11,6 +11,7 @@ use crate::db::Tx;
 use crate::db::tables::{config, reports};
 use crate::error::Result;
 use crate::tasks::{LastRun, Task};
+use base::id::MemberId;
 use base::limits::FENCE_AFTER;
 use futures::FutureExt;
 use replicated_sqlite::leases::{Fence, LEASE, MARGIN};
@@ -29,7 +30,7 @@ const RETRY: Duration = Duration::from_secs(5);
 
 /// The task that watches the other members with guarded instances. It is idle unless this member is the leader.
 #[derive(Default)]
-pub struct Supervisor(HashMap<u64, Watch>);
+pub struct Supervisor(HashMap<MemberId, Watch>);
 
 struct Watch {
     /// The last sign of life before the watch began.
@@ -48,7 +49,7 @@ impl Task<Context> for Supervisor {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let members = cache::list(ctx, |tx, _| reports::guarded_members(tx)).await?;
-        let status = (!members.is_empty()).then(|| ctx.db.replica().status());
+        let status = (!members.is_empty()).then(|| ctx.db.status());
         let Some(status) = status.filter(|status| status.leads() && !status.peers.is_empty())
         else {
             self.0.clear();
@@ -80,11 +81,14 @@ impl Task<Context> for Supervisor {
 
 impl Watch {
     /// Takes the next step against a silent member.
-    async fn advance(&mut self, ctx: &Context, node: u64) -> Result<()> {
+    async fn advance(&mut self, ctx: &Context, node: MemberId) -> Result<()> {
         let holds = |tx: &mut Tx<'_>| Ok(self.fence.map(|fence| fence.holds(tx)).transpose()?);
         if ctx.db.read_local(holds).await? != Some(true) {
-            tracing::warn!(node, "A member with guarded instances has not renewed its lease");
-            self.fence = Some(ctx.db.replica().fence_member(node).await?);
+            tracing::warn!(
+                node = node.get(),
+                "A member with guarded instances has not renewed its lease"
+            );
+            self.fence = Some(ctx.db.replica().fence_member(node.get()).await?);
             self.attempt = None;
         }
 
@@ -95,7 +99,11 @@ impl Watch {
                 if let Err(error) =
                     failover::run(&ctx, fence.wait().await, Request::AUTOMATIC).await
                 {
-                    tracing::warn!(node, "A failover was postponed: {}", error.chain());
+                    tracing::warn!(
+                        node = node.get(),
+                        "A failover was postponed: {}",
+                        error.chain()
+                    );
                 }
                 sleep(RETRY).await;
             };
@@ -106,10 +114,10 @@ impl Watch {
 }
 
 /// Notes that a member has just renewed its lease.
-pub fn note_renewal(ctx: &Context, node: u64) {
+pub fn note_renewal(ctx: &Context, node: MemberId) {
     renewals(ctx).insert(node, Instant::now());
 }
 
-fn renewals(ctx: &Context) -> MutexGuard<'_, HashMap<u64, Instant>> {
+fn renewals(ctx: &Context) -> MutexGuard<'_, HashMap<MemberId, Instant>> {
     shared::state(ctx).renewals.lock().unwrap_or_else(PoisonError::into_inner)
 }

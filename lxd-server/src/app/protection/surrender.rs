@@ -15,6 +15,7 @@ use crate::app::replicas::{replicate_now, retention};
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
 use crate::tasks::{GUARDING, Task};
+use base::id::MemberId;
 use base::limits::LAST_ROUNDS_TIMEOUT;
 use futures::FutureExt;
 use shared_api::protection::PlannedFailover;
@@ -55,7 +56,7 @@ pub async fn surrender(ctx: &Context, request: Request) -> Result<Vec<PlannedFai
 }
 
 /// Plans the failover of instances of the responding member `node`.
-pub(super) async fn steps(ctx: &Context, node: u64, request: Request) -> Result<Vec<Step>> {
+pub(super) async fn steps(ctx: &Context, node: MemberId, request: Request) -> Result<Vec<Step>> {
     let mut steps = Vec::new();
     for step in failover::steps(ctx, node, request).await? {
         if request.force || is_damaged(ctx, &step.scope).await? {

@@ -15,7 +15,7 @@ use crate::db::tables::replicas::{self, Replica};
 use crate::db::tables::scope::name_of;
 use crate::error::{Error, Result};
 use crate::peers::lookup;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use base::limits::SURVEY_TIMEOUT;
 use futures::FutureExt;
 use futures::future::join_all;
@@ -77,8 +77,8 @@ pub(super) enum Forecast {
 /// Asks members about instances, and returns the answers by node id. Members of earlier releases give none.
 pub(super) async fn ask_all(
     ctx: &Context,
-    questions: &BTreeMap<u64, Vec<InstanceId>>,
-) -> BTreeMap<u64, Answer> {
+    questions: &BTreeMap<MemberId, Vec<InstanceId>>,
+) -> BTreeMap<MemberId, Answer> {
     let mut requests = Vec::new();
     for (node, ids) in questions {
         requests.push(timeout(SURVEY_TIMEOUT, ask(ctx, *node, ids).boxed()));
@@ -118,7 +118,7 @@ pub async fn answer(ctx: &Context, ids: &[InstanceId]) -> Result<Answer> {
     Ok(answer)
 }
 
-async fn ask(ctx: &Context, node: u64, ids: &[InstanceId]) -> Result<Answer> {
+async fn ask(ctx: &Context, node: MemberId, ids: &[InstanceId]) -> Result<Answer> {
     if node == ctx.node.id() {
         return answer(ctx, ids).await;
     }
@@ -140,7 +140,7 @@ async fn read(ctx: &Context, ids: &[InstanceId]) -> Result<Vec<Scope>> {
         scope::of(tx, rows)
     };
 
-    match ctx.db.replica().status().quorum {
+    match ctx.db.status().quorum {
         true => ctx.db.read(scopes).await,
         false => ctx.db.read_local(scopes).await,
     }

@@ -19,7 +19,7 @@ use crate::db::tables::replicas::{self, Replica};
 use crate::error::{Error, ErrorContext, Result};
 use crate::jobs::{Job, Object, Undo};
 use base::failpoint::reached;
-use base::id::{InstanceId, PointId};
+use base::id::{InstanceId, MemberId, PointId};
 use futures::FutureExt;
 use host::instance::Mark;
 use host::storage::volumes::Claim;
@@ -46,7 +46,7 @@ pub(super) enum Proof {
     /// The lease of the owner has ended.
     Fence(ExpiredFence),
     /// The owner has revoked the instance for as long as its report has this version.
-    Revoked { node: u64, version: i64 },
+    Revoked { node: MemberId, version: i64 },
 }
 
 /// A takeover from a replica, as its first write has planned it.
@@ -107,7 +107,7 @@ impl Takeover {
         let scope = scope::by_id(tx, self.instance)?;
         let report = scope.report.unwrap_or_default();
         let owner = match self.proof {
-            Proof::Fence(fence) => fence.holds(tx)?.then_some(fence.node()),
+            Proof::Fence(fence) => fence.holds(tx)?.then_some(MemberId::new(fence.node())),
             Proof::Revoked { node, version } => (report.version == version).then_some(node),
         };
 
@@ -169,7 +169,7 @@ impl Takeover {
 }
 
 /// Returns the replica on the member `node`, or an error if a failover cannot use it.
-fn usable_replica(tx: &mut Tx<'_>, scope: &Scope, node: u64) -> Result<Replica> {
+fn usable_replica(tx: &mut Tx<'_>, scope: &Scope, node: MemberId) -> Result<Replica> {
     let replica = replicas::get(tx, scope.id(), node)?;
     let usable = replica.filter(|one| scope.usable(one).is_some());
     usable.ok_or_else(|| Error::conflict("The replica is incomplete"))

@@ -7,7 +7,7 @@ use crate::db::tables::replicas::{Contents, Replicated};
 use crate::db::tables::snapshots::{self, Snapshot};
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, ErrorContext, Result};
-use base::id::{InstanceId, PointId, SnapshotId, VolumeId};
+use base::id::{InstanceId, MemberId, PointId, SnapshotId, VolumeId};
 use host::storage::volumes::{self, Claim};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -83,7 +83,7 @@ impl Activation {
 pub(in crate::app) fn insert_copy(
     tx: &mut Tx<'_>,
     new: &Replicated,
-    node: u64,
+    node: MemberId,
     ids: &mut RangeFrom<i64>,
 ) -> Result<()> {
     let mut next = || ids.next().context("choose an id");

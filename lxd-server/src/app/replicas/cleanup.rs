@@ -9,7 +9,7 @@ use crate::db::tables::{failovers, instances};
 use crate::db::{Changes, Tx};
 use crate::error::{Error, Result};
 use crate::tasks::{LastRun, Task};
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use futures::FutureExt;
 use host::storage::Pool;
 use host::storage::volumes::replica;
@@ -179,7 +179,7 @@ async fn clean(ctx: &Context, pools: &[Pool], id: InstanceId) -> Result<()> {
 }
 
 /// Returns the volumes of an instance whose stores the member `node` needs, or `None` if data may be on its way.
-fn needed(tx: &mut Tx<'_>, id: InstanceId, node: u64) -> Result<Option<Vec<Replicated>>> {
+fn needed(tx: &mut Tx<'_>, id: InstanceId, node: MemberId) -> Result<Option<Vec<Replicated>>> {
     let is_owner = instances::is_on_member(tx, id, node)?;
     let mut rows = replicas::of_instance(tx, id)?;
     rows.retain(|row| is_owner || row.node == node);

@@ -9,7 +9,7 @@ use crate::error::{Error, Kind, Result};
 use crate::peers::bandwidth::{self, Data};
 use crate::peers::{lookup, streams};
 use base::failpoint::reached;
-use base::id::{InstanceId, PointId, SnapshotId, TemporaryId};
+use base::id::{InstanceId, MemberId, PointId, SnapshotId, TemporaryId};
 use futures::StreamExt;
 use host::storage::volumes::replica::{Format, Part};
 use jiff::Timestamp;
@@ -27,7 +27,7 @@ pub(super) const UNRECORDED: &str =
 pub struct Request {
     pub(super) instance: InstanceId,
     /// The node id of the sender.
-    pub(super) sender: u64,
+    pub(super) sender: MemberId,
     /// The round that is pending in the row of the replica, or `None` for the data of a former owner.
     pub(super) round: Option<PointId>,
     pub(super) step: Step,
@@ -156,7 +156,11 @@ impl Receiver<'_> {
     ///
     /// # Errors
     /// The replica comes from another member than `sender`, whose data may therefore be older.
-    async fn unrecorded_points(&self, sender: u64, volumes: &[Replicated]) -> Result<Vec<PointId>> {
+    async fn unrecorded_points(
+        &self,
+        sender: MemberId,
+        volumes: &[Replicated],
+    ) -> Result<Vec<PointId>> {
         let Some(label) = labels::unrecorded_for(self.ctx, self.instance, volumes).await? else {
             return Ok(Vec::new());
         };

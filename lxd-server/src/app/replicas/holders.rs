@@ -12,7 +12,7 @@ use crate::db::tables::members::{self, Member, State};
 use crate::db::tables::replicas::{self, Replica};
 use crate::error::Result;
 use base::clock;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use base::limits::HOLDER_OFFLINE_MAX;
 use jiff::Timestamp;
 use std::collections::HashMap;
@@ -28,14 +28,14 @@ struct Offer {
     is_new: bool,
     /// The number of replicas that it holds.
     load: usize,
-    node: u64,
+    node: MemberId,
 }
 
 /// The changes of the holders of an instance, by node id.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Changes {
-    added: Vec<u64>,
-    removed: Vec<u64>,
+    added: Vec<MemberId>,
+    removed: Vec<MemberId>,
 }
 
 /// Adds and removes the rows of replicas, so that each instance of this member has the best holders.
@@ -119,7 +119,7 @@ struct View<'a> {
     scope: &'a Scope,
     members: &'a [Member],
     /// The number of replicas that each member holds, by node id.
-    loads: &'a HashMap<u64, usize>,
+    loads: &'a HashMap<MemberId, usize>,
     now: Timestamp,
 }
 
@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     fn holder(node: u64) -> Offer {
-        Offer { node, ..Offer::default() }
+        Offer { node: MemberId::new(node), ..Offer::default() }
     }
 
     fn new(node: u64) -> Offer {
@@ -194,7 +194,10 @@ mod tests {
     }
 
     fn changes(added: &[u64], removed: &[u64]) -> Changes {
-        Changes { added: added.to_vec(), removed: removed.to_vec() }
+        Changes {
+            added: added.iter().copied().map(MemberId::new).collect(),
+            removed: removed.iter().copied().map(MemberId::new).collect(),
+        }
     }
 
     #[test]

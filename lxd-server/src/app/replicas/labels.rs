@@ -12,7 +12,7 @@ use crate::db::tables::instances;
 use crate::db::tables::replicas::{self, Contents, Replica, Replicated};
 use crate::error::{ErrorContext, Result};
 use base::clock;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use host::storage::Pool;
 use host::storage::volumes::replica;
 use jiff::Timestamp;
@@ -149,7 +149,7 @@ impl Label {
 
     /// Returns whether the database has this replica of the member `node`, or one that the same owner has confirmed
     /// since `started`. Earlier rows can come from the backup, and prove nothing about the owner's data.
-    fn is_known(&self, tx: &mut Tx<'_>, node: u64, started: Timestamp) -> Result<bool> {
+    fn is_known(&self, tx: &mut Tx<'_>, node: MemberId, started: Timestamp) -> Result<bool> {
         let row = instances::by_id(tx, self.instance)?;
         let has_same_owner = row.is_some_and(|row| row.member == self.owner);
         let all = replicas::of_instance(tx, self.instance)?;

@@ -10,7 +10,7 @@ use crate::error::{Error, ErrorContext, Result};
 use crate::peers::lookup;
 use crate::tasks::{GUARDED_STARTS, Task};
 use base::clock;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use base::limits::{PEER_TIMEOUT, SHUTDOWN_BEFORE_LEASE_ENDS};
 use host::instance::Mark;
 use replicated_sqlite::leases::LEASE;
@@ -129,7 +129,7 @@ pub fn is_held(ctx: &Context) -> bool {
 /// # Errors
 /// Invalid if the member has a quorum, because the others would rely on the end of its lease.
 pub async fn keep_running(ctx: &Context) -> Result<()> {
-    if ctx.db.replica().status().quorum {
+    if ctx.db.status().quorum {
         return Err(Error::invalid(
             "This member has a quorum; to keep instances running when it loses the quorum, set replicas.failover=manual",
         ));
@@ -147,7 +147,7 @@ pub fn guarded(ctx: &Context) -> Vec<InstanceId> {
 }
 
 /// Returns the instances that were taken over from a member, which still has their data.
-fn taken_over(tx: &mut Tx<'_>, node: u64) -> Result<Vec<InstanceId>> {
+fn taken_over(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<InstanceId>> {
     let all = failovers::pending(tx)?.into_iter();
     Ok(all.filter_map(|one| (one.node == node).then_some(one.instance)).collect())
 }

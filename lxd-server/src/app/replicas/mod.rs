@@ -31,13 +31,13 @@ use crate::context::Context;
 use crate::db::tables::replicas::Replicated;
 use crate::error::{Error, Kind, Result};
 use crate::jobs::Object;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use host::storage::volumes::replica::Store;
 use host::storage::{self, Pool};
 
 /// Returns the lock for work on the replica of an instance on the member `holder`. The owner locks it before the
 /// instance, and the holder after it.
-pub(crate) fn replica_lock(id: InstanceId, holder: u64) -> Object {
+pub(crate) fn replica_lock(id: InstanceId, holder: MemberId) -> Object {
     Object::named("replica", &format!("{id} on {holder}"))
 }
 

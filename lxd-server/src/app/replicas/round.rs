@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::jobs::{Job, Object};
 use crate::peers::lookup::OtherMember;
 use base::clock;
-use base::id::{InstanceId, PointId, SnapshotId};
+use base::id::{InstanceId, MemberId, PointId, SnapshotId};
 use base::limits::{FIRST_ROUNDS_MAX, ROUNDS_MAX};
 use futures::FutureExt;
 use host::instance::Mark;
@@ -53,7 +53,7 @@ pub(in crate::app) enum Occasion {
 pub(in crate::app) struct Outcome {
     pub instance: InstanceId,
     /// The node id of the holder.
-    pub holder: u64,
+    pub holder: MemberId,
     pub point: PointId,
     /// The time at which the instance had the data of the point. The database lacks it until [`Self::confirm`].
     pub taken: Timestamp,
@@ -105,7 +105,7 @@ impl Default for Turns {
 
 impl Outcome {
     /// Records the time, if the replica still has the point and the member `owner` the instance.
-    pub(in crate::app) fn confirm(&self, tx: &mut Tx<'_>, owner: u64) -> Result<()> {
+    pub(in crate::app) fn confirm(&self, tx: &mut Tx<'_>, owner: MemberId) -> Result<()> {
         let is_owner = instances::is_on_member(tx, self.instance, owner)?;
         let has_point = |one: &Replica| one.complete().is_some_and(|held| held.point == self.point);
 

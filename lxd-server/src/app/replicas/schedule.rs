@@ -10,7 +10,7 @@ use crate::db::tables::replicas::{self, Replica};
 use crate::error::{Error, Kind, Result};
 use crate::peers::lookup::{self, OtherMember};
 use crate::tasks::Task;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use futures::FutureExt;
 use futures::future::join_all;
 use host::instance::Mark;
@@ -26,7 +26,7 @@ const RETRY_MAX: Duration = Duration::from_secs(300);
 const ASSIGNMENT: Duration = Duration::from_secs(10);
 
 /// A replica, by its instance and the node id of its holder.
-pub(super) type Key = (InstanceId, u64);
+pub(super) type Key = (InstanceId, MemberId);
 
 /// The task that chooses the holders for the instances of this member, and starts their rounds.
 #[derive(Default)]
@@ -134,7 +134,7 @@ impl Rounds {
 
 impl State {
     /// Returns whether a new period has begun, or the replica cannot wait for it. Periods that a round has outlasted are skipped.
-    fn is_due(&self, now: Duration, scope: &Scope, holder: u64) -> bool {
+    fn is_due(&self, now: Duration, scope: &Scope, holder: MemberId) -> bool {
         if self.running.is_some() {
             return false;
         }

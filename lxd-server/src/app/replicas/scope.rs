@@ -15,7 +15,7 @@ use crate::db::tables::reports::{self, Report};
 use crate::db::tables::volumes::{self as table, Kind, Name, Volume};
 use crate::db::tables::{evacuations, members, snapshots};
 use crate::error::{Error, Result};
-use base::id::{InstanceId, SnapshotId, VolumeId};
+use base::id::{InstanceId, MemberId, SnapshotId, VolumeId};
 use shared_api::config::device;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::config::replicas::{Mode, Settings, tie_to_host};
@@ -36,7 +36,7 @@ pub(in crate::app) struct Scope {
     /// The reason why the instance cannot fail over.
     pub obstacle: Option<String>,
     /// The node ids of the members that have a volume with the name of one of these, which a takeover would rename.
-    pub occupied: Vec<u64>,
+    pub occupied: Vec<MemberId>,
     /// Whether all volumes are in remote pools, from which any member can take them over.
     pub is_remote: bool,
     /// Whether the instance is remote, and the cluster lets such instances fail over automatically.
@@ -106,7 +106,7 @@ impl Scope {
     }
 
     /// Returns whether a member still has the data of the instance from before a failover.
-    pub(in crate::app) fn has_remains_on(&self, node: u64) -> bool {
+    pub(in crate::app) fn has_remains_on(&self, node: MemberId) -> bool {
         self.failovers.iter().any(|one| one.node == node && one.summary.pending)
     }
 }

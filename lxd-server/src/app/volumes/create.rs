@@ -21,7 +21,7 @@ use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::error::{Error, Result};
 use crate::operations::Metadata;
 use base::failpoint::reached;
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use host::storage::volumes::{self, Claim, Origin as HostOrigin, Part};
 use host::storage::{self, Pool};
 use serde::{Deserialize, Serialize};
@@ -116,7 +116,7 @@ impl Draft {
     }
 
     /// Checks that a member can have a volume of this name, and returns its project.
-    pub(super) fn place(tx: &mut Tx<'_>, new: Subject<'_>, node: u64) -> Result<String> {
+    pub(super) fn place(tx: &mut Tx<'_>, new: Subject<'_>, node: MemberId) -> Result<String> {
         let _: VolumeName = new.name.parse().map_err(Error::invalid)?;
         let project = home(tx, new.who, new.project)?;
         Policy::of(tx, new.who, &project)?.check_member(tx, node)?;
@@ -138,7 +138,7 @@ impl Draft {
         }
     }
 
-    pub(super) fn row(&self, node: u64) -> Volume {
+    pub(super) fn row(&self, node: MemberId) -> Volume {
         let Self { id, pool, project, name, description, config, is_block } = self.clone();
         let kind = Kind::Custom;
         let state = State::Creating;

@@ -50,7 +50,7 @@ use crate::db::tables::volumes::{self as table, Kind, Volume};
 use crate::error::{self, Error, Result};
 use crate::operations::NewOperation;
 use crate::peers::lookup::OtherMember;
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use host::storage::Pool;
 use shared_api::config::project::VOLUMES;
 use shared_api::config::{Map, restrictions, usable};
@@ -87,7 +87,7 @@ impl Subject<'_> {
     }
 
     /// Returns the volume of this member.
-    fn find(&self, tx: &mut Tx<'_>, node: u64) -> Result<Volume> {
+    fn find(&self, tx: &mut Tx<'_>, node: MemberId) -> Result<Volume> {
         let found = self.find_all(tx)?.into_iter().find(|volume| volume.node == node);
         found.ok_or_else(|| Error::not_found("Storage pool volume not found"))
     }
@@ -96,7 +96,7 @@ impl Subject<'_> {
     ///
     /// # Errors
     /// Several members have one.
-    pub fn owner(&self, tx: &mut Tx<'_>) -> Result<Option<u64>> {
+    pub fn owner(&self, tx: &mut Tx<'_>) -> Result<Option<MemberId>> {
         // The handler rejects other types.
         if kind(self.kind).is_err() {
             return Ok(None);

@@ -20,7 +20,7 @@ use crate::error::Result;
 use crate::jobs::{Job, Undo};
 use crate::operations::Progress;
 use crate::peers::lookup::{self, OtherMember};
-use base::id::{MoveId, VolumeId};
+use base::id::{MemberId, MoveId, VolumeId};
 use serde::{Deserialize, Serialize};
 use shared_api::operations::Operation;
 use shared_api::paths;
@@ -131,7 +131,7 @@ impl OldPlace for EndMove {
     const ANSWERED: &'static str = "volume: moved";
 
     /// The receiver reserves the new place, by the row of its copy.
-    async fn begin(&self, _: &Context, _: &VolumeCopy, _: u64) -> Result<()> {
+    async fn begin(&self, _: &Context, _: &VolumeCopy, _: MemberId) -> Result<()> {
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use crate::db::tables::instances::State;
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, Result};
 use crate::operations::{Notes, Progress};
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use shared_api::backups::Index;
 use shared_api::config::{Devices, device};
 use shared_api::volumes::REPLACES;
@@ -15,7 +15,7 @@ use shared_api::volumes::REPLACES;
 /// The new place of an instance or of its copy, and its devices there.
 #[derive(Clone, Copy)]
 pub(in crate::app) struct Destination<'a> {
-    pub node: u64,
+    pub node: MemberId,
     pub project: &'a str,
     pub devices: &'a Devices,
 }

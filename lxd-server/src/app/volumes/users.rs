@@ -10,7 +10,7 @@ use crate::db::Tx;
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, Result};
 use crate::jobs::Locked;
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use shared_api::config::{Devices, Effective, device, setting};
 
 /// Number of users that an error names.
@@ -60,7 +60,12 @@ pub(super) async fn require_stopped_users(ctx: &Context, id: VolumeId, action: &
 }
 
 /// Checks that the volumes of an instance or its copy exist on a member.
-pub fn check_attached(tx: &mut Tx<'_>, node: u64, project: &str, devices: &Devices) -> Result<()> {
+pub fn check_attached(
+    tx: &mut Tx<'_>,
+    node: MemberId,
+    project: &str,
+    devices: &Devices,
+) -> Result<()> {
     for (name, pool, source) in device::volumes(devices) {
         let found = find(tx, node, project, pool, source)?;
         usable(found, &format!("Failed add validation for device \"{name}\""))?;

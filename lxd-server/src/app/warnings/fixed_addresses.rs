@@ -10,6 +10,7 @@ use crate::db::tables::instances::{Instance, State};
 use crate::db::tables::objects::Object;
 use crate::db::tables::warnings::Condition;
 use crate::error::Result;
+use base::id::MemberId;
 use shared_api::config::{Effective, device, setting};
 use shared_api::warnings::Severity;
 
@@ -26,7 +27,7 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     findings.into_iter().map(|finding| finding.0).collect()
 }
 
-fn findings(tx: &mut Tx<'_>, mut rows: Vec<Instance>, _: u64) -> Result<Values<Finding>> {
+fn findings(tx: &mut Tx<'_>, mut rows: Vec<Instance>, _: MemberId) -> Result<Values<Finding>> {
     rows.retain(|row| row.state == State::Ready);
     let all = expand::expand_devices(tx, rows)?;
 

@@ -10,6 +10,7 @@ use crate::db::tables::instances::{Instance, State};
 use crate::db::tables::volumes;
 use crate::db::tables::warnings::Condition;
 use crate::error::Result;
+use base::id::MemberId;
 use host::storage::volumes::enforces_sizes;
 use shared_api::config::device::get;
 use shared_api::paths;
@@ -48,14 +49,14 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
     names.map(condition).collect()
 }
 
-fn sized_roots(tx: &mut Tx<'_>, rows: Vec<Instance>, _: u64) -> Result<Values<SizedRoot>> {
+fn sized_roots(tx: &mut Tx<'_>, rows: Vec<Instance>, _: MemberId) -> Result<Values<SizedRoot>> {
     let mut all = expand::expand_devices(tx, rows)?;
     all.retain(|one| root_size(&one.devices).is_some());
     Ok(all.into_iter().map(|one| (one.row.id, SizedRoot { pool: one.row.pool })).collect())
 }
 
 /// Returns the pool of each file system volume of a member that has a size.
-fn pools_of_sized_volumes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<String>> {
+fn pools_of_sized_volumes(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<String>> {
     let mut all = volumes::on_member(tx, node)?;
     all.retain(|one| {
         one.state == State::Ready && !one.is_block && get(&one.config, "size").is_some()

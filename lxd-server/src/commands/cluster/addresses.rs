@@ -5,6 +5,7 @@ use crate::args;
 use crate::commands::{Client, print, sql, standard_input_bytes};
 use crate::db::sql::{RAFT_NODES, RaftNode};
 use crate::error::{Error, ErrorContext, Kind, Result};
+use base::id::MemberId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shared_api::sql::{Batch, Query};
@@ -25,7 +26,7 @@ struct Members {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Entry {
-    id: u64,
+    id: MemberId,
     name: String,
     address: String,
     role: String,
@@ -68,7 +69,7 @@ pub(super) async fn edit() -> Result<()> {
 }
 
 /// Returns the new address of each member, by node id. Nothing else may change.
-fn addresses(current: &[Entry], new: Vec<Entry>) -> Result<BTreeMap<u64, String>> {
+fn addresses(current: &[Entry], new: Vec<Entry>) -> Result<BTreeMap<MemberId, String>> {
     let mut addresses = BTreeMap::new();
     for entry in new {
         let known = current.iter().find(|known| known.id == entry.id);
@@ -112,22 +113,33 @@ mod tests {
 
     #[test]
     fn only_addresses_can_change() {
-        let entry = |id: u64, name: &str, address: &str, role: &str| {
+        let entry = |id: MemberId, name: &str, address: &str, role: &str| {
             let [name, address, role] = [name, address, role].map(str::to_owned);
             Entry { id, name, address, role }
         };
-        let current = [entry(1, "a", "10.0.0.1:8443", "voter"), entry(2, "b", "b:8443", "spare")];
-        let new =
-            |second: Entry| addresses(&current, vec![entry(1, "a", "10.9.0.1", "voter"), second]);
-        let changed = new(entry(2, "b", "b:8443", "spare")).unwrap();
-        assert_eq!(changed, [(1, "10.9.0.1:8443".to_owned()), (2, "b:8443".to_owned())].into());
+        let current = [
+            entry(MemberId::new(1), "a", "10.0.0.1:8443", "voter"),
+            entry(MemberId::new(2), "b", "b:8443", "spare"),
+        ];
+        let new = |second: Entry| {
+            addresses(&current, vec![entry(MemberId::new(1), "a", "10.9.0.1", "voter"), second])
+        };
+        let changed = new(entry(MemberId::new(2), "b", "b:8443", "spare")).unwrap();
+        assert_eq!(
+            changed,
+            [
+                (MemberId::new(1), "10.9.0.1:8443".to_owned()),
+                (MemberId::new(2), "b:8443".to_owned())
+            ]
+            .into()
+        );
         for second in [
-            entry(3, "b", "b:8443", "spare"),
-            entry(2, "c", "b:8443", "spare"),
-            entry(2, "b", "b:8443", "voter"),
-            entry(2, "b", "0.0.0.0:8443", "spare"),
-            entry(2, "b", "10.9.0.1:8443", "spare"),
-            entry(1, "a", "10.9.0.1:8443", "voter"),
+            entry(MemberId::new(3), "b", "b:8443", "spare"),
+            entry(MemberId::new(2), "c", "b:8443", "spare"),
+            entry(MemberId::new(2), "b", "b:8443", "voter"),
+            entry(MemberId::new(2), "b", "0.0.0.0:8443", "spare"),
+            entry(MemberId::new(2), "b", "10.9.0.1:8443", "spare"),
+            entry(MemberId::new(1), "a", "10.9.0.1:8443", "voter"),
         ] {
             assert!(new(second).is_err());
         }

@@ -18,6 +18,7 @@ use crate::db::tables::members::Member;
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::{self, ConnectError, StoppedReplica};
 use crate::tls;
+use base::id::MemberId;
 use base::limits;
 use futures::future::join_all;
 use host::facts;
@@ -88,7 +89,7 @@ impl StoppedMember {
     }
 
     /// Sets the addresses of all members by node id. They take effect when the daemon starts.
-    async fn set_addresses(&self, new: &BTreeMap<u64, String>) -> Result<()> {
+    async fn set_addresses(&self, new: &BTreeMap<MemberId, String>) -> Result<()> {
         self.replica.set_addresses(new).await?;
         let local = Local::open(&self.database.join("local.db")).await?;
         let mut config = local.config().await?;
@@ -112,7 +113,7 @@ impl StoppedMember {
     /// Returns the number of voters that are available with this member, and the number of all voters.
     fn available_voters(&self, answers: &[Result<bool>]) -> (usize, usize) {
         let responding = self.others.iter().zip(answers).filter(|(_, answer)| answer.is_ok());
-        let available: BTreeSet<u64> =
+        let available: BTreeSet<MemberId> =
             responding.map(|(other, _)| other.id).chain([self.own.id]).collect();
         let voters = self.replica.voters();
         (voters.intersection(&available).count(), voters.len())

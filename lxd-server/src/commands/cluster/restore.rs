@@ -14,6 +14,7 @@ use crate::error::{Error, ErrorContext, Result};
 use crate::peers::{self, Remote};
 use crate::release;
 use crate::tls::{self, KeyPair};
+use base::id::MemberId;
 use futures::future::join_all;
 use host::{facts, storage};
 use jiff::Timestamp;
@@ -252,7 +253,7 @@ async fn take_place(dir: &Path, backup: &mut Backup, own: &Member, server: &KeyP
 }
 
 /// Marks a storage pool as not yet created on this member. Its daemon creates it with the original source.
-fn create_again(tx: &mut Tx<'_>, pool: &Object, node: u64) -> Result<()> {
+fn create_again(tx: &mut Tx<'_>, pool: &Object, node: MemberId) -> Result<()> {
     let Some(part) = pool.part(node) else { return Ok(()) };
     let mut config = part.config.clone();
     if let Some(source) = config.remove(INITIAL_SOURCE) {

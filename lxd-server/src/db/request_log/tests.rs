@@ -4,6 +4,7 @@ use super::*;
 use crate::db::tables::config;
 use crate::db::tables::requests::{Request, Runner};
 use crate::db::testing::{self, Testing};
+use base::id::MemberId;
 use shared_api::config::Map;
 use uuid::Uuid;
 
@@ -11,7 +12,7 @@ use uuid::Uuid;
 async fn stored() -> Testing {
     let db = testing::database().await;
     let request = &Request { id: "id".into(), caller: "unix root".into(), digest: "d".into() };
-    let runner = &Runner { node: 1, run: Uuid::new_v4() };
+    let runner = &Runner { node: MemberId::new(1), run: Uuid::new_v4() };
     db.write_idempotent(|tx| requests::insert(tx, request, runner)).await.unwrap();
     db
 }

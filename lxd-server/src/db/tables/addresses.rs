@@ -3,7 +3,7 @@
 use crate::db::Tx;
 use crate::db::tables::objects::IS_LOGICAL;
 use crate::error::{ErrorContext, Result};
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use shared_api::instances::identity::Kind;
 use sqlx::{AssertSqlSafe, Row};
 use std::collections::HashSet;
@@ -16,7 +16,7 @@ pub const MEMBER_KEY: &str = "volatile.network.ipv4.address";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     Instance(InstanceId),
-    Member(u64),
+    Member(MemberId),
 }
 
 /// Addresses that an index finds together, given as the common beginning of their texts. The default has all addresses.
@@ -49,7 +49,7 @@ pub fn used_on(
 ) -> Result<HashSet<IpAddr>> {
     let (instance, member) = match owner {
         Owner::Instance(id) => (id.get(), -1),
-        Owner::Member(id) => (0, id.cast_signed()),
+        Owner::Member(id) => (0, id.get().cast_signed()),
     };
     let assigned = assigned_on(family);
     let fixed = fixed_on();
@@ -81,13 +81,13 @@ pub fn used_on(
 }
 
 /// Returns the IPv4 addresses that devices have fixed on any network, and those of routers and of other members than `node`.
-pub fn fixed(tx: &mut Tx<'_>, node: u64) -> Result<HashSet<IpAddr>> {
+pub fn fixed(tx: &mut Tx<'_>, node: MemberId) -> Result<HashSet<IpAddr>> {
     let select = sqlx::query(AssertSqlSafe(format!(
         "SELECT value FROM instances_devices_config WHERE key = 'ipv4.address'
         UNION ALL SELECT value FROM profiles_devices_config WHERE key = 'ipv4.address'
         UNION ALL SELECT value FROM networks_config WHERE key = '{MEMBER_KEY}' AND node_id <> ?"
     )));
-    let rows = tx.fetch_all(select.bind(node.cast_signed())).context("read the addresses")?;
+    let rows = tx.fetch_all(select.bind(node)).context("read the addresses")?;
     Ok(rows.iter().filter_map(|row| row.get::<&str, _>(0).parse().ok()).collect())
 }
 

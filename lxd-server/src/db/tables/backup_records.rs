@@ -3,7 +3,7 @@
 use super::json;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
-use base::id::{RunId, TargetId, VolumeId};
+use base::id::{MemberId, RunId, TargetId, VolumeId};
 use jiff::Timestamp;
 use replicated_sqlite::SqliteRow;
 use serde::{Deserialize, Serialize};
@@ -94,7 +94,7 @@ pub struct Failure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
     /// The node id of the member.
-    pub node: u64,
+    pub node: MemberId,
     pub id: RunId,
 }
 
@@ -117,11 +117,11 @@ impl Duty {
 }
 
 /// Returns the records about the volumes of a member or of all, and those that are about no volume.
-pub fn list(tx: &mut Tx<'_>, node: Option<u64>) -> Result<BTreeMap<Key, Record>> {
+pub fn list(tx: &mut Tx<'_>, node: Option<MemberId>) -> Result<BTreeMap<Key, Record>> {
     let query = "SELECT backup_target_id, storage_volume_id, duty, record FROM backup_records
         WHERE storage_volume_id IS NULL
             OR storage_volume_id IN (SELECT id FROM storage_volumes WHERE node_id = ifnull(?, node_id))";
-    let query = sqlx::query(query).bind(node.map(u64::cast_signed));
+    let query = sqlx::query(query).bind(node);
     let rows = tx.fetch_all(query).context("read the results of backups")?;
     rows.iter().map(entry).collect()
 }

@@ -3,10 +3,10 @@
 use super::replicas::Replicated;
 use super::snapshots::Snapshot;
 use super::volumes::Name;
-use super::{json, node, replicas, signed};
+use super::{json, replicas};
 use crate::db::Tx;
 use crate::error::{Error, ErrorContext, Result};
-use base::id::{FailoverId, InstanceId, PointId, VolumeId};
+use base::id::{FailoverId, InstanceId, MemberId, PointId, VolumeId};
 use replicated_sqlite::SqliteRow;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -22,7 +22,7 @@ pub struct Failover {
     pub id: FailoverId,
     pub instance: InstanceId,
     /// The node id of the former owner.
-    pub node: u64,
+    pub node: MemberId,
     pub summary: protection::Failover,
     /// The volumes on the former owner. The list is empty once that member has delivered them or was removed.
     pub remains: Vec<Remainder>,
@@ -61,12 +61,12 @@ pub fn pending(tx: &mut Tx<'_>) -> Result<Vec<Failover>> {
 }
 
 /// Returns whether a member still has the data of an instance that was taken over from it.
-pub fn is_pending(tx: &mut Tx<'_>, id: InstanceId, former: u64) -> Result<bool> {
+pub fn is_pending(tx: &mut Tx<'_>, id: InstanceId, former: MemberId) -> Result<bool> {
     Ok(of_instance(tx, id)?.iter().any(|one| one.node == former && one.summary.pending))
 }
 
 /// Returns an error if a volume was taken over from the member `former`, which may not know that yet.
-pub fn require_kept(tx: &mut Tx<'_>, id: VolumeId, former: u64) -> Result<()> {
+pub fn require_kept(tx: &mut Tx<'_>, id: VolumeId, former: MemberId) -> Result<()> {
     let mut all = pending(tx)?.into_iter().filter(|one| one.node == former);
     match all.any(|one| one.remains.iter().any(|volume| volume.id == id)) {
         true => Err(Error::conflict("The instance has failed over to another member")),
@@ -82,22 +82,22 @@ pub fn require_kept(tx: &mut Tx<'_>, id: VolumeId, former: u64) -> Result<()> {
 pub fn take_over(
     tx: &mut Tx<'_>,
     failover: &Failover,
-    owner: u64,
+    owner: MemberId,
     arrived: &[Replicated],
 ) -> Result<()> {
     replicas::reverse(tx, failover.instance, owner)?;
     let update = sqlx::query("UPDATE instances SET node_id = ? WHERE id = ?");
-    let update = update.bind(signed(owner)?).bind(failover.instance);
+    let update = update.bind(owner).bind(failover.instance);
     tx.execute(update).context("move the instance")?;
     // An interrupted move of the instance may have reserved the same place.
     let cancel = "DELETE FROM storage_volumes WHERE node_id = ? AND id NOT IN (SELECT id FROM instances)
         AND (project_id, type, name) = (SELECT project_id, type, name FROM storage_volumes WHERE id = ?)";
-    let cancel = sqlx::query(cancel).bind(signed(owner)?).bind(failover.instance);
+    let cancel = sqlx::query(cancel).bind(owner).bind(failover.instance);
     tx.execute(cancel).context("cancel the move")?;
     for volume in arrived {
         let update = "UPDATE OR IGNORE storage_volumes SET node_id = ?, name = ?,
             storage_pool_id = (SELECT id FROM storage_pools WHERE name = ?) WHERE id = ?";
-        let update = sqlx::query(update).bind(signed(owner)?).bind(&volume.name.name);
+        let update = sqlx::query(update).bind(owner).bind(&volume.name.name);
         let updated = tx.execute(update.bind(&volume.pool).bind(volume.id));
         if updated.context("move the volume")?.rows_affected() == 0 {
             return Err(Error::conflict("Volume by that name already exists"));
@@ -118,7 +118,7 @@ pub fn store(tx: &mut Tx<'_>, failover: &Failover) -> Result<()> {
     let insert = sqlx::query(insert)
         .bind(failover.id)
         .bind(failover.instance)
-        .bind(signed(failover.node)?)
+        .bind(failover.node)
         .bind(serde_json::to_string(&failover.summary).context("write a failover")?)
         .bind(serde_json::to_string(&remains).context("write a failover")?);
     tx.execute(insert).context("store the failover").map(drop)
@@ -158,5 +158,5 @@ fn select(condition: &str) -> String {
 fn failover(row: &SqliteRow) -> Result<Failover> {
     let remains: Vec<Remainder> = json(row, 4)?;
     let summary = protection::Failover { pending: !remains.is_empty(), ..json(row, 3)? };
-    Ok(Failover { id: row.get(0), instance: row.get(1), node: node(row.get(2))?, summary, remains })
+    Ok(Failover { id: row.get(0), instance: row.get(1), node: row.get(2), summary, remains })
 }

@@ -3,6 +3,7 @@
 use crate::db::Tx;
 use crate::db::tables::json;
 use crate::error::{Error, ErrorContext, Result};
+use base::id::MemberId;
 use replicated_sqlite::SqliteRow;
 use sqlx::{AssertSqlSafe, Row};
 
@@ -78,7 +79,7 @@ pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
 }
 
 /// Replaces the members of a group. Joiners stay in it.
-pub fn set_members(tx: &mut Tx<'_>, id: i64, nodes: &[u64]) -> Result<()> {
+pub fn set_members(tx: &mut Tx<'_>, id: i64, nodes: &[MemberId]) -> Result<()> {
     let delete = "DELETE FROM nodes_cluster_groups
         WHERE group_id = ? AND node_id IN (SELECT id FROM nodes WHERE state <> 1)";
     tx.execute(sqlx::query(delete).bind(id)).context("remove members from the cluster group")?;
@@ -89,10 +90,9 @@ pub fn set_members(tx: &mut Tx<'_>, id: i64, nodes: &[u64]) -> Result<()> {
 }
 
 /// Replaces the groups of a member.
-pub fn set_groups(tx: &mut Tx<'_>, node: u64, groups: &[i64]) -> Result<()> {
+pub fn set_groups(tx: &mut Tx<'_>, node: MemberId, groups: &[i64]) -> Result<()> {
     let delete = sqlx::query("DELETE FROM nodes_cluster_groups WHERE node_id = ?");
-    tx.execute(delete.bind(node.cast_signed()))
-        .context("remove the member from its cluster groups")?;
+    tx.execute(delete.bind(node)).context("remove the member from its cluster groups")?;
     for group in groups {
         add(tx, node, *group)?;
     }
@@ -101,7 +101,7 @@ pub fn set_groups(tx: &mut Tx<'_>, node: u64, groups: &[i64]) -> Result<()> {
 
 /// Adds a new member to the given groups. Groups that no longer exist are ignored. If none of them exists, the member
 /// is added to the default group.
-pub fn assign(tx: &mut Tx<'_>, node: u64, groups: &[i64]) -> Result<()> {
+pub fn assign(tx: &mut Tx<'_>, node: MemberId, groups: &[i64]) -> Result<()> {
     let mut existing: Vec<i64> = list(tx)?.iter().map(|group| group.id).collect();
     existing.retain(|id| groups.contains(id));
     set_groups(tx, node, if existing.is_empty() { &[DEFAULT] } else { &existing })
@@ -114,9 +114,9 @@ pub fn members_without_group(tx: &mut Tx<'_>) -> Result<Vec<String>> {
     tx.fetch_all(sqlx::query_scalar(select)).context("look for members without groups")
 }
 
-fn add(tx: &mut Tx<'_>, node: u64, group: i64) -> Result<()> {
+fn add(tx: &mut Tx<'_>, node: MemberId, group: i64) -> Result<()> {
     let insert = "INSERT OR IGNORE INTO nodes_cluster_groups (node_id, group_id) VALUES (?, ?)";
-    tx.execute(sqlx::query(insert).bind(node.cast_signed()).bind(group))
+    tx.execute(sqlx::query(insert).bind(node).bind(group))
         .context("add the member to the cluster group")
         .map(drop)
 }

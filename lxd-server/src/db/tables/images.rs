@@ -1,9 +1,9 @@
 //! Images (`images`), their aliases (`images_aliases`) and the members that have their files (`images_nodes`).
 
 use crate::db::Tx;
-use crate::db::tables::{insert_keys, json, signed};
+use crate::db::tables::{insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
-use base::id::ProjectId;
+use base::id::{MemberId, ProjectId};
 use replicated_sqlite::SqliteRow;
 use serde::Deserialize;
 use shared_api::config::Map;
@@ -191,22 +191,22 @@ pub fn is_used(tx: &mut Tx<'_>, fingerprint: &str) -> Result<bool> {
 
 /// Returns the members that have the files of an image or are downloading them, by node id. The value says whether the
 /// files are complete.
-pub fn members(tx: &mut Tx<'_>, fingerprint: &str) -> Result<BTreeMap<u64, bool>> {
+pub fn members(tx: &mut Tx<'_>, fingerprint: &str) -> Result<BTreeMap<MemberId, bool>> {
     let query = sqlx::query_as("SELECT node_id, state FROM images_nodes WHERE fingerprint = ?");
-    let rows: Vec<(i64, i64)> =
+    let rows: Vec<(MemberId, i64)> =
         tx.fetch_all(query.bind(fingerprint)).context("locate the image")?;
-    Ok(rows.into_iter().filter_map(|(id, state)| Some((id.try_into().ok()?, state == 1))).collect())
+    Ok(rows.into_iter().map(|(id, state)| (id, state == 1)).collect())
 }
 
 /// Returns all images by fingerprint, with the members that have the files or are downloading them.
-pub fn all_members(tx: &mut Tx<'_>) -> Result<BTreeMap<String, BTreeSet<u64>>> {
+pub fn all_members(tx: &mut Tx<'_>) -> Result<BTreeMap<String, BTreeSet<MemberId>>> {
     let query =
         "SELECT DISTINCT fingerprint, node_id FROM images JOIN images_nodes USING (fingerprint)";
-    let rows: Vec<(String, i64)> =
+    let rows: Vec<(String, MemberId)> =
         tx.fetch_all(sqlx::query_as(query)).context("locate the images")?;
-    let mut images: BTreeMap<String, BTreeSet<u64>> = BTreeMap::new();
+    let mut images: BTreeMap<String, BTreeSet<MemberId>> = BTreeMap::new();
     for (fingerprint, node) in rows {
-        images.entry(fingerprint).or_default().extend(u64::try_from(node));
+        images.entry(fingerprint).or_default().insert(node);
     }
     Ok(images)
 }
@@ -221,8 +221,12 @@ pub fn without_files(tx: &mut Tx<'_>) -> Result<Vec<String>> {
 }
 
 /// Records that a member has the files of an image, or that it is downloading them.
-pub fn set_member(tx: &mut Tx<'_>, fingerprint: &str, node: u64, complete: bool) -> Result<()> {
-    let node = signed(node)?;
+pub fn set_member(
+    tx: &mut Tx<'_>,
+    fingerprint: &str,
+    node: MemberId,
+    complete: bool,
+) -> Result<()> {
     let write = "REPLACE INTO images_nodes (fingerprint, node_id, state) VALUES (?, ?, ?)";
     tx.execute(sqlx::query(write).bind(fingerprint).bind(node).bind(complete))
         .context("record the location of the image")
@@ -230,8 +234,7 @@ pub fn set_member(tx: &mut Tx<'_>, fingerprint: &str, node: u64, complete: bool)
 }
 
 /// Records that a member does not have the files of an image.
-pub fn forget_member(tx: &mut Tx<'_>, fingerprint: &str, node: u64) -> Result<()> {
-    let node = signed(node)?;
+pub fn forget_member(tx: &mut Tx<'_>, fingerprint: &str, node: MemberId) -> Result<()> {
     let delete = sqlx::query("DELETE FROM images_nodes WHERE fingerprint = ? AND node_id = ?");
     tx.execute(delete.bind(fingerprint).bind(node))
         .context("delete the location of the image")
@@ -239,8 +242,7 @@ pub fn forget_member(tx: &mut Tx<'_>, fingerprint: &str, node: u64) -> Result<()
 }
 
 /// Records that the downloads of a member have ended without a result: that of one image, or of all.
-pub fn forget_downloads(tx: &mut Tx<'_>, node: u64, fingerprint: Option<&str>) -> Result<()> {
-    let node = signed(node)?;
+pub fn forget_downloads(tx: &mut Tx<'_>, node: MemberId, fingerprint: Option<&str>) -> Result<()> {
     let delete = "DELETE FROM images_nodes
         WHERE node_id = ? AND state = 0 AND fingerprint = ifnull(?, fingerprint)";
     tx.execute(sqlx::query(delete).bind(node).bind(fingerprint))

@@ -1,10 +1,9 @@
 //! Instances (`instances`). Each belongs to one member, its owner.
 
-use super::signed;
 use crate::db::Tx;
 use crate::db::tables::{devices, insert_keys, json, json_list};
 use crate::error::{Error, ErrorContext, Result};
-use base::id::{InstanceId, ProjectId};
+use base::id::{InstanceId, MemberId, ProjectId};
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::{Devices, Map};
 use sqlx::{AssertSqlSafe, Row};
@@ -41,7 +40,7 @@ pub struct Instance {
     /// The name, unique in its project.
     pub name: String,
     /// The node id of its owner.
-    pub node: u64,
+    pub node: MemberId,
     /// The name of its owner.
     pub member: String,
     /// LXD's id of the architecture.
@@ -69,7 +68,7 @@ pub struct New<'a> {
     pub id: InstanceId,
     pub project: ProjectId,
     pub name: &'a str,
-    pub node: u64,
+    pub node: MemberId,
     pub architecture: i64,
     pub ephemeral: bool,
     pub description: &'a str,
@@ -113,11 +112,10 @@ pub fn in_cluster(tx: &mut Tx<'_>) -> Result<Vec<Instance>> {
 pub fn by_ids(
     tx: &mut Tx<'_>,
     ids: &BTreeSet<InstanceId>,
-    node: Option<u64>,
+    node: Option<MemberId>,
 ) -> Result<Vec<Instance>> {
     let query =
         select("instances.id IN (SELECT value FROM json_each(?)) AND node_id = ifnull(?, node_id)");
-    let node = node.map(signed).transpose()?;
     all(tx, sqlx::query(AssertSqlSafe(query)).bind(json_list(ids)?).bind(node))
 }
 
@@ -150,8 +148,8 @@ pub fn in_project(tx: &mut Tx<'_>, project: &str) -> Result<Vec<Instance>> {
 }
 
 /// Returns the instances of a member, in every state.
-pub fn on_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Instance>> {
-    all(tx, sqlx::query(AssertSqlSafe(select("node_id = ?"))).bind(signed(node)?))
+pub fn on_member(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Instance>> {
+    all(tx, sqlx::query(AssertSqlSafe(select("node_id = ?"))).bind(node))
 }
 
 /// Returns the ready instances that use a profile of the project `home`, sorted by their projects.
@@ -168,7 +166,7 @@ pub fn with_profile_on(
     tx: &mut Tx<'_>,
     home: ProjectId,
     name: &str,
-    node: u64,
+    node: MemberId,
 ) -> Result<Vec<Instance>> {
     let query = select(
         "instances.state = 1 AND EXISTS (SELECT 1 FROM instances_profiles
@@ -176,7 +174,7 @@ pub fn with_profile_on(
             WHERE instance_id = instances.id AND profiles.project_id = ? AND profiles.name = ?)
         AND node_id = ?",
     );
-    all(tx, sqlx::query(AssertSqlSafe(query)).bind(home).bind(name).bind(signed(node)?))
+    all(tx, sqlx::query(AssertSqlSafe(query)).bind(home).bind(name).bind(node))
 }
 
 /// Returns whether another member than `node` has a ready instance that uses a profile of the project `home`.
@@ -184,12 +182,12 @@ pub fn is_profile_used_elsewhere(
     tx: &mut Tx<'_>,
     home: ProjectId,
     name: &str,
-    node: u64,
+    node: MemberId,
 ) -> Result<bool> {
     let query = "SELECT EXISTS (SELECT 1 FROM profiles
         JOIN instances_profiles ON profile_id = profiles.id JOIN instances ON instances.id = instance_id
         WHERE profiles.project_id = ? AND profiles.name = ? AND state = 1 AND node_id <> ?)";
-    let query = sqlx::query_scalar(query).bind(home).bind(name).bind(signed(node)?);
+    let query = sqlx::query_scalar(query).bind(home).bind(name).bind(node);
     tx.fetch_one(query).context("look for users of the profile")
 }
 
@@ -221,18 +219,16 @@ pub fn by_id(tx: &mut Tx<'_>, id: InstanceId) -> Result<Option<Instance>> {
 }
 
 /// Returns whether an instance exists and belongs to the member `node`.
-pub fn is_on_member(tx: &mut Tx<'_>, id: InstanceId, node: u64) -> Result<bool> {
+pub fn is_on_member(tx: &mut Tx<'_>, id: InstanceId, node: MemberId) -> Result<bool> {
     Ok(by_id(tx, id)?.is_some_and(|row| row.node == node))
 }
 
 /// Returns the node id of the owner of a ready instance.
-pub fn owner(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Option<u64>> {
+pub fn owner(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<Option<MemberId>> {
     let query = "SELECT node_id FROM instances JOIN projects ON projects.id = project_id
         WHERE instances.state = 1 AND projects.name = ? AND instances.name = ?";
-    let id: Option<i64> = tx
-        .fetch_optional(sqlx::query_scalar(query).bind(project).bind(name))
-        .context("find the owner of the instance")?;
-    Ok(id.and_then(|id| id.try_into().ok()))
+    tx.fetch_optional(sqlx::query_scalar(query).bind(project).bind(name))
+        .context("find the owner of the instance")
 }
 
 /// Returns whether a project has an instance with this name, in any state.
@@ -252,10 +248,9 @@ pub fn count(tx: &mut Tx<'_>, project: ProjectId) -> Result<u64> {
 }
 
 /// Returns the number of instances of each member that has any, by node id.
-pub fn counts(tx: &mut Tx<'_>) -> Result<Vec<(u64, i64)>> {
+pub fn counts(tx: &mut Tx<'_>) -> Result<Vec<(MemberId, i64)>> {
     let query = sqlx::query_as("SELECT node_id, count(*) FROM instances GROUP BY node_id");
-    let rows: Vec<(i64, i64)> = tx.fetch_all(query).context("count the instances")?;
-    Ok(rows.into_iter().filter_map(|(node, count)| Some((node.try_into().ok()?, count))).collect())
+    tx.fetch_all(query).context("count the instances")
 }
 
 /// Stores a new instance in state `Creating`.
@@ -270,7 +265,7 @@ pub fn insert(tx: &mut Tx<'_>, new: &New<'_>) -> Result<()> {
         .bind(new.id)
         .bind(new.project)
         .bind(new.name)
-        .bind(signed(new.node)?)
+        .bind(new.node)
         .bind(new.architecture)
         .bind(new.ephemeral)
         .bind(new.description)
@@ -315,13 +310,12 @@ pub fn set_devices(tx: &mut Tx<'_>, device_id: i64, row: &Instance) -> Result<()
 }
 
 /// Gives an instance and its root volume to another member.
-pub fn set_owner(tx: &mut Tx<'_>, id: InstanceId, node: u64) -> Result<()> {
+pub fn set_owner(tx: &mut Tx<'_>, id: InstanceId, node: MemberId) -> Result<()> {
     for update in [
         "UPDATE instances SET node_id = ? WHERE id = ?",
         "UPDATE storage_volumes SET node_id = ? WHERE id = ?",
     ] {
-        tx.execute(sqlx::query(update).bind(signed(node)?).bind(id))
-            .context("move the instance")?;
+        tx.execute(sqlx::query(update).bind(node).bind(id)).context("move the instance")?;
     }
     Ok(())
 }
@@ -378,8 +372,7 @@ pub fn rename(tx: &mut Tx<'_>, id: InstanceId, new: &str) -> Result<()> {
 }
 
 /// Deletes all instances of a member.
-pub fn delete_on_member(tx: &mut Tx<'_>, node: u64) -> Result<()> {
-    let node = signed(node)?;
+pub fn delete_on_member(tx: &mut Tx<'_>, node: MemberId) -> Result<()> {
     tx.execute(sqlx::query("DELETE FROM storage_volumes WHERE node_id = ?").bind(node))
         .context("delete the volumes of the member")?;
     tx.execute(sqlx::query("DELETE FROM instances WHERE node_id = ?").bind(node))
@@ -415,7 +408,7 @@ fn instance(row: &SqliteRow) -> Result<Instance> {
         id: row.get(0),
         project: row.get(1),
         name: row.get(2),
-        node: row.get::<i64, _>(3).try_into().context("read a node id")?,
+        node: row.get(3),
         member: row.get(4),
         architecture: row.get(5),
         ephemeral: row.get(6),

@@ -3,6 +3,7 @@
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use crate::tls::{Authority, RotationStep};
+use base::id::MemberId;
 
 /// An unfinished rotation.
 pub struct Rotation {
@@ -15,7 +16,7 @@ pub struct Rotation {
 /// The progress of one member.
 pub struct MemberProgress {
     /// Its node id.
-    pub node: u64,
+    pub node: MemberId,
     /// Its name.
     pub name: String,
     /// The last step that it has recorded.
@@ -30,7 +31,7 @@ pub fn get(tx: &mut Tx<'_>) -> Result<Option<Rotation>> {
     let Some((certificate, key)) = row.context("read the new authority")? else { return Ok(None) };
     let rows = "SELECT id, name, step, key_fingerprint
         FROM nodes LEFT JOIN key_rotation_members ON node_id = id ORDER BY name";
-    let rows: Vec<(i64, String, Option<i64>, Option<String>)> =
+    let rows: Vec<(MemberId, String, Option<i64>, Option<String>)> =
         tx.fetch_all(sqlx::query_as(rows)).context("read the progress of the key rotation")?;
     let members = rows.into_iter().map(|(node, name, step, key_fingerprint)| {
         let step = match step {
@@ -39,7 +40,7 @@ pub fn get(tx: &mut Tx<'_>) -> Result<Option<Rotation>> {
             Some(3) => RotationStep::Finished,
             _ => RotationStep::Pending,
         };
-        MemberProgress { node: node.cast_unsigned(), name, step, key_fingerprint }
+        MemberProgress { node, name, step, key_fingerprint }
     });
     let authority = Authority::from_pem(certificate, key)?;
     Ok(Some(Rotation { authority, members: members.collect() }))
@@ -57,14 +58,14 @@ pub fn begin(tx: &mut Tx<'_>, new: &Authority) -> Result<()> {
 pub fn record(
     tx: &mut Tx<'_>,
     new: &Authority,
-    node: u64,
+    node: MemberId,
     key_fingerprint: &str,
     step: RotationStep,
 ) -> Result<()> {
     let replace = "REPLACE INTO key_rotation_members (node_id, step, key_fingerprint)
         SELECT ?, ?, ? FROM key_rotation WHERE certificate = ?";
     let replace = sqlx::query(replace)
-        .bind(node.cast_signed())
+        .bind(node)
         .bind(step as i64)
         .bind(key_fingerprint)
         .bind(&new.key_pair().certificate);

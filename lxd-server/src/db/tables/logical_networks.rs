@@ -32,6 +32,7 @@ mod tests {
     use super::*;
     use crate::db::tables::objects::New;
     use crate::db::testing;
+    use base::id::MemberId;
 
     #[tokio::test(flavor = "multi_thread")]
     async fn only_existing_logical_networks_have_uplinks() {
@@ -47,7 +48,7 @@ mod tests {
             for (id, (name, kind, state, uplink)) in (1..).zip(networks) {
                 NETWORKS.insert(tx, &New { id, name, description: "", kind })?;
                 NETWORKS.set_state(tx, id, state)?;
-                NETWORKS.set_key(tx, id, 0, "network", uplink.map(str::to_owned))?;
+                NETWORKS.set_key(tx, id, MemberId::NONE, "network", uplink.map(str::to_owned))?;
             }
             Ok((list(tx)?, uplinks(tx, None)?, uplinks(tx, Some("grey"))?))
         });

@@ -4,6 +4,7 @@ use crate::db::Tx;
 use crate::db::tables::insert_keys;
 use crate::error::{Error, ErrorContext, Result};
 use crate::release;
+use base::id::MemberId;
 use jiff::Timestamp;
 use replicated_sqlite::SqliteRow;
 use sqlx::Row;
@@ -35,7 +36,7 @@ pub enum State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// The node id, which also identifies its replica in the Raft group.
-    pub id: u64,
+    pub id: MemberId,
     /// The unique name; `none` on a standalone server.
     pub name: String,
     /// Free text.
@@ -133,8 +134,8 @@ pub fn without_witnesses(tx: &mut Tx<'_>) -> Result<Vec<Member>> {
 }
 
 /// Returns the member with this id, without groups and configuration.
-pub fn get(tx: &mut Tx<'_>, id: u64) -> Result<Option<Member>> {
-    let row = tx.fetch_optional(sqlx::query(select(" WHERE nodes.id = ?")).bind(key(id)));
+pub fn get(tx: &mut Tx<'_>, id: MemberId) -> Result<Option<Member>> {
+    let row = tx.fetch_optional(sqlx::query(select(" WHERE nodes.id = ?")).bind(id));
     Ok(row.context("read a member")?.as_ref().map(member))
 }
 
@@ -145,31 +146,28 @@ pub fn by_name(tx: &mut Tx<'_>, name: &str) -> Result<Option<Member>> {
 }
 
 /// Returns the schema version that each member supports, by node id. Includes joiners.
-pub fn schemas(tx: &mut Tx<'_>) -> Result<BTreeMap<u64, u64>> {
-    let rows = tx.fetch_all(sqlx::query_as::<_, (i64, i64)>("SELECT id, schema FROM nodes"));
+pub fn schemas(tx: &mut Tx<'_>) -> Result<BTreeMap<MemberId, u64>> {
+    let rows = tx.fetch_all(sqlx::query_as::<_, (MemberId, i64)>("SELECT id, schema FROM nodes"));
     let rows = rows.context("read the members' schema versions")?;
-    Ok(rows
-        .into_iter()
-        .map(|(id, version)| (id.cast_unsigned(), version.cast_unsigned()))
-        .collect())
+    Ok(rows.into_iter().map(|(id, version)| (id, version.cast_unsigned())).collect())
 }
 
 /// Records the schema version that a member supports.
-pub fn set_schema(tx: &mut Tx<'_>, id: u64, version: u64) -> Result<()> {
+pub fn set_schema(tx: &mut Tx<'_>, id: MemberId, version: u64) -> Result<()> {
     let update = sqlx::query("UPDATE nodes SET schema = ? WHERE id = ?");
-    tx.execute(update.bind(version.cast_signed()).bind(key(id)))
+    tx.execute(update.bind(version.cast_signed()).bind(id))
         .context("record the member's schema version")?;
     Ok(())
 }
 
 /// Turns the row of a standalone server into the first member of a cluster.
-pub fn bootstrap(tx: &mut Tx<'_>, id: u64, first: &Joiner) -> Result<()> {
+pub fn bootstrap(tx: &mut Tx<'_>, id: MemberId, first: &Joiner) -> Result<()> {
     let update = "UPDATE nodes SET name = ?, address = ?, arch = ? WHERE id = ? AND name = 'none'";
     let update = sqlx::query(update)
         .bind(&first.name)
         .bind(&first.address)
         .bind(first.architecture)
-        .bind(key(id));
+        .bind(id);
     let done = tx.execute(update).context("name the first member")?;
     if done.rows_affected() == 0 {
         return Err(Error::conflict("This server is already clustered"));
@@ -181,10 +179,9 @@ pub fn bootstrap(tx: &mut Tx<'_>, id: u64, first: &Joiner) -> Result<()> {
 ///
 /// # Errors
 /// [`crate::error::Kind::Invalid`] with the names of the other members.
-pub fn require_last(tx: &mut Tx<'_>, id: u64) -> Result<()> {
+pub fn require_last(tx: &mut Tx<'_>, id: MemberId) -> Result<()> {
     let others = sqlx::query_scalar("SELECT name FROM nodes WHERE id <> ? ORDER BY name");
-    let others: Vec<String> =
-        tx.fetch_all(others.bind(key(id))).context("look for other members")?;
+    let others: Vec<String> = tx.fetch_all(others.bind(id)).context("look for other members")?;
     if others.is_empty() {
         return Ok(());
     }
@@ -194,14 +191,14 @@ pub fn require_last(tx: &mut Tx<'_>, id: u64) -> Result<()> {
 }
 
 /// Turns the last member into a standalone server.
-pub fn make_standalone(tx: &mut Tx<'_>, id: u64) -> Result<()> {
+pub fn make_standalone(tx: &mut Tx<'_>, id: MemberId) -> Result<()> {
     let update = "UPDATE nodes SET name = 'none', address = '0.0.0.0' WHERE id = ?";
-    tx.execute(sqlx::query(update).bind(key(id))).context("reset the member's name")?;
+    tx.execute(sqlx::query(update).bind(id)).context("reset the member's name")?;
     Ok(())
 }
 
 /// Adds a joiner with a new node id, which it returns. The joiner is not in any group yet.
-pub fn accept(tx: &mut Tx<'_>, joiner: &Joiner) -> Result<u64> {
+pub fn accept(tx: &mut Tx<'_>, joiner: &Joiner) -> Result<MemberId> {
     let used = "SELECT name FROM nodes WHERE name = ? OR address = ?";
     let used = tx.fetch_optional(sqlx::query(used).bind(&joiner.name).bind(&joiner.address));
     if let Some(row) = used.context("look for the member's name")? {
@@ -222,81 +219,83 @@ pub fn accept(tx: &mut Tx<'_>, joiner: &Joiner) -> Result<u64> {
         .bind(release::schema_version().cast_signed())
         .bind(joiner.architecture);
     tx.execute(insert).context("insert the member")?;
-    Ok(id.cast_unsigned())
+    Ok(id)
 }
 
 /// Returns a node id that is never used again.
-fn next_id(tx: &mut Tx<'_>) -> Result<i64> {
+fn next_id(tx: &mut Tx<'_>) -> Result<MemberId> {
     let next = "UPDATE counters SET value = value + 1 WHERE name = 'node' RETURNING value";
     tx.fetch_one(sqlx::query_scalar(next)).context("allocate a node id")
 }
 
 /// Turns a joiner into a full member.
-pub fn activate(tx: &mut Tx<'_>, id: u64) -> Result<()> {
+pub fn activate(tx: &mut Tx<'_>, id: MemberId) -> Result<()> {
     let update = sqlx::query("UPDATE nodes SET state = 0, online = 1 WHERE id = ? AND state = 1");
-    tx.execute(update.bind(key(id))).context("activate the member")?;
+    tx.execute(update.bind(id)).context("activate the member")?;
     Ok(())
 }
 
 /// Sets the address of a member. If another one has it, its host has moved, too, and its address is unknown until it
 /// records the new one.
-pub fn set_address(tx: &mut Tx<'_>, id: u64, address: &str) -> Result<()> {
+pub fn set_address(tx: &mut Tx<'_>, id: MemberId, address: &str) -> Result<()> {
     let forget = "UPDATE nodes SET address = name || '.invalid:8443' WHERE address = ? AND id <> ?";
-    tx.execute(sqlx::query(forget).bind(address).bind(key(id)))
+    tx.execute(sqlx::query(forget).bind(address).bind(id))
         .context("forget the former address of a member")?;
     let update = sqlx::query("UPDATE nodes SET address = ? WHERE id = ?");
-    tx.execute(update.bind(address).bind(key(id))).context("set the member's address").map(drop)
+    tx.execute(update.bind(address).bind(id)).context("set the member's address").map(drop)
 }
 
 /// Renames a member.
-pub fn rename(tx: &mut Tx<'_>, id: u64, name: &str) -> Result<()> {
-    let update = sqlx::query("UPDATE nodes SET name = ? WHERE id = ?").bind(name).bind(key(id));
+pub fn rename(tx: &mut Tx<'_>, id: MemberId, name: &str) -> Result<()> {
+    let update = sqlx::query("UPDATE nodes SET name = ? WHERE id = ?").bind(name).bind(id);
     tx.execute(update).context("rename the member").map(drop)
 }
 
 /// Records that a member has been evacuated, or is available again.
-pub fn set_state(tx: &mut Tx<'_>, id: u64, state: State) -> Result<()> {
+pub fn set_state(tx: &mut Tx<'_>, id: MemberId, state: State) -> Result<()> {
     let state = i64::from(state == State::Evacuated) * 2;
     let update = sqlx::query("UPDATE nodes SET state = ? WHERE id = ? AND state <> 1");
-    tx.execute(update.bind(state).bind(key(id))).context("change the state of a member").map(drop)
+    tx.execute(update.bind(state).bind(id)).context("change the state of a member").map(drop)
 }
 
 /// Changes the description of a member.
-pub fn set_description(tx: &mut Tx<'_>, id: u64, description: &str) -> Result<()> {
+pub fn set_description(tx: &mut Tx<'_>, id: MemberId, description: &str) -> Result<()> {
     let update = sqlx::query("UPDATE nodes SET description = ? WHERE id = ?");
-    tx.execute(update.bind(description).bind(key(id))).context("update the member").map(drop)
+    tx.execute(update.bind(description).bind(id)).context("update the member").map(drop)
 }
 
 /// Replaces the configuration keys of a member.
-pub fn set_config(tx: &mut Tx<'_>, id: u64, config: &BTreeMap<String, String>) -> Result<()> {
-    let delete = sqlx::query("DELETE FROM nodes_config WHERE node_id = ?").bind(key(id));
+pub fn set_config(tx: &mut Tx<'_>, id: MemberId, config: &BTreeMap<String, String>) -> Result<()> {
+    let delete = sqlx::query("DELETE FROM nodes_config WHERE node_id = ?").bind(id);
     tx.execute(delete).context("delete the member's keys")?;
-    let rows: Vec<_> =
-        config.iter().map(|(name, value)| (key(id), name.as_str(), value.as_str())).collect();
+    let rows: Vec<_> = config
+        .iter()
+        .map(|(name, value)| (id.get().cast_signed(), name.as_str(), value.as_str()))
+        .collect();
     insert_keys(tx, "nodes_config (node_id, key, value)", &rows)
 }
 
 /// Moves a member to the failure domain with this name. If the domain does not exist, it is created with the given id.
-pub fn set_failure_domain(tx: &mut Tx<'_>, member: u64, name: &str, id: i64) -> Result<()> {
+pub fn set_failure_domain(tx: &mut Tx<'_>, member: MemberId, name: &str, id: i64) -> Result<()> {
     let insert = "INSERT OR IGNORE INTO nodes_failure_domains (id, name) VALUES (?, ?)";
     tx.execute(sqlx::query(insert).bind(id).bind(name)).context("create the failure domain")?;
     let update = "UPDATE nodes
         SET failure_domain_id = (SELECT id FROM nodes_failure_domains WHERE name = ?) WHERE id = ?";
-    tx.execute(sqlx::query(update).bind(name).bind(key(member)))
+    tx.execute(sqlx::query(update).bind(name).bind(member))
         .context("set the member's failure domain")?;
     Ok(())
 }
 
 /// Removes a member with its data and records its id, which must never be used again.
-pub fn remove(tx: &mut Tx<'_>, id: u64) -> Result<()> {
+pub fn remove(tx: &mut Tx<'_>, id: MemberId) -> Result<()> {
     for table in ["networks_config", "storage_pools_config"] {
         let delete = format!("DELETE FROM {table} WHERE node_id = ?");
-        tx.execute(sqlx::query(sqlx::AssertSqlSafe(delete)).bind(key(id)))
+        tx.execute(sqlx::query(sqlx::AssertSqlSafe(delete)).bind(id))
             .context("delete the member's keys")?;
     }
-    tx.execute(sqlx::query("DELETE FROM nodes WHERE id = ?").bind(key(id)))
+    tx.execute(sqlx::query("DELETE FROM nodes WHERE id = ?").bind(id))
         .context("delete the member")?;
-    let insert = sqlx::query("INSERT OR IGNORE INTO nodes_removed (id) VALUES (?)").bind(key(id));
+    let insert = sqlx::query("INSERT OR IGNORE INTO nodes_removed (id) VALUES (?)").bind(id);
     tx.execute(insert).context("record the id of the removed member")?;
     Ok(())
 }
@@ -305,82 +304,82 @@ pub fn remove(tx: &mut Tx<'_>, id: u64) -> Result<()> {
 ///
 /// The member keeps its data except for its roles, but a witness stays one. It is marked as online, so that the leader
 /// adds a replica for it.
-pub fn replace_id(tx: &mut Tx<'_>, previous: u64) -> Result<u64> {
+pub fn replace_id(tx: &mut Tx<'_>, previous: MemberId) -> Result<MemberId> {
     let id = next_id(tx)?;
     // Both rows exist for a moment, but names and addresses are unique.
     let insert = "INSERT INTO nodes SELECT ?, name || ' ', description, address || ' ', schema,
         api_extensions, heartbeat, state, 1, arch, failure_domain_id FROM nodes WHERE id = ?";
-    tx.execute(sqlx::query(insert).bind(id).bind(key(previous))).context("copy the member")?;
+    tx.execute(sqlx::query(insert).bind(id).bind(previous)).context("copy the member")?;
     for table in MEMBER_TABLES {
         let update = format!("UPDATE {table} SET node_id = ? WHERE node_id = ?");
-        let update = sqlx::query(sqlx::AssertSqlSafe(update)).bind(id).bind(key(previous));
+        let update = sqlx::query(sqlx::AssertSqlSafe(update)).bind(id).bind(previous);
         tx.execute(update).context("move the member's data")?;
     }
     if get(tx, previous)?.is_some_and(|member| member.witness) {
-        make_witness(tx, id.cast_unsigned())?;
+        make_witness(tx, id)?;
     }
     remove(tx, previous)?;
     let update = "UPDATE nodes SET name = rtrim(name), address = rtrim(address) WHERE id = ?";
     tx.execute(sqlx::query(update).bind(id)).context("restore the member's name")?;
-    Ok(id.cast_unsigned())
+    Ok(id)
 }
 
 /// Records whether the leader can reach a member. `heartbeat` is the time of the last contact.
-pub fn set_online(tx: &mut Tx<'_>, id: u64, online: bool, heartbeat: Timestamp) -> Result<()> {
+pub fn set_online(tx: &mut Tx<'_>, id: MemberId, online: bool, heartbeat: Timestamp) -> Result<()> {
     let update = sqlx::query("UPDATE nodes SET online = ?, heartbeat = ? WHERE id = ?");
-    let update = update.bind(online).bind(heartbeat.to_string()).bind(key(id));
+    let update = update.bind(online).bind(heartbeat.to_string()).bind(id);
     tx.execute(update).context("record whether a member is online")?;
     Ok(())
 }
 
 /// Records that a member shuts down, or that it has returned.
-pub fn set_shut_down(tx: &mut Tx<'_>, id: u64, is_shut_down: bool) -> Result<()> {
+pub fn set_shut_down(tx: &mut Tx<'_>, id: MemberId, is_shut_down: bool) -> Result<()> {
     if is_shut_down { add_role(tx, id, SHUT_DOWN) } else { remove_role(tx, id, SHUT_DOWN) }
 }
 
 /// Gives a member the standby role.
-pub fn add_standby(tx: &mut Tx<'_>, id: u64) -> Result<()> {
+pub fn add_standby(tx: &mut Tx<'_>, id: MemberId) -> Result<()> {
     add_role(tx, id, STANDBY)
 }
 
 /// Removes the standby role from a member.
-pub fn remove_standby(tx: &mut Tx<'_>, id: u64) -> Result<()> {
+pub fn remove_standby(tx: &mut Tx<'_>, id: MemberId) -> Result<()> {
     remove_role(tx, id, STANDBY)
 }
 
 /// Makes a member an event hub, or a normal member again.
-pub fn set_event_hub(tx: &mut Tx<'_>, id: u64, is_event_hub: bool) -> Result<()> {
+pub fn set_event_hub(tx: &mut Tx<'_>, id: MemberId, is_event_hub: bool) -> Result<()> {
     if is_event_hub { add_role(tx, id, EVENT_HUB) } else { remove_role(tx, id, EVENT_HUB) }
 }
 
 /// Gives a member the role `ovn-chassis`, or removes it.
-pub fn set_gateway(tx: &mut Tx<'_>, id: u64, is_gateway: bool) -> Result<()> {
+pub fn set_gateway(tx: &mut Tx<'_>, id: MemberId, is_gateway: bool) -> Result<()> {
     if is_gateway { add_role(tx, id, GATEWAY) } else { remove_role(tx, id, GATEWAY) }
 }
 
 /// Makes a new member a witness.
-pub fn make_witness(tx: &mut Tx<'_>, id: u64) -> Result<()> {
+pub fn make_witness(tx: &mut Tx<'_>, id: MemberId) -> Result<()> {
     add_role(tx, id, WITNESS)
 }
 
-fn add_role(tx: &mut Tx<'_>, id: u64, role: i64) -> Result<()> {
+fn add_role(tx: &mut Tx<'_>, id: MemberId, role: i64) -> Result<()> {
     let insert = sqlx::query(
         "INSERT OR IGNORE INTO nodes_roles (node_id, role) SELECT id, ? FROM nodes WHERE id = ?",
     );
-    tx.execute(insert.bind(role).bind(key(id))).context("add a role")?;
+    tx.execute(insert.bind(role).bind(id)).context("add a role")?;
     Ok(())
 }
 
-fn remove_role(tx: &mut Tx<'_>, id: u64, role: i64) -> Result<()> {
+fn remove_role(tx: &mut Tx<'_>, id: MemberId, role: i64) -> Result<()> {
     let delete = sqlx::query("DELETE FROM nodes_roles WHERE node_id = ? AND role = ?");
-    tx.execute(delete.bind(key(id)).bind(role)).context("remove a role")?;
+    tx.execute(delete.bind(id).bind(role)).context("remove a role")?;
     Ok(())
 }
 
 fn member(row: &SqliteRow) -> Member {
     let heartbeat: String = row.get(6);
     Member {
-        id: row.get::<i64, _>(0).cast_unsigned(),
+        id: row.get(0),
         name: row.get(1),
         description: row.get(2),
         address: row.get(3),
@@ -403,16 +402,12 @@ fn member(row: &SqliteRow) -> Member {
     }
 }
 
-fn find(members: &mut [Member], id: i64) -> Option<&mut Member> {
-    members.iter_mut().find(|member| member.id == id.cast_unsigned())
+fn find(members: &mut [Member], id: MemberId) -> Option<&mut Member> {
+    members.iter_mut().find(|member| member.id == id)
 }
 
 fn select(clause: &str) -> sqlx::AssertSqlSafe<String> {
     sqlx::AssertSqlSafe(format!("{SELECT}{clause}"))
-}
-
-fn key(id: u64) -> i64 {
-    id.cast_signed()
 }
 
 #[cfg(test)]

@@ -79,12 +79,24 @@ fn json_list<T: Serialize>(ids: &BTreeSet<T>) -> Result<String> {
     serde_json::to_string(ids).context("write a list of ids")
 }
 
-/// Converts a node id for a column.
-fn signed(node: u64) -> Result<i64> {
-    node.try_into().context("write a node id")
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::db::testing;
+    use base::id::MemberId;
 
-/// Converts a column to a node id.
-fn node(id: i64) -> Result<u64> {
-    id.try_into().context("read a node id")
+    #[tokio::test]
+    async fn a_member_id_is_stored_as_an_integer_with_the_same_bits() {
+        let db = testing::database().await;
+        for number in [0, 1, 1 << 40, u64::MAX] {
+            let id = MemberId::new(number);
+            let column = number.cast_signed();
+
+            let read = db.read(|tx| {
+                let query = sqlx::query_as::<_, (i64, MemberId)>("SELECT ?, ?");
+                tx.fetch_one(query.bind(id).bind(column)).context("read the ids")
+            });
+            assert_eq!(read.await.unwrap(), (column, id));
+        }
+    }
 }

@@ -1,9 +1,8 @@
 //! Moves of instances to other members, pools and projects. Until a move is complete, the volume at the new place has a row of
 //! `storage_volumes` with its own id. Without that row, the move can no longer be completed.
 
-use base::id::{InstanceId, MoveId};
+use base::id::{InstanceId, MemberId, MoveId};
 
-use super::signed;
 use crate::db::Tx;
 use crate::error::{Error, ErrorContext, Result};
 
@@ -11,7 +10,7 @@ use crate::error::{Error, ErrorContext, Result};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place<'a> {
     /// The node id of the member.
-    pub node: u64,
+    pub node: MemberId,
     pub pool: &'a str,
     pub project: &'a str,
     /// The name of the instance.
@@ -31,7 +30,7 @@ pub fn begin(tx: &mut Tx<'_>, id: MoveId, to: &Place<'_>) -> Result<()> {
         SELECT ?, storage_pools.id, ?, projects.id, 0, ?
         FROM storage_pools JOIN projects ON projects.name = ? WHERE storage_pools.name = ?
         ON CONFLICT DO NOTHING";
-    let node = signed(to.node)?;
+    let node = to.node;
     let insert = sqlx::query(insert).bind(id).bind(node).bind(to.name).bind(to.project);
     match tx.execute(insert.bind(to.pool)).context("reserve the volume")?.rows_affected() {
         0 => Err(Error::conflict("Volume by that name already exists")),
@@ -51,7 +50,7 @@ pub fn is_open(tx: &mut Tx<'_>, id: MoveId) -> Result<bool> {
 /// # Errors
 /// Conflict: the move was cancelled.
 pub fn complete(tx: &mut Tx<'_>, id: MoveId, instance: InstanceId, to: &Place<'_>) -> Result<()> {
-    let node = signed(to.node)?;
+    let node = to.node;
     let delete = sqlx::query("DELETE FROM storage_volumes WHERE id = ?").bind(id);
     if tx.execute(delete).context("end the move")?.rows_affected() == 0 {
         // This may be the repetition of a successful write.
@@ -90,7 +89,7 @@ pub fn is_at(tx: &mut Tx<'_>, place: &Place<'_>) -> Result<bool> {
             JOIN instances ON instances.id = storage_volumes.id
         WHERE storage_volumes.node_id = ? AND storage_pools.name = ? AND projects.name = ?
             AND storage_volumes.name = ?";
-    let node = signed(place.node)?;
+    let node = place.node;
     let query = sqlx::query_scalar(query).bind(node).bind(place.pool).bind(place.project);
     let count: i64 = tx.fetch_one(query.bind(place.name)).context("look for the volume")?;
     Ok(count > 0)

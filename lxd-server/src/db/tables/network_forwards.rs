@@ -4,6 +4,7 @@
 use crate::db::Tx;
 use crate::db::tables::json;
 use crate::error::{ErrorContext, Result};
+use base::id::MemberId;
 use replicated_sqlite::SqliteRow;
 use serde::{Deserialize, Serialize};
 use shared_api::networks::NetworkForward;
@@ -16,7 +17,7 @@ pub struct StoredForward {
     /// The id of the network.
     pub network: i64,
     /// The node id of the member, or `None` in an OVN network.
-    pub node: Option<u64>,
+    pub node: Option<MemberId>,
     pub forward: NetworkForward,
 }
 
@@ -63,7 +64,7 @@ pub fn save(tx: &mut Tx<'_>, stored: &StoredForward) -> Result<()> {
         .bind(serde_json::to_string(&forward.config).context("encode the configuration")?)
         .bind(serde_json::to_string(&forward.ports).context("encode the ports")?);
     if let Some(node) = node {
-        insert = insert.bind(node.cast_signed());
+        insert = insert.bind(node);
     }
     tx.execute(insert).context("save a network forward")?;
     Ok(())
@@ -84,7 +85,7 @@ fn read(row: &SqliteRow) -> Result<StoredForward> {
     Ok(StoredForward {
         id: row.get(0),
         network: row.get(1),
-        node: row.get::<Option<i64>, _>(2).map(i64::cast_unsigned),
+        node: row.get(2),
         forward: NetworkForward {
             listen_address: row.get(3),
             description: row.get(4),

@@ -65,6 +65,7 @@ mod tests {
     use crate::db::tables::{config, replicas};
     use crate::db::testing;
     use crate::release::SCHEMA;
+    use base::id::MemberId;
 
     #[tokio::test]
     async fn the_keys_wait_for_the_upgrade() {
@@ -88,7 +89,7 @@ mod tests {
         for known in [keys(HEALING_THRESHOLD, ""), keys("backups.compression_algorithm", "xz")] {
             old.write_idempotent(|tx| config::set(tx, &known)).await.unwrap();
         }
-        assert!(!old.read(|tx| replicas::are_used(tx, 1)).await.unwrap());
+        assert!(!old.read(|tx| replicas::are_used(tx, MemberId::new(1))).await.unwrap());
         new.write_idempotent(|tx| config::set(tx, &threshold)).await.unwrap();
     }
 }

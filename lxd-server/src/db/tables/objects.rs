@@ -5,6 +5,7 @@
 use crate::db::Tx;
 use crate::db::tables::{json, scope};
 use crate::error::{ErrorContext, Result};
+use base::id::MemberId;
 use replicated_sqlite::SqliteRow;
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
@@ -57,7 +58,7 @@ pub struct Object {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
     /// The node id of the member.
-    pub node: u64,
+    pub node: MemberId,
     /// The name of the member.
     pub member: String,
     /// The state of this part.
@@ -72,7 +73,7 @@ pub struct Absence {
     /// The name of a pool, or the key of a network.
     pub name: String,
     /// The node ids of these members.
-    pub nodes: Vec<u64>,
+    pub nodes: Vec<MemberId>,
 }
 
 /// An object to be inserted.
@@ -133,7 +134,7 @@ pub(super) const IS_LOGICAL: &str = "networks.type = 3";
 
 impl Object {
     /// Returns the part on a member.
-    pub fn part(&self, node: u64) -> Option<&Part> {
+    pub fn part(&self, node: MemberId) -> Option<&Part> {
         self.parts.iter().find(|part| part.node == node)
     }
 
@@ -143,7 +144,7 @@ impl Object {
     }
 
     /// Returns the configuration on a member: the shared and the member-specific keys.
-    pub fn config_on(&self, node: u64) -> Map {
+    pub fn config_on(&self, node: MemberId) -> Map {
         let mut config = self.config.clone();
         if let Some(part) = self.part(node) {
             config.extend(part.config.clone());
@@ -154,7 +155,7 @@ impl Object {
 
 impl Tables {
     /// Returns the node id of a member for each part that it has yet to create, except those of pending objects.
-    pub fn missing_parts(&self, tx: &mut Tx<'_>) -> Result<Vec<i64>> {
+    pub fn missing_parts(&self, tx: &mut Tx<'_>) -> Result<Vec<MemberId>> {
         let Self { name, key, .. } = self;
         let select = format!(
             "SELECT nodes.id FROM {name} AS object, nodes WHERE object.state IN (1, 2) AND NOT EXISTS
@@ -252,41 +253,41 @@ impl Tables {
     }
 
     /// Adds the part of a member, or sets its state.
-    pub fn set_part(&self, tx: &mut Tx<'_>, id: i64, node: u64, state: State) -> Result<()> {
+    pub fn set_part(&self, tx: &mut Tx<'_>, id: i64, node: MemberId, state: State) -> Result<()> {
         let insert = format!(
             "INSERT INTO {name}_nodes ({key}, node_id, state) VALUES (?, ?, ?)
             ON CONFLICT ({key}, node_id) DO UPDATE SET state = excluded.state",
             name = self.name,
             key = self.key
         );
-        let insert = sqlx::query(AssertSqlSafe(insert)).bind(id).bind(node.cast_signed());
+        let insert = sqlx::query(AssertSqlSafe(insert)).bind(id).bind(node);
         tx.execute(insert.bind(state as i64)).context(format_args!("write {}_nodes", self.name))?;
         Ok(())
     }
 
     /// Removes the part of a member and its keys.
-    pub fn remove_part(&self, tx: &mut Tx<'_>, id: i64, node: u64) -> Result<()> {
+    pub fn remove_part(&self, tx: &mut Tx<'_>, id: i64, node: MemberId) -> Result<()> {
         let Self { name, key, .. } = self;
         for table in ["nodes", "config"] {
             let delete = format!("DELETE FROM {name}_{table} WHERE {key} = ? AND node_id = ?");
-            let delete = sqlx::query(AssertSqlSafe(delete)).bind(id).bind(node.cast_signed());
+            let delete = sqlx::query(AssertSqlSafe(delete)).bind(id).bind(node);
             tx.execute(delete).context(format_args!("delete from {name}_{table}"))?;
         }
         Ok(())
     }
 
     /// Replaces the shared keys (node 0) or those of one member. Keys with empty values are left out.
-    pub fn set_config(&self, tx: &mut Tx<'_>, id: i64, node: u64, config: &Map) -> Result<()> {
+    pub fn set_config(&self, tx: &mut Tx<'_>, id: i64, node: MemberId, config: &Map) -> Result<()> {
         let name = self.name;
         let key = self.key;
         let delete = format!("DELETE FROM {name}_config WHERE {key} = ? AND node_id = ?");
-        let delete = sqlx::query(AssertSqlSafe(delete)).bind(id).bind(node.cast_signed());
+        let delete = sqlx::query(AssertSqlSafe(delete)).bind(id).bind(node);
         tx.execute(delete).context(format_args!("delete from {name}_config"))?;
         for (config_key, value) in config.iter().filter(|(_, value)| !value.is_empty()) {
             let insert = format!(
                 "INSERT INTO {name}_config ({key}, node_id, key, value) VALUES (?, ?, ?, ?)"
             );
-            let insert = sqlx::query(AssertSqlSafe(insert)).bind(id).bind(node.cast_signed());
+            let insert = sqlx::query(AssertSqlSafe(insert)).bind(id).bind(node);
             tx.execute(insert.bind(config_key).bind(value))
                 .context(format_args!("insert into {name}_config"))?;
         }
@@ -298,7 +299,7 @@ impl Tables {
         &self,
         tx: &mut Tx<'_>,
         id: i64,
-        node: u64,
+        node: MemberId,
         key: &str,
         value: Option<String>,
     ) -> Result<()> {
@@ -313,7 +314,7 @@ impl Tables {
                 format!("DELETE FROM {name}_config WHERE {column} = ? AND node_id = ? AND key = ?")
             }
         };
-        let change = sqlx::query(AssertSqlSafe(change)).bind(id).bind(node.cast_signed()).bind(key);
+        let change = sqlx::query(AssertSqlSafe(change)).bind(id).bind(node).bind(key);
         let change = match value {
             Some(value) => change.bind(value),
             None => change,
@@ -352,7 +353,7 @@ impl Tables {
 
 fn object(row: &SqliteRow) -> Result<Object> {
     let parts: Vec<PartRow> = json(row, 5)?;
-    let keys: Vec<(u64, String, String)> = json(row, 6)?;
+    let keys: Vec<(MemberId, String, String)> = json(row, 6)?;
     let mut object = Object {
         id: row.get(0),
         name: row.get(1),
@@ -363,7 +364,7 @@ fn object(row: &SqliteRow) -> Result<Object> {
         parts: parts.into_iter().map(PartRow::into_part).collect(),
     };
     for (node, key, value) in keys {
-        if node == 0 {
+        if node == MemberId::NONE {
             object.config.insert(key, value);
         } else if let Some(part) = object.parts.iter_mut().find(|part| part.node == node) {
             part.config.insert(key, value);
@@ -385,7 +386,7 @@ fn state(number: i64) -> State {
 /// A part in the JSON that the query aggregates.
 #[derive(Deserialize)]
 struct PartRow {
-    node: u64,
+    node: MemberId,
     member: String,
     state: i64,
 }
@@ -427,14 +428,18 @@ mod tests {
         let own = &map(&[("source", "/x")]);
         let write = db.write_idempotent(|tx| {
             tables.insert(tx, new)?;
-            tables.set_config(tx, 7, 0, all)?;
-            tables.set_part(tx, 7, 1, State::Pending)?;
-            tables.set_config(tx, 7, 1, own)
+            tables.set_config(tx, 7, MemberId::NONE, all)?;
+            tables.set_part(tx, 7, MemberId::new(1), State::Pending)?;
+            tables.set_config(tx, 7, MemberId::new(1), own)
         });
         write.await.unwrap();
         let stored = db.read(|tx| tables.by_name(tx, "one")).await.unwrap().unwrap();
-        let part =
-            Part { node: 1, member: "none".to_owned(), state: State::Pending, config: own.clone() };
+        let part = Part {
+            node: MemberId::new(1),
+            member: "none".to_owned(),
+            state: State::Pending,
+            config: own.clone(),
+        };
         let expected = Object {
             id: 7,
             name: "one".to_owned(),
@@ -445,13 +450,13 @@ mod tests {
             parts: vec![part],
         };
         assert_eq!(stored, expected);
-        assert_eq!(stored.config_on(1), map(&[("source", "/x"), ("user.a", "1")]));
+        assert_eq!(stored.config_on(MemberId::new(1)), map(&[("source", "/x"), ("user.a", "1")]));
 
         let change = db.write_idempotent(|tx| {
             tables.set_state(tx, 7, State::Created)?;
-            tables.set_part(tx, 7, 1, State::Created)?;
+            tables.set_part(tx, 7, MemberId::new(1), State::Created)?;
             tables.set_description(tx, 7, "new")?;
-            tables.set_config(tx, 7, 0, &Map::new())
+            tables.set_config(tx, 7, MemberId::NONE, &Map::new())
         });
         change.await.unwrap();
         let list = db.read(|tx| tables.list(tx)).await.unwrap();

@@ -4,7 +4,7 @@ use crate::db::Tx;
 use crate::db::tables::json;
 use crate::db::tables::volumes::Kind;
 use crate::error::{ErrorContext, Result};
-use base::id::{InstanceId, VolumeId};
+use base::id::{InstanceId, MemberId, VolumeId};
 use replicated_sqlite::SqliteRow;
 use sqlx::Row;
 
@@ -23,7 +23,7 @@ pub struct Place {
 }
 
 /// Returns the places of a member.
-pub fn on_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Place>> {
+pub fn on_member(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Place>> {
     let query = sqlx::query(
         "SELECT volume.id, volume.type, storage_pools.name, projects.name, volume.name,
             iif(volume.type = 2, volume.state, ifnull(instances.state, 0)) = 1,
@@ -35,7 +35,7 @@ pub fn on_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Place>> {
             LEFT JOIN instances ON instances.id = volume.id
         WHERE volume.node_id = ?",
     );
-    let rows = tx.fetch_all(query.bind(node.cast_signed())).context("read the volumes")?;
+    let rows = tx.fetch_all(query.bind(node)).context("read the volumes")?;
     rows.iter().map(place).collect()
 }
 

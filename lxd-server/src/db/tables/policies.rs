@@ -1,8 +1,9 @@
 //! Protection policies (`protection_policies`).
 
-use super::{json, signed};
+use super::json;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
+use base::id::MemberId;
 use replicated_sqlite::SqliteRow;
 use shared_api::protection::Policy;
 use sqlx::Row;
@@ -22,12 +23,12 @@ pub fn by_name(tx: &mut Tx<'_>, name: &str) -> Result<Option<Policy>> {
 
 /// Returns whether any policy or backup target exists, or a profile, a custom volume or an instance of the member `node`
 /// names one or has a schedule of backups.
-pub fn are_used(tx: &mut Tx<'_>, node: u64) -> Result<bool> {
+pub fn are_used(tx: &mut Tx<'_>, node: MemberId) -> Result<bool> {
     let query = "SELECT EXISTS (SELECT 1 FROM protection_policies) OR EXISTS (SELECT 1 FROM backup_targets)
         OR EXISTS (SELECT 1 FROM (SELECT key FROM profiles_config UNION ALL SELECT key FROM storage_volumes_config
                 UNION ALL SELECT key FROM instances CROSS JOIN instances_config ON instance_id = id WHERE node_id = ?)
             WHERE key IN ('protect.policy', 'backups.target', 'backups.schedule', 'backups.test.schedule'))";
-    tx.fetch_one(sqlx::query_scalar(query).bind(signed(node)?)).context("look for policies")
+    tx.fetch_one(sqlx::query_scalar(query).bind(node)).context("look for policies")
 }
 
 /// Stores a new policy with this id, or replaces the content of the policy with its name.

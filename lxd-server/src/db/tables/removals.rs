@@ -2,6 +2,7 @@
 
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
+use base::id::MemberId;
 use jiff::Timestamp;
 use sqlx::Row;
 
@@ -11,7 +12,7 @@ pub struct Removal {
     /// The fingerprint of the server's certificate.
     pub fingerprint: String,
     /// The former node id.
-    pub node: u64,
+    pub node: MemberId,
     /// The former name.
     pub name: String,
     /// The time of the removal.
@@ -28,7 +29,7 @@ pub fn insert(tx: &mut Tx<'_>, removal: &Removal) -> Result<()> {
         VALUES (?, ?, ?, ?, ?, ?)";
     let insert = sqlx::query(insert)
         .bind(&removal.fingerprint)
-        .bind(removal.node.cast_signed())
+        .bind(removal.node)
         .bind(&removal.name)
         .bind(removal.removed_at.to_string())
         .bind(removal.attended)
@@ -46,7 +47,7 @@ pub fn get(tx: &mut Tx<'_>, fingerprint: &str) -> Result<Option<Removal>> {
     let removed_at: String = row.get(2);
     Ok(Some(Removal {
         fingerprint: fingerprint.to_owned(),
-        node: row.get::<i64, _>(0).cast_unsigned(),
+        node: row.get(0),
         name: row.get(1),
         removed_at: removed_at.parse().context("read the time of a removal")?,
         attended: row.get(3),

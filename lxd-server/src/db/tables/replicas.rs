@@ -1,10 +1,10 @@
 //! Replicas of instances on other members, their holders (`replicas`).
 
+use super::json;
 use super::volumes::Name;
-use super::{json, node, signed};
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
-use base::id::{InstanceId, PointId, SnapshotId, VolumeId};
+use base::id::{InstanceId, MemberId, PointId, SnapshotId, VolumeId};
 use jiff::Timestamp;
 use replicated_sqlite::{Select, SqliteRow};
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ const SELECT: &str = "SELECT instance_id, node_id, contents, taken, pending, err
 pub struct Replica {
     pub instance: InstanceId,
     /// The node id of the holder.
-    pub node: u64,
+    pub node: MemberId,
     pub contents: Option<Contents>,
     /// The latest time at which the instance had the data. Without it, the contents are only the base of the next round.
     pub taken: Option<Timestamp>,
@@ -55,7 +55,7 @@ pub struct Replicated {
 
 impl Replica {
     /// Returns a replica without data.
-    pub fn new(instance: InstanceId, node: u64) -> Self {
+    pub fn new(instance: InstanceId, node: MemberId) -> Self {
         Self { instance, node, contents: None, taken: None, pending: None, error: String::new() }
     }
 
@@ -72,7 +72,7 @@ impl Replica {
 
 /// Returns whether a profile, a policy or an instance of the member `node` asks for replicas, any instance is still
 /// protected, or a pool needs none.
-pub fn are_used(tx: &mut Tx<'_>, node: u64) -> Result<bool> {
+pub fn are_used(tx: &mut Tx<'_>, node: MemberId) -> Result<bool> {
     let remote = DRIVERS.iter().filter(|driver| driver.capabilities.clones_across_members);
     let remote = Vec::from_iter(remote.map(|driver| driver.name)).join("', '");
     let query = format!(
@@ -83,7 +83,7 @@ pub fn are_used(tx: &mut Tx<'_>, node: u64) -> Result<bool> {
         OR EXISTS (SELECT 1 FROM profiles_config WHERE key = 'replicas.count')
         OR EXISTS (SELECT 1 FROM protection_policies WHERE instr(config, 'replicas.count'))"
     );
-    let query = sqlx::query_scalar(AssertSqlSafe(query)).bind(signed(node)?);
+    let query = sqlx::query_scalar(AssertSqlSafe(query)).bind(node);
     tx.fetch_one(query).context("look for replicas")
 }
 
@@ -93,11 +93,10 @@ pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Replica>> {
 }
 
 /// Returns the number of replicas of each member that holds any, by node id.
-pub fn counts(tx: &mut Tx<'_>) -> Result<HashMap<u64, usize>> {
+pub fn counts(tx: &mut Tx<'_>) -> Result<HashMap<MemberId, usize>> {
     let query = sqlx::query_as("SELECT node_id, count(*) FROM replicas GROUP BY node_id");
-    let rows: Vec<(i64, i64)> = tx.fetch_all(query).context("count the replicas")?;
-    let entry =
-        |(id, count): (i64, i64)| Ok((node(id)?, count.try_into().context("read a count")?));
+    let rows: Vec<(MemberId, i64)> = tx.fetch_all(query).context("count the replicas")?;
+    let entry = |(id, count): (MemberId, i64)| Ok((id, count.try_into().context("read a count")?));
     rows.into_iter().map(entry).collect()
 }
 
@@ -107,12 +106,12 @@ pub fn of_instance(tx: &mut Tx<'_>, id: InstanceId) -> Result<Vec<Replica>> {
 }
 
 /// Returns the replica of an instance on a member.
-pub fn get(tx: &mut Tx<'_>, id: InstanceId, holder: u64) -> Result<Option<Replica>> {
+pub fn get(tx: &mut Tx<'_>, id: InstanceId, holder: MemberId) -> Result<Option<Replica>> {
     Ok(of_instance(tx, id)?.into_iter().find(|replica| replica.node == holder))
 }
 
 /// Returns the node ids of the members that have a complete replica of an instance.
-pub fn holders(tx: &mut Tx<'_>, id: InstanceId) -> Result<Vec<u64>> {
+pub fn holders(tx: &mut Tx<'_>, id: InstanceId) -> Result<Vec<MemberId>> {
     let all = of_instance(tx, id)?.into_iter();
     Ok(all.filter(|replica| replica.complete().is_some()).map(|replica| replica.node).collect())
 }
@@ -124,7 +123,7 @@ pub fn store(tx: &mut Tx<'_>, replica: &Replica) -> Result<()> {
         ON CONFLICT DO UPDATE SET contents = ?3, taken = ?4, pending = ?5, error = ?6";
     let insert = sqlx::query(insert)
         .bind(replica.instance)
-        .bind(signed(replica.node)?)
+        .bind(replica.node)
         .bind(serde_json::to_string(&replica.contents).context("write a replica")?)
         .bind(replica.taken.map(|time| time.to_string()).unwrap_or_default())
         .bind(replica.pending.map_or(0, PointId::get))
@@ -133,7 +132,7 @@ pub fn store(tx: &mut Tx<'_>, replica: &Replica) -> Result<()> {
 }
 
 /// Ends a round or takeover, if it is still pending.
-pub fn cancel(tx: &mut Tx<'_>, id: InstanceId, holder: u64, attempt: PointId) -> Result<()> {
+pub fn cancel(tx: &mut Tx<'_>, id: InstanceId, holder: MemberId, attempt: PointId) -> Result<()> {
     match get(tx, id, holder)?.filter(|replica| replica.pending == Some(attempt)) {
         Some(replica) => store(tx, &Replica { pending: None, ..replica }),
         None => Ok(()),
@@ -141,9 +140,9 @@ pub fn cancel(tx: &mut Tx<'_>, id: InstanceId, holder: u64, attempt: PointId) ->
 }
 
 /// Deletes the row of a replica. A missing row is ignored.
-pub fn delete(tx: &mut Tx<'_>, id: InstanceId, holder: u64) -> Result<()> {
+pub fn delete(tx: &mut Tx<'_>, id: InstanceId, holder: MemberId) -> Result<()> {
     let delete = sqlx::query("DELETE FROM replicas WHERE instance_id = ? AND node_id = ?");
-    tx.execute(delete.bind(id).bind(signed(holder)?)).context("delete the replica").map(drop)
+    tx.execute(delete.bind(id).bind(holder)).context("delete the replica").map(drop)
 }
 
 /// Gives the copies of a volume its new id.
@@ -159,12 +158,12 @@ pub(super) fn follow(tx: &mut Tx<'_>, old: VolumeId, new: VolumeId) -> Result<()
 
 /// Prepares the replicas for a new owner of their instance, before its row changes. Rounds in progress can no longer be
 /// committed. The former owner takes the place of the new one as a holder, with their common point as the base.
-pub(super) fn reverse(tx: &mut Tx<'_>, id: InstanceId, owner: u64) -> Result<()> {
+pub(super) fn reverse(tx: &mut Tx<'_>, id: InstanceId, owner: MemberId) -> Result<()> {
     let cancel = sqlx::query("UPDATE replicas SET pending = 0 WHERE instance_id = ?").bind(id);
     tx.execute(cancel).context("cancel the rounds")?;
     let update = "UPDATE replicas SET node_id = (SELECT node_id FROM instances WHERE id = ?1), taken = '', error = ''
         WHERE instance_id = ?1 AND node_id = ?2";
-    let update = sqlx::query(update).bind(id).bind(signed(owner)?);
+    let update = sqlx::query(update).bind(id).bind(owner);
     tx.execute(update).context("reverse the replica").map(drop)
 }
 
@@ -175,7 +174,7 @@ fn all<'q>(tx: &mut Tx<'_>, query: impl Select<'q, Output = SqliteRow>) -> Resul
 fn replica(row: &SqliteRow) -> Result<Replica> {
     Ok(Replica {
         instance: row.get(0),
-        node: node(row.get(1))?,
+        node: row.get(1),
         contents: json(row, 2)?,
         taken: row.get::<&str, _>(3).parse().ok(),
         pending: Some(row.get::<PointId, _>(4)).filter(|id| id.get() != 0),

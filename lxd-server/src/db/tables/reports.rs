@@ -1,9 +1,8 @@
 //! The states of protected instances, which their owners report for the case that they are lost (`instances_reports`).
 
-use super::node;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use serde::{Deserialize, Serialize};
 use sqlx::Row;
 
@@ -44,10 +43,9 @@ pub fn store(tx: &mut Tx<'_>, id: InstanceId, report: Report) -> Result<()> {
 }
 
 /// Returns the node ids of the members that have guarded instances.
-pub fn guarded_members(tx: &mut Tx<'_>) -> Result<Vec<u64>> {
+pub fn guarded_members(tx: &mut Tx<'_>) -> Result<Vec<MemberId>> {
     let query = "SELECT DISTINCT node_id FROM instances_reports JOIN instances ON id = instance_id WHERE guarded";
-    let ids: Vec<i64> = tx.fetch_all(sqlx::query_scalar(query)).context("read the reports")?;
-    ids.into_iter().map(node).collect()
+    tx.fetch_all(sqlx::query_scalar(query)).context("read the reports")
 }
 
 /// Records that an instance is not guarded, because it moves to a member that has not begun to guard it.

@@ -2,6 +2,7 @@
 
 use crate::db::Tx;
 use crate::error::{Error, ErrorContext, Result};
+use base::id::MemberId;
 use sqlx::Row;
 use uuid::Uuid;
 
@@ -25,7 +26,7 @@ pub struct Request {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Runner {
     /// The node id of the member.
-    pub node: u64,
+    pub node: MemberId,
     /// A random id of the process.
     pub run: Uuid,
 }
@@ -36,7 +37,7 @@ pub struct Stored {
     /// See [`Request::digest`].
     pub digest: String,
     /// The member that first received the request.
-    pub begun_at: u64,
+    pub begun_at: MemberId,
     /// The process that is processing the request, or was the last one to do so.
     pub runner: Runner,
     /// The outcome; see [`END`].
@@ -61,8 +62,8 @@ pub fn get(tx: &mut Tx<'_>, id: &str) -> Result<Option<Stored>> {
     let run = row.get::<String, _>(3).parse().context("read the runner of a request")?;
     Ok(Some(Stored {
         digest: row.get(0),
-        begun_at: row.get::<i64, _>(1).cast_unsigned(),
-        runner: Runner { node: row.get::<i64, _>(2).cast_unsigned(), run },
+        begun_at: row.get(1),
+        runner: Runner { node: row.get(2), run },
         end: row.get(4),
         response: row.get(5),
     }))
@@ -82,7 +83,7 @@ pub fn insert(tx: &mut Tx<'_>, request: &Request, runner: &Runner) -> Result<()>
         .bind(&request.id)
         .bind(&request.caller)
         .bind(&request.digest)
-        .bind(runner.node.cast_signed())
+        .bind(runner.node)
         .bind(runner.run.to_string());
     tx.execute(insert).context("store a request")?;
     Ok(())
@@ -91,7 +92,7 @@ pub fn insert(tx: &mut Tx<'_>, request: &Request, runner: &Runner) -> Result<()>
 /// Records that another process is now processing a request.
 pub fn take_over(tx: &mut Tx<'_>, id: &str, runner: &Runner) -> Result<()> {
     let update = sqlx::query("UPDATE requests SET runner_id = ?, runner = ? WHERE id = ?")
-        .bind(runner.node.cast_signed())
+        .bind(runner.node)
         .bind(runner.run.to_string())
         .bind(id);
     tx.execute(update).context("take over a request")?;
@@ -154,7 +155,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn requests_and_their_steps_expire_after_ten_minutes() {
         let db = testing::database().await;
-        let runner = &Runner { node: 1, run: Uuid::new_v4() };
+        let runner = &Runner { node: MemberId::new(1), run: Uuid::new_v4() };
         let first = &request(1);
         let late = &request(2);
         let minute = async || {
@@ -173,7 +174,7 @@ mod tests {
         }
         let get = async |id: &'static str| db.read(|tx| get(tx, id)).await.unwrap();
         let stored = get("1").await.unwrap();
-        assert_eq!((stored.begun_at, stored.response.as_deref()), (1, Some("yes")));
+        assert_eq!((stored.begun_at.get(), stored.response.as_deref()), (1, Some("yes")));
         assert_eq!((&stored.runner, &stored.end), (runner, &None));
         minute().await;
         assert_eq!(get("1").await, None);
@@ -188,7 +189,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn many_expired_requests_are_deleted_in_batches() {
         let db = testing::database().await;
-        let runner = &Runner { node: 1, run: Uuid::new_v4() };
+        let runner = &Runner { node: MemberId::new(1), run: Uuid::new_v4() };
         let fill = db.write_idempotent(|tx| {
             for number in 0..=DELETED_MAX {
                 insert(tx, &request(number), runner)?;

@@ -5,7 +5,7 @@ use super::instances::Instance;
 use super::volumes::{Kind, Volume};
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
-use base::id::{InstanceId, SnapshotId, VolumeId};
+use base::id::{InstanceId, MemberId, SnapshotId, VolumeId};
 use replicated_sqlite::{Select, SqliteRow};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -55,7 +55,7 @@ pub struct Placed {
     pub id: SnapshotId,
     pub saved: Saved,
     pub project: String,
-    pub node: u64,
+    pub node: MemberId,
 }
 
 /// The cause of a snapshot. Keep rules only delete the snapshots of a schedule.
@@ -145,11 +145,11 @@ pub fn ids(tx: &mut Tx<'_>, volume: VolumeId) -> Result<Vec<SnapshotId>> {
 }
 
 /// Returns the date of the newest snapshot of each instance and custom volume of a member or of all, in RFC 3339.
-pub fn newest(tx: &mut Tx<'_>, node: Option<u64>) -> Result<HashMap<VolumeId, String>> {
+pub fn newest(tx: &mut Tx<'_>, node: Option<MemberId>) -> Result<HashMap<VolumeId, String>> {
     let query = "SELECT storage_volume_id, max(creation_date) FROM storage_volumes_snapshots
         WHERE storage_volume_id IN (SELECT id FROM storage_volumes WHERE node_id = ifnull(?, node_id))
         GROUP BY storage_volume_id";
-    let query = sqlx::query(query).bind(node.map(u64::cast_signed));
+    let query = sqlx::query(query).bind(node);
     let rows = tx.fetch_all(query).context("read the snapshots")?;
     Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
 }
@@ -193,7 +193,7 @@ pub fn mentioning(tx: &mut Tx<'_>, text: &str) -> Result<Vec<Placed>> {
     let mut all = Vec::new();
     for row in tx.fetch_all(query).context("read the snapshots")? {
         let saved = super::json(&row, 1)?;
-        let node = super::node(row.get(3))?;
+        let node = row.get(3);
         all.push(Placed { id: row.get(0), saved, project: row.get(2), node });
     }
     Ok(all)
@@ -235,13 +235,13 @@ pub fn insert<C: Serialize>(tx: &mut Tx<'_>, new: &Snapshot<C>) -> Result<()> {
 ///
 /// # Errors
 /// Conflict: the volume has failed over from that member.
-pub fn insert_on<C: Serialize>(tx: &mut Tx<'_>, new: &Snapshot<C>, node: u64) -> Result<()> {
+pub fn insert_on<C: Serialize>(tx: &mut Tx<'_>, new: &Snapshot<C>, node: MemberId) -> Result<()> {
     super::failovers::require_kept(tx, new.volume, node)?;
     insert(tx, new)
 }
 
 /// Returns an error if the volume of a snapshot has failed over from the member `node`. A missing row is ignored.
-pub fn require_kept(tx: &mut Tx<'_>, id: SnapshotId, node: u64) -> Result<()> {
+pub fn require_kept(tx: &mut Tx<'_>, id: SnapshotId, node: MemberId) -> Result<()> {
     let query = "SELECT storage_volume_id FROM storage_volumes_snapshots WHERE id = ?";
     let volume =
         tx.fetch_optional(sqlx::query_scalar(query).bind(id)).context("read a snapshot")?;

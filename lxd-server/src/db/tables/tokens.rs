@@ -3,6 +3,7 @@
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use crate::tls::fingerprint;
+use base::id::MemberId;
 use jiff::Timestamp;
 use replicated_sqlite::SqliteRow;
 use serde::{Deserialize, Serialize};
@@ -62,7 +63,7 @@ pub struct Join {
     /// The token that authorised the join, or `None` for the trust password.
     pub token: Option<Uuid>,
     /// The node id of the new member, once the joiner has been accepted.
-    pub node: Option<u64>,
+    pub node: Option<MemberId>,
     /// The time at which the join expires without further keepalives, by the clock of the member that received the last
     /// one. Clocks differ, so it is only compared with its previous value to detect a keepalive.
     pub expires_at: Timestamp,
@@ -202,10 +203,9 @@ pub fn join_of(tx: &mut Tx<'_>, fingerprint: &str) -> Result<Option<Join>> {
 }
 
 /// Records the node id of the member that a joiner becomes.
-pub fn set_node(tx: &mut Tx<'_>, fingerprint: &str, node: u64) -> Result<()> {
+pub fn set_node(tx: &mut Tx<'_>, fingerprint: &str, node: MemberId) -> Result<()> {
     let update = sqlx::query("UPDATE joins SET node_id = ? WHERE fingerprint = ?");
-    tx.execute(update.bind(node.cast_signed()).bind(fingerprint))
-        .context("record the joiner's node id")?;
+    tx.execute(update.bind(node).bind(fingerprint)).context("record the joiner's node id")?;
     Ok(())
 }
 
@@ -242,13 +242,13 @@ fn token(row: &SqliteRow) -> Result<Token> {
 }
 
 fn join(row: &SqliteRow) -> Result<Join> {
-    let node: i64 = row.get(4);
+    let node: MemberId = row.get(4);
     Ok(Join {
         fingerprint: row.get(0),
         certificate: row.get(1),
         name: row.get(2),
         token: row.get::<String, _>(3).parse().ok(),
-        node: (node != 0).then_some(node.cast_unsigned()),
+        node: (node != MemberId::NONE).then_some(node),
         expires_at: row.get::<String, _>(5).parse().context("read a join's date")?,
     })
 }

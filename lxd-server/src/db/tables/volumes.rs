@@ -1,12 +1,11 @@
 //! Storage volumes (`storage_volumes`): those of instances, which have the ids of the instances, and custom volumes. Each
 //! is on one member, and other members may have volumes with the same name, unless the volume is shared.
 
-use super::signed;
 use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::{insert_keys, json};
 use crate::error::{Error, ErrorContext, Result};
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use replicated_sqlite::{Select, SqliteRow};
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
@@ -46,7 +45,7 @@ pub struct Volume {
     /// The name, unique among the volumes of this type in the pool, on the member and in the project.
     pub name: String,
     /// The node id of its member.
-    pub node: u64,
+    pub node: MemberId,
     /// The name of its member.
     pub member: String,
     pub description: String,
@@ -60,7 +59,7 @@ pub struct Volume {
 
 impl Volume {
     /// Returns whether the instances of a member can use the volume.
-    pub fn is_available_on(&self, node: u64) -> bool {
+    pub fn is_available_on(&self, node: MemberId) -> bool {
         self.is_shared || self.node == node
     }
 
@@ -107,8 +106,8 @@ pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Volume>> {
 }
 
 /// Returns the custom volumes of a member, in every state.
-pub fn on_member(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Volume>> {
-    all(tx, sqlx::query(AssertSqlSafe(select("type = 2 AND node_id = ?"))).bind(signed(node)?))
+pub fn on_member(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Volume>> {
+    all(tx, sqlx::query(AssertSqlSafe(select("type = 2 AND node_id = ?"))).bind(node))
 }
 
 /// Returns the custom volumes of a project, except for those that are being deleted.
@@ -147,7 +146,7 @@ pub fn insert(tx: &mut Tx<'_>, new: &Volume) -> Result<()> {
         SELECT ?, storage_pools.id, ?, projects.id, 2, ?, ?, ?
         FROM storage_pools JOIN projects ON projects.name = ? WHERE storage_pools.name = ?
         ON CONFLICT DO NOTHING";
-    let insert = sqlx::query(insert).bind(new.id).bind(signed(new.node)?).bind(&new.name);
+    let insert = sqlx::query(insert).bind(new.id).bind(new.node).bind(&new.name);
     let insert = insert.bind(&new.description).bind(new.state as i64);
     let insert = insert.bind(&new.project).bind(&new.pool);
     if tx.execute(insert).context("insert the volume")?.rows_affected() == 0 {
@@ -203,13 +202,13 @@ pub fn delete(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
 }
 
 /// Makes another member the manager of a member's shared volumes.
-pub fn hand_over_shared(tx: &mut Tx<'_>, from: u64, to: u64) -> Result<()> {
+pub fn hand_over_shared(tx: &mut Tx<'_>, from: MemberId, to: MemberId) -> Result<()> {
     let update = format!(
         "UPDATE storage_volumes SET node_id = ?
         WHERE node_id = ? AND storage_pool_id IN (SELECT id FROM storage_pools WHERE {})",
         is_shared()
     );
-    let update = sqlx::query(AssertSqlSafe(update)).bind(signed(to)?).bind(signed(from)?);
+    let update = sqlx::query(AssertSqlSafe(update)).bind(to).bind(from);
     tx.execute(update).context("hand over the shared volumes").map(drop)
 }
 
@@ -249,7 +248,7 @@ fn volume(row: &SqliteRow) -> Result<Volume> {
         pool: row.get(2),
         project: row.get(3),
         name: row.get(4),
-        node: row.get::<i64, _>(5).try_into().context("read a node id")?,
+        node: row.get(5),
         member: row.get(6),
         description: row.get(7),
         state: State::of(row.get(8)),

@@ -2,6 +2,7 @@
 
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
+use base::id::MemberId;
 use replicated_sqlite::SqliteRow;
 use shared_api::warnings::{Severity, Status, Warning};
 use sqlx::Row;
@@ -29,29 +30,26 @@ pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Warning>> {
 }
 
 /// Returns the URLs of the objects for which a member has an unresolved warning of a type.
-pub fn unresolved(tx: &mut Tx<'_>, node: u64, kind: &str) -> Result<Vec<String>> {
+pub fn unresolved(tx: &mut Tx<'_>, node: MemberId, kind: &str) -> Result<Vec<String>> {
     let query = "SELECT url FROM warnings WHERE node_id = ? AND type = ? AND status != 3";
-    tx.fetch_all(sqlx::query_scalar(query).bind(node.cast_signed()).bind(kind))
-        .context("read the warnings")
+    tx.fetch_all(sqlx::query_scalar(query).bind(node).bind(kind)).context("read the warnings")
 }
 
 /// Returns the node ids of the members that have an unresolved warning of a type.
-pub fn reporters(tx: &mut Tx<'_>, kind: &str) -> Result<Vec<u64>> {
+pub fn reporters(tx: &mut Tx<'_>, kind: &str) -> Result<Vec<MemberId>> {
     let query = "SELECT DISTINCT node_id FROM warnings WHERE type = ? AND status != 3";
-    let nodes: Vec<i64> =
-        tx.fetch_all(sqlx::query_scalar(query).bind(kind)).context("read the warnings")?;
-    Ok(nodes.into_iter().map(i64::cast_unsigned).collect())
+
+    tx.fetch_all(sqlx::query_scalar(query).bind(kind)).context("read the warnings")
 }
 
 /// Replaces the conditions of a member. Each has a UUID, which is used if it is new. `now` is RFC 3339. Does nothing if
 /// the member was removed, because it may not know that yet.
 pub fn replace(
     tx: &mut Tx<'_>,
-    node: u64,
+    node: MemberId,
     conditions: &[(String, Condition)],
     now: &str,
 ) -> Result<()> {
-    let node = node.cast_signed();
     let resolve = "UPDATE warnings SET status = 3
         WHERE node_id = ? AND NOT EXISTS
             (SELECT 1 FROM json_each(?) WHERE value ->> 0 = warnings.type AND value ->> 1 = url)";
@@ -82,9 +80,9 @@ pub fn replace(
 }
 
 /// Marks the warnings of a type as resolved that other members than `node` have recorded.
-pub fn resolve_elsewhere(tx: &mut Tx<'_>, node: u64, kind: &str) -> Result<()> {
+pub fn resolve_elsewhere(tx: &mut Tx<'_>, node: MemberId, kind: &str) -> Result<()> {
     let resolve = sqlx::query("UPDATE warnings SET status = 3 WHERE type = ? AND node_id != ?");
-    tx.execute(resolve.bind(kind).bind(node.cast_signed())).context("resolve warnings").map(drop)
+    tx.execute(resolve.bind(kind).bind(node)).context("resolve warnings").map(drop)
 }
 
 /// Changes the status of a warning. Returns whether it exists.
@@ -154,7 +152,8 @@ mod tests {
         let replace = async |uuid: &str, conditions: &[Condition]| {
             let new = conditions.iter().map(|one| (uuid.to_owned(), one.clone()));
             let new: Vec<_> = new.collect();
-            let work = |tx: &mut Tx<'_>| replace(tx, 7, &new, "2026-12-21T00:00:00Z");
+            let work =
+                |tx: &mut Tx<'_>| replace(tx, MemberId::new(7), &new, "2026-12-21T00:00:00Z");
             db.write_idempotent(work).await.unwrap();
             let all = db.read(list).await.unwrap();
             assert_eq!(all.len(), 1);
@@ -176,7 +175,8 @@ mod tests {
             .await
             .unwrap();
         let new = [("e".to_owned(), pool)];
-        let work = |tx: &mut Tx<'_>| super::replace(tx, 7, &new, "2026-12-21T00:00:00Z");
+        let work =
+            |tx: &mut Tx<'_>| super::replace(tx, MemberId::new(7), &new, "2026-12-21T00:00:00Z");
         db.write_idempotent(work).await.unwrap();
         assert_eq!(db.read(list).await.unwrap(), []);
     }

@@ -4,6 +4,7 @@ mod acls;
 mod listeners;
 mod peers;
 
+use base::id::MemberId;
 use shared_api::config::Map;
 
 use super::*;
@@ -36,7 +37,7 @@ fn add_network(member: &Member, key: &str, kind: &str, keys: &str) {
     let id = new_id();
     write(member, |tx| {
         NETWORKS.insert(tx, &New { id, name: key, description: "", kind })?;
-        NETWORKS.set_config(tx, id, 0, &map(keys))
+        NETWORKS.set_config(tx, id, MemberId::NONE, &map(keys))
     });
 }
 

@@ -7,6 +7,7 @@ mod socket;
 pub use end::{End, Interfaces};
 pub use geneve::{Unmeasurable, geneve_ends};
 
+use base::id::MemberId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
@@ -42,12 +43,12 @@ pub enum Size {
 }
 
 /// The largest packets that have arrived, by network and by the node id of the sender.
-pub type Arrivals = BTreeMap<String, BTreeMap<u64, Size>>;
+pub type Arrivals = BTreeMap<String, BTreeMap<MemberId, Size>>;
 
 /// The part of this host in one measurement. The kernel queues the packets of the others while it exists.
 pub struct Probe {
     id: u32,
-    node: u64,
+    node: MemberId,
     ends: BTreeMap<String, End>,
     sockets: BTreeMap<Layer, RawSocket>,
     arrivals: Mutex<Arrivals>,
@@ -56,14 +57,19 @@ pub struct Probe {
 /// The content of a test packet.
 #[derive(Serialize, Deserialize)]
 struct Label<'a> {
-    sender: u64,
+    sender: MemberId,
     network: &'a str,
     size: Size,
 }
 
 impl Probe {
     /// Starts to receive the packets of the measurement `id`. `node` identifies this host in its own packets.
-    pub fn open(id: u32, node: u64, route: Route, ends: BTreeMap<String, End>) -> io::Result<Self> {
+    pub fn open(
+        id: u32,
+        node: MemberId,
+        route: Route,
+        ends: BTreeMap<String, End>,
+    ) -> io::Result<Self> {
         let layers = BTreeSet::from_iter(ends.values().map(|end| match route {
             Route::Tunnel if !end.is_geneve => Layer::Ethernet,
             _ if end.address.is_ipv4() => Layer::Udp4,

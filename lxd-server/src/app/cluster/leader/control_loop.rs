@@ -12,12 +12,14 @@ use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::members::{self, Member, State};
 use crate::db::tables::{config, tokens};
+use crate::db::{Status, status_of};
 use crate::error::{Error, Result};
 use crate::tasks::{LastRun, Task};
 use base::clock;
+use base::id::MemberId;
 use futures::FutureExt;
 use jiff::Timestamp;
-use replicated_sqlite::{Db, Status};
+use replicated_sqlite::Db;
 use shared_api::cluster::MemberRoles;
 use shared_api::config::{Effective, setting};
 use shared_api::health::LAG_MAX;
@@ -57,7 +59,7 @@ pub struct ControlLoop {
 /// A replica as it was when an iteration began.
 struct Seen {
     replica: Db,
-    status: watch::Receiver<Status>,
+    status: watch::Receiver<replicated_sqlite::Status>,
     applied: u64,
     is_settled: bool,
 }
@@ -77,7 +79,7 @@ impl Task<Context> for ControlLoop {
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let replica = ctx.db.replica();
         let watched = replica.watch();
-        let status = replica.status();
+        let status = status_of(&replica);
         let upgraded = follow_schema(ctx).await;
         shutdown::report_return(ctx).await;
         let stepped = if status.leads() && member::is_clustered(ctx) {
@@ -130,7 +132,7 @@ async fn run_step(
 ) -> Result<Outcome> {
     // Not a local read, because a new leader may not have applied all committed entries yet.
     let stored = ctx.db.read(stored).await?;
-    let status = db.status();
+    let status = status_of(db);
     let now = clock::now();
     if joiners.cancel_timed_out(ctx, &stored.joins).await?
         || update_online_state(ctx, &stored, &status, led_since, now).await?
@@ -199,10 +201,15 @@ pub(super) fn view(stored: &Stored, status: &Status) -> View {
 
 pub(super) async fn apply(ctx: &Context, db: &Db, step: Step) -> Result<()> {
     match step {
-        Step::AddReplicas(addresses) => db.add_learners(&addresses).await?,
-        Step::Remove(id) => db.remove(id).await?,
-        Step::SetVoters(voters) => db.change_voters(voters).await?,
-        Step::Transfer(to) => db.transfer_leader(to).await?,
+        Step::AddReplicas(addresses) => {
+            let addresses = addresses.into_iter().map(|(id, address)| (id.get(), address));
+            db.add_learners(&addresses.collect()).await?;
+        }
+        Step::Remove(id) => db.remove(id.get()).await?,
+        Step::SetVoters(voters) => {
+            db.change_voters(voters.into_iter().map(MemberId::get).collect()).await?;
+        }
+        Step::Transfer(to) => db.transfer_leader(to.get()).await?,
         Step::AddStandby(id) => ctx.db.write_idempotent(|tx| members::add_standby(tx, id)).await?,
         Step::DropStandby(id) => {
             ctx.db.write_idempotent(|tx| members::remove_standby(tx, id)).await?;
@@ -226,7 +233,8 @@ async fn update_online_state(
     // Joins have a separate timeout. A member that waits for a new replica cannot respond either.
     let replica = ctx.db.replica();
     let is_monitored = |member: &&Member| {
-        let is_known = status.addresses.contains_key(&member.id) || replica.has_removed(member.id);
+        let is_known =
+            status.addresses.contains_key(&member.id) || replica.has_removed(member.id.get());
         member.state != State::Joining && is_known
     };
     for member in stored.members.iter().filter(is_monitored) {
@@ -235,7 +243,7 @@ async fn update_online_state(
         let online = match heard {
             _ if member.id == status.node => true,
             // A recovery has given up its replica.
-            _ if replica.has_removed(member.id) => false,
+            _ if replica.has_removed(member.id.get()) => false,
             Some(heard) if heard.elapsed() < ONLINE_WITHIN => true,
             _ => member.online && silence < threshold,
         };
@@ -250,11 +258,14 @@ async fn update_online_state(
 
 /// Waits until the replica of a removed member has left the group. Returns false if this member was removed itself in
 /// the meantime and therefore cannot observe it.
-pub(in crate::app::cluster) async fn wait_for_replica_removal(ctx: &Context, node: u64) -> bool {
+pub(in crate::app::cluster) async fn wait_for_replica_removal(
+    ctx: &Context,
+    node: MemberId,
+) -> bool {
     let replica = ctx.db.replica();
     loop {
-        let status = replica.status();
-        if replica.has_removed(node) {
+        let status = status_of(&replica);
+        if replica.has_removed(node.get()) {
             return true;
         }
         let own = ctx.db.read_local(|tx| members::get(tx, status.node));
@@ -289,7 +300,7 @@ pub fn require_dispensable(tx: &mut Tx<'_>, status: &Status) -> Result<()> {
 pub async fn explain_roles(ctx: &Context) -> Result<Vec<MemberRoles>> {
     member::require_clustered(ctx)?;
     let stored = ctx.db.read(stored).await?;
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     if !status.quorum || status.leader.is_none() {
         return Err(Error::unavailable("No roles are assigned while the cluster has no leader"));
     }
@@ -320,7 +331,7 @@ pub async fn wait_until_stable(ctx: &Context, limit: Duration) {
     let replica = ctx.db.replica();
     let stable = async {
         loop {
-            let status = replica.status();
+            let status = status_of(&replica);
             let Ok(stored) = ctx.db.read_local(stored).await else { return };
             if !stored.members.iter().any(|member| member.id == status.node) {
                 // A removed member does not receive the rest.
@@ -338,7 +349,7 @@ pub async fn wait_until_stable(ctx: &Context, limit: Duration) {
 /// Transfers the leadership to another voter that is up to date, if this member is the leader.
 pub async fn transfer_leadership(ctx: &Context) {
     let replica = ctx.db.replica();
-    let status = replica.status();
+    let status = status_of(&replica);
     if status.leader != Some(status.node) {
         return;
     }
@@ -346,9 +357,11 @@ pub async fn transfer_leadership(ctx: &Context) {
     others.retain(|id| status.peers.get(id).is_none_or(|peer| peer.problem.is_none()));
     others.sort_by_key(|id| std::cmp::Reverse(status.peers.get(id).and_then(|peer| peer.matched)));
     for successor in others {
-        match replica.transfer_leader(*successor).await {
+        match replica.transfer_leader(successor.get()).await {
             Ok(()) => return,
-            Err(error) => tracing::debug!(%error, successor, "Could not transfer the leadership"),
+            Err(error) => {
+                tracing::debug!(%error, successor = successor.get(), "Could not transfer the leadership")
+            }
         }
     }
 }

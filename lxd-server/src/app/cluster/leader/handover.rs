@@ -8,8 +8,10 @@ use super::control_loop::{apply, observed, stored, transfer_leadership, view};
 use super::roles;
 use crate::app::model::member;
 use crate::context::Context;
+use crate::db::{Status, status_of};
 use crate::error::Result;
-use replicated_sqlite::{Db, Status};
+use base::id::MemberId;
+use replicated_sqlite::Db;
 use std::time::Duration;
 
 /// The health problem of a member whose daemon stops. Other releases compare it, so it must never change.
@@ -37,7 +39,7 @@ pub async fn hand_over(ctx: &Context) {
 }
 
 /// Returns whether the daemon of a member is stopping.
-pub(super) fn is_stopping(status: &Status, member: u64) -> bool {
+pub(super) fn is_stopping(status: &Status, member: MemberId) -> bool {
     let problem = status.peers.get(&member).map_or(&status.problem, |peer| &peer.problem);
     let is_known = member == status.node || status.peers.contains_key(&member);
     is_known && problem.as_deref() == Some(STOPPING)
@@ -50,7 +52,7 @@ enum Progress {
 
 /// Takes the next step if this member leads, because its control loop has ended. Otherwise checks the leader's work.
 async fn advance(ctx: &Context, replica: &Db) -> Result<Progress> {
-    let status = replica.status();
+    let status = status_of(replica);
     if !status.quorum || status.stopped.is_some() || !status.voters.contains(&status.node) {
         return Ok(Progress::Done);
     }
@@ -66,7 +68,7 @@ async fn advance(ctx: &Context, replica: &Db) -> Result<Progress> {
     // A release that does not support the schema must not assign roles.
     if ctx.db.require_supported().is_ok() {
         let stored = ctx.db.read(stored).await?;
-        if let Some(step) = roles::voters(&view(&stored, &replica.status())) {
+        if let Some(step) = roles::voters(&view(&stored, &status_of(replica))) {
             return apply(ctx, replica, step).await.map(|()| Progress::Pending);
         }
     }

@@ -5,21 +5,22 @@ mod explain;
 
 pub use explain::explain;
 
+use base::id::MemberId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The leader's view of the cluster.
 #[derive(Clone, Debug)]
 pub struct View {
     /// The leader's node id.
-    pub leader: u64,
+    pub leader: MemberId,
     /// Node ids of the voters.
-    pub voters: BTreeSet<u64>,
+    pub voters: BTreeSet<MemberId>,
     /// Whether a change of voters is unfinished. `voters` then contains the old and the new ones.
     pub changing: bool,
     /// Node ids of replicas that do not vote.
-    pub learners: BTreeSet<u64>,
+    pub learners: BTreeSet<MemberId>,
     /// The address at which the replicas connect to each node.
-    pub addresses: BTreeMap<u64, String>,
+    pub addresses: BTreeMap<MemberId, String>,
     /// The members, including joiners.
     pub members: Vec<MemberView>,
     /// `cluster.max_voters`: odd, at least 3.
@@ -32,7 +33,7 @@ pub struct View {
 #[derive(Clone, Debug)]
 pub struct MemberView {
     /// The node id.
-    pub id: u64,
+    pub id: MemberId,
     /// `host:port`.
     pub address: String,
     /// Whether it is still joining. A joiner gets a replica but no role.
@@ -57,17 +58,17 @@ pub struct MemberView {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Adds replicas of members, or updates their addresses.
-    AddReplicas(BTreeMap<u64, String>),
+    AddReplicas(BTreeMap<MemberId, String>),
     /// Removes the replica of a server that is not a member.
-    Remove(u64),
+    Remove(MemberId),
     /// Makes exactly these nodes the voters, in one joint change.
-    SetVoters(BTreeSet<u64>),
+    SetVoters(BTreeSet<MemberId>),
     /// Transfers the leadership to this voter, so that the current leader can lose its vote.
-    Transfer(u64),
+    Transfer(MemberId),
     /// Gives a member the standby role.
-    AddStandby(u64),
+    AddStandby(MemberId),
     /// Removes the standby role from a member.
-    DropStandby(u64),
+    DropStandby(MemberId),
 }
 
 /// Returns the next step towards LXD's role assignment, or `None` if it is complete.
@@ -81,7 +82,7 @@ pub fn plan(view: &View) -> Option<Step> {
 }
 
 /// Returns whether the cluster keeps its quorum while this member and all evacuated ones are down.
-pub fn can_spare(view: &View, id: u64) -> bool {
+pub fn can_spare(view: &View, id: MemberId) -> bool {
     let mut view = view.clone();
     view.members.iter_mut().filter(|member| member.id == id).for_each(|one| one.evacuated = true);
     let voters = desired_voters(&view);
@@ -91,7 +92,7 @@ pub fn can_spare(view: &View, id: u64) -> bool {
 }
 
 /// Returns whether another member can take the vote of this one, and is about to.
-pub fn loses_vote(view: &View, id: u64) -> bool {
+pub fn loses_vote(view: &View, id: MemberId) -> bool {
     view.voters.contains(&id) && !desired_voters(view).contains(&id)
 }
 
@@ -110,13 +111,13 @@ fn replicas(view: &View) -> Option<Step> {
         .members
         .iter()
         .filter(|member| has_new_address(member) || (member.online && !replica(&member.id)));
-    let new: BTreeMap<u64, String> =
+    let new: BTreeMap<MemberId, String> =
         new.map(|member| (member.id, member.address.clone())).collect();
     (!new.is_empty()).then_some(Step::AddReplicas(new))
 }
 
 /// Returns whether a replica does not belong to any member.
-fn is_orphan(view: &View, id: u64) -> bool {
+fn is_orphan(view: &View, id: MemberId) -> bool {
     view.members.iter().all(|member| member.id != id)
 }
 
@@ -148,7 +149,7 @@ pub fn voters(view: &View) -> Option<Step> {
     Some(Step::SetVoters(wanted))
 }
 
-fn desired_voters(view: &View) -> BTreeSet<u64> {
+fn desired_voters(view: &View) -> BTreeSet<MemberId> {
     let members: Vec<&MemberView> = view.members.iter().filter(|member| !member.joining).collect();
     let count = match members.len() {
         0..3 => 1,
@@ -168,7 +169,7 @@ fn desired_voters(view: &View) -> BTreeSet<u64> {
         });
         chosen.push(ranked.remove(pick.map_or(0, |(index, _)| index)));
     }
-    let mut wanted: BTreeSet<u64> = chosen.iter().map(|member| member.id).collect();
+    let mut wanted: BTreeSet<MemberId> = chosen.iter().map(|member| member.id).collect();
     let lost = members.iter().filter(|member| view.voters.contains(&member.id));
     for member in lost {
         if wanted.len() < count {
@@ -182,9 +183,9 @@ fn desired_voters(view: &View) -> BTreeSet<u64> {
 }
 
 /// Takes votes from offline members until the online voters are a majority without the member that leaves.
-fn drop_offline_voters(view: &View, wanted: &mut BTreeSet<u64>) {
+fn drop_offline_voters(view: &View, wanted: &mut BTreeSet<MemberId>) {
     let lost = view.members.iter().filter(|member| !can_vote(view, member)).map(|member| member.id);
-    let mut lost: Vec<u64> = lost.filter(|id| wanted.contains(id)).collect();
+    let mut lost: Vec<MemberId> = lost.filter(|id| wanted.contains(id)).collect();
     while 2 * lost.len() >= wanted.len() {
         let Some(last) = lost.pop() else { return };
         wanted.remove(&last);
@@ -199,7 +200,7 @@ fn can_vote(view: &View, member: &MemberView) -> bool {
                 || view.learners.contains(&member.id) && member.caught_up)
 }
 
-fn rank(view: &View, member: &MemberView) -> (u8, u64) {
+fn rank(view: &View, member: &MemberView) -> (u8, MemberId) {
     let class = match () {
         () if member.evacuated => 4,
         () if member.id == view.leader => 0,
@@ -216,7 +217,7 @@ fn leader_rank(member: &MemberView) -> (bool, bool) {
 }
 
 /// Returns the voter among `wanted` that is best suited to take over from the leader.
-fn successor<'a>(view: &'a View, wanted: &BTreeSet<u64>) -> Option<&'a MemberView> {
+fn successor<'a>(view: &'a View, wanted: &BTreeSet<MemberId>) -> Option<&'a MemberView> {
     let others = view.members.iter().filter(|member| {
         let votes = wanted.contains(&member.id) && view.voters.contains(&member.id);
         member.online && votes && member.id != view.leader

@@ -43,5 +43,5 @@ pub(super) async fn report_return(ctx: &Context) {
 }
 
 fn can_record(ctx: &Context) -> bool {
-    member::is_clustered(ctx) && ctx.db.replica().status().quorum
+    member::is_clustered(ctx) && ctx.db.status().quorum
 }

@@ -10,7 +10,7 @@ use crate::release;
 /// Takes the next step of the upgrade, if the schema is older than this version's.
 pub async fn advance(db: &Database) -> Result<()> {
     let replica = db.replica();
-    let own = db.replica().status();
+    let own = db.status();
     let supported = release::schema_version();
     let present = u64::from(own.schema);
     let recorded = db.read_local(members::schemas).await?.remove(&own.node);

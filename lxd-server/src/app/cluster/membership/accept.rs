@@ -17,6 +17,7 @@ use crate::error::{Error, ErrorContext, Result};
 use crate::release;
 use crate::tls::Membership;
 use base::failpoint::reached;
+use base::id::MemberId;
 use base::{clock, limits};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -75,7 +76,7 @@ pub async fn accept(ctx: &Context, fingerprint: &str, request: &Accept) -> Resul
 /// Returns the certificates, keys and addresses for a replica with this id and public key.
 pub(in crate::app::cluster) fn acceptance(
     ctx: &Context,
-    node: u64,
+    node: MemberId,
     key: &[u8],
     members: Vec<members::Member>,
 ) -> Result<Accepted> {
@@ -100,7 +101,7 @@ pub(in crate::app::cluster) fn acceptance(
 }
 
 /// Adds the row of a joiner, and returns its new node id.
-fn insert_joiner(tx: &mut Tx<'_>, request: &Accept, name: &str) -> Result<u64> {
+fn insert_joiner(tx: &mut Tx<'_>, request: &Accept, name: &str) -> Result<MemberId> {
     let joiner = members::Joiner {
         name: name.to_owned(),
         address: request.address.clone(),
@@ -111,7 +112,7 @@ fn insert_joiner(tx: &mut Tx<'_>, request: &Accept, name: &str) -> Result<u64> {
 
 /// Turns the joiner into a member. Its certificate becomes trusted, and its token is used up. Repeating the call
 /// changes nothing.
-pub async fn activate(ctx: &Context, fingerprint: &str, node: u64) -> Result<()> {
+pub async fn activate(ctx: &Context, fingerprint: &str, node: MemberId) -> Result<()> {
     let now = clock::now();
     let id = db::new_id();
     let write = ctx.db.write("activate", |tx| {

@@ -10,6 +10,7 @@ use crate::db::tables::groups::set_groups;
 use crate::db::tables::members::{self, State};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
+use base::id::MemberId;
 use base::{clock, limits};
 use serde::Deserialize;
 use shared_api::cluster::{Member, MemberPut, WITNESS};
@@ -83,7 +84,7 @@ async fn change(
     change: &(dyn Fn(&Member) -> MemberPut + Sync),
 ) -> Result<()> {
     require_clustered(ctx)?;
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     let now = clock::now();
     let domain_id = new_id();
     let write = ctx.db.write("change", |tx| {
@@ -130,7 +131,7 @@ fn check(roles: &[String], wanted: &MemberPut) -> Result<()> {
     check_failure_domain(&wanted.failure_domain)
 }
 
-fn store(tx: &mut Tx<'_>, id: u64, domain_id: i64, wanted: &MemberPut) -> Result<()> {
+fn store(tx: &mut Tx<'_>, id: MemberId, domain_id: i64, wanted: &MemberPut) -> Result<()> {
     members::set_description(tx, id, &wanted.description)?;
     members::set_config(tx, id, &wanted.config)?;
     members::set_failure_domain(tx, id, wanted.failure_domain.as_str(), domain_id)?;

@@ -7,6 +7,7 @@ use crate::db::tables::groups;
 use crate::db::tables::members::{self, State};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
+use base::id::MemberId;
 use serde::Deserialize;
 use shared_api::cluster::{ClusterGroup, ClusterGroupPut, ClusterGroupsPost};
 use shared_api::name::GroupName;
@@ -152,7 +153,7 @@ async fn change(
 }
 
 /// Returns the node ids of the members with these names.
-fn nodes(tx: &mut Tx<'_>, names: &[String]) -> Result<Vec<u64>> {
+fn nodes(tx: &mut Tx<'_>, names: &[String]) -> Result<Vec<MemberId>> {
     let mut nodes = Vec::new();
     for name in names {
         let member = members::by_name(tx, name)?;

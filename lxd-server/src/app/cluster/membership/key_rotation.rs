@@ -17,6 +17,7 @@ use crate::peers::lookup;
 use crate::tasks::{LastRun, Task};
 use crate::tls::{Authority, RotationStep};
 use base::failpoint::reached;
+use base::id::MemberId;
 use base::limits;
 use futures::FutureExt;
 use shared_api::cluster::VoidTokens;
@@ -105,7 +106,7 @@ pub(super) fn require_finished(tx: &mut Tx<'_>) -> Result<()> {
 }
 
 /// Returns an error unless these are the node ids of all members.
-fn require_all_members(tx: &mut Tx<'_>, responding: &[u64]) -> Result<()> {
+fn require_all_members(tx: &mut Tx<'_>, responding: &[MemberId]) -> Result<()> {
     let mut missing = members::list(tx)?;
     missing.retain(|member| member.state != State::Joining && !responding.contains(&member.id));
     if missing.is_empty() {
@@ -135,9 +136,9 @@ async fn take_step(ctx: &Context) -> Result<()> {
     // Not a local read, because a replica that replays its log passes through earlier rotations.
     let Some(rotation) = ctx.db.read(key_rotation::get).await? else { return Ok(()) };
     let Rotation { authority: new, members } = &rotation;
-    let recorded = |node: u64| members.iter().find(|one| one.node == node).map(|one| one.step);
+    let recorded = |node: MemberId| members.iter().find(|one| one.node == node).map(|one| one.step);
     // A removed member may be needed for the quorum until it has lost its vote.
-    if replica.db.status().voters.iter().chain([&node]).any(|id| recorded(*id).is_none()) {
+    if replica.status().voters.iter().chain([&node]).any(|id| recorded(*id).is_none()) {
         return Ok(());
     }
 

@@ -21,6 +21,7 @@ use crate::jobs::{SharedUndo, StoredAction};
 use crate::peers::{Remote, lookup};
 use base::clock;
 use base::failpoint::reached;
+use base::id::MemberId;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
@@ -33,7 +34,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A member that has just been removed.
 #[derive(Serialize, Deserialize)]
 struct RemovedMember {
-    node: u64,
+    node: MemberId,
     address: String,
     attended: bool,
 }
@@ -115,7 +116,7 @@ async fn release(ctx: &Context, name: &str, removed: &RemovedMember) {
 }
 
 /// Returns an error if a member has instances or custom volumes, which would be lost.
-fn require_empty(tx: &mut Tx<'_>, node: u64) -> Result<()> {
+fn require_empty(tx: &mut Tx<'_>, node: MemberId) -> Result<()> {
     let instances = instances::on_member(tx, node)?.into_iter().map(|instance| instance.name);
     let volumes = volumes::on_member(tx, node)?.into_iter().map(|volume| volume.name);
     for (kind, names) in
@@ -197,7 +198,7 @@ pub async fn removal(ctx: &Context, fingerprint: &str) -> Result<Removal> {
         if trusted { Ok(None) } else { removals::get(tx, fingerprint) }
     });
     let removal = read.await?;
-    let removal = removal.filter(|one| ctx.db.replica().has_removed(one.node));
+    let removal = removal.filter(|one| ctx.db.replica().has_removed(one.node.get()));
     let removal = removal.ok_or_else(|| Error::forbidden("not authorized"))?;
     let removals::Removal { node, name, removed_at, attended, parts, .. } = removal;
     let parts = serde_json::from_str(&parts)

@@ -48,7 +48,7 @@ impl ActivateMember {
     /// other error the request may have succeeded, and this server then finds the change in its own replica.
     async fn ask(&self, ctx: &Context, replica: &Replica) -> Result<Outcome> {
         let cluster = replica.cluster.as_ref().context("find the cluster's certificate")?;
-        let path = paths::internal_cluster_activate(replica.membership.node);
+        let path = paths::internal_cluster_activate(replica.membership.node.get());
         let attempts = if self.deadline.is_some() { usize::MAX } else { self.addresses.len() };
 
         let mut last = Error::internal("No address of a member is known");
@@ -125,7 +125,7 @@ pub(super) fn require_standalone(ctx: &Context) -> Result<()> {
         return Ok(());
     }
 
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
     let problem = status.problem.clone().filter(|_| status.is_removed());
     let text = "This server is already clustered";
     Err(Error::conflict(problem.map_or(text.to_owned(), |reason| format!("{text}: {reason}"))))

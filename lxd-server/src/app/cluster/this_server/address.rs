@@ -63,7 +63,7 @@ impl Task<Context> for AddressPublisher {
                 continue;
             }
 
-            let known = replica.db.status().addresses;
+            let known = replica.status().addresses;
             if replica.moved.all().iter().all(|(id, moved)| known.get(id) != Some(&moved.from)) {
                 replica.forget_moved();
                 tracing::info!("All members know the new addresses");
@@ -88,7 +88,7 @@ async fn publish(ctx: &Context, replica: &Replica) -> Result<()> {
 
     // If the others only know the former address, this member has no quorum, but it can still reach them.
     let certificate = replica.cluster.as_ref().context("find the cluster's certificate")?;
-    let others = replica.db.status().addresses.into_iter().filter(|(id, _)| *id != node);
+    let others = replica.status().addresses.into_iter().filter(|(id, _)| *id != node);
     for (id, address) in others {
         let address = replica.moved.address(id, &address);
         let remote = Remote::new(&address, &certificate.fingerprint, &ctx.tls.server())?;

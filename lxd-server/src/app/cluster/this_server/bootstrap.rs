@@ -58,7 +58,7 @@ async fn create(ctx: &Context, job: &mut Job, name: &MemberName, address: &str) 
     drop(replica::adopt(ctx, clustered, certificate));
 
     // If this fails, the leader's control loop repeats it.
-    if let Err(error) = own.db.add_learner(own.membership.node, &address).await {
+    if let Err(error) = own.db.add_learner(own.membership.node.get(), &address).await {
         tracing::warn!(%error, "The address of this member has not been recorded yet");
     }
 

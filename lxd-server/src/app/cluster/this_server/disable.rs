@@ -71,7 +71,7 @@ async fn end_cluster(ctx: &Context) -> Result<()> {
 pub(super) async fn require_last_member(ctx: &Context) -> Result<()> {
     let own = ctx.node.id();
     ctx.db.read(|tx| members::require_last(tx, own)).await?;
-    if ctx.db.replica().status().voters != BTreeSet::from([own]) {
+    if ctx.db.status().voters != BTreeSet::from([own]) {
         let text = "The removal of another member is still in progress; try again later";
         return Err(Error::unavailable(text));
     }

@@ -38,7 +38,7 @@ impl Task<Context> for RemovalWatch {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(2));
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        if !member::is_clustered(ctx) || !ctx.db.replica().status().is_removed() {
+        if !member::is_clustered(ctx) || !ctx.db.status().is_removed() {
             return Ok(());
         }
 
@@ -80,14 +80,14 @@ async fn check_removal(ctx: &Context) -> Result<Option<String>> {
 /// replica.
 pub(super) async fn removal(ctx: &Context) -> Result<Option<Removal>> {
     let replica = ctx.node.replica();
-    let status = replica.db.status();
+    let status = replica.status();
     // After a key rotation, the replica of a removed server cannot connect to learn of its removal.
     if !replica.is_placeholder() && !status.is_removed() && status.quorum {
         return Ok(None);
     }
 
     match ask(ctx).await {
-        Ok(None) | Err(_) if replica.db.status().is_removed() => {
+        Ok(None) | Err(_) if replica.status().is_removed() => {
             removal_from_own_replica(ctx).await.map(Some)
         }
         result => result,
@@ -99,7 +99,7 @@ pub(super) async fn ask(ctx: &Context) -> Result<Option<Removal>> {
     let replica = ctx.node.replica();
     let cluster = replica.cluster.clone().context("find the cluster's certificate")?;
 
-    let status = replica.db.status();
+    let status = replica.status();
     let own = status.addresses.get(&status.node).cloned();
     let mut addresses: BTreeSet<String> = status.addresses.into_values().collect();
     addresses.extend(ctx.local.members().await?);

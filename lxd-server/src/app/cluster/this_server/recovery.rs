@@ -45,7 +45,7 @@ impl Task<Context> for ReplicaRecovery {
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
         let replica = ctx.node.replica();
-        let Some(reason) = replica.db.status().stopped else {
+        let Some(reason) = replica.status().stopped else {
             self.almost_full = check_disk(ctx, self.almost_full).await;
             return store_member_addresses(ctx, &mut self.stored).await;
         };
@@ -85,7 +85,7 @@ impl Task<Context> for ReplicaRecovery {
 
 /// Stores the addresses of the members on this host, in case its replica is lost.
 async fn store_member_addresses(ctx: &Context, stored: &mut Vec<String>) -> Result<()> {
-    let addresses = ctx.db.replica().status().addresses;
+    let addresses = ctx.db.status().addresses;
     let now: Vec<String> = addresses.into_values().filter(|address| !address.is_empty()).collect();
     if now.is_empty() || now == *stored {
         return Ok(());

@@ -70,7 +70,7 @@ pub(super) async fn attempt(ctx: &Context, lost: &Arc<Replica>) -> Result<()> {
         let replica = replica::prepare(ctx, job, &accepted, key).await?;
         replica::wait_for_own_row(&replica).await?;
         replica::switch_to(ctx, replica).await?;
-        tracing::info!(node = ctx.node.id(), "This server has rejoined its cluster");
+        tracing::info!(node = ctx.node.id().get(), "This server has rejoined its cluster");
         Ok(())
     });
     rejoined.await
@@ -79,7 +79,7 @@ pub(super) async fn attempt(ctx: &Context, lost: &Arc<Replica>) -> Result<()> {
 /// Asks the members in turn for a new node id.
 async fn ask(ctx: &Context, request: &Rejoin) -> Result<Accepted> {
     let cluster = ctx.node.replica().cluster.clone().context("find the cluster's certificate")?;
-    let status = ctx.db.replica().status();
+    let status = ctx.db.status();
 
     // After a recovery, only members that reject this replica belong to the current cluster.
     let rejects = |address: &String| {
@@ -121,6 +121,10 @@ pub async fn readmit(ctx: &Context, fingerprint: &str, request: &Rejoin) -> Resu
     });
     let (name, node, members) = write.await?;
 
-    tracing::warn!(name, node, "A member that lost its replica rejoins with a new node id");
+    tracing::warn!(
+        name,
+        node = node.get(),
+        "A member that lost its replica rejoins with a new node id"
+    );
     accept::acceptance(ctx, node, &key, members)
 }

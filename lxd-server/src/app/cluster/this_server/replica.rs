@@ -79,7 +79,7 @@ pub(super) async fn open_prepared(ctx: &Context, directory: &str) -> Result<Arc<
 /// Waits until a prepared replica has received this member's own row. There is no time limit as long as data arrives.
 pub(super) async fn wait_for_own_row(replica: &Replica) -> Result<()> {
     // The position is read before the row, so an entry that arrives in between ends the wait.
-    let mut applied = replica.db.status().applied;
+    let mut applied = replica.status().applied;
     while own_state(replica).await.is_none() {
         let more = tokio::time::timeout(limits::JOIN_SILENCE, replica.db.applied_after(applied));
         let silent = |_| Error::internal("Timed out while receiving the cluster database");
@@ -90,7 +90,7 @@ pub(super) async fn wait_for_own_row(replica: &Replica) -> Result<()> {
 
 /// Waits until this server is a member according to a prepared replica.
 pub(super) async fn wait_for_membership(replica: &Replica) {
-    let mut applied = replica.db.status().applied;
+    let mut applied = replica.status().applied;
     while own_state(replica).await != Some(State::Member) {
         applied = replica.db.applied_after(applied).await;
     }
@@ -109,7 +109,7 @@ pub(super) async fn switch_to(ctx: &Context, replica: Arc<Replica>) -> Result<()
     let certificate = PublicCertificate::of(&replica)?;
 
     // From this record on, a restart opens the new replica and `RemoveReplica` keeps it.
-    let members: Vec<String> = replica.db.status().addresses.into_values().collect();
+    let members: Vec<String> = replica.status().addresses.into_values().collect();
     ctx.local.use_replica(&replica.directory, &members).await?;
 
     let previous = adopt(ctx, replica, certificate);

@@ -9,7 +9,7 @@ pub(in crate::app) use sender::{LocalVolume, read_volumes};
 pub use sender::{has_subvolumes, send_data};
 
 use crate::error::Error;
-use base::id::{MoveId, TemporaryId};
+use base::id::{MemberId, MoveId, TemporaryId};
 use host::storage::volumes::Format;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,7 @@ pub struct DataRequest {
     /// A new id for the stream, and for temporary copies at both ends.
     pub(in crate::app) id: TemporaryId,
     /// The node id of the member that receives the data.
-    receiver: u64,
+    receiver: MemberId,
     /// The names of snapshots, and `None` for the volume.
     pub(in crate::app) parts: Vec<Option<String>>,
     pub(in crate::app) format: Format,

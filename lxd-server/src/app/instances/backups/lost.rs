@@ -13,7 +13,7 @@ use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::{replicas, snapshots};
 use crate::error::{Error, Result};
 use crate::peers::lookup;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 
@@ -25,7 +25,7 @@ pub struct Handover {
     project: String,
     name: String,
     /// The node id of the receiver.
-    node: u64,
+    node: MemberId,
 }
 
 /// Returns whether an instance belongs to this member, and its root disk is missing or in a failed pool.
@@ -86,7 +86,7 @@ pub(super) async fn take(ctx: &Context, row: &Instance) -> Result<bool> {
 }
 
 /// Returns an error if an instance has a replica, which is its last copy, or if the member `node` is about to get one.
-pub(super) fn require_no_replica(tx: &mut Tx<'_>, id: InstanceId, node: u64) -> Result<()> {
+pub(super) fn require_no_replica(tx: &mut Tx<'_>, id: InstanceId, node: MemberId) -> Result<()> {
     let all = replicas::of_instance(tx, id)?;
     if all.iter().any(|replica| replica.complete().is_some()) {
         return Err(Error::invalid(
@@ -101,7 +101,7 @@ pub(super) fn require_no_replica(tx: &mut Tx<'_>, id: InstanceId, node: u64) -> 
     Ok(())
 }
 
-fn change_owner(tx: &mut Tx<'_>, id: InstanceId, from: u64, to: u64) -> Result<()> {
+fn change_owner(tx: &mut Tx<'_>, id: InstanceId, from: MemberId, to: MemberId) -> Result<()> {
     let row = expand::by_id(tx, id)?.row;
     if row.node == to {
         return Ok(());

@@ -28,7 +28,7 @@ use crate::error::{Error, Kind, Result};
 use crate::jobs::{Finish, Outcome, Undo};
 use crate::operations::Progress;
 use base::failpoint::reached;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use host::facts;
 use host::programs::cancellable;
 use host::storage::volumes::Claim;
@@ -186,7 +186,7 @@ fn admit(
     tx: &mut Tx<'_>,
     who: &Caller,
     id: InstanceId,
-    node: u64,
+    node: MemberId,
     index: &Index,
 ) -> Result<(Saved, Option<u64>)> {
     let present = Instance { node, ..expand::by_id(tx, id)?.row };

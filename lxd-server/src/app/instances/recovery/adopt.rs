@@ -17,7 +17,7 @@ use crate::db::tables::volumes::{self, Kind, Volume};
 use crate::db::tables::{places, projects};
 use crate::error::{self, Error, Result};
 use base::clock;
-use base::id::{InstanceId, SnapshotId, VolumeId};
+use base::id::{InstanceId, MemberId, SnapshotId, VolumeId};
 use host::storage::found;
 use host::storage::volumes::block;
 use serde::Serialize;
@@ -26,7 +26,7 @@ use shared_api::volumes::BLOCK;
 
 /// The values of an adoption that its transaction must not choose, because it may run several times.
 pub(super) struct Chosen {
-    pub(super) node: u64,
+    pub(super) node: MemberId,
     /// The id of the volume unless it keeps its former one.
     pub(super) id: VolumeId,
     /// RFC 3339.
@@ -108,7 +108,7 @@ fn line(one: &Unknown) -> String {
 ///
 /// # Errors
 /// Conflict: the volume cannot be adopted.
-fn missing(tx: &mut Tx<'_>, node: u64, survey: &Survey, one: &Unknown) -> Result<Vec<String>> {
+fn missing(tx: &mut Tx<'_>, node: MemberId, survey: &Survey, one: &Unknown) -> Result<Vec<String>> {
     if one.owner.is_some() {
         return Ok(Vec::new());
     }

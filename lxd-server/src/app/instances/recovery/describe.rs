@@ -10,7 +10,7 @@ use crate::db::tables::objects::POOLS;
 use crate::db::tables::volumes::{self, Kind};
 use crate::db::tables::{profiles, snapshots as snapshot_table};
 use crate::error::Result;
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use host::storage::volumes::Volume;
 use shared_api::backups::Config;
 use shared_api::instances::InstanceSnapshot;
@@ -31,20 +31,20 @@ pub(super) struct Described {
 /// Describes those of these instances that are ready on a member.
 pub(super) fn of_instances(
     tx: &mut Tx<'_>,
-    node: u64,
+    node: MemberId,
     rows: Vec<Instance>,
 ) -> Result<Vec<Described>> {
     describe(tx, node, rows, Vec::new())
 }
 
 /// Describes the ready custom volumes of a member.
-pub(super) fn of_volumes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Described>> {
+pub(super) fn of_volumes(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Described>> {
     let rows = volumes::on_member(tx, node)?;
     describe(tx, node, Vec::new(), rows)
 }
 
 /// Describes an instance or custom volume, if it is ready on this member.
-pub(super) fn one(tx: &mut Tx<'_>, node: u64, id: VolumeId) -> Result<Option<Described>> {
+pub(super) fn one(tx: &mut Tx<'_>, node: MemberId, id: VolumeId) -> Result<Option<Described>> {
     let instance = instances::by_id(tx, id.instance())?;
     let volume = volumes::by_id(tx, id)?.filter(|volume| volume.kind == Kind::Custom);
     Ok(describe(tx, node, Vec::from_iter(instance), Vec::from_iter(volume))?.pop())
@@ -52,7 +52,7 @@ pub(super) fn one(tx: &mut Tx<'_>, node: u64, id: VolumeId) -> Result<Option<Des
 
 fn describe(
     tx: &mut Tx<'_>,
-    node: u64,
+    node: MemberId,
     mut instances: Vec<Instance>,
     mut volumes: Vec<volumes::Volume>,
 ) -> Result<Vec<Described>> {

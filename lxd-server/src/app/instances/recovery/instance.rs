@@ -12,7 +12,7 @@ use crate::db::tables::scope::Scope;
 use crate::db::tables::snapshots::{self, Saved, TakenBy};
 use crate::db::tables::{places, profiles, projects as project_table};
 use crate::error::{Error, Result};
-use base::id::{InstanceId, VolumeId};
+use base::id::{InstanceId, MemberId, VolumeId};
 use host::facts;
 use shared_api::config::instance::{self as keys, EVACUATED_FROM};
 use shared_api::config::{Devices, Map, device};
@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Conflict: the database has the instance at another place.
 pub(super) fn missing(
     tx: &mut Tx<'_>,
-    node: u64,
+    node: MemberId,
     survey: &Survey,
     one: &Unknown,
 ) -> Result<Vec<String>> {
@@ -196,7 +196,7 @@ fn former_id(one: &Unknown) -> Option<InstanceId> {
 /// Conflict: such a row is on another member, or has data in another pool.
 fn predecessors(
     tx: &mut Tx<'_>,
-    node: u64,
+    node: MemberId,
     survey: &Survey,
     one: &Unknown,
 ) -> Result<Vec<InstanceId>> {

@@ -10,6 +10,7 @@ use crate::db::tables::members;
 use crate::db::tables::objects::{New, Object, POOLS, State};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
+use base::id::MemberId;
 use host::storage::{Pool, existing};
 use shared_api::config::pool;
 use shared_api::name::PoolName;
@@ -61,7 +62,7 @@ pub(super) async fn adopt(ctx: &Context, pool: &Pool, survey: &Survey) -> Result
         if stored(tx, pool)?.is_none() {
             let description = &described.description;
             POOLS.insert(tx, &New { id: new, name, description, kind: &pool.driver })?;
-            POOLS.set_config(tx, new, 0, &shared)?;
+            POOLS.set_config(tx, new, MemberId::NONE, &shared)?;
         }
         let object = Pools::RULES.find(tx, name)?;
         POOLS.set_part(tx, object.id, node, State::Created)?;

@@ -11,7 +11,7 @@ use crate::db::tables::volumes::{self, Kind, Name};
 use crate::db::tables::{instances, places};
 use crate::error::{Error, ErrorContext, Result};
 use crate::jobs::{Job, Undo};
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use host::storage::volumes::Claim;
 use serde::{Deserialize, Serialize};
 
@@ -77,7 +77,7 @@ impl Undo for RecoveredReplica {
 }
 
 /// Returns the names that the volumes of a replica get on the member `node`.
-fn names(tx: &mut Tx<'_>, label: &Label, node: u64) -> Result<Vec<Name>> {
+fn names(tx: &mut Tx<'_>, label: &Label, node: MemberId) -> Result<Vec<Name>> {
     let mut names = vec![root_name(tx, label)?];
     for volume in label.contents.volumes.iter().skip(1) {
         let Name { project, name, .. } = &volume.name;

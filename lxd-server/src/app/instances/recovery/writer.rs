@@ -13,7 +13,7 @@ use crate::db::tables::instances::Instance;
 use crate::db::{Changes, Tx};
 use crate::error::{ErrorContext, Result};
 use crate::tasks::{LastRun, Task};
-use base::id::VolumeId;
+use base::id::{MemberId, VolumeId};
 use futures::FutureExt;
 use host::storage::descriptions::{self, Description, Version};
 use host::storage::volumes::Volume;
@@ -157,12 +157,12 @@ impl Wanted {
     }
 }
 
-fn of_instances(tx: &mut Tx<'_>, rows: Vec<Instance>, node: u64) -> Result<Values<Wanted>> {
+fn of_instances(tx: &mut Tx<'_>, rows: Vec<Instance>, node: MemberId) -> Result<Values<Wanted>> {
     let all = describe::of_instances(tx, node, rows)?.into_iter();
     all.map(|one| Ok((one.id.instance(), Wanted::of(one)?))).collect()
 }
 
-fn of_volumes(tx: &mut Tx<'_>, node: u64) -> Result<Vec<Wanted>> {
+fn of_volumes(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Wanted>> {
     describe::of_volumes(tx, node)?.into_iter().map(Wanted::of).collect()
 }
 

@@ -10,6 +10,7 @@ use crate::db::Tx;
 use crate::db::tables::instances::Instance;
 use crate::db::tables::{profiles, snapshots};
 use crate::error::{Error, Result};
+use base::id::MemberId;
 use serde::{Deserialize, Serialize};
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances::InstancePost;
@@ -49,7 +50,7 @@ pub(super) fn arrived(
     tx: &mut Tx<'_>,
     present: &Expanded,
     new: &Move,
-    node: u64,
+    node: MemberId,
 ) -> Result<Expanded> {
     let Overrides { project, config, devices, profiles } = new.overrides.clone();
     let name = new.name.clone();

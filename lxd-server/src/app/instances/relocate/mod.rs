@@ -28,7 +28,7 @@ use crate::db::tables::scope::Scope;
 use crate::error::{Error, Kind, Result};
 use crate::operations::NewOperation;
 use crate::peers::lookup::OtherMember;
-use base::id::{MoveId, PointId};
+use base::id::{MemberId, MoveId, PointId};
 use destination::Overrides;
 use serde::{Deserialize, Serialize};
 use shared_api::instances::InstancePost;
@@ -45,7 +45,7 @@ pub struct Move {
     /// Whether the instance runs, and has to run at its new place.
     is_active: bool,
     /// The node id of the owner.
-    owner: u64,
+    owner: MemberId,
     /// The new pool.
     pool: String,
     /// The new name.

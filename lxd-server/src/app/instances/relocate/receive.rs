@@ -25,7 +25,7 @@ use crate::error::Result;
 use crate::jobs::{Job, Undo};
 use crate::operations::{NewOperation, Progress};
 use base::failpoint::reached;
-use base::id::InstanceId;
+use base::id::{InstanceId, MemberId};
 use host::storage::volumes::{self, Claim};
 use serde::{Deserialize, Serialize};
 use shared_api::config::usable::{Changes, changed};
@@ -154,7 +154,7 @@ async fn admit(ctx: &Context, new: &Move, present: &Expanded, arrived: &Expanded
 struct Handover<'a> {
     id: InstanceId,
     new: &'a Move,
-    node: u64,
+    node: MemberId,
     volumes: &'a [Arriving],
 }
 

@@ -25,7 +25,7 @@ use crate::jobs::{Job, Undo};
 use crate::operations::Progress;
 use crate::peers::lookup::OtherMember;
 use base::failpoint::reached;
-use base::id::{InstanceId, MoveId};
+use base::id::{InstanceId, MemberId, MoveId};
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use tokio_util::sync::CancellationToken;
@@ -195,7 +195,7 @@ impl OldPlace for MovingData {
 
     const ANSWERED: &'static str = "move: answered";
 
-    async fn begin(&self, ctx: &Context, new: &Move, node: u64) -> Result<()> {
+    async fn begin(&self, ctx: &Context, new: &Move, node: MemberId) -> Result<()> {
         let project = new.overrides.project.as_ref().unwrap_or(&self.project);
         let to = Place { node, pool: &new.pool, project, name: &new.name };
         ctx.db.write_idempotent(|tx| moves::begin(tx, self.id, &to)).await?;

@@ -4,6 +4,7 @@ use super::*;
 use crate::app::model::expand::{self, Expanded};
 use crate::db::tables::{profiles, projects};
 use crate::db::testing::{self, Testing};
+use base::id::MemberId;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -64,7 +65,7 @@ async fn database() -> Testing {
     db
 }
 
-fn expanded(tx: &mut Tx<'_>, rows: Vec<Instance>, _: u64) -> Result<Values<Expanded>> {
+fn expanded(tx: &mut Tx<'_>, rows: Vec<Instance>, _: MemberId) -> Result<Values<Expanded>> {
     Ok(expand::expand_all(tx, rows)?.into_iter().map(|one| (one.row.id, one)).collect())
 }
 
@@ -86,8 +87,8 @@ async fn check(db: &Database, view: &mut InstanceView<Expanded>) {
     let selection = view.selection;
     let all = db.read_local(|tx| {
         let mut rows = instances::in_cluster(tx)?;
-        rows.retain(|row| selection == Selection::All || row.node == 1);
-        expanded(tx, rows, 1)
+        rows.retain(|row| selection == Selection::All || row.node == MemberId::new(1));
+        expanded(tx, rows, MemberId::new(1))
     });
     let all = all.await.unwrap();
     assert_eq!(*view.values(), all);

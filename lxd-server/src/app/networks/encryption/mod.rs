@@ -16,6 +16,7 @@ use crate::db::tables::objects::{NETWORKS, Object};
 use crate::error::{Error, Result};
 use crate::peers::lookup::{self, OtherMember};
 use crate::tasks;
+use base::id::MemberId;
 use base::{clock, limits};
 use futures::future::try_join_all;
 use host::network::{Encryption, KeyFiles, PublicKey, end_cleartext};
@@ -74,7 +75,7 @@ pub(super) async fn settings(
     ctx: &Context,
     network: &HostObject,
     stored: Option<&Object>,
-    hosts: &BTreeMap<u64, IpAddr>,
+    hosts: &BTreeMap<MemberId, IpAddr>,
 ) -> Result<Option<Encryption>> {
     let files = KeyFiles::of(&ctx.dir, &network.name);
     let Some(port) = encryption::port(&network.config) else {
@@ -146,7 +147,7 @@ async fn publish_first(ctx: &Context, network: &str, key: PublicKey) {
 fn publish(
     tx: &mut Tx<'_>,
     network: &Object,
-    node: u64,
+    node: MemberId,
     keys: &[PublicKey],
     expiry: Option<Timestamp>,
 ) -> Result<()> {

@@ -18,6 +18,7 @@ use crate::peers::notify::{self, Notice};
 use crate::tasks::{LastRun, Task};
 use base::clock;
 use base::failpoint::reached;
+use base::id::MemberId;
 use futures::FutureExt;
 use host::network::{KeyFiles, PublicKey};
 use jiff::Timestamp;
@@ -173,7 +174,7 @@ async fn with_files<T>(
 
 /// Returns the node id of the member that replaces its key now. Members take turns, because a switch starts a
 /// handshake with each peer, which fails for a key that the peer has just given up.
-fn next_to_rotate(network: &Object, now: Timestamp) -> Option<u64> {
+fn next_to_rotate(network: &Object, now: Timestamp) -> Option<MemberId> {
     first_expired(network, now).map(|part| part.node)
 }
 
@@ -206,7 +207,7 @@ mod tests {
         format!("{}=", "A".repeat(43))
     }
 
-    fn part(node: u64, keys: &str, expiry: &str) -> Part {
+    fn part(node: MemberId, keys: &str, expiry: &str) -> Part {
         let config = [(PUBLIC_KEYS, keys), (KEY_EXPIRY, expiry)];
         let config = Map::from(config.map(|(key, value)| (key.to_owned(), value.to_owned())));
         Part { node, member: format!("node{node}"), state: State::Created, config }
@@ -221,13 +222,26 @@ mod tests {
             let state = State::Created;
             let parts = parts.to_vec();
             let network = Object { id: 1, name, description, kind, state, config, parts };
-            next_to_rotate(&network, "2030-01-01T00:00:00Z".parse().unwrap())
+            next_to_rotate(&network, "2030-01-01T00:00:00Z".parse().unwrap()).map(MemberId::get)
         };
         let key = &key();
-        assert_eq!(next(&[part(1, key, future), part(2, key, past), part(3, key, past)]), Some(2));
-        assert_eq!(next(&[part(1, "", past), part(2, key, "")]), Some(2));
-        assert_eq!(next(&[part(1, &format!("{key},{key}"), future)]), Some(1));
-        assert_eq!(next(&[part(1, key, future), part(2, "", "")]), None);
+        assert_eq!(
+            next(&[
+                part(MemberId::new(1), key, future),
+                part(MemberId::new(2), key, past),
+                part(MemberId::new(3), key, past)
+            ]),
+            Some(2)
+        );
+        assert_eq!(
+            next(&[part(MemberId::new(1), "", past), part(MemberId::new(2), key, "")]),
+            Some(2)
+        );
+        assert_eq!(next(&[part(MemberId::new(1), &format!("{key},{key}"), future)]), Some(1));
+        assert_eq!(
+            next(&[part(MemberId::new(1), key, future), part(MemberId::new(2), "", "")]),
+            None
+        );
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -237,12 +251,12 @@ mod tests {
         let expiry = next_expiry();
         let replace = |tx: &mut Tx<'_>| {
             let network = Networks::RULES.find(tx, "blue")?;
-            publish(tx, &network, 1, &keys, Some(expiry))
+            publish(tx, &network, MemberId::new(1), &keys, Some(expiry))
         };
         let create = db.write_idempotent(|tx| {
             NETWORKS.insert(tx, &New { id: 7, name: "blue", description: "", kind: "bridge" })?;
-            NETWORKS.set_key(tx, 7, 0, ENCRYPTION, Some("true".to_owned()))?;
-            NETWORKS.set_part(tx, 7, 1, State::Created)?;
+            NETWORKS.set_key(tx, 7, MemberId::NONE, ENCRYPTION, Some("true".to_owned()))?;
+            NETWORKS.set_part(tx, 7, MemberId::new(1), State::Created)?;
             replace(tx)
         });
         create.await.unwrap();

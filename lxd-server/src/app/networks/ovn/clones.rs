@@ -47,5 +47,5 @@ pub(super) async fn detect(ctx: &Context) -> Result<()> {
 }
 
 fn is_only_voter(ctx: &Context) -> bool {
-    ctx.db.replica().status().voters.iter().all(|voter| *voter == ctx.node.id())
+    ctx.db.status().voters.iter().all(|voter| *voter == ctx.node.id())
 }

@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::{chassis as names, config, logical_networks, members};
 use crate::error::{Error, Result};
+use base::id::MemberId;
 use host::network::ovn::chassis::{self, Chassis, UplinkInterface};
 use shared_api::config::Effective;
 use shared_api::config::ovn::{INTEGRATION_BRIDGE, NO_UPLINK, uplink};
@@ -31,7 +32,7 @@ pub(in crate::app::networks) struct Attempt {
 #[derive(PartialEq)]
 struct Wanted {
     /// The node id, which changes when a server joins a cluster.
-    node: u64,
+    node: MemberId,
     has_networks: bool,
     /// The interfaces, by the names of the uplinks.
     uplinks: BTreeMap<String, String>,
@@ -142,7 +143,7 @@ async fn attempt(ctx: &Context, chassis: &Chassis, wanted: Wanted) -> Attempt {
     Attempt { wanted, ended: Instant::now(), outcome, is_complete }
 }
 
-fn wanted(tx: &mut Tx<'_>, node: u64, except: Option<&str>) -> Result<Wanted> {
+fn wanted(tx: &mut Tx<'_>, node: MemberId, except: Option<&str>) -> Result<Wanted> {
     let mut names = logical_networks::uplinks(tx, except)?;
     if !names.is_empty() && members::get(tx, node)?.is_none_or(|own| own.witness) {
         names.clear();

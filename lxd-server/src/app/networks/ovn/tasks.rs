@@ -86,5 +86,5 @@ async fn update(ctx: &Context) {
 }
 
 fn leads(ctx: &Context) -> bool {
-    ctx.db.replica().status().leads()
+    ctx.db.status().leads()
 }

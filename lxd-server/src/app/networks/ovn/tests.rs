@@ -7,6 +7,7 @@ use crate::app::everywhere::ObjectKind;
 use crate::db::new_id;
 use crate::db::tables::objects::{NETWORKS, New, State};
 use crate::db::testing::{self, Testing};
+use base::id::MemberId;
 use shared_api::config::Map;
 
 const UPLINK: &str = "ipv4.gateway=192.0.2.1/24 ipv4.ovn.ranges=192.0.2.10-192.0.2.11 \
@@ -26,7 +27,7 @@ async fn put(db: &Testing, name: &str, kind: &str, keys: &str) -> Result<Map, St
             NETWORKS.set_state(tx, new.id, State::Created)?;
         }
         let (id, former) = former.map_or((new.id, Map::new()), |one| (one.id, one.config));
-        NETWORKS.set_config(tx, id, 0, config)?;
+        NETWORKS.set_config(tx, id, MemberId::NONE, config)?;
         let stored = Networks::RULES.find(tx, name)?;
         Networks::assign(tx, &stored, &former)?;
         let network = Networks::RULES.find(tx, name)?;
@@ -136,7 +137,7 @@ async fn a_given_address_of_a_router_must_not_be_that_of_a_member() {
     let db = with_uplink().await;
     let taken = db.write_idempotent(|tx| {
         let id = Networks::RULES.find(tx, "up")?.id;
-        NETWORKS.set_key(tx, id, 1, ROUTER, Some("192.0.2.10".to_owned()))
+        NETWORKS.set_key(tx, id, MemberId::new(1), ROUTER, Some("192.0.2.10".to_owned()))
     });
     taken.await.unwrap();
     let given = format!("{HIDDEN} {ROUTER}=192.0.2.10");

@@ -9,13 +9,14 @@ use crate::db::tables::objects::{Object, State};
 use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::{chassis, config, load_balancers, logical_networks, network_acls};
 use crate::error::Result;
+use base::id::MemberId;
 use host::network::ovn::{Acl, Logical, Port, Topology};
 use shared_api::config::device;
 use shared_api::networks::NetworkAcl;
 use std::collections::BTreeMap;
 
 /// The names of the members in OVN, by their node ids.
-type Names = BTreeMap<u64, String>;
+type Names = BTreeMap<MemberId, String>;
 
 /// Returns the topology. `cluster` is the id of this cluster.
 pub(super) fn read(tx: &mut Tx<'_>, cluster: &str) -> Result<Topology> {

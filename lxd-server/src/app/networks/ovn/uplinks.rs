@@ -6,6 +6,7 @@ use crate::db::tables::addresses::{self as stored, Owner};
 use crate::db::tables::objects::{NETWORKS, Object, State};
 use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
+use base::id::MemberId;
 use host::network::{self, NetworkDriver, autoconfigured, ovn};
 use ipnet::IpNet;
 use shared_api::config::ovn::{
@@ -30,7 +31,7 @@ impl Uplink {
     }
 
     /// Returns the interface of a member's host.
-    pub(super) fn interface_on(&self, node: u64) -> String {
+    pub(super) fn interface_on(&self, node: MemberId) -> String {
         self.driver.uplink_interface(&self.network.name, &self.network.config_on(node))
     }
 
@@ -111,7 +112,7 @@ pub(in crate::app::networks) fn assign(
             config.extend(address.map(|address| (key, address.to_string())));
         }
     }
-    NETWORKS.set_config(tx, network.id, 0, &config)
+    NETWORKS.set_config(tx, network.id, MemberId::NONE, &config)
 }
 
 /// The address that a router should get.
@@ -180,8 +181,8 @@ fn router_address(
         }
         (wish, _) => {
             // The request has been stored, and its address must not count as that of another owner.
-            NETWORKS.set_key(tx, network.id, 0, &router_key(family), None)?;
-            used.extend(stored::used(tx, family, Owner::Member(0))?);
+            NETWORKS.set_key(tx, network.id, MemberId::NONE, &router_key(family), None)?;
+            used.extend(stored::used(tx, family, Owner::Member(MemberId::NONE))?);
             let Wish::Given(address) = wish else {
                 let mut all = ranges.iter().flat_map(|(from, to)| addresses::between(*from, *to));
                 return all

@@ -1,6 +1,7 @@
 //! The results of a measurement, and the likely causes of lost packets.
 
 use super::wire::{Answer, Answers, Host, JOINER};
+use base::id::MemberId;
 use host::network::probe::{Arrivals, End, Size};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -9,9 +10,9 @@ use std::net::IpAddr;
 #[derive(Default)]
 pub(super) struct Measurement {
     /// The hosts that have taken every step. Missing packets of the others prove nothing.
-    hosts: BTreeMap<u64, Host>,
-    arrivals: BTreeMap<u64, Arrivals>,
-    failures: BTreeMap<u64, String>,
+    hosts: BTreeMap<MemberId, Host>,
+    arrivals: BTreeMap<MemberId, Arrivals>,
+    failures: BTreeMap<MemberId, String>,
 }
 
 /// A direction between two hosts that does not work.
@@ -50,7 +51,7 @@ pub(super) enum Cause {
 /// A host in one network.
 #[derive(Clone, Copy)]
 struct Side<'a> {
-    node: u64,
+    node: MemberId,
     host: &'a Host,
     end: &'a End,
     /// Whether another host has the same address, so that packets for it may go to either.
@@ -80,18 +81,18 @@ impl Measurement {
     }
 
     /// Returns the members that still take part.
-    pub(super) fn members(&self) -> BTreeSet<u64> {
+    pub(super) fn members(&self) -> BTreeSet<MemberId> {
         self.hosts.keys().copied().filter(|node| *node != JOINER).collect()
     }
 
     /// Returns the reason why a member was not measured.
-    pub(super) fn absence(&self, node: u64) -> Option<&str> {
+    pub(super) fn absence(&self, node: MemberId) -> Option<&str> {
         let reason = self.failures.get(&node).map_or("no response", String::as_str);
         (!self.hosts.contains_key(&node)).then_some(reason)
     }
 
     /// Returns the reason why a member was only measured without its OVN networks.
-    pub(super) fn geneve_absence(&self, node: u64) -> Option<&str> {
+    pub(super) fn geneve_absence(&self, node: MemberId) -> Option<&str> {
         self.hosts.get(&node)?.geneve_absence.as_deref()
     }
 

@@ -19,6 +19,7 @@ use crate::context::Context;
 use crate::db::tables::members::{self, Member, State};
 use crate::db::tables::objects::NETWORKS;
 use crate::error::Result;
+use base::id::MemberId;
 use findings::list;
 use measurement::Measurement;
 use shared_api::finding::TunnelReport;
@@ -78,7 +79,7 @@ pub async fn report(ctx: &Context) -> Result<TunnelReport> {
 fn unchecked<'a>(
     tunnels: &str,
     members: &[Member],
-    absence: impl Fn(u64) -> Option<&'a str>,
+    absence: impl Fn(MemberId) -> Option<&'a str>,
 ) -> Vec<String> {
     let mut absent = BTreeMap::<&str, BTreeSet<&str>>::new();
     for member in members {

@@ -14,6 +14,7 @@ use crate::db::tables::objects::Object;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::peers::lookup::{self, OtherMember};
 use crate::tasks;
+use base::id::MemberId;
 use futures::future::join_all;
 use host::network::probe::{End, Interfaces, Probe, Route, geneve_ends};
 use shared_api::config::{Effective, setting};
@@ -141,7 +142,7 @@ async fn listen(ctx: &Context, request: &Request) -> Result<Host> {
 }
 
 /// Returns the MTUs of the OVN networks by their names.
-fn logical_mtus(networks: &[Object], node: u64) -> BTreeMap<String, u32> {
+fn logical_mtus(networks: &[Object], node: MemberId) -> BTreeMap<String, u32> {
     let logical =
         networks.iter().filter(|one| ovn::is_logical(&one.kind) && !one.state.is_pending());
     logical

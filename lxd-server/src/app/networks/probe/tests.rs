@@ -2,15 +2,16 @@
 
 use super::wire::Host;
 use super::*;
+use base::id::MemberId;
 use host::network::probe::{End, Size};
 
 /// Hosts with the names `n1`, `n2`, and so on.
 struct Simulated {
-    hosts: BTreeMap<u64, Host>,
+    hosts: BTreeMap<MemberId, Host>,
     /// The largest packet that passes from the first host to the second.
     passes: fn(u64, u64) -> Option<Size>,
     /// A host that only answers the first request.
-    lost: Option<u64>,
+    lost: Option<MemberId>,
     steps: usize,
 }
 
@@ -29,7 +30,10 @@ impl Simulated {
                 is_up: true,
             };
             let ends = (0..networks).map(|network| (format!("br{network}"), end)).collect();
-            (number.into(), Host { name: format!("n{number}"), ends, ..Host::default() })
+            (
+                MemberId::new(number.into()),
+                Host { name: format!("n{number}"), ends, ..Host::default() },
+            )
         };
         Self {
             hosts: (1..=members).map(host).collect(),
@@ -39,9 +43,9 @@ impl Simulated {
         }
     }
 
-    fn answer(&self, node: u64, step: Step) -> Answer {
+    fn answer(&self, node: MemberId, step: Step) -> Answer {
         let host = &self.hosts[&node];
-        let arrival = |from: &u64| Some((*from, (self.passes)(*from, node)?));
+        let arrival = |from: &MemberId| Some((*from, (self.passes)(from.get(), node.get())?));
         let senders = BTreeMap::from_iter(self.hosts.keys().filter_map(arrival));
 
         match step {
@@ -81,20 +85,28 @@ async fn a_large_cluster_takes_one_round_and_a_firewall_gives_one_finding() {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_that_stops_answering_is_neither_fine_nor_broken() {
-    let mut cluster = Simulated { lost: Some(3), ..Simulated::new(3, 1) };
+    let mut cluster = Simulated { lost: Some(MemberId::new(3)), ..Simulated::new(3, 1) };
     cluster.passes = |from, _| (from != 3).then_some(Size::Full);
 
     let measurement = measure(&mut cluster, None).await.unwrap();
     assert_eq!(findings::of(&measurement), []);
-    assert_eq!([2, 3].map(|node| measurement.absence(node)), [None, Some("no response")]);
+    assert_eq!(
+        [2, 3].map(|node| measurement.absence(MemberId::new(node))),
+        [None, Some("no response")]
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_wrong_end_is_reported_once_and_not_as_a_firewall() {
     let check = async |change: fn(&mut End), text: &str| {
         let mut cluster = Simulated { passes: |_, _| None, ..Simulated::new(2, 1) };
-        cluster.hosts.get_mut(&1).unwrap().resolved.insert(2, Some([192, 0, 2, 2].into()));
-        cluster.hosts.get_mut(&2).unwrap().ends.values_mut().for_each(change);
+        cluster
+            .hosts
+            .get_mut(&MemberId::new(1))
+            .unwrap()
+            .resolved
+            .insert(MemberId::new(2), Some([192, 0, 2, 2].into()));
+        cluster.hosts.get_mut(&MemberId::new(2)).unwrap().ends.values_mut().for_each(change);
 
         let problems = cluster.problems().await;
         assert!(matches!(&problems[..], [only] if only.contains(text)), "{problems:?}");

@@ -1,16 +1,17 @@
 //! The messages of a measurement.
 
 use crate::app::networks::host_names::Hosts;
+use base::id::MemberId;
 use host::network::probe::{Arrivals, End};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// The node id that stands for a joiner. It is ordered after the members, like the id that the joiner will get.
-pub(super) const JOINER: u64 = u64::MAX;
+pub(super) const JOINER: MemberId = MemberId::new(u64::MAX);
 
 /// The answers by node id. Members that have not answered are missing.
-pub type Answers = BTreeMap<u64, Answer>;
+pub type Answers = BTreeMap<MemberId, Answer>;
 
 /// A request to take a step of a measurement. All steps are correct to repeat.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -22,7 +23,7 @@ pub struct Request {
     /// The cluster address of the joiner, if the measurement is for one.
     pub(super) joiner: Option<String>,
     /// The members that have answered so far. [`Step::Listen`] goes to all.
-    pub(super) members: BTreeSet<u64>,
+    pub(super) members: BTreeSet<MemberId>,
     /// The networks in which to send, each with the end of the joiner if there is one.
     pub(super) networks: BTreeMap<String, Option<IpAddr>>,
     /// The addresses at which the hosts receive the test packets of OVN networks.

@@ -2,11 +2,16 @@
 //! quorum.
 
 use super::*;
+use base::id::MemberId;
 use proptest::prelude::*;
+
+fn ids(numbers: &[u64]) -> BTreeSet<MemberId> {
+    numbers.iter().copied().map(MemberId::new).collect()
+}
 
 fn seen(id: u64) -> MemberView {
     MemberView {
-        id,
+        id: MemberId::new(id),
         address: format!("10.0.0.{id}:8443"),
         joining: false,
         online: true,
@@ -21,9 +26,9 @@ fn seen(id: u64) -> MemberView {
 
 fn view(voters: &[u64], learners: &[u64], members: Vec<MemberView>) -> View {
     View {
-        leader: 1,
-        voters: voters.iter().copied().collect(),
-        learners: learners.iter().copied().collect(),
+        leader: MemberId::new(1),
+        voters: ids(voters),
+        learners: ids(learners),
         changing: false,
         addresses: BTreeMap::new(),
         members,
@@ -45,27 +50,27 @@ fn apply(view: &mut View, step: Step) {
         }
         Step::SetVoters(voters) => {
             view.changing = false;
-            let all: BTreeSet<u64> = view.voters.union(&view.learners).copied().collect();
+            let all: BTreeSet<MemberId> = view.voters.union(&view.learners).copied().collect();
             view.learners = all.difference(&voters).copied().collect();
             view.voters = voters;
         }
         Step::Transfer(to) => view.leader = to,
-        Step::AddStandby(id) => find(view, id).standby = true,
-        Step::DropStandby(id) => find(view, id).standby = false,
+        Step::AddStandby(id) => find(view, id.get()).standby = true,
+        Step::DropStandby(id) => find(view, id.get()).standby = false,
     }
 }
 
 fn find(view: &mut View, id: u64) -> &mut MemberView {
-    view.members.iter_mut().find(|member| member.id == id).unwrap()
+    view.members.iter_mut().find(|member| member.id.get() == id).unwrap()
 }
 
 #[test]
 fn a_member_that_is_shut_down_is_no_standby() {
     let stopped = MemberView { shut_down: true, standby: true, ..seen(4) };
     let mut cluster = view(&[1, 2, 3], &[4], vec![seen(1), seen(2), seen(3), stopped]);
-    assert_eq!(plan(&cluster), Some(Step::DropStandby(4)));
+    assert_eq!(plan(&cluster), Some(Step::DropStandby(MemberId::new(4))));
 
-    apply(&mut cluster, Step::DropStandby(4));
+    apply(&mut cluster, Step::DropStandby(MemberId::new(4)));
     assert_eq!(plan(&cluster), None);
 }
 
@@ -108,12 +113,12 @@ fn a_growing_cluster_has_the_same_roles_as_with_lxd() {
     ] {
         cluster.members.push(MemberView { joining: true, ..seen(joiner) });
         settle(&mut cluster);
-        assert!(cluster.learners.contains(&joiner), "a joiner only gets a replica");
+        assert!(cluster.learners.contains(&MemberId::new(joiner)), "a joiner only gets a replica");
         find(&mut cluster, joiner).joining = false;
         settle(&mut cluster);
-        assert_eq!(cluster.voters, voters.into_iter().collect(), "after {joiner} joined");
+        assert_eq!(cluster.voters, ids(&voters), "after {joiner} joined");
         let standing = cluster.members.iter().filter(|member| member.standby);
-        assert_eq!(standing.map(|member| member.id).collect::<Vec<_>>(), standbys);
+        assert_eq!(standing.map(|member| member.id.get()).collect::<Vec<_>>(), standbys);
     }
 }
 
@@ -123,7 +128,7 @@ fn all_joiners_get_replicas_at_once() {
     let mut cluster =
         view(&[1], &[], [1].map(seen).into_iter().chain((2..=20).map(joining)).collect());
     let Some(Step::AddReplicas(added)) = plan(&cluster) else { panic!("{:?}", plan(&cluster)) };
-    assert!(added.into_keys().eq(2..=20));
+    assert!(added.into_keys().map(MemberId::get).eq(2..=20));
     assert_eq!(settle(&mut cluster), 1);
 }
 
@@ -133,7 +138,7 @@ fn an_offline_voter_is_replaced_by_a_standby_or_keeps_its_vote() {
     find(&mut cluster, 5).standby = true;
     find(&mut cluster, 2).online = false;
     settle(&mut cluster);
-    assert_eq!(cluster.voters, BTreeSet::from([1, 3, 5]));
+    assert_eq!(cluster.voters, ids(&[1, 3, 5]));
     let mut small = view(&[1, 2, 3], &[], (1..=3).map(seen).collect());
     find(&mut small, 2).online = false;
     assert_eq!(plan(&small), None);
@@ -146,7 +151,7 @@ fn an_evacuated_leader_is_replaced_and_loses_its_vote_if_another_member_can_vote
         settle(&mut cluster);
         find(&mut cluster, 1).evacuated = true;
         settle(&mut cluster);
-        assert_eq!((cluster.leader, cluster.voters), (2, voters.into_iter().collect()));
+        assert_eq!((cluster.leader.get(), cluster.voters), (2, ids(&voters)));
     }
 }
 
@@ -166,37 +171,37 @@ fn members_are_only_evacuated_while_the_others_have_the_quorum() {
         let mut cluster = view(&[1], &[], (1..=members).map(seen).collect());
         settle(&mut cluster);
         for member in &mut cluster.members {
-            member.evacuated = member.id == away;
-            member.online = member.id != offline;
+            member.evacuated = member.id.get() == away;
+            member.online = member.id.get() != offline;
         }
-        assert_eq!(can_spare(&cluster, 1), expected, "{members} {away} {offline}");
+        assert_eq!(can_spare(&cluster, MemberId::new(1)), expected, "{members} {away} {offline}");
     }
 }
 
 #[test]
 fn a_third_member_leads_to_three_voters_in_one_change() {
     let cluster = view(&[1], &[2, 3], (1..=3).map(seen).collect());
-    assert_eq!(plan(&cluster), Some(Step::SetVoters(BTreeSet::from([1, 2, 3]))));
+    assert_eq!(plan(&cluster), Some(Step::SetVoters(ids(&[1, 2, 3]))));
 }
 
 #[test]
 fn replicas_without_member_are_removed_and_a_removed_leader_transfers_first() {
     let mut cluster = view(&[1, 2, 3], &[9], (1..=3).map(seen).collect());
-    assert_eq!(plan(&cluster), Some(Step::Remove(9)));
+    assert_eq!(plan(&cluster), Some(Step::Remove(MemberId::new(9))));
     settle(&mut cluster);
     cluster.members.remove(0);
-    assert_eq!(plan(&cluster), Some(Step::Transfer(2)));
+    assert_eq!(plan(&cluster), Some(Step::Transfer(MemberId::new(2))));
     settle(&mut cluster);
-    assert_eq!((cluster.leader, &cluster.voters), (2, &BTreeSet::from([2])));
-    assert_eq!(cluster.learners, BTreeSet::from([3]));
+    assert_eq!((cluster.leader.get(), &cluster.voters), (2, &ids(&[2])));
+    assert_eq!(cluster.learners, ids(&[3]));
 }
 
 #[test]
 fn the_only_voter_is_removed_after_another_member_votes() {
     let mut cluster = view(&[1], &[2], vec![seen(2)]);
-    assert_eq!(plan(&cluster), Some(Step::SetVoters(BTreeSet::from([1, 2]))));
+    assert_eq!(plan(&cluster), Some(Step::SetVoters(ids(&[1, 2]))));
     settle(&mut cluster);
-    assert_eq!((cluster.leader, &cluster.voters), (2, &BTreeSet::from([2])));
+    assert_eq!((cluster.leader.get(), &cluster.voters), (2, &ids(&[2])));
     assert!(cluster.learners.is_empty());
 }
 
@@ -206,28 +211,31 @@ fn removing_a_voter_keeps_the_quorum() {
     let mut cluster = view(&[1, 2, 3], &[4], [1, 3, 4].map(seen).to_vec());
     find(&mut cluster, 3).online = false;
     find(&mut cluster, 4).online = false;
-    assert_eq!(plan(&cluster), Some(Step::SetVoters(BTreeSet::from([1]))));
+    assert_eq!(plan(&cluster), Some(Step::SetVoters(ids(&[1]))));
     settle(&mut cluster);
     find(&mut cluster, 3).online = true;
     find(&mut cluster, 4).online = true;
     settle(&mut cluster);
-    assert_eq!(cluster.voters, BTreeSet::from([1, 3, 4]));
+    assert_eq!(cluster.voters, ids(&[1, 3, 4]));
 }
 
 #[test]
 fn an_unfinished_change_of_voters_is_completed() {
     let mut cluster = view(&[1, 2, 3], &[], (1..=3).map(seen).collect());
     cluster.changing = true;
-    assert_eq!(plan(&cluster), Some(Step::SetVoters(BTreeSet::from([1, 2, 3]))));
+    assert_eq!(plan(&cluster), Some(Step::SetVoters(ids(&[1, 2, 3]))));
     assert_eq!(settle(&mut cluster), 1);
 }
 
 #[test]
 fn the_address_of_a_replica_follows_its_member() {
     let mut cluster = view(&[1], &[], vec![seen(1)]);
-    cluster.addresses.insert(1, String::new());
+    cluster.addresses.insert(MemberId::new(1), String::new());
     let address = "10.0.0.1:8443".to_owned();
-    assert_eq!(plan(&cluster), Some(Step::AddReplicas(BTreeMap::from([(1, address)]))));
+    assert_eq!(
+        plan(&cluster),
+        Some(Step::AddReplicas(BTreeMap::from([(MemberId::new(1), address)])))
+    );
     settle(&mut cluster);
     assert!(cluster.learners.is_empty());
 }
@@ -239,7 +247,7 @@ fn votes_move_to_failure_domains_that_are_added_later() {
         find(&mut cluster, id).failure_domain = domain.to_owned();
     }
     settle(&mut cluster);
-    assert_eq!(cluster.voters, BTreeSet::from([1, 4, 6]));
+    assert_eq!(cluster.voters, ids(&[1, 4, 6]));
 }
 
 #[test]
@@ -247,27 +255,27 @@ fn voters_are_spread_over_failure_domains() {
     let mut cluster = view(&[1], &[2, 3, 4], (1..=4).map(seen).collect());
     find(&mut cluster, 4).failure_domain = "other".to_owned();
     settle(&mut cluster);
-    assert_eq!(cluster.voters, BTreeSet::from([1, 2, 4]));
+    assert_eq!(cluster.voters, ids(&[1, 2, 4]));
 }
 
 #[test]
 fn a_witness_gives_two_members_three_votes_and_only_transfers_to_one_that_responds() {
     let mut cluster = view(&[1], &[], vec![seen(1), MemberView { witness: true, ..seen(3) }]);
     settle(&mut cluster);
-    assert_eq!(cluster.voters, BTreeSet::from([1]));
+    assert_eq!(cluster.voters, ids(&[1]));
     cluster.members.push(seen(2));
     settle(&mut cluster);
-    assert_eq!(cluster.voters, BTreeSet::from([1, 2, 3]));
+    assert_eq!(cluster.voters, ids(&[1, 2, 3]));
     // The leader has failed, which the database does not show yet.
-    cluster.leader = 3;
+    cluster.leader = MemberId::new(3);
     find(&mut cluster, 1).caught_up = false;
-    assert_eq!(plan(&cluster), Some(Step::Transfer(2)));
+    assert_eq!(plan(&cluster), Some(Step::Transfer(MemberId::new(2))));
     find(&mut cluster, 2).caught_up = false;
     assert_eq!(plan(&cluster), None);
 }
 
 /// Generates a view, and the ids of all nodes that respond, members or not.
-fn any_view() -> impl Strategy<Value = (View, BTreeSet<u64>)> {
+fn any_view() -> impl Strategy<Value = (View, BTreeSet<MemberId>)> {
     let member = (any::<[bool; 7]>(), 0..3u8, 0..3u8);
     (proptest::collection::vec(member, 1..9), 1..3usize, 0..4usize).prop_map(
         |(drawn, half, standbys_max)| {
@@ -281,11 +289,11 @@ fn any_view() -> impl Strategy<Value = (View, BTreeSet<u64>)> {
                 let joining = joining && !leads && !removed;
                 match if joining { part % 2 } else { part } {
                     0 => {}
-                    1 => drop(view.learners.insert(id)),
-                    _ => drop(view.voters.insert(id)),
+                    1 => drop(view.learners.insert(MemberId::new(id))),
+                    _ => drop(view.voters.insert(MemberId::new(id))),
                 }
                 if online || leads {
-                    live.insert(id);
+                    live.insert(MemberId::new(id));
                 }
                 if removed {
                     continue;
@@ -301,13 +309,13 @@ fn any_view() -> impl Strategy<Value = (View, BTreeSet<u64>)> {
                     ..seen(id)
                 });
             }
-            view.learners.remove(&1);
+            view.learners.remove(&MemberId::new(1));
             (view, live)
         },
     )
 }
 
-fn majority(live: &BTreeSet<u64>, voters: &BTreeSet<u64>) -> bool {
+fn majority(live: &BTreeSet<MemberId>, voters: &BTreeSet<MemberId>) -> bool {
     2 * voters.intersection(live).count() > voters.len()
 }
 
@@ -331,7 +339,7 @@ proptest! {
     fn role_assignment_terminates_and_keeps_the_quorum((mut view, live) in any_view()) {
         for _ in 0..100 {
             let Some(step) = plan(&view) else {
-                let orphan = |id: &u64| is_orphan(&view, *id);
+                let orphan = |id: &MemberId| is_orphan(&view, *id);
                 prop_assert!(!view.learners.iter().any(orphan), "{view:?}");
                 let stuck = is_orphan(&view, view.leader) && !has_successor(&view);
                 prop_assert!(stuck || !view.voters.iter().any(orphan), "{view:?}");
@@ -341,7 +349,7 @@ proptest! {
                 prop_assert!(voters.contains(&view.leader));
                 let new = voters.difference(&view.voters);
                 for id in new {
-                    let member = find(&mut view.clone(), *id).clone();
+                    let member = find(&mut view.clone(), id.get()).clone();
                     prop_assert!(member.online && member.caught_up && !member.joining);
                 }
                 if majority(&live, &view.voters) {
