@@ -7,7 +7,7 @@
 /// creating, restoring and deleting a snapshot,
 /// changing a network forward, creating, changing, renaming, restoring, moving and deleting a custom volume, and
 /// rounds and failovers.
-pub const NAMES: [&str; 76] = [
+pub const NAMES: [&str; 77] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -61,6 +61,7 @@ pub const NAMES: [&str; 76] = [
     "rebuild: prepared",
     "rebuild: replaced",
     "backup: captured",
+    "backup: uploaded",
     "backup: stored",
     "backup test: restored",
     "prune: forgotten",

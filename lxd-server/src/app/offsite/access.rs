@@ -46,6 +46,11 @@ impl Access {
         Self { target, settings, repository, run }
     }
 
+    /// Returns the name of this run in the locks and snapshots of the repository.
+    pub(super) fn run_name(&self) -> &str {
+        &self.repository.hostname
+    }
+
     /// Returns all complete backups, oldest first.
     pub(super) async fn backups(&self, ctx: &Context) -> Result<Vec<Backup>> {
         let all = self.entries(ctx, &[]).await?.into_iter();
@@ -56,12 +61,18 @@ impl Access {
     pub(super) async fn entries(&self, ctx: &Context, tags: &[String]) -> Result<Vec<Entry>> {
         let tags = [&[catalog::MARK.to_owned()], tags].concat();
         let found = self.repository.snapshots(&tags).await.map_err(|error| self.error(&error))?;
-        let mut flaws = ctx.db.read(|tx| table::flaws(tx, self.target.id)).await?;
+
+        // A mark precedes its snapshot, so flaws that are read after the listing cover all of it.
+        let flaws = ctx.db.read(|tx| table::flaws(tx, self.target.id)).await?;
         let damage = self.damage(ctx).await?.unwrap_or_default();
 
         let mut entries = Vec::from_iter(found.into_iter().filter_map(Entry::parse));
-        for Entry { backup, .. } in &mut entries {
-            backup.warning = flaws.remove(&backup.id).unwrap_or_default();
+        for Entry { backup, run, is_unchecked, .. } in &mut entries {
+            let mark = flaws.get(run.as_str());
+            // A restored database also has the marks of runs that succeeded after it was saved.
+            *is_unchecked = mark.is_some() && locks::parse(ctx, run).is_some();
+
+            backup.warning = flaws.get(&backup.id).or(mark).cloned().unwrap_or_default();
             if damage.backups.contains_key(&backup.id) {
                 "Its data in the repository is damaged".clone_into(&mut backup.warning);
             }

@@ -28,6 +28,10 @@ pub(super) struct Entry {
     pub mounts: Map,
     /// Whether it is only the base for a backup. It then has no subject.
     pub is_partial: bool,
+    /// The name of the run that has written the backup. It is empty in backups of earlier releases.
+    pub run: String,
+    /// Whether that run is known not to have recorded its checks.
+    pub is_unchecked: bool,
 }
 
 impl Entry {
@@ -47,6 +51,7 @@ impl Entry {
             ("pool", &subject.pool),
             ("name", &subject.name),
             ("member", location),
+            ("run", &self.run),
         ];
         let values = values.into_iter().filter(|(_, value)| !value.is_empty());
         tags.extend(values.map(|(key, value)| format!("{key}={}", escape(value))));
@@ -91,7 +96,7 @@ impl Entry {
 
         let mounts = tags.iter().filter_map(|tag| tag.strip_prefix(MOUNT)?.split_once('='));
         let mounts = mounts.map(|(path, key)| (unescape(path), unescape(key))).collect();
-        Some(Self { backup, mounts, is_partial })
+        Some(Self { backup, mounts, is_partial, run: get("run"), is_unchecked: false })
     }
 }
 
@@ -143,6 +148,12 @@ pub(super) fn by_id(mut all: Vec<Entry>, id: &str) -> Result<Option<Entry>> {
     Ok(all.pop())
 }
 
+/// Returns the newest of some backups, which are sorted by time. It is only an unchecked one if all are.
+pub(super) fn newest<'a>(all: impl IntoIterator<Item = &'a Entry>) -> Option<&'a Entry> {
+    // The last of several equal elements is the maximum.
+    all.into_iter().max_by_key(|entry| !entry.is_unchecked)
+}
+
 /// Returns whether a caller may read a backup, which contains profiles and volumes of the project of its time.
 pub(super) fn is_visible(who: &Caller, backup: &Backup) -> bool {
     match backup.subject.kind {
@@ -177,6 +188,7 @@ mod tests {
         let mut new = entry("ab", "a,b=c ü%", 7, 1);
         new.backup.cluster = "one".into();
         new.backup.scheduled = true;
+        new.run = "lxd-one-1-2-3".into();
         new.mounts.insert("/srv/a,b=c".into(), "local/x=y".into());
         let tags = new.tags();
         let time = new.backup.created_at;

@@ -98,7 +98,7 @@ impl<'a> Choice<'a> {
         if !is_meant || self.are_rivals(&candidates) {
             return Err(self.uncertain(&candidates));
         }
-        all.pop().ok_or_else(|| self.missing())
+        catalog::newest(&all).cloned().ok_or_else(|| self.missing())
     }
 
     /// Returns the relation of a backup to the requested name, or `None` if it has none.
@@ -243,6 +243,19 @@ mod tests {
         assert_eq!(world.choose(&named("shop")), "b0");
         assert_eq!(world.choose(&with("b1")), "b1");
         assert_eq!(world.choose(&with("b")), "The ids of several backups begin with \"b\"");
+    }
+
+    #[test]
+    fn an_unchecked_backup_is_only_chosen_by_its_id_or_for_lack_of_another() {
+        let mut world = World::default();
+        world.save("own", 1, "shop");
+        world.save("own", 1, "shop");
+        world.entries[1].is_unchecked = true;
+        assert_eq!(world.choose(&named("shop")), "b0");
+        assert_eq!(world.choose(&Selector { id: "b1".into(), ..named("shop") }), "b1");
+
+        world.entries[0].is_unchecked = true;
+        assert_eq!(world.choose(&named("shop")), "b1");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::catalog::{self, Entry};
 use super::contents::{Contents, Item, LockedContents, View};
 use super::duties::{self, Occasion, Work};
 use super::manifest::{DATABASE, MANIFEST, Manifest};
-use super::{PROGRESS, announce, locks, report, shrinkage, volume_of};
+use super::{PROGRESS, announce, locks, report, shrinkage, unchecked, volume_of};
 use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::cluster;
 use crate::app::data::{backups, pause};
@@ -15,7 +15,7 @@ use crate::app::model::member::cluster_id;
 use crate::app::model::{expand, member, projects};
 use crate::context::Context;
 use crate::db::new_id;
-use crate::db::tables::backup_records::{self, Duty, Key, Record};
+use crate::db::tables::backup_records::{self, Duty, Key};
 use crate::db::tables::backup_targets;
 use crate::error::{Error, ErrorContext, Result};
 use crate::operations::{Metadata, Notes, Progress};
@@ -24,16 +24,13 @@ use base::limits::BACKUP_PAUSE_MAX;
 use futures::FutureExt;
 use host::restic::{NewSnapshot, Stored};
 use serde_json::json;
-use shared_api::offsite::{BACKUP_ID, Backup, Kind, Subject, TRANSFER, Transfer};
+use shared_api::offsite::{BACKUP_ID, Kind, Subject, TRANSFER, Transfer};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::size::Size;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use tokio::time::timeout;
-
-/// The flaw of a backup whose problems and sizes were never recorded.
-const UNCHECKED: &str = "It was interrupted before it was checked for missing files";
 
 /// Backs up an instance or a volume of this member, or the database.
 pub async fn create(
@@ -91,24 +88,24 @@ pub(super) async fn back_up(
 
     let key = Key { target: access.target.id, volume: item.volume(), duty: Duty::Backup };
     let record = ctx.db.read(|tx| backup_records::get(tx, key)).await?;
-    let parent = if let Occasion::Retry(due) = occasion {
+    let follows_failure =
+        record.failure.is_some() || record.run.is_some_and(|run| run != access.run);
+    let parent = if follows_failure || matches!(occasion, Occasion::Retry(_)) {
         report(progress, "Opening the repository");
         let series = catalog::series(&cluster_id(ctx), item.object());
         let earlier = access.entries(ctx, &series).await?;
         let mut earlier = Vec::from_iter(earlier.into_iter().map(|entry| entry.backup));
 
-        // Each retry passes here before it writes, so only the newest scheduled backup is in doubt.
+        // Each run after a failed one passes here before it changes the record, so only the newest scheduled backup
+        // is in doubt.
         if let Some(newest) = earlier.iter().rfind(|one| one.scheduled) {
-            let is_due = newest.created_at >= due;
+            let is_due = matches!(occasion, Occasion::Retry(due) if newest.created_at >= due);
             if is_due && record.backup.as_ref() == Some(&newest.id) {
                 return Ok(());
             }
 
-            if is_due || is_unchecked(newest, &record) {
-                let flawed = ctx.db.write_idempotent(|tx| {
-                    backup_targets::add_flaw(tx, key.target, &newest.id, UNCHECKED)
-                });
-                flawed.await?;
+            if is_due || unchecked::is_unrecorded(newest, &record) {
+                unchecked::mark(ctx, access, &newest.id).await?;
             }
         }
         earlier.pop().map(|backup| backup.id)
@@ -123,13 +120,15 @@ pub(super) async fn back_up(
 
     let writer = Writer { ctx, access, item, is_scheduled: occasion.is_scheduled(), progress };
     let mut stored = locks::retry(ctx, access, progress, || writer.write(parent).boxed()).await?;
+    reached("backup: uploaded");
 
     let sizes = shrinkage::compare(&record.sizes, &mut stored, occasion);
     let warning = stored.problems.join("; ");
 
-    // One transaction stores the flaw and the id, so the backup that a record names has been checked.
+    // One transaction replaces the mark by the result of the checks, so a flawed backup never appears good.
     let id = new_id();
     let recorded = ctx.db.write_idempotent(|tx| {
+        backup_targets::delete_flaw(tx, key.target, access.run_name())?;
         if !warning.is_empty() {
             backup_targets::add_flaw(tx, key.target, &stored.id, &warning)?;
         }
@@ -155,13 +154,6 @@ pub(super) async fn back_up(
     let source = paths::target_backup(&access.target.name, &stored.id);
     announce(ctx, who, "offsite-backup-created", source, &subject);
     Ok(())
-}
-
-/// Returns whether a scheduled backup has followed the latest success in its object's record, which does not name it.
-pub(super) fn is_unchecked(backup: &Backup, record: &Record) -> bool {
-    backup.scheduled
-        && Some(backup.created_at) > record.succeeded
-        && record.backup.as_ref() != Some(&backup.id)
 }
 
 impl Writer<'_> {
@@ -227,7 +219,11 @@ impl Writer<'_> {
     }
 
     fn entry(&self, contents: &Contents) -> Entry {
-        Entry { mounts: contents.mounts.clone(), ..self.item.entry(self.ctx, self.is_scheduled) }
+        Entry {
+            mounts: contents.mounts.clone(),
+            run: self.access.run_name().to_owned(),
+            ..self.item.entry(self.ctx, self.is_scheduled)
+        }
     }
 
     /// Stores a view, and deletes it.
@@ -251,6 +247,11 @@ impl Writer<'_> {
 
             if matches!(self.item, Item::Database) && member::is_clustered(ctx) {
                 cluster::write_backup(ctx, &files.join(DATABASE)).await?;
+            }
+
+            // The mark follows the copy of the database, which would otherwise describe itself as unchecked.
+            if !entry.is_partial {
+                unchecked::mark(ctx, self.access, &entry.run).await?;
             }
 
             let tags = &entry.tags();

@@ -68,7 +68,7 @@ async fn remove_stale(ctx: &Context, access: &Access) -> Result<Holders> {
     let failed = |error| access.error(&error);
     let mut remaining = Holders::None;
     for holder in repository.lock_holders().await.map_err(failed)? {
-        let is_alive = match parse(&prefix(ctx), &holder) {
+        let is_alive = match parse(ctx, &holder) {
             // No process of this run is left after its attempt.
             Some(run) if run == access.run => Some(false),
             Some(run) => runs::is_alive(ctx, run).await,
@@ -94,8 +94,8 @@ fn prefix(ctx: &Context) -> String {
     format!("lxd-{:.8}-{}-", cluster_id(ctx), ctx.node.replica().membership.incarnation)
 }
 
-/// Returns the run that a host name stands for, if it belongs to this cluster.
-fn parse(prefix: &str, hostname: &str) -> Option<Run> {
-    let (node, id) = hostname.strip_prefix(prefix)?.split_once('-')?;
+/// Returns the run that a host name stands for, if it belongs to this incarnation of this cluster.
+pub(super) fn parse(ctx: &Context, hostname: &str) -> Option<Run> {
+    let (node, id) = hostname.strip_prefix(&prefix(ctx))?.split_once('-')?;
     Some(Run { node: node.parse().ok()?, id: id.parse().ok()? })
 }

@@ -22,6 +22,7 @@ mod schedule;
 mod shared;
 mod shrinkage;
 pub mod targets;
+mod unchecked;
 
 pub use access::clean;
 pub use catalog::list;

@@ -5,7 +5,7 @@ use super::catalog::{self, Entry};
 use super::contents::Item;
 use super::duties::{self, Occasion, Work};
 use super::runs::Turn;
-use super::{announce, create, locks, report, schedule, targets, task};
+use super::{announce, locks, report, schedule, targets, task, unchecked};
 use crate::access::Caller;
 use crate::app::model::member::cluster_id;
 use crate::context::Context;
@@ -70,7 +70,9 @@ pub(super) async fn run(
 
     // The records are read first, so the entries have the flaws of all backups that the records name.
     let records = ctx.db.read(|tx| backup_records::list(tx, None)).await?;
+    let marks = unchecked::ended_marks(ctx, access).await?;
     let mut own = access.entries(ctx, &[format!("cluster={}", cluster_id(ctx))]).await?;
+    unchecked::delete_unused_marks(ctx, access, marks, &own).await?;
 
     // A restored object can have outdated rules, so these only follow moves.
     let moves = ctx.db.read(backup_heirs::moves).await?;
@@ -80,12 +82,12 @@ pub(super) async fn run(
         }
     }
 
-    // An unchecked backup may have a flaw, so the rules neither count nor delete it.
+    // An unrecorded backup may have a flaw, so the rules neither count nor delete it.
     own.retain(|Entry { backup, .. }| {
         let is_volume = backup.object != Item::Database.object();
         let volume = is_volume.then(|| VolumeId::new(backup.object));
         let key = Key { target: access.target.id, volume, duty: Duty::Backup };
-        !records.get(&key).is_some_and(|record| create::is_unchecked(backup, record))
+        !records.get(&key).is_some_and(|record| unchecked::is_unrecorded(backup, record))
     });
 
     // The rules can change while the prune waits for a lock.

@@ -64,7 +64,7 @@ pub fn flaws(tx: &mut Tx<'_>, id: TargetId) -> Result<Map> {
     Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
 }
 
-/// Records a warning about a backup, unless the target was deleted.
+/// Records a warning about a backup, unless the target was deleted. `backup` is its id or the name of its run.
 pub fn add_flaw(tx: &mut Tx<'_>, id: TargetId, backup: &str, warning: &str) -> Result<()> {
     let insert = "INSERT INTO backup_flaws (backup_target_id, backup, warning)
         SELECT id, ?2, ?3 FROM backup_targets WHERE id = ?1 ON CONFLICT DO NOTHING";

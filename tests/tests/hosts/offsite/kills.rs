@@ -150,7 +150,7 @@ fn a_cancelled_backup_leaves_neither_snapshots_nor_a_blocking_lock() -> Result<(
 }
 
 /// Runs `lxc backup LINE` on node1, whose daemon dies at a failpoint and starts again.
-fn die_at(scene: &mut Scene, failpoint: &str, line: &str) -> Result<()> {
+pub(super) fn die_at(scene: &mut Scene, failpoint: &str, line: &str) -> Result<()> {
     scene.restart(0, Some(failpoint))?;
     let mut client = scene.spawn(0, &format!("backup {line}"))?;
     scene.site.daemons[0].take().context("the daemon runs")?.wait_end()?;

@@ -12,6 +12,7 @@ use tests::{
     wait::wait_until,
 };
 
+use super::kills::die_at;
 use super::scene::{Scene, operations};
 
 /// Keys for backups that are only due again after [`pass_time`].
@@ -80,8 +81,60 @@ fn a_backup_without_recorded_checks_displaces_no_other_and_is_repeated() -> Resu
     set_record(&past)?;
     expect_backups(&scene, &[0], &["node1"; 3])?;
     let all = scene.backups(0, "web")?;
-    let has_warning = |one: &Value| one["warning"].as_str().is_some_and(|text| !text.is_empty());
     ensure!(all.iter().map(has_warning).eq([false, true, false]), "{all:?}");
+    scene.finish()
+}
+
+#[test]
+fn an_unchecked_backup_displaces_no_other_after_a_move_and_a_manual_backup() -> Result<()> {
+    let mut scene = Scene::form("overtaken", 3, Driver::Dir)?;
+    scene
+        .run(0, &format!("lxc init busybox web --target node1; lxc config set web {SCHEDULED}"))?;
+    expect_backups(&scene, &[0], &["node1"])?;
+    let intact = scene.backups(0, "web")?.remove(0);
+
+    scene.restart(0, Some("backup: uploaded"))?;
+    pass_time(&scene, 1)?;
+    // The daemon can die before it answers.
+    let _ = run_task(scene.host(0), "backups");
+    scene.site.daemons[0].take().context("the owner runs")?.wait_end()?;
+
+    // With this record, no retry precedes the manual backup.
+    let record = json!({"served": intact["created_at"]});
+    let update = format!("UPDATE backup_records SET record = '{record}'");
+    cluster::wait_write(scene.host(1), "without-owner")?;
+    scene.host(1).lxd(&["sql", "global", &update], "")?;
+    scene.restart(0, None)?;
+    cluster::wait_write(scene.host(0), "with-owner")?;
+
+    scene.run(0, "lxc move web --target node2; lxc backup create offsite web")?;
+    scene.run(0, "lxc config set web backups.keep=last=1; lxc backup prune offsite")?;
+    let all = scene.backups(0, "web")?;
+    ensure!(all[0]["id"] == intact["id"], "{all:?}");
+    ensure!(all.iter().map(has_warning).eq([false, true, false]), "{all:?}");
+    scene.finish()
+}
+
+#[test]
+fn an_unchecked_manual_backup_is_not_restored_after_a_rename() -> Result<()> {
+    let mut scene = Scene::form("skipped", 1, Driver::Dir)?;
+    scene.launch("web", Driver::Dir)?;
+    scene.run(0, "lxc backup create offsite web")?;
+    scene.set_phase("web", "two")?;
+    die_at(&mut scene, "backup: uploaded", "create offsite web")?;
+
+    scene.run(0, "lxc stop --force web; lxc rename web shop; lxc start shop")?;
+    scene.run(0, "lxc backup prune offsite; lxc backup restore offsite shop --replace")?;
+    ensure!(scene.phase("shop")? == "one");
+    let all = scene.backups(0, "web")?;
+    ensure!(all.iter().map(has_warning).eq([false, true]), "{all:?}");
+
+    // The mark of the run is deleted once it has no snapshot.
+    let id = all[1]["id"].as_str().context("a backup has an id")?;
+    scene.run(0, &format!("lxc backup delete offsite {id}; lxc backup prune offsite"))?;
+    let count = "SELECT 'flaws=' || count(*) AS found FROM backup_flaws";
+    let found = scene.host(0).lxd(&["sql", "global", count], "")?;
+    ensure!(found.contains("flaws=0"), "{found}");
     scene.finish()
 }
 
@@ -182,6 +235,10 @@ fn expect_backups(scene: &Scene, members: &[usize], writers: &[&str]) -> Result<
     let found = Vec::from_iter(backups.iter().filter_map(|backup| backup["location"].as_str()));
     ensure!(found == writers && backups.iter().all(|one| one["scheduled"] == true), "{backups:?}");
     Ok(())
+}
+
+fn has_warning(backup: &Value) -> bool {
+    backup["warning"].as_str().is_some_and(|text| !text.is_empty())
 }
 
 /// Starts the due work of some members, and waits for its end.

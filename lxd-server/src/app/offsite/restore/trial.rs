@@ -10,6 +10,7 @@ use crate::app::instances::state;
 use crate::app::model::projects::Place;
 use crate::app::model::{expand, names, protect};
 use crate::app::offsite::access::Access;
+use crate::app::offsite::catalog::{self, Entry};
 use crate::app::offsite::contents::Item;
 use crate::app::offsite::duties::{self, Work};
 use crate::app::offsite::lineage::Lineage;
@@ -26,7 +27,7 @@ use base::failpoint::reached;
 use base::id::{InstanceId, VolumeId};
 use serde_json::json;
 use shared_api::config::protect::{Backups, SCHEDULE, TEST_SCHEDULE, is_protection_key};
-use shared_api::config::{Devices, Map, device, replicas};
+use shared_api::config::{Devices, Map, device, replicas, setting};
 use shared_api::instances;
 use shared_api::offsite::{Backup, SOURCE, Subject};
 use shared_api::operations::Operation;
@@ -37,8 +38,8 @@ const INSTANCE_KEYS: [(&str, &str); 5] = [
     (TEST_SCHEDULE, "@never"),
     (replicas::COUNT, "0"),
     ("boot.autostart", "false"),
-    ("cluster.evacuate", "stop"),
-    ("security.protection.delete", "false"),
+    (setting::instance::CLUSTER_EVACUATE.name, "stop"),
+    (setting::instance::SECURITY_PROTECTION_DELETE.name, "false"),
 ];
 
 /// Tests the newest backup of an instance of this member.
@@ -70,7 +71,7 @@ pub(in crate::app::offsite) async fn run_test(
     let settings = read.await?;
 
     report(progress, "Opening the repository");
-    let all = access.backups(ctx).await?;
+    let all = access.entries(ctx, &[]).await?;
     let newest = ctx.db.read(|tx| newest(tx, row, &all)).await?;
     progress.add_metadata(SOURCE, json!(newest));
 
@@ -85,18 +86,20 @@ pub(in crate::app::offsite) async fn run_test(
 }
 
 /// Returns the newest backup of an instance that all clients of its project may read, because they can enter the test.
-fn newest(tx: &mut Tx<'_>, row: &Instance, all: &[Backup]) -> Result<Backup> {
+fn newest(tx: &mut Tx<'_>, row: &Instance, all: &[Entry]) -> Result<Backup> {
     let lineage = Lineage::read(tx)?;
     let sees =
         |client: &Object, project: &str| client.names("projects").any(|name| name == project);
     let mut clients = inventory::read_kinds(tx, &[inventory::Kind::Certificate])?;
     clients.retain(|client| sees(client, &row.project));
 
-    let found = all.iter().rfind(|backup| {
-        lineage.identity(backup) == row.id.volume()
+    let readable = all.iter().filter(|Entry { backup, is_partial, .. }| {
+        !is_partial
+            && lineage.identity(backup) == row.id.volume()
             && clients.iter().all(|client| sees(client, &backup.subject.project))
     });
-    found.cloned().ok_or_else(|| Error::not_found("This instance has no backup in the target"))
+    let found = catalog::newest(readable).map(|entry| entry.backup.clone());
+    found.ok_or_else(|| Error::not_found("This instance has no backup in the target"))
 }
 
 impl Restore<'_> {
