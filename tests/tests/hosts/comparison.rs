@@ -454,7 +454,15 @@ const ONLY_OURS: [&str; 7] = [
     "instance_types",
 ];
 
-fn comparable(how: Compare, (code, stdout, stderr): &(i32, String, String)) -> String {
+/// The result of a command line.
+struct Printed {
+    code: i32,
+    stdout: String,
+    stderr: String,
+}
+
+fn comparable(how: Compare, printed: &Printed) -> String {
+    let Printed { code, stdout, stderr } = printed;
     let is_common = |line: &&str| !ONLY_OURS.iter().any(|name| line.contains(name));
     let stdout = stdout.split_inclusive('\n').filter(is_common).collect::<String>();
     // Debian's client returns to the start of the line even if it has shown no progress.
@@ -467,12 +475,13 @@ fn comparable(how: Compare, (code, stdout, stderr): &(i32, String, String)) -> S
     format!("{stdout}{}exit {code}", words(stderr))
 }
 
-fn shell(host: &Host, client: Flavour, line: &str) -> Result<(i32, String, String)> {
+fn shell(host: &Host, client: Flavour, line: &str) -> Result<Printed> {
     let folder = client.program("lxc")?;
     let folder = folder.parent().unwrap_or(&folder).display().to_string();
     let mut command: Command = host.command("/bin/sh")?;
     command.args(["-c", line]).env("PATH", format!("{folder}:/usr/bin:/bin"));
     let output = host.capture(&mut command, "")?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    Ok((output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr)))
+    let code = output.status.code().unwrap_or(-1);
+    Ok(Printed { code, stdout: text(&output.stdout), stderr: text(&output.stderr) })
 }

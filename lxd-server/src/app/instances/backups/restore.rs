@@ -19,7 +19,7 @@ use crate::operations::Notes;
 use base::id::SnapshotId;
 use host::facts;
 use shared_api::backups::{Index, Overrides};
-use shared_api::config::instance::EVACUATED_FROM;
+use shared_api::config::instance::{APPLY_TEMPLATE, EVACUATED_FROM};
 use shared_api::config::usable::changed;
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances::{InstancePut, InstanceSnapshot, InstancesPost, NEVER};
@@ -57,7 +57,7 @@ pub async fn restore_backup(
         return Err(Error::not_found("Storage pool not found: Storage pool not found"));
     }
     let mut draft = draft(ctx, &place, name, index, pool, overrides).await?;
-    let template_event = draft.request.instance.config.remove("volatile.apply_template");
+    let template_event = draft.request.instance.config.remove(APPLY_TEMPLATE);
 
     let original = configuration(index)?;
     let mut snapshots = saved(&draft, index)?;

@@ -120,7 +120,8 @@ impl Ids {
 }
 
 impl From<(IgnoredAny, Vec<(String, String)>)> for Ids {
-    fn from((_, pairs): (IgnoredAny, Vec<(String, String)>)) -> Self {
+    fn from(tagged: (IgnoredAny, Vec<(String, String)>)) -> Self {
+        let (_tag, pairs) = tagged;
         Self(BTreeMap::from_iter(pairs))
     }
 }
