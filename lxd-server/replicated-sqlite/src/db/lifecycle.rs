@@ -276,6 +276,8 @@ async fn follow_membership(raft: Raft, mut view: watch::Receiver<GroupView>, lin
             links.set_members(&seen, &members);
             seen = members;
         }
+        links.set_learners(&stored.membership().learner_ids().collect());
+
         changes.mark_unchanged();
         let contacts = links.contacts().into_iter().filter(|(_, contact)| contact.connected);
         let now: BTreeSet<NodeId> = contacts.map(|(id, _)| id).collect();

@@ -8,8 +8,9 @@ use crate::transport::{Duplex, Lost, Transport, frame};
 use crate::types::{MemberIdentity, NodeId, Submission, Verdict, Vote};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -90,6 +91,14 @@ impl Links {
         lock(&self.0.links).retain(|target, _| !gone(target));
         for (target, address) in members.iter().filter(|(id, _)| **id != self.0.identity.node) {
             self.link(*target, address);
+        }
+    }
+
+    /// Notes the members without a vote. Two of them take turns with their pings.
+    pub(crate) fn set_learners(&self, learners: &BTreeSet<NodeId>) {
+        let is_learner = learners.contains(&self.0.identity.node);
+        for (target, (link, _)) in &*lock(&self.0.links) {
+            link.joins_learners.store(is_learner && learners.contains(target), Ordering::Relaxed);
         }
     }
 

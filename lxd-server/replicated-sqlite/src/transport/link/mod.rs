@@ -39,6 +39,8 @@ pub(crate) struct Link {
     pace: Pace,
     /// Round trips that took too long, even if their callers had given up.
     delays: Mutex<Delays>,
+    /// Whether both members are learners, so that no quorum, election or pace depends on this link.
+    pub(super) joins_learners: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -96,6 +98,7 @@ impl Link {
             report: Mutex::default(),
             changes,
             delays: Mutex::new(pace.delays()),
+            joins_learners: AtomicBool::new(false),
             pace,
         }
     }
@@ -260,6 +263,7 @@ impl Link {
     /// Sends pings unless other calls measure the round trip. Returns after several silence periods: on a lossy network
     /// a stalled stream recovers sooner than another one opens.
     async fn probe(&self, connection: &Connection) {
+        let mut has_yielded = false;
         loop {
             sleep_until(self.pace.next_ping()).await;
             let silence = lock(&self.answered).unwrap_or_else(Instant::now).elapsed();
@@ -272,11 +276,33 @@ impl Link {
                 continue;
             }
 
+            // At least every second ping is sent, because only a response proves that this stream works.
+            has_yielded = !has_yielded && self.is_turn_of_peer();
+            if has_yielded {
+                continue;
+            }
+
             let number = connection.answers.next_number();
             connection.answers.measure(number);
             // With a full queue the ping is not needed, and the silence is measured all the same.
             let _ = connection.frames.try_send((number, Request::Ping));
         }
+    }
+
+    /// Returns whether a ping of another learner takes the place of the one that is due.
+    ///
+    /// A ping and its response prove contact to both members, so each needs to ping only in every second interval. The
+    /// peer's last or next ping must be within half an interval, which limits a silence to one and a half intervals.
+    fn is_turn_of_peer(&self) -> bool {
+        if !self.joins_learners.load(Ordering::Relaxed) {
+            return false;
+        }
+        let Some(called) = *lock(&self.called) else { return false };
+
+        let interval = self.pace.ping_interval();
+        let since_last = called.elapsed();
+        let from_next = since_last.abs_diff(2 * interval);
+        since_last.min(from_next) < interval / 2
     }
 }
 

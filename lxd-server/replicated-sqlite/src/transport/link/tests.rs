@@ -55,3 +55,51 @@ async fn a_link_that_is_busy_with_reads_still_sends_pings() {
     }
     assert!(arrived.iter().any(|request| matches!(request, Request::Ping)));
 }
+
+/// Returns the times of all pings between two members during 40 intervals. The second member starts later by `offset`.
+async fn pings_of_pair(take_turns: [bool; 2], offset: Duration) -> Vec<Instant> {
+    let (first, from_first) = connect();
+    tokio::time::sleep(offset).await;
+    let (second, from_second) = connect();
+    first.joins_learners.store(take_turns[0], Ordering::Relaxed);
+    second.joins_learners.store(take_turns[1], Ordering::Relaxed);
+
+    let times = Mutex::new(Vec::new());
+    tokio::select! {
+        () = answer_pings(from_first, &second, &times) => {}
+        () = answer_pings(from_second, &first, &times) => {}
+        () = tokio::time::sleep(40 * first.pace.ping_interval()) => {}
+    }
+
+    for link in [first, second] {
+        let answered = link.contact().answered.unwrap();
+        assert!(answered.elapsed() < link.pace.silence(), "one direction is no longer checked");
+    }
+    times.into_inner().unwrap()
+}
+
+/// Plays the member that owns the link `back`, and records the times of the pings that it receives.
+async fn answer_pings(mut stream: DuplexStream, back: &Link, times: &Mutex<Vec<Instant>>) {
+    while let Ok((number, _)) = frame::read::<(u64, Request)>(&mut stream).await {
+        back.called();
+        lock(times).push(Instant::now());
+        frame::write(&mut stream, &(number, Response::Pong)).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_learners_take_turns_with_their_pings_and_leave_no_long_silence() {
+    let voters = ([false, false], 78..=82);
+    let learners = ([true, true], 39..=44);
+    let with_earlier_release = ([true, false], 58..=82);
+
+    for (take_turns, expected) in [voters, learners, with_earlier_release] {
+        for offset in [10, 120, 220, 250, 450].map(Duration::from_millis) {
+            let times = pings_of_pair(take_turns, offset).await;
+            assert!(expected.contains(&times.len()), "{take_turns:?} {offset:?}: {}", times.len());
+
+            let longest = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
+            assert!(longest <= Options::default().silence() / 2, "{offset:?}: {longest:?}");
+        }
+    }
+}
