@@ -25,6 +25,7 @@ mod missing_rules;
 mod names;
 mod netlink;
 mod nft;
+mod notification;
 mod obstacles;
 mod orphan;
 pub mod ovn;

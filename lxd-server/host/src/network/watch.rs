@@ -4,18 +4,16 @@
 use std::io::{self, ErrorKind};
 
 use rtnetlink::sys::{Socket, SocketAddr, protocols::NETLINK_ROUTE};
+use rustix::net::netdevice::index_to_name;
 
+use super::notification::Notification;
 use super::ruleset;
+use crate::instance::is_generated_host_name;
 
 /// The notifications of links, neighbours, and the addresses and routes of IPv4 and IPv6, from `linux/rtnetlink.h`.
 const GROUPS: u32 = 0x1 | 0x4 | 0x10 | 0x40 | 0x100 | 0x400;
-/// The types of the messages about neighbours and forwarding entries.
-const NEIGHBOUR_MESSAGES: [u16; 3] = [28, 29, 30];
-const FAMILY_BRIDGE: u8 = 7;
-const STATE_PERMANENT: u16 = 0x80;
-
-/// The start of a notification, up to the state of a neighbour. The kernel discards the rest.
-type Notification = [u8; 26];
+/// Number of bytes that are read of a notification. They include the needed attributes, and the kernel discards the rest.
+const NOTIFICATION_BYTES: usize = 1024;
 
 /// A counter of the changes on this host, including those of the daemon.
 #[derive(Debug, Default)]
@@ -57,9 +55,9 @@ fn subscribe() -> io::Result<Socket> {
 
 fn has_changes(socket: &Socket) -> bool {
     loop {
-        let mut notification = Notification::default();
-        match socket.recv(&mut notification.as_mut_slice(), 0) {
-            Ok(_) if is_learned(&notification) => {}
+        let mut bytes = [0; NOTIFICATION_BYTES];
+        match socket.recv(&mut bytes.as_mut_slice(), 0) {
+            Ok(length) if is_harmless(socket, &Notification(&bytes[..length])) => {}
             Ok(_) => return true,
             // Other errors report lost notifications.
             Err(error) => return error.kind() != ErrorKind::WouldBlock,
@@ -67,11 +65,13 @@ fn has_changes(socket: &Socket) -> bool {
     }
 }
 
-/// Returns whether a notification is about a neighbour or a location that the kernel has learned from traffic.
-fn is_learned(notification: &Notification) -> bool {
-    let number = |at: usize| u16::from_ne_bytes([notification[at], notification[at + 1]]);
-    let kind = number(4);
-    let family = notification[16];
-    let state = number(24);
-    NEIGHBOUR_MESSAGES.contains(&kind) && (family != FAMILY_BRIDGE || state & STATE_PERMANENT == 0)
+/// Returns whether a notification comes from traffic or from the start of an instance, neither of which damages a network.
+fn is_harmless(socket: &Socket, notification: &Notification<'_>) -> bool {
+    if notification.is_learned() || notification.is_change_of_offloads() {
+        return true;
+    }
+
+    // A deleted interface has no name, so it counts as a change.
+    let name = notification.interface().and_then(|index| index_to_name(socket, index).ok());
+    name.is_some_and(|name| is_generated_host_name(&name))
 }

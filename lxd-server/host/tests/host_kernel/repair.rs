@@ -47,6 +47,24 @@ fn neighbours_are_no_change_of_the_host() {
 }
 
 #[test]
+fn interfaces_of_instances_are_no_change_of_the_host() {
+    inside("repair::interfaces_of_instances_are_no_change_of_the_host", |_| async move {
+        sh("ip link add br1 address 00:16:3e:00:00:01 type bridge");
+        sh("ip link add near master br1 type veth peer name far");
+        let host = Networks::default();
+        let before = host.changes().await;
+
+        sh("ip link add veth0000000a type veth peer name veth0000000b");
+        sh("ip link set veth0000000a master br1 up");
+        sh("ip address add 192.0.2.1/24 dev veth0000000a");
+        assert_eq!(host.changes().await, before);
+
+        sh("ip link set br1 mtu 1400");
+        assert!(host.changes().await > before);
+    });
+}
+
+#[test]
 fn damage_is_noticed_and_repaired() {
     inside("repair::damage_is_noticed_and_repaired", |sandbox| async move {
         let host = Networks::default();
