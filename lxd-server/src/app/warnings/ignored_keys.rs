@@ -51,7 +51,7 @@ fn of_other_objects(tx: &mut Tx<'_>) -> Result<Vec<Condition>> {
     for one in POOLS.list(tx)? {
         all.extend(condition(&[pool::COMMON], &one.config, "", paths::storage_pool(&one.name)));
     }
-    for one in tables::volumes::list(tx)? {
+    for one in tables::volumes::with_keys(tx)? {
         let path = paths::storage_volume(&one.pool, volumes::CUSTOM, &one.name);
         all.extend(condition(
             &[volume::KEYS],

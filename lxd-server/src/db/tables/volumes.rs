@@ -105,6 +105,13 @@ pub fn list(tx: &mut Tx<'_>) -> Result<Vec<Volume>> {
     all(tx, sqlx::query(AssertSqlSafe(select("storage_volumes.state = 1"))))
 }
 
+/// Like [`list`], for the volumes that have configuration keys. Few volumes of instances have any.
+pub fn with_keys(tx: &mut Tx<'_>) -> Result<Vec<Volume>> {
+    let condition = "storage_volumes.state = 1
+        AND storage_volumes.id IN (SELECT storage_volume_id FROM storage_volumes_config)";
+    all(tx, sqlx::query(AssertSqlSafe(select(condition))))
+}
+
 /// Returns the custom volumes of a member, in every state.
 pub fn on_member(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<Volume>> {
     all(tx, sqlx::query(AssertSqlSafe(select("type = 2 AND node_id = ?"))).bind(node))
