@@ -113,8 +113,7 @@ async fn apply(
         query.get(list).into_iter().flat_map(|names| names.split(',')).map(str::to_owned).collect()
     };
     let changes = Changes { keys: names("keys"), devices: names("devices") };
-    // Members of earlier releases send no reach.
-    let reach = if query.get("reach") == Some("running") { Reach::Running } else { Reach::All };
+    let reach = Reach::from_name(query.get("reach"));
 
     instances::apply_profile_here(&ctx, query.project(), &name, &changes, reach).await?;
     Ok(Empty)

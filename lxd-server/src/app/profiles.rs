@@ -53,9 +53,8 @@ pub struct Changed {
 #[serde(transparent)]
 struct Written {
     project: String,
-    /// Whether the write has changed the profile, but none of its devices.
     #[serde(skip)]
-    spares_devices: bool,
+    reach: Reach,
 }
 
 impl Changed {
@@ -278,19 +277,17 @@ async fn change(
         profiles::update(tx, home.id, device_id, &profile)?;
         instances::follow_profile(tx, home.id, &old, &profile)?;
 
-        // Equal contents can be those of a repeated request, whose first run has changed the devices.
-        let spares_devices = old != profile && old.devices == profile.devices;
+        let reach = Reach::of(&old, &profile);
         match instances::check_profile(tx, place.who, home.id, &old, &profile) {
             Err(error) if has_foreign_users(tx, place.who, &home.name, name)? => {
                 Err(conceal(error))
             }
-            checked => checked.map(|()| Written { project: home.name, spares_devices }),
+            checked => checked.map(|()| Written { project: home.name, reach }),
         }
     });
     let contents = former.map(|former| (former.clone(), changed(former)));
-    let Written { project, spares_devices } = written.await?;
+    let Written { project, reach } = written.await?;
 
-    let reach = if spares_devices { Reach::Running } else { Reach::All };
     let is_shared = db.read_local(|tx| has_foreign_users(tx, place.who, &project, name)).await?;
     Ok(Changed { project, contents, has_foreign_users: is_shared, reach })
 }

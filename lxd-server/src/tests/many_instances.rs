@@ -66,6 +66,29 @@ fn free_text_in_a_profile_reads_no_instance() -> Outcome {
 }
 
 #[test]
+fn free_text_in_a_profile_changes_no_running_container() -> Outcome {
+    let [one, two] = cluster()?;
+    one.on("node2").launch("web", json!({}))?;
+    two.containers.set_fault(Some(Fault::Change("user.note")));
+
+    one.patch(PROFILE, config("user.note", "from another member"))?;
+    two.patch(PROFILE, config("user.note", "from the owner"))?;
+    rejected(one.patch(PROFILE, config("limits.processes", "10")), "The host has a fault");
+    Ok(())
+}
+
+#[test]
+fn search_for_ignored_keys_reads_no_volume_without_keys() -> Outcome {
+    let [one] = without_tasks()?;
+    init(&one, 0..2)?;
+    one.post(LOCAL, json!({"name": "data", "config": {"user.a": "b"}}))?;
+
+    let found = one.block_on(one.ctx().db.read(volumes::with_keys)).unwrap();
+    assert_eq!(Vec::from_iter(found.into_iter().map(|volume| volume.name)), ["data"]);
+    Ok(())
+}
+
+#[test]
 fn usage_of_a_project_reads_one_of_the_instances_with_equal_limits() -> Outcome {
     let [one] = without_tasks()?;
     one.patch(PROFILE, config("limits.processes", "10"))?;

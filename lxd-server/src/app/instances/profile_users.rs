@@ -15,7 +15,7 @@ use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::profiles::Profile;
 use crate::error::{Error, Result};
 use crate::peers::notify::{self, Notice};
-use base::id::ProjectId;
+use base::id::{MemberId, ProjectId};
 use shared_api::config::Devices;
 use shared_api::config::usable::{self, Changes};
 use shared_api::paths;
@@ -26,12 +26,41 @@ use std::collections::HashMap;
 const ADDRESSED_MAX: usize = 100;
 
 /// The instances to which a member has to apply the change of a profile.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reach {
     /// The devices may have changed, and with them the size of the root disks of stopped instances.
+    #[default]
     All,
     /// The devices are unchanged. Stopped instances get the keys at their start.
     Running,
+    /// Only free text has changed, which containers read from their member's copy of the database.
+    None,
+}
+
+impl Reach {
+    /// Returns the reach of a write that has replaced a profile.
+    pub(in crate::app) fn of(former: &Profile, new: &Profile) -> Self {
+        // Equal contents can be those of a repeated request, whose first run has changed the devices.
+        if former == new || former.devices != new.devices {
+            return Self::All;
+        }
+
+        if checked_keys(former).eq(checked_keys(new)) { Self::None } else { Self::Running }
+    }
+
+    /// Returns the reach that a notification names. Members of earlier releases name none.
+    pub fn from_name(name: Option<&str>) -> Self {
+        let narrow = [Self::Running, Self::None];
+        narrow.into_iter().find(|reach| name == Some(reach.name())).unwrap_or_default()
+    }
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::All => "all",
+            Self::Running => "running",
+            Self::None => "none",
+        }
+    }
 }
 
 /// Checks the instances that use a changed profile of the project `home`, and chooses addresses for their new network
@@ -96,7 +125,7 @@ pub async fn apply_profile_everywhere(
     let read = ctx.db.read_local(|tx| {
         let home = projects::home(tx, project)?.id;
         let is_used_elsewhere = instances::is_profile_used_elsewhere(tx, home, name, node)?;
-        Ok((instances::with_profile_on(tx, home, name, node)?, is_used_elsewhere))
+        Ok((users_on(tx, home, name, node, reach)?, is_used_elsewhere))
     });
     let (own, is_used_elsewhere) = read.await?;
 
@@ -107,7 +136,7 @@ pub async fn apply_profile_everywhere(
 
     let keys = changes.keys.join(",");
     let devices = changes.devices.join(",");
-    let reach = if reach == Reach::Running { "running" } else { "all" };
+    let reach = reach.name();
     let query = [("project", project), ("keys", &keys), ("devices", &devices), ("reach", reach)];
     let path = paths::with_query(&paths::internal_profile(name), &query);
     notify::members(ctx, Notice::Apply, &path).await
@@ -121,11 +150,26 @@ pub async fn apply_profile_here(
     changes: &Changes,
     reach: Reach,
 ) -> Result<()> {
+    // The read also brings this member up to date, so that its containers see the change when the request ends.
     let own = ctx.db.read(|tx| {
         let home = projects::home(tx, project)?.id;
-        instances::with_profile_on(tx, home, name, ctx.node.id())
+        users_on(tx, home, name, ctx.node.id(), reach)
     });
     apply_here(ctx, &own.await?, changes, reach).await
+}
+
+/// Returns the instances of a member to which the change of a profile may have to be applied.
+fn users_on(
+    tx: &mut Tx<'_>,
+    home: ProjectId,
+    name: &str,
+    node: MemberId,
+    reach: Reach,
+) -> Result<Vec<Instance>> {
+    match reach {
+        Reach::All | Reach::Running => instances::with_profile_on(tx, home, name, node),
+        Reach::None => Ok(Vec::new()),
+    }
 }
 
 async fn apply_here(
