@@ -6,6 +6,7 @@ use std::{fs, mem};
 use base::id::TemporaryId;
 use base::limits::TREE_DEPTH_MAX;
 use host::storage::{Error, Pool, volumes};
+use rustix::fs::{Mode, OFlags};
 use tokio::io::AsyncReadExt;
 use volumes::{ChangedRanges, Claim, Format, Incoming, Origin, Round, Sent};
 
@@ -108,21 +109,26 @@ impl<'a> Move<'a> {
 
 /// Runs a test with an empty volume for each format, between `dir` pools and between btrfs pools.
 async fn for_each(sandbox: &Sandbox, formats: &[Format], test: impl AsyncFn(&mut Move)) {
-    let id = TemporaryId::new(100);
-
     for from in [dir_pool(sandbox, "ext4").await, pool(sandbox, "btrfs").await] {
-        let to = twin(&from).await;
-        for format in formats.iter().filter(|one| from.driver == "btrfs" || !one.lacks_nested()) {
-            let [original, copy] = [&from, &to].map(|pool| claim(pool, &volume("c1")));
-            volumes::create_volume(&from, &original, Origin::Empty, id).await.unwrap();
+        for_pool(from, formats, &test).await;
+    }
+}
 
-            let mut moving = Move::new(&from, &to, &copy, *format);
-            test(&mut moving).await;
-            moving.end().await;
+/// Like [`for_each`], from one pool.
+async fn for_pool(from: Pool, formats: &[Format], test: &impl AsyncFn(&mut Move)) {
+    let id = TemporaryId::new(100);
+    let to = twin(&from).await;
 
-            original.discard(&from, id).await.unwrap();
-            copy.discard(&to, id).await.unwrap();
-        }
+    for format in formats.iter().filter(|one| from.driver == "btrfs" || !one.lacks_nested()) {
+        let [original, copy] = [&from, &to].map(|pool| claim(pool, &volume("c1")));
+        volumes::create_volume(&from, &original, Origin::Empty, id).await.unwrap();
+
+        let mut moving = Move::new(&from, &to, &copy, *format);
+        test(&mut moving).await;
+        moving.end().await;
+
+        original.discard(&from, id).await.unwrap();
+        copy.discard(&to, id).await.unwrap();
     }
 }
 
@@ -195,7 +201,34 @@ fn rounds_notice_writes_to_mapped_files() {
             moving.last_round().await.unwrap();
             moving.assert_same();
         };
+        for_pool(dir_pool(&sandbox, "tmpfs").await, &ALL_FORMATS, &test).await;
         for_each(&sandbox, &ALL_FORMATS, test).await;
+    });
+}
+
+/// A direct write that has set the ctime can reach the disk after a round has read the file. The test writes to the disk
+/// itself, because it cannot delay a write.
+#[test]
+fn rounds_notice_direct_writes_in_progress() {
+    inside("rounds::rounds_notice_direct_writes_in_progress", |sandbox| async move {
+        let complete_write = r"block=$(filefrag -v -b1024 table | awk '/^ *0:/ { print $4 + 0 }')
+            echo late | dd of=$(stat -c %m .)/../disk bs=1024 seek=$block conv=notrunc
+            dd if=table iflag=nocache count=0
+            head -c 4 table | grep late";
+
+        let test = async |moving: &mut Move| {
+            moving.change("head -c 1M /dev/urandom >table; sleep 0.05");
+            let table = moving.root(moving.from).join("table");
+            let flags = OFlags::RDWR | OFlags::DIRECT | OFlags::CLOEXEC;
+            let writer = rustix::fs::open(table, flags, Mode::empty()).unwrap();
+            moving.round().await;
+
+            moving.change(complete_write);
+            drop(writer);
+            moving.last_round().await.unwrap();
+            moving.assert_same();
+        };
+        for_pool(dir_pool(&sandbox, "ext4").await, &ALL_FORMATS, &test).await;
     });
 }
 

@@ -208,7 +208,7 @@ pub(crate) fn contents(root: &Path) -> String {
 /// Creates a second pool with the same driver.
 pub(crate) async fn twin(pool: &Pool) -> Pool {
     let mut twin = pool.clone();
-    twin.name = format!("{}2", pool.driver).parse().unwrap();
+    twin.name = format!("{}2", pool.name).parse().unwrap();
     twin.config.remove("source");
     twin.config = host::storage::plan(&twin).await.unwrap();
     host::storage::create(&twin).await.unwrap();

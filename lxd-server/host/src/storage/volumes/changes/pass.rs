@@ -18,7 +18,7 @@ use super::manifest::{Block, Comparison, Entry, Manifest};
 use super::section::{self, Action, BLOCK_BYTES, Expected};
 use crate::storage::Error;
 use crate::storage::volumes::tree::listing::{Digest, Found, Kind, Listing};
-use crate::storage::volumes::tree::version::{Activity, Horizon, Version};
+use crate::storage::volumes::tree::version::{Activity, Rule, Version};
 use crate::storage::volumes::tree::{Handle, TOP, Tree, holes};
 
 /// The number of changed files above which writing back the whole file system is faster than writing back each.
@@ -41,7 +41,7 @@ struct Pass<'a> {
     manifest: &'a mut Manifest,
     to: &'a mut dyn Write,
     activity: Activity,
-    horizon: Horizon,
+    rule: Rule,
     writes_back_each: bool,
     outcome: Outcome,
 }
@@ -64,10 +64,10 @@ pub(crate) fn send(
     manifest: &mut Manifest,
     to: &mut dyn Write,
 ) -> Result<Outcome, Error> {
-    let horizon = activity.horizon(tree)?;
+    let rule = activity.rule(tree)?;
     if activity == Activity::Snapshot {
         // The manifest can be newer than the snapshot, and have a later change with the same ctime.
-        manifest.map_versions(|version| version.is_older(horizon).then_some(version));
+        manifest.map_versions(|version| version.is_older(rule.horizon).then_some(version));
     }
     let Comparison { listing, missing } = manifest.compare(tree)?;
 
@@ -77,7 +77,7 @@ pub(crate) fn send(
         manifest,
         to,
         activity,
-        horizon,
+        rule,
         writes_back_each: false,
         outcome: Outcome::default(),
     };
@@ -359,7 +359,8 @@ impl Pass<'_> {
     /// Returns the version of an entry, if it is reliable.
     fn version(&self, handle: &Handle, found: &Found) -> io::Result<Option<Version>> {
         let version = Version::of(&handle.status()?, found.numbering);
-        Ok((version == found.version && version.is_older(self.horizon)).then_some(version))
+        let is_reliable = version == found.version && self.rule.accepts(version, found.numbering);
+        Ok(is_reliable.then_some(version))
     }
 
     /// Creates an inode with all of its names.

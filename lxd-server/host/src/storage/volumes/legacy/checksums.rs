@@ -91,7 +91,7 @@ impl Checksums {
     /// Reads a volume, except for the files that it shares with an `earlier` snapshot or with the cache. Blocks.
     pub(crate) fn read(reading: &Reading, earlier: &Self, cache: &Cache) -> Result<Self, Error> {
         let tree = reading.tree();
-        let horizon = reading.activity.horizon(tree)?;
+        let rule = reading.activity.rule(tree)?;
         let is_lasting = has_lasting_versions(&tree.path);
         let mut cached = cache.load();
         let mut shared = earlier.versioned();
@@ -103,7 +103,8 @@ impl Checksums {
             let metadata = file.metadata()?;
             let key = identify(&file, &metadata, &names, &mut buffer)?;
 
-            let version = Some(found.version).filter(|one| is_lasting && one.is_older(horizon));
+            let is_reliable = is_lasting && rule.accepts(found.version, found.numbering);
+            let version = is_reliable.then_some(found.version);
             let mut known =
                 shared.0.remove(&key).into_iter().chain(cached.checksums.0.remove(&key));
             let blocks = match known.find(|entry| Some(entry.version) == version) {

@@ -9,7 +9,6 @@ use crate::storage::volumes::archive::tarball;
 use crate::storage::volumes::frames::Writer;
 use crate::storage::volumes::moment::Moment;
 use crate::storage::volumes::tree::listing::Listing;
-use crate::storage::volumes::tree::version::Horizon;
 use crate::storage::{Error, blocking};
 
 /// The files that had a reliable version at the start of the previous round, if there was one.
@@ -21,15 +20,15 @@ impl Tarballs {
     pub(crate) async fn send(
         &mut self,
         moment: &Moment,
-        horizon: Horizon,
         frames: &mut Writer<impl AsyncWrite + Unpin>,
     ) -> Result<(), Error> {
         let reading = moment.open().await?;
         let earlier = self.0.take();
         let compared = blocking(move || {
+            let rule = reading.activity.rule(reading.tree())?;
             let mut listing = Listing::read_if_small(reading.tree())?;
             let kept = earlier.map(|earlier| unchanged(&earlier, &listing));
-            listing.entries.retain(|_, found| found.version.is_older(horizon));
+            listing.entries.retain(|_, found| rule.accepts(found.version, found.numbering));
             Ok((kept, listing))
         });
         let (kept, listing) = compared.await?;

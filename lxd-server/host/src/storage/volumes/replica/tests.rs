@@ -48,7 +48,8 @@ struct Disturbed<'a>(&'a mut Editor, Vec<u8>);
 
 impl Pair {
     fn new() -> Self {
-        let root = tempfile::tempdir().unwrap();
+        // /tmp can be a tmpfs, whose files never count as unchanged.
+        let root = tempfile::tempdir_in("/var/tmp").unwrap();
         let volume = Volume::Instance("web".to_owned());
         let [owner, holder] = ["owner", "holder"].map(|name| {
             let pool = Pool::for_test(name, "dir", root.path());

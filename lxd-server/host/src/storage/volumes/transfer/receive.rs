@@ -10,6 +10,7 @@ use tokio::io::AsyncRead;
 use super::cache::Cache;
 use super::linked::{Linked, links_files};
 use super::{Base, Format, copy_path};
+use crate::programs;
 use crate::storage::driver::{self, Kind};
 use crate::storage::volumes::archive::foreign::{Guard, Limits};
 use crate::storage::volumes::archive::tarball;
@@ -82,6 +83,7 @@ impl<'a> Incoming<'a> {
 
         match blocking(move || describe(&reading, format, &cache)).await {
             Ok(base) => Ok(base),
+            Err(_) if programs::cancellation().is_cancelled() => Err(Error::Interrupted),
             // A refresh must also replace a copy that is damaged, or too large for a comparison.
             Err(error) => {
                 tracing::info!(%error, "The refresh sends all files");

@@ -38,13 +38,6 @@ impl Round {
         write_back(pool, volume).await?;
         Ok(Self::InUse(horizon))
     }
-
-    fn horizon(self) -> Horizon {
-        match self {
-            Self::InUse(horizon) => horizon,
-            Self::Last => Horizon::NONE,
-        }
-    }
 }
 
 impl Sent {
@@ -80,11 +73,12 @@ impl Sent {
         }
 
         volume.activity = match round {
-            Round::InUse(horizon) if !volume.is_copy => Activity::InUse(horizon),
-            _ => Activity::Still(round.horizon()),
+            Round::InUse(horizon) if volume.is_copy => Activity::Still(horizon),
+            Round::InUse(horizon) => Activity::InUse(horizon),
+            Round::Last => Activity::Still(Horizon::NONE),
         };
         match format {
-            Format::Tar => self.tarballs.send(volume, round.horizon(), &mut frames).await,
+            Format::Tar => self.tarballs.send(volume, &mut frames).await,
             _ => self.sender.send(volume, format, &mut frames).await,
         }
     }

@@ -1,9 +1,12 @@
 //! The rule by which a file counts as unchanged without being read. All functions block.
 //!
-//! Programs cannot set the ctime, but two kinds of changes keep it: those in the same tick of the clock, and writes to a
-//! mapped page that is already dirty. A version therefore only stands for the contents that were read if it is older than
-//! a [`Horizon`], and if the file was written back between the horizon and the read.
+//! Programs cannot set the ctime, but three kinds of changes keep it: those in the same tick of the clock, writes to a
+//! mapped page that is already dirty, and direct writes that have already begun. A version therefore only stands for the
+//! contents that were read if it is older than a [`Horizon`], if the file was written back between the horizon and the
+//! read, and if no direct write can be in progress.
 
+use std::cell::OnceCell;
+use std::collections::HashSet;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -13,14 +16,18 @@ use base::clock;
 use rustix::fs::{FileType, Statx, StatxTimestamp};
 use serde::{Deserialize, Serialize};
 
-use super::Tree;
 use super::walk::{Entry, Visitor, walk};
+use super::{Tree, direct};
 use crate::storage::Error;
 
 /// The nanoseconds of a second.
 pub(crate) const SECOND: i128 = 1_000_000_000;
 /// The nanoseconds by which the timestamps of file systems may lag behind the clock.
 const CLOCK_TICK: i128 = 20_000_000;
+/// The nanoseconds within which a direct write ends. Linux reports a task that waits for longer as hung.
+const DIRECT_WRITE_MAX: i128 = 120 * SECOND;
+/// The magic numbers of tmpfs and ramfs. They never write pages back, so writes to a mapped file can always keep the ctime.
+const MEMORY_FILE_SYSTEMS: [u32; 2] = [0x0102_1994, 0x8584_58f6];
 /// The magic numbers of ext4, XFS and btrfs.
 const LASTING_FILE_SYSTEMS: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
 
@@ -51,6 +58,13 @@ pub(crate) enum Activity {
     Still(Horizon),
     /// The tree was written back and copied at an unknown time.
     Snapshot,
+}
+
+/// The rule for the versions that one read of a tree finds.
+pub(crate) struct Rule {
+    pub(crate) horizon: Horizon,
+    /// The inodes that were open for direct writes after the horizon, or `None` if the search has failed.
+    direct: OnceCell<Option<HashSet<u64>>>,
 }
 
 /// The search for the latest ctime in a tree.
@@ -107,9 +121,14 @@ impl Activity {
         matches!(self, Self::InUse(_))
     }
 
-    /// Returns the horizon for a read that begins afterwards.
-    pub(crate) fn horizon(self, tree: &Tree) -> Result<Horizon, Error> {
+    /// Returns the rule for a read that begins afterwards.
+    pub(crate) fn rule(self, tree: &Tree) -> Result<Rule, Error> {
+        Ok(Rule { horizon: self.horizon(tree)?, direct: OnceCell::new() })
+    }
+
+    fn horizon(self, tree: &Tree) -> Result<Horizon, Error> {
         match self {
+            _ if is_in(&tree.path, &MEMORY_FILE_SYSTEMS) => Ok(Horizon::NONE),
             Self::InUse(horizon) | Self::Still(horizon) => Ok(horizon),
             // The snapshot was not taken before its latest change.
             Self::Snapshot => {
@@ -118,6 +137,22 @@ impl Activity {
                 Ok(Horizon(latest.0))
             }
         }
+    }
+}
+
+impl Rule {
+    /// Returns whether a version stands for the contents that are read afterwards.
+    pub(crate) fn accepts(&self, version: Version, numbering: Numbering) -> bool {
+        if !version.is_older(self.horizon) {
+            return false;
+        }
+        if version.changed + DIRECT_WRITE_MAX < self.horizon.0 {
+            return true;
+        }
+
+        // The search examines every descriptor of the host, so it only runs once a recent change needs it.
+        let direct = self.direct.get_or_init(|| direct::open_inodes().ok());
+        direct.as_ref().is_some_and(|inodes| !inodes.contains(&(version.inode ^ numbering.0)))
     }
 }
 
@@ -135,10 +170,14 @@ impl Visitor for Latest {
 
 /// Returns whether the versions in a file system are also valid for its snapshots and in later refreshes.
 ///
-/// A snapshot of ZFS can have the ctime of a write to a mapped file without its data, and tmpfs never writes pages back.
+/// A snapshot of ZFS can have the ctime of a write to a mapped file without its data.
 pub(crate) fn has_lasting_versions(root: &Path) -> bool {
+    is_in(root, &LASTING_FILE_SYSTEMS)
+}
+
+fn is_in(root: &Path, file_systems: &[u32]) -> bool {
     let Ok(found) = rustix::fs::statfs(root) else { return false };
-    u32::try_from(found.f_type).is_ok_and(|kind| LASTING_FILE_SYSTEMS.contains(&kind))
+    u32::try_from(found.f_type).is_ok_and(|kind| file_systems.contains(&kind))
 }
 
 fn nanoseconds(time: StatxTimestamp) -> i128 {
