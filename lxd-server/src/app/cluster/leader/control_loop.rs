@@ -360,7 +360,7 @@ pub async fn transfer_leadership(ctx: &Context) {
         match replica.transfer_leader(successor.get()).await {
             Ok(()) => return,
             Err(error) => {
-                tracing::debug!(%error, successor = successor.get(), "Could not transfer the leadership")
+                tracing::debug!(%error, successor = successor.get(), "Could not transfer the leadership");
             }
         }
     }
