@@ -59,17 +59,18 @@ async fn a_link_that_is_busy_with_reads_still_sends_pings() {
 /// Returns the times of all pings between two members during 40 intervals. The second member starts later by `offset`.
 async fn pings_of_pair(take_turns: [bool; 2], offset: Duration) -> Vec<Instant> {
     let (first, from_first) = connect();
-    tokio::time::sleep(offset).await;
+    tokio::time::advance(offset).await;
     let (second, from_second) = connect();
     first.joins_learners.store(take_turns[0], Ordering::Relaxed);
     second.joins_learners.store(take_turns[1], Ordering::Relaxed);
 
     let times = Mutex::new(Vec::new());
-    tokio::select! {
-        () = answer_pings(from_first, &second, &times) => {}
-        () = answer_pings(from_second, &first, &times) => {}
-        () = tokio::time::sleep(40 * first.pace.ping_interval()) => {}
-    }
+    let answers = futures::future::join(
+        answer_pings(from_first, &second, &times),
+        answer_pings(from_second, &first, &times),
+    );
+    let ended = tokio::time::timeout(40 * first.pace.ping_interval(), answers).await;
+    assert!(ended.is_err(), "the streams were closed");
 
     for link in [first, second] {
         let answered = link.contact().answered.unwrap();

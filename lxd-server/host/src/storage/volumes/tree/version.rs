@@ -1,9 +1,7 @@
 //! The rule by which a file counts as unchanged without being read. All functions block.
 //!
 //! Programs cannot set the ctime, but three kinds of changes keep it: those in the same tick of the clock, writes to a
-//! mapped page that is already dirty, and direct writes that have already begun. A version therefore only stands for the
-//! contents that were read if it is older than a [`Horizon`], if the file was written back between the horizon and the
-//! read, and if no direct write can be in progress.
+//! mapped page that is already dirty, and direct writes that have already begun.
 
 use std::cell::OnceCell;
 use std::collections::HashSet;
@@ -61,6 +59,9 @@ pub(crate) enum Activity {
 }
 
 /// The rule for the versions that one read of a tree finds.
+///
+/// A version only stands for the contents that were read if it is older than the horizon, if the file was written back
+/// between the horizon and the read, and if no direct write can be in progress.
 pub(crate) struct Rule {
     pub(crate) horizon: Horizon,
     /// The inodes that were open for direct writes after the horizon, or `None` if the search has failed.
