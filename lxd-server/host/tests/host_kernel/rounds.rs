@@ -212,7 +212,7 @@ fn rounds_notice_writes_to_mapped_files() {
 fn rounds_notice_direct_writes_in_progress() {
     inside("rounds::rounds_notice_direct_writes_in_progress", |sandbox| async move {
         let complete_write = r"block=$(filefrag -v -b1024 table | awk '/^ *0:/ { print $4 + 0 }')
-            echo late | dd of=$(stat -c %m .)/../disk bs=1024 seek=$block conv=notrunc
+            echo late | dd of=$1 bs=1024 seek=$block conv=notrunc
             dd if=table iflag=nocache count=0
             head -c 4 table | grep late";
 
@@ -223,7 +223,7 @@ fn rounds_notice_direct_writes_in_progress() {
             let writer = rustix::fs::open(table, flags, Mode::empty()).unwrap();
             moving.round().await;
 
-            moving.change(complete_write);
+            sh(&moving.root(moving.from), complete_write, &sandbox.scratch().join("ext4/disk"));
             drop(writer);
             moving.last_round().await.unwrap();
             moving.assert_same();
