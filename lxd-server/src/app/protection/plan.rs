@@ -46,7 +46,7 @@ pub(super) struct Target {
 pub(super) enum IfTied {
     /// They wait for their member.
     Stay,
-    /// They change their member without a start, because that member is about to be removed.
+    /// They change their member without a start, because the failover is forced or that member is being removed.
     Rescue,
 }
 

@@ -282,7 +282,7 @@ impl Capture {
         Ok(())
     }
 
-    /// Makes the point of a volume usable as a base, and deletes temporary data.
+    /// Deletes temporary data. In [`Format::Files`], it also saves the manifest that makes a volume's point a base.
     pub async fn finish(self) -> Result<(), Error> {
         let Self { part, store, manifest, state: State::Sent, .. } = self else {
             return Err(Error::Interrupted);

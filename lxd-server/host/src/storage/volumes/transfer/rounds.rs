@@ -57,7 +57,7 @@ impl Sent {
         }
     }
 
-    /// Sends the volumes that were added last, without the data that the receiver has.
+    /// Sends the volumes that were added last. As far as the format allows, it omits the data that the receiver has.
     pub async fn send(
         &mut self,
         round: Round,
