@@ -18,7 +18,7 @@ use super::manifest::{Block, Comparison, Entry, Manifest};
 use super::section::{self, Action, BLOCK_BYTES, Expected};
 use crate::storage::Error;
 use crate::storage::volumes::tree::listing::{Digest, Found, Kind, Listing};
-use crate::storage::volumes::tree::version::{Activity, Rule, Version};
+use crate::storage::volumes::tree::version::{Activity, Horizon, Rule, Version};
 use crate::storage::volumes::tree::{Handle, TOP, Tree, holes};
 
 /// The number of changed files above which writing back the whole file system is faster than writing back each.
@@ -33,6 +33,8 @@ pub(crate) struct Outcome {
     pub(crate) effort: u64,
     /// A file that was written while it was read, so that the receiver may have a mixture of two states.
     pub(crate) disturbed: Option<OsString>,
+    /// Whether the section has an action for the receiver.
+    has_actions: bool,
 }
 
 struct Pass<'a> {
@@ -99,6 +101,14 @@ pub(crate) fn send(
     }
 
     pass.end(listing).map_err(failed)
+}
+
+/// Returns whether a pass over a tree in use has nothing to send. It reads the files that may have changed.
+pub(crate) fn is_empty(tree: &Tree, mut manifest: Manifest) -> Result<bool, Error> {
+    let activity = Activity::InUse(Horizon::NONE);
+    let outcome = send(tree, activity, &ChangedRanges::default(), &mut manifest, &mut io::sink())?;
+
+    Ok(!outcome.has_actions)
 }
 
 impl Pass<'_> {
@@ -396,6 +406,7 @@ impl Pass<'_> {
     }
 
     fn write(&mut self, path: &OsStr, action: &Action) -> io::Result<()> {
+        self.outcome.has_actions = true;
         section::write(self.to, path, action, &[])
     }
 }

@@ -10,11 +10,11 @@ use tokio::io::AsyncWrite;
 
 use super::{Format, Part, Store, exists, native, zfs};
 use crate::storage::managed::contents;
-use crate::storage::volumes::changes::btrfs;
 use crate::storage::volumes::changes::manifest::Manifest;
+use crate::storage::volumes::changes::{btrfs, pass};
 use crate::storage::volumes::moment::{Moment, Reading};
 use crate::storage::volumes::tree::Tree;
-use crate::storage::volumes::tree::version::{Activity, Horizon};
+use crate::storage::volumes::tree::version::{Activity, Horizon, is_in_memory};
 use crate::storage::volumes::{ChangedRanges, Volume, bridge, flush, nested, snapshot_path};
 use crate::storage::{Error, blocking, driver};
 
@@ -79,7 +79,9 @@ impl Store {
             || self.has_zfs_point(base)
     }
 
-    /// Returns whether a volume certainly has the contents of a point that was sent. Reads no contents and pauses nothing.
+    /// Returns whether a volume certainly has the contents of a point that was sent.
+    ///
+    /// The check pauses nothing, and only reads the contents of files that are in memory.
     pub async fn is_unchanged(&self, volume: &Volume, base: PointId) -> Result<bool, Error> {
         let store = self.clone();
         let path = volume.path(&self.pool.path());
@@ -96,6 +98,10 @@ impl Store {
             };
             let tree = Tree::open(&path, store.is_btrfs())?;
             manifest.set_origin(&contents(&path), &tree);
+
+            if is_in_memory(&tree.path) {
+                return pass::is_empty(&tree, manifest);
+            }
             manifest.describes(&tree)
         })
         .await

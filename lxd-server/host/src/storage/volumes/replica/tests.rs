@@ -48,7 +48,7 @@ struct Disturbed<'a>(&'a mut Editor, Vec<u8>);
 
 impl Pair {
     fn new() -> Self {
-        // /tmp can be a tmpfs, whose files never count as unchanged.
+        // /tmp can be a tmpfs, whose files are read in every round.
         let root = tempfile::tempdir_in("/var/tmp").unwrap();
         let volume = Volume::Instance("web".to_owned());
         let [owner, holder] = ["owner", "holder"].map(|name| {

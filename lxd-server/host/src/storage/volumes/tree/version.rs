@@ -129,7 +129,7 @@ impl Activity {
 
     fn horizon(self, tree: &Tree) -> Result<Horizon, Error> {
         match self {
-            _ if is_in(&tree.path, &MEMORY_FILE_SYSTEMS) => Ok(Horizon::NONE),
+            _ if is_in_memory(&tree.path) => Ok(Horizon::NONE),
             Self::InUse(horizon) | Self::Still(horizon) => Ok(horizon),
             // The snapshot was not taken before its latest change.
             Self::Snapshot => {
@@ -174,6 +174,11 @@ impl Visitor for Latest {
 /// A snapshot of ZFS can have the ctime of a write to a mapped file without its data.
 pub(crate) fn has_lasting_versions(root: &Path) -> bool {
     is_in(root, &LASTING_FILE_SYSTEMS)
+}
+
+/// Returns whether a file system is in memory, where no version stands for the contents.
+pub(crate) fn is_in_memory(root: &Path) -> bool {
+    is_in(root, &MEMORY_FILE_SYSTEMS)
 }
 
 fn is_in(root: &Path, file_systems: &[u32]) -> bool {
