@@ -73,7 +73,12 @@ impl Sockets {
         mut self,
     ) -> Result<(Vec<Socket>, impl Future<Output = Option<Socket>> + Send + 'static)> {
         let last = self.0.pop();
-        let last = async move { last?.await.ok() };
+
+        // A short program can end while its client still connects. The task accepts the socket as long as the operation
+        // is known, and closes it if the work has ended.
+        let waiting = tokio::spawn(async move { last?.await.ok() });
+        let last = async move { waiting.await.ok().flatten() };
+
         Ok((self.connected().await?, last))
     }
 
@@ -90,5 +95,20 @@ impl Sockets {
         let all = timeout(limit, futures::future::try_join_all(self.0)).await;
         let late = || Error::invalid("Timed out waiting for websockets to connect");
         all.ok().and_then(Result::ok).ok_or_else(late)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_optional_socket_is_accepted_once_after_the_work_has_ended() {
+        let (expected, sockets, secrets) = Expected::new(1);
+        drop(sockets.connected_without_last().await.unwrap());
+
+        assert!(expected.take("wrong").is_err());
+        assert!(expected.take(&secrets[0]).is_ok());
+        assert!(expected.take(&secrets[0]).is_err());
     }
 }

@@ -77,7 +77,7 @@ pub(super) async fn with_pipes(
     operation: &Operation,
     is_stdin_disabled: bool,
 ) -> anyhow::Result<Operation> {
-    // The command starts without the control socket, which the server rejects once the command has ended.
+    // The command starts without the control socket, which release f7d5a74b rejects once the command has ended.
     let control = open(client, operation, "control").await?;
     let (stdin, stdout, stderr) = tokio::try_join!(
         open(client, operation, "0"),
