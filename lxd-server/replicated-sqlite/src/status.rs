@@ -47,9 +47,10 @@ pub struct Status<Id = NodeId> {
 pub struct PeerStatus {
     /// Index up to which its log equals that of this member. Only the leader knows it.
     pub matched: Option<u64>,
-    /// Time of its last answer since this member started. Members hear each other at least once per election maximum.
+    /// Time of its last answer since this member started. A voter hears each member at least once per election maximum.
     pub last_ack: Option<Instant>,
-    /// Whether there is a stream to it, and it has answered within twice the election maximum.
+    /// Whether there is a stream to it, and it has answered within twice the election maximum. Between learners, that
+    /// time is up to twice as long.
     pub connected: bool,
     /// Whether it has recently called this member. If it is connected and does not call, it cannot reach this one.
     pub calls: bool,

@@ -94,11 +94,13 @@ impl Links {
         }
     }
 
-    /// Notes the members without a vote. Two of them take turns with their pings.
+    /// Notes the members without a vote, whose links carry fewer pings and heartbeats.
     pub(crate) fn set_learners(&self, learners: &BTreeSet<NodeId>) {
         let is_learner = learners.contains(&self.0.identity.node);
         for (target, (link, _)) in &*lock(&self.0.links) {
-            link.joins_learners.store(is_learner && learners.contains(target), Ordering::Relaxed);
+            let is_to_learner = learners.contains(target);
+            link.is_to_learner.store(is_to_learner, Ordering::Relaxed);
+            link.joins_learners.store(is_learner && is_to_learner, Ordering::Relaxed);
         }
     }
 

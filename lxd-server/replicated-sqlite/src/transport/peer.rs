@@ -170,13 +170,14 @@ fn unexpected<T>(response: Response) -> Result<T, CallError> {
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = SnapshotFile;
 
+    /// Sends a heartbeat. Entries use [`Appends::Stream`].
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, CallError> {
         let append = Append::try_from(rpc).map_err(|error| gone(&error.to_string()))?;
-        match self.call(Request::Append(append), &option).await? {
+        match self.link.beat(Request::Append(append), option.hard_ttl()).await.map_err(failed)? {
             Response::Appended(appended) => Ok(appended.into()),
             other => unexpected(other),
         }

@@ -19,6 +19,9 @@ const QUEUE: usize = 1024;
 const SILENCES: u32 = 3;
 /// Number of silence periods for which contact in one direction is enough. Packet loss delays a single stream for less.
 const ONE_WAY_SILENCES: u32 = 2;
+/// Number of pings that a learner omits after another learner has answered one. The next must still arrive within
+/// [`ONE_WAY_SILENCES`].
+const OMITTED_PINGS: u32 = 3;
 
 /// The link to another member. It outlives its streams.
 pub(crate) struct Link {
@@ -27,6 +30,8 @@ pub(crate) struct Link {
     state: watch::Sender<State>,
     /// Time of the last response.
     answered: Mutex<Option<Instant>>,
+    /// Time of the last omitted ping. A silence only begins then, because the other member had nothing to answer.
+    omitted: Mutex<Option<Instant>>,
     /// Time of the last request that the other member sent on its own stream.
     called: Mutex<Option<Instant>>,
     /// Time of the first attempt to connect.
@@ -39,6 +44,8 @@ pub(crate) struct Link {
     pace: Pace,
     /// Round trips that took too long, even if their callers had given up.
     delays: Mutex<Delays>,
+    /// Whether the other member is a learner.
+    pub(super) is_to_learner: AtomicBool,
     /// Whether both members are learners, so that no quorum, election or pace depends on this link.
     pub(super) joins_learners: AtomicBool,
 }
@@ -64,8 +71,8 @@ pub(super) struct Report {
 /// This member's knowledge of another one.
 #[derive(Clone)]
 pub(crate) struct Contact {
-    /// Time of the last response or request. If one direction has failed, e.g. because a firewall blocks one of the two
-    /// ports, this is shortly after its last message.
+    /// Time of the last response, request or omitted ping. If one direction has failed, e.g. because a firewall blocks one
+    /// of the two ports, this is shortly after its last message.
     pub(crate) last: Option<Instant>,
     /// Time of the last response.
     pub(crate) answered: Option<Instant>,
@@ -92,12 +99,14 @@ impl Link {
             address: Mutex::new(address.to_owned()),
             state: watch::Sender::new(State::Seeking),
             answered: Mutex::new(None),
+            omitted: Mutex::new(None),
             called: Mutex::new(None),
             since: Instant::now(),
             reconnect: Notify::new(),
             report: Mutex::default(),
             changes,
             delays: Mutex::new(pace.delays()),
+            is_to_learner: AtomicBool::new(false),
             joins_learners: AtomicBool::new(false),
             pace,
         }
@@ -111,18 +120,24 @@ impl Link {
     pub(super) fn contact(&self) -> Contact {
         let silence = self.pace.silence();
         let Report { problem, removed } = lock(&self.report).clone();
-        let answered = *lock(&self.answered);
+        let silent_since = self.silent_since();
         let called = *lock(&self.called);
         let end = |time: Option<Instant>| time.unwrap_or(self.since) + ONE_WAY_SILENCES * silence;
         Contact {
-            last: answered.max(called).map(|last| last.min(end(answered)).min(end(called))),
-            answered,
+            last: silent_since.max(called).map(|last| last.min(end(silent_since)).min(end(called))),
+            answered: *lock(&self.answered),
             calls: end(called) > Instant::now(),
             since: self.since,
             connected: matches!(*self.state.borrow(), State::Up(_)),
             problem,
             removed,
         }
+    }
+
+    /// Returns the time from which the other member's silence on this stream counts.
+    fn silent_since(&self) -> Option<Instant> {
+        let answered = *lock(&self.answered);
+        answered.max(*lock(&self.omitted))
     }
 
     /// Returns the repeated delay of the other member's responses, or `None` if it does not respond at all.
@@ -150,6 +165,20 @@ impl Link {
             ticket.next().await.ok_or_else(|| self.loss())
         };
         timeout(self.pace.extend(ttl), exchange).await.unwrap_or(Err(Lost::Silent))
+    }
+
+    /// Like [`Self::call`], for a heartbeat. The response of a learner is held back until half of `ttl` has passed.
+    ///
+    /// openraft confirms each read with a heartbeat to all members, although only the voters count. It merges the
+    /// heartbeats that become due during a call, so the delay frees the cost of a read from the number of learners.
+    pub(crate) async fn beat(&self, request: Request, ttl: Duration) -> Result<Response, Lost> {
+        let earliest = Instant::now() + ttl / 2;
+        let response = self.call(request, ttl).await?;
+
+        if self.is_to_learner.load(Ordering::Relaxed) {
+            sleep_until(earliest).await;
+        }
+        Ok(response)
     }
 
     /// Waits for the connection. Fails immediately if the other process has ended.
@@ -263,10 +292,11 @@ impl Link {
     /// Sends pings unless other calls measure the round trip. Returns after several silence periods: on a lossy network
     /// a stalled stream recovers sooner than another one opens.
     async fn probe(&self, connection: &Connection) {
-        let mut has_yielded = false;
+        let mut pinged = Instant::now();
+        let mut omissions_left = 0;
         loop {
             sleep_until(self.pace.next_ping()).await;
-            let silence = lock(&self.answered).unwrap_or_else(Instant::now).elapsed();
+            let silence = self.silent_since().unwrap_or_else(Instant::now).elapsed();
             if silence >= SILENCES * self.pace.silence() {
                 return;
             }
@@ -276,12 +306,14 @@ impl Link {
                 continue;
             }
 
-            // At least every second ping is sent, because only a response proves that this stream works.
-            has_yielded = !has_yielded && self.is_turn_of_peer();
-            if has_yielded {
+            if omissions_left > 0 && self.may_omit_ping(pinged) {
+                omissions_left -= 1;
+                *lock(&self.omitted) = Some(Instant::now());
                 continue;
             }
 
+            pinged = Instant::now();
+            omissions_left = OMITTED_PINGS;
             let number = connection.answers.next_number();
             connection.answers.measure(number);
             // With a full queue the ping is not needed, and the silence is measured all the same.
@@ -289,20 +321,10 @@ impl Link {
         }
     }
 
-    /// Returns whether a ping of another learner takes the place of the one that is due.
-    ///
-    /// A ping and its response prove contact to both members, so each needs to ping only in every second interval. The
-    /// peer's last or next ping must be within half an interval, which limits a silence to one and a half intervals.
-    fn is_turn_of_peer(&self) -> bool {
-        if !self.joins_learners.load(Ordering::Relaxed) {
-            return false;
-        }
-        let Some(called) = *lock(&self.called) else { return false };
-
-        let interval = self.pace.ping_interval();
-        let since_last = called.elapsed();
-        let from_next = since_last.abs_diff(2 * interval);
-        since_last.min(from_next) < interval / 2
+    /// Returns whether this is a link between learners that has worked in both directions at the last ping.
+    fn may_omit_ping(&self, pinged: Instant) -> bool {
+        let Contact { answered, calls, .. } = self.contact();
+        self.joins_learners.load(Ordering::Relaxed) && calls && answered >= Some(pinged)
     }
 }
 

@@ -56,51 +56,80 @@ async fn a_link_that_is_busy_with_reads_still_sends_pings() {
     assert!(arrived.iter().any(|request| matches!(request, Request::Ping)));
 }
 
-/// Returns the times of all pings between two members during 40 intervals. The second member starts later by `offset`.
-async fn pings_of_pair(take_turns: [bool; 2], offset: Duration) -> Vec<Instant> {
-    let (first, from_first) = connect();
-    tokio::time::advance(offset).await;
-    let (second, from_second) = connect();
-    first.joins_learners.store(take_turns[0], Ordering::Relaxed);
-    second.joins_learners.store(take_turns[1], Ordering::Relaxed);
+#[tokio::test(start_paused = true)]
+async fn only_the_heartbeats_of_learners_are_spaced() {
+    let ttl = Options::default().heartbeat;
 
-    let times = Mutex::new(Vec::new());
-    let answers = futures::future::join(
-        answer_pings(from_first, &second, &times),
-        answer_pings(from_second, &first, &times),
-    );
-    let ended = tokio::time::timeout(40 * first.pace.ping_interval(), answers).await;
-    assert!(ended.is_err(), "the streams were closed");
+    for (is_to_learner, expected) in [(false, Duration::ZERO), (true, ttl / 2)] {
+        let (link, far) = connect();
+        link.is_to_learner.store(is_to_learner, Ordering::Relaxed);
+        tokio::spawn(answer_pings(far, || ()));
 
-    for link in [first, second] {
-        let answered = link.contact().answered.unwrap();
-        assert!(answered.elapsed() < link.pace.silence(), "one direction is no longer checked");
+        let began = Instant::now();
+        assert!(link.beat(Request::ReadIndex, ttl).await.is_ok());
+        assert_eq!(began.elapsed(), expected);
     }
-    times.into_inner().unwrap()
 }
 
-/// Plays the member that owns the link `back`, and records the times of the pings that it receives.
-async fn answer_pings(mut stream: DuplexStream, back: &Link, times: &Mutex<Vec<Instant>>) {
+/// Plays the other member, and calls a function for each request.
+async fn answer_pings(mut stream: DuplexStream, mut on_request: impl FnMut()) {
     while let Ok((number, _)) = frame::read::<(u64, Request)>(&mut stream).await {
-        back.called();
-        lock(times).push(Instant::now());
+        on_request();
         frame::write(&mut stream, &(number, Response::Pong)).await.unwrap();
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn only_learners_take_turns_with_their_pings_and_leave_no_long_silence() {
-    let voters = ([false, false], 78..=82);
-    let learners = ([true, true], 39..=44);
-    let with_earlier_release = ([true, false], 58..=82);
+/// Returns whether the status would show the other member as connected.
+fn is_connected(link: &Link) -> bool {
+    let Contact { last, answered, .. } = link.contact();
+    last.max(answered).is_some_and(|last| last.elapsed() < link.pace.silence())
+}
 
-    for (take_turns, expected) in [voters, learners, with_earlier_release] {
-        for offset in [10, 120, 220, 250, 450].map(Duration::from_millis) {
-            let times = pings_of_pair(take_turns, offset).await;
-            assert!(expected.contains(&times.len()), "{take_turns:?} {offset:?}: {}", times.len());
+/// Returns the pings of 40 intervals, during which the other member must count as connected.
+async fn count_pings(joins_learners: bool, is_called: bool) -> u32 {
+    let (link, far) = connect();
+    link.joins_learners.store(joins_learners, Ordering::Relaxed);
+    link.up().await.ok().unwrap();
 
-            let longest = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
-            assert!(longest <= Options::default().silence() / 2, "{offset:?}: {longest:?}");
+    let mut count = 0;
+    let answers = answer_pings(far, || {
+        count += 1;
+        if is_called {
+            link.called();
         }
+    });
+    let checks = async {
+        let mut ticks = tokio::time::interval(link.pace.ping_interval() / 4);
+        for _ in 0..160 {
+            ticks.tick().await;
+            assert!(is_connected(&link));
+            assert!(link.contact().calls || !is_called);
+        }
+    };
+
+    tokio::select! {
+        () = answers => panic!("the stream was closed"),
+        () = checks => {}
     }
+    count
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_learners_that_reach_each_other_omit_pings() {
+    assert_eq!(count_pings(true, true).await, 10);
+    assert_eq!(count_pings(false, true).await, 39);
+    assert!(count_pings(true, false).await > 30);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_learner_is_disconnected_after_two_silence_periods() {
+    let (link, mut far) = connect();
+    link.joins_learners.store(true, Ordering::Relaxed);
+    let (number, _): (u64, Request) = frame::read(&mut far).await.unwrap();
+    frame::write(&mut far, &(number, Response::Pong)).await.unwrap();
+    link.called();
+
+    let limit = 2 * link.pace.silence() + Duration::from_millis(10);
+    assert!(timeout(limit, std::future::pending::<()>()).await.is_err());
+    assert!(!is_connected(&link));
 }
