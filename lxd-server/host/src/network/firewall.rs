@@ -177,5 +177,10 @@ fn services(plan: &Plan, way: &str, port: &str, icmpv6_types: &[&str]) -> Vec<Sc
         accept(nft!("icmpv6 type {{ {types} }}", types = Script::list(icmpv6_types)));
         accept(nft!("udp {port} 547", port));
     }
+
+    // Every packet of the host enters the chains of all networks, so those of other interfaces leave at once.
+    if !rules.is_empty() {
+        rules.insert(0, nft!("{way} != \"{name}\" return", way, name = plan.name));
+    }
     rules
 }

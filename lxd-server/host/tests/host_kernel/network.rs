@@ -77,7 +77,7 @@ fn bridge_and_firewall_match_lxd() {
     });
 }
 
-/// The firewall rules of Debian's LXD 5.0.2.
+/// The firewall rules of Debian's LXD 5.0.2, and the two rules with `return`.
 const CHAINS: &str = r#"table inet lxd {
 	chain pstrt.hostbr0 {
 		type nat hook postrouting priority srcnat; policy accept;
@@ -95,6 +95,7 @@ const CHAINS: &str = r#"table inet lxd {
 
 	chain in.hostbr0 {
 		type filter hook input priority filter; policy accept;
+		iifname != "hostbr0" return
 		iifname "hostbr0" tcp dport 53 accept
 		iifname "hostbr0" udp dport 53 accept
 		iifname "hostbr0" icmp type { destination-unreachable, time-exceeded, parameter-problem } accept
@@ -105,6 +106,7 @@ const CHAINS: &str = r#"table inet lxd {
 
 	chain out.hostbr0 {
 		type filter hook output priority filter; policy accept;
+		oifname != "hostbr0" return
 		oifname "hostbr0" tcp sport 53 accept
 		oifname "hostbr0" udp sport 53 accept
 		oifname "hostbr0" icmp type { destination-unreachable, time-exceeded, parameter-problem } accept
