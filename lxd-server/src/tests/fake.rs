@@ -66,6 +66,8 @@ struct Local {
     killed: BTreeSet<InstanceId>,
     /// The starts and halts, such as `start web`.
     calls: Vec<String>,
+    /// The number of instances in the last inspection.
+    inspected: usize,
 }
 
 /// A misbehaviour of all containers of a host.
@@ -111,6 +113,11 @@ impl Fake {
     /// Returns the starts and halts since the last call.
     pub(super) fn take_calls(&self) -> Vec<String> {
         std::mem::take(&mut self.local().calls)
+    }
+
+    /// Returns the number of instances whose states were read last.
+    pub(super) fn inspected(&self) -> usize {
+        self.local().inspected
     }
 
     /// Returns whether names of interfaces are reserved.
@@ -227,6 +234,8 @@ impl Runtime for Fake {
     }
 
     fn inspect(&self, ids: &[InstanceId], _: bool) -> io::Result<Inspections> {
+        self.local().inspected = ids.len();
+
         let inspection = |is_frozen| Inspection { init: INIT, is_frozen, ..Inspection::default() };
         let running = |&id: &InstanceId| self.with(id, |one| (id, inspection(one.is_frozen)));
         Ok(ids.iter().filter_map(running).collect())

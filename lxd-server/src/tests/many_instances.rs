@@ -54,6 +54,16 @@ fn profile_change_needs_no_statement_for_each_instance() -> Outcome {
 }
 
 #[test]
+fn showing_an_instance_inspects_no_other() -> Outcome {
+    let [one] = without_tasks()?;
+    init(&one, 0..3)?;
+
+    assert_eq!(one.get("/1.0/instances/c1")?["status"], "Stopped");
+    assert_eq!(one.containers.inspected(), 1);
+    Ok(())
+}
+
+#[test]
 fn free_text_in_a_profile_reads_no_instance() -> Outcome {
     let [one] = without_tasks()?;
     one.patch(PROFILE, config("user.note", "text"))?;

@@ -73,7 +73,11 @@ pub async fn get(ctx: &Context, project: &str, name: &str) -> Result<InstanceFul
         Ok((snapshots.into_values().next(), found))
     });
     let (snapshots, found) = found.await?;
-    let states = states(ctx, &BTreeSet::from([found.row.node]), true).await?;
+    let states = match found.row.node == ctx.node.id() {
+        true => inspect(ctx, vec![found.row.clone()], true).await?,
+        false => states(ctx, &BTreeSet::from([found.row.node]), true).await?,
+    };
+
     let shown = show(found, &states);
     // LXD's client expects a state in a single instance.
     let state = shown.state.or_else(|| Some(state(StatusCode::Error, None)));
@@ -91,6 +95,15 @@ pub fn writable(instance: &Instance) -> InstancePut {
 pub async fn here(ctx: &Context, is_detailed: bool) -> Result<HashMap<InstanceId, HostState>> {
     let node = ctx.node.id();
     let rows = ctx.db.read_local(|tx| instances::on_member(tx, node)).await?;
+    inspect(ctx, rows, is_detailed).await
+}
+
+/// Returns the states of some instances of this member by id.
+async fn inspect(
+    ctx: &Context,
+    rows: Vec<instances::Instance>,
+    is_detailed: bool,
+) -> Result<HashMap<InstanceId, HostState>> {
     let last_used = ctx.local.last_used().await?;
     let ctx = ctx.clone();
     let read = tokio::task::spawn_blocking(move || {
