@@ -41,6 +41,8 @@ const IDLE: [[Row; 2]; 2] = [
 ];
 /// Seconds in which the daemons complete the work of their start.
 const SETTLING: u32 = 30;
+/// Seconds after which a host is idle. A new dnsmasq sends frequent router advertisements for up to that time.
+const QUIETING: u32 = 80;
 /// Seconds for which the idle cluster is observed. This includes a run of every frequent task.
 const WINDOW: u32 = 30;
 /// Number of runs of each list and launch.
@@ -135,7 +137,7 @@ impl<'a> Site<'a> {
         let hosts = [self.leader, self.member];
         let usage =
             |host| anyhow::Ok([100.0 * meter::cpu_of_host(host)?, meter::network(host)? / 1000.0]);
-        meter::pause(self.report.scaled(SETTLING))?;
+        meter::pause(self.report.scaled(QUIETING))?;
         let begin = Instant::now();
         let before = hosts.map(usage);
         meter::pause(self.report.scaled(WINDOW))?;

@@ -18,6 +18,8 @@ use tests::{
 const SERVED_EVERY: u32 = 10;
 /// Number of daemons that start at once. The first three are the voters.
 const STARTS_AT_ONCE: usize = 3;
+/// Number of instances in one transaction. After a much larger one, each member would read all instances again.
+const BATCH: usize = 50;
 /// The instance whose configuration the stopped ones have.
 const TEMPLATE: &str = "running1";
 /// Timeout for the work of all members in the background.
@@ -70,9 +72,11 @@ pub(super) fn cluster(rack: &Rack, size: Size) -> Result<Cluster> {
             let root = volumes(host).join(format!("stopped{number}/rootfs"));
             fs::create_dir_all(root).context("create the volume of an instance")?;
         }
-        first.lxd(&["sql", "global", "-"], &instances(&host.name, &numbers))?;
+        for batch in numbers.chunks(BATCH) {
+            insert(first, &instances(&host.name, batch))?;
+        }
     }
-    first.lxd(&["sql", "global", "-"], &networks(size.networks - 1))?;
+    insert(first, &networks(size.networks - 1))?;
     let cluster = restart(rack, cluster)?;
     rack.hosts.iter().try_for_each(|host| wait_networks(host, size.networks))?;
     wait_described(rack, "")?;
@@ -90,6 +94,14 @@ pub(super) fn wait_described(rack: &Rack, text: &str) -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// Runs statements when the members leave enough of the shared processors for the time limit of a transaction.
+fn insert(host: &Host, sql: &str) -> Result<()> {
+    wait_until("the rows are inserted", LIMIT, || match host.lxd(&["sql", "global", "-"], sql) {
+        Err(error) if format!("{error:#}").contains("took too long") => None,
+        inserted => Some(inserted.map(drop)),
+    })?
 }
 
 /// Restarts all daemons, because a starting daemon creates its bridges together, and a running one each separately.
