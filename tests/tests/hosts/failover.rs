@@ -18,6 +18,11 @@ use crate::instances::{address, in_web, state};
 
 /// The address of a forward at node3.
 const LISTEN: &str = "192.0.2.5";
+/// Keeps moving a file to the next of 1,000 directories, and records each step. A circuit takes several rounds.
+const TOKEN_RING: &str = "mkdir /ring && cd /ring && mkdir $(seq 0 999) && touch 0/token; at=0
+    while mv $at/token $(((at + 1) % 1000)); do
+        echo >>/steps; at=$(((at + 1) % 1000)); sleep 0.03
+    done >/dev/null 2>&1 &";
 
 #[test]
 fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
@@ -94,6 +99,28 @@ fn an_isolated_member_only_stops_its_protected_instances() -> Result<()> {
     let missing = written.iter().find(|record| !kept.contains(record));
     ensure!(missing.is_none(), "{missing:?} is neither in the instance nor in {lost}");
     ensure!(records::ends(&plain.records()?).len() == 1, "the unprotected instance was restarted");
+    site.rack.finish()
+}
+
+#[test]
+fn a_replica_is_consistent_although_quiet_directories_keep_changing() -> Result<()> {
+    let mut site = Site::form("failover-quiet", 3, Driver::Dir)?;
+    let owner = site.host(0);
+    owner.lxc(&["launch", "busybox", "web", "--target", "node1"])?;
+    in_web(owner, TOKEN_RING)?;
+    owner.lxc(&["config", "set", "web", "replicas.count=1", "replicas.interval=10s"])?;
+    let holder = protection::wait_round(owner, "web")?.replicas.remove(0).member;
+
+    site.power_off(0)?;
+    let client = site.host(2);
+    protection::wait(client, "web", "a takeover", |found| found.location == holder)?;
+    let steps = wait_until("web runs", LIMIT, || in_web(client, "wc -l </steps").ok())?;
+    let steps: u32 = steps.trim().parse()?;
+
+    // The pause can fall between a step and its record.
+    let possible = [steps, steps + 1].map(|step| format!("/ring/{}/token\n", step % 1000));
+    let found = in_web(client, "ls /ring/*/token")?;
+    ensure!(steps > 0 && possible.contains(&found), "{found:?} after {steps} steps");
     site.rack.finish()
 }
 

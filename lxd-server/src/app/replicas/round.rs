@@ -252,13 +252,35 @@ impl<'a> Round<'a> {
             sender.send_live(capture, volume).await?;
         }
 
+        // A second pause has to capture all volumes again, which drivers that copy them cannot do.
+        if self.ctx.runtime.is_running(self.id) && captures.iter().all(Capture::is_live) {
+            for capture in &mut captures {
+                capture.skip_quiet().await.map_err(store_error)?;
+            }
+        }
+
         // Another job can lock the instance for a long time.
         drop(turn);
-        let Fixed { parts, taken } = self.fix(scope, &mut captures).await?;
+        let (taken, _turn) = loop {
+            let Fixed { parts, taken } = self.fix(scope, &mut captures).await?;
+            let is_complete = self.confirm_all(&mut captures).await?;
 
-        let _turn = self.wait_for(turns).await;
-        for ((mut capture, volume), part) in captures.into_iter().zip(&volumes).zip(parts) {
-            sender.send(&mut capture, volume, part).await?;
+            let turn = self.wait_for(turns).await;
+            for ((capture, volume), part) in captures.iter_mut().zip(&volumes).zip(parts) {
+                sender.send(capture, volume, part).await?;
+            }
+            if is_complete {
+                break (taken, turn);
+            }
+
+            // The second pause skips nothing, so it is the last.
+            self.require_volumes(scope).await?;
+            for (capture, volume) in captures.iter_mut().zip(&volumes) {
+                capture.reopen();
+                sender.send_live(capture, volume).await?;
+            }
+        };
+        for capture in captures {
             capture.finish().await.map_err(store_error)?;
         }
 
@@ -291,13 +313,7 @@ impl<'a> Round<'a> {
             return Err(replaced());
         }
 
-        // The paths may belong to other volumes by now.
-        let present = ctx.db.read_local(|tx| scope::by_id(tx, id)).await?;
-        self.replica(&present)?;
-        if !present.has_volumes(&scope.volumes) {
-            return Err(replaced());
-        }
-
+        self.require_volumes(scope).await?;
         for capture in captures.iter_mut() {
             capture.prepare().await.map_err(store_error)?;
         }
@@ -316,6 +332,26 @@ impl<'a> Round<'a> {
 
         let steps = async |job: &mut Job| pause::during(ctx, job, &paused, fixed).await;
         ctx.jobs.run(ctx, "Reading instance", locks, steps).await
+    }
+
+    /// Returns whether the last sections of all captures complete the point.
+    async fn confirm_all(&self, captures: &mut [Capture]) -> Result<bool> {
+        for capture in captures.iter_mut().filter(|capture| capture.is_live()) {
+            let _turn = self.wait_for(&shared::state(self.ctx).turns.checks).await;
+            if !capture.confirm().await.map_err(store_error)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns an error if the replica has ended, or if the paths of its volumes may belong to other ones by now.
+    async fn require_volumes(&self, scope: &Scope) -> Result<()> {
+        let id = self.id;
+        let present = self.ctx.db.read_local(|tx| scope::by_id(tx, id)).await?;
+
+        self.replica(&present)?;
+        if present.has_volumes(&scope.volumes) { Ok(()) } else { Err(replaced()) }
     }
 
     /// Sends the snapshots that the holder lacks, and lets it delete those that no longer exist.

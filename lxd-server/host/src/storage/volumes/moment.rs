@@ -1,5 +1,6 @@
 //! The files of a volume or snapshot at one moment, as moves, refreshes, replicas, exports and backups read them.
 
+use std::collections::HashSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -119,6 +120,11 @@ impl Reading {
     /// Treats nested subvolumes as directories.
     pub(crate) fn ignore_subvolumes(&mut self) {
         self.tree.has_subvolumes = false;
+    }
+
+    /// Treats the contents of these directories as unchanged.
+    pub(crate) fn skip(&mut self, directories: HashSet<PathBuf>) {
+        self.tree.skipped = directories;
     }
 
     /// Writes the differences from a manifest as a section. Blocks.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -156,6 +157,12 @@ impl Manifest {
             *entry.is_present.get_mut() = entry.kind == found.kind;
         }
 
+        for directory in &tree.skipped {
+            for (_, entry) in self.entries.range_mut(below(directory.as_os_str())) {
+                *entry.is_present.get_mut() = true;
+            }
+        }
+
         let mut missing = Vec::new();
         for (path, entry) in &mut self.entries {
             if !std::mem::take(entry.is_present.get_mut()) {
@@ -168,10 +175,7 @@ impl Manifest {
 
     /// Removes an entry with everything below it, and returns whether it existed.
     pub(super) fn remove(&mut self, path: &OsStr) -> bool {
-        // The digit 0 follows the slash in the order of paths.
-        let [first, end] = ["/", "0"].map(|suffix| [path, suffix.as_ref()].join(OsStr::new("")));
-        self.entries.extract_if(first..end, |_, _| true).for_each(drop);
-
+        self.entries.extract_if(below(path), |_, _| true).for_each(drop);
         self.entries.remove(path).is_some()
     }
 
@@ -216,4 +220,12 @@ impl Entry {
             && self.size == other.size
             && self.blocks == other.blocks
     }
+}
+
+/// Returns the range of the paths in a directory.
+fn below(directory: &OsStr) -> Range<OsString> {
+    let followed_by = |suffix: &str| [directory, suffix.as_ref()].join(OsStr::new(""));
+
+    // The digit 0 follows the slash in the order of paths.
+    followed_by("/")..followed_by("0")
 }

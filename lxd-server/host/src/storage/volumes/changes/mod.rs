@@ -8,4 +8,5 @@ pub(super) mod blocks;
 pub(super) mod btrfs;
 pub(super) mod manifest;
 pub(super) mod pass;
+pub(super) mod quiet;
 pub(super) mod section;

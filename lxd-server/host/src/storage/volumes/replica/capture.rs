@@ -1,5 +1,6 @@
 //! The sender's side of a store: a volume or snapshot becomes a point, which is sent in sections.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufWriter, Seek};
 use std::mem;
@@ -11,7 +12,7 @@ use tokio::io::AsyncWrite;
 use super::{Format, Part, Store, exists, native, zfs};
 use crate::storage::managed::contents;
 use crate::storage::volumes::changes::manifest::Manifest;
-use crate::storage::volumes::changes::{btrfs, pass};
+use crate::storage::volumes::changes::{btrfs, pass, quiet};
 use crate::storage::volumes::moment::{Moment, Reading};
 use crate::storage::volumes::tree::Tree;
 use crate::storage::volumes::tree::version::{Activity, Horizon, is_in_memory};
@@ -36,6 +37,7 @@ pub enum Source {
 ///
 /// The steps are [`Self::next_live`] and [`Self::send`] while the first returns a part, then [`Self::prepare`],
 /// [`Self::fix`], [`Self::send`] and [`Self::finish`]. After an error, all further steps fail.
+/// [`Self::skip_quiet`] shortens the pause during `fix`, and adds the step [`Self::confirm`].
 pub struct Capture {
     /// The description of the next section.
     pub part: Part,
@@ -51,6 +53,8 @@ pub struct Capture {
     written: Horizon,
     /// The ranges that were reported for the next section.
     ranges: ChangedRanges,
+    /// The directories that the last section leaves out, until they are confirmed to be unchanged.
+    skipped: HashSet<PathBuf>,
     /// The files of the last section, unless they stay in the store as a base.
     temporary: Option<Moment>,
     state: State,
@@ -149,6 +153,7 @@ impl Store {
             efforts: Vec::new(),
             written: Horizon::NONE,
             ranges: ChangedRanges::default(),
+            skipped: HashSet::new(),
             temporary: None,
             state: State::Open,
         })
@@ -199,6 +204,44 @@ impl Capture {
 
         let is_possible = matches!(self.state, State::Open) && self.is_live();
         (is_possible && is_worthwhile && self.efforts.len() < LIVE_PASSES_MAX).then_some(self.part)
+    }
+
+    /// Makes [`Self::fix`] leave out the directories in which the live passes have found no change.
+    pub async fn skip_quiet(&mut self) -> Result<(), Error> {
+        assert!(self.is_live(), "only a volume that is read in place can be checked later");
+        self.skipped = self.with_manifest(|manifest| Ok(quiet::find(manifest))).await?;
+        Ok(())
+    }
+
+    /// Returns whether the section of [`Self::fix`] completes the point, because no skipped directory has changed.
+    /// Otherwise, the caller sends it all the same, and continues with [`Self::reopen`].
+    pub async fn confirm(&mut self) -> Result<bool, Error> {
+        if self.skipped.is_empty() {
+            return Ok(true);
+        }
+
+        // The volume may have been renamed or deleted since the pause.
+        let moment = self.temporary.as_ref().ok_or(Error::Interrupted)?;
+        let Ok(reading) = moment.open().await else { return Ok(false) };
+
+        let skipped = self.skipped.clone();
+        let is_unchanged = self
+            .with_manifest(move |manifest| quiet::are_unchanged(&skipped, manifest, reading.tree()))
+            .await?;
+
+        if is_unchanged {
+            self.skipped.clear();
+        }
+        Ok(is_unchanged)
+    }
+
+    /// Allows further passes after the last section of a live volume. The next [`Self::fix`] reads all directories.
+    pub fn reopen(&mut self) {
+        if matches!(self.state, State::Sent) && self.is_live() {
+            self.state = State::Open;
+            self.efforts.clear();
+            self.skipped.clear();
+        }
     }
 
     /// Writes the volume to disk just before the pause, if the driver copies it.
@@ -293,6 +336,9 @@ impl Capture {
         let Self { part, store, manifest, state: State::Sent, .. } = self else {
             return Err(Error::Interrupted);
         };
+        if !self.skipped.is_empty() {
+            return Err(Error::Interrupted);
+        }
 
         if let Some(temporary) = &self.temporary {
             temporary.delete().await?;
@@ -306,7 +352,7 @@ impl Capture {
     }
 
     /// Returns whether the files are read from a volume that may be in use.
-    fn is_live(&self) -> bool {
+    pub fn is_live(&self) -> bool {
         self.store.is_dir() && !self.is_snapshot
     }
 
@@ -317,22 +363,34 @@ impl Capture {
     }
 
     /// Writes the last section to a file without a name, so that the pause does not depend on the network.
-    async fn spool(&mut self, reading: Reading) -> Result<File, Error> {
+    async fn spool(&mut self, mut reading: Reading) -> Result<File, Error> {
         let folder = self.store.folder.clone();
-        let mut manifest = mem::take(&mut self.manifest);
-        let spooled = blocking(move || {
+        reading.skip(self.skipped.clone());
+
+        self.with_manifest(move |manifest| {
             let failed = |error| Error::host("write to", &folder)(error);
             let mut spool = BufWriter::new(tempfile::tempfile_in(&folder).map_err(failed)?);
-            reading.send(&mut manifest, &mut spool)?;
+            reading.send(manifest, &mut spool)?;
 
             // Rewinding also empties the buffer.
             spool.rewind().map_err(failed)?;
-            Ok((spool.into_parts().0, manifest))
-        });
+            Ok(spool.into_parts().0)
+        })
+        .await
+    }
 
-        let (file, manifest) = spooled.await?;
+    /// Lends the manifest to blocking work. The capture fails if the manifest does not return.
+    async fn with_manifest<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&mut Manifest) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let state = mem::replace(&mut self.state, State::Failed);
+        let mut manifest = mem::take(&mut self.manifest);
+        let (result, manifest) = blocking(move || Ok((work(&mut manifest)?, manifest))).await?;
+
         self.manifest = manifest;
-        Ok(file)
+        self.state = state;
+        Ok(result)
     }
 
     /// Sends a section with the changed files, and returns the bytes that were read.

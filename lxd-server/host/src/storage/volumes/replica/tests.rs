@@ -1,5 +1,7 @@
 //! Tests of replicas between `dir` pools, which need no root.
 
+mod pauses;
+
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs::File;

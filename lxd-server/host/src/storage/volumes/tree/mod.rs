@@ -10,7 +10,7 @@ pub(crate) mod shared;
 pub(crate) mod version;
 pub(crate) mod walk;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::ffi::{CStr, OsStr, OsString};
 use std::fs::{self, File, FileTimes, Metadata, Permissions};
 use std::io::{self, ErrorKind};
@@ -42,6 +42,8 @@ pub(crate) struct Tree {
     pub(crate) path: PathBuf,
     /// Whether the driver of the pool keeps nested subvolumes.
     pub(crate) has_subvolumes: bool,
+    /// The directories that a walk does not enter.
+    pub(crate) skipped: HashSet<PathBuf>,
     stop: CancellationToken,
 }
 
@@ -70,7 +72,12 @@ pub(crate) struct Attributes {
 impl Tree {
     pub(crate) fn open(path: &Path, has_subvolumes: bool) -> Result<Self, Error> {
         let root = File::open(path).map_err(Error::host("open", path))?;
-        Ok(Self { root, path: path.to_owned(), has_subvolumes, stop: CancellationToken::new() })
+        Ok(Self::of(root, path, has_subvolumes))
+    }
+
+    fn of(root: File, path: &Path, has_subvolumes: bool) -> Self {
+        let stop = CancellationToken::new();
+        Self { root, path: path.to_owned(), has_subvolumes, skipped: HashSet::new(), stop }
     }
 
     /// Makes long work on the tree fail once a token is cancelled.

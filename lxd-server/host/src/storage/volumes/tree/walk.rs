@@ -66,6 +66,7 @@ pub(crate) fn walk<V: Visitor>(
 
     while !level.is_empty() {
         level = read_level(tree, &level, visitors)?;
+        level.retain(|directory| !tree.skipped.contains(&directory.path));
     }
 
     Ok(())
