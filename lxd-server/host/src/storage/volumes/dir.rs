@@ -1,11 +1,11 @@
 //! Volumes that are directories. A new one is a full copy, unless the file system can share data between files.
 
-use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
 use containers::ProjectQuota;
 
+use super::tree;
 use crate::programs::Program;
 use crate::storage::{Error, blocking, dir};
 use base::limits;
@@ -46,7 +46,7 @@ pub(in crate::storage) async fn count_bytes(path: &Path) -> Result<u64, Error> {
 
 pub(in crate::storage) async fn delete(path: &Path) -> Result<(), Error> {
     let path = path.to_owned();
-    blocking(move || dir::gone(fs::remove_dir_all(&path), &path)).await
+    blocking(move || dir::gone(tree::delete::all(&path), &path)).await
 }
 
 /// Limits a volume, if its file system has project quotas. Blocks.

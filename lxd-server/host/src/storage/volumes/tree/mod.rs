@@ -3,6 +3,7 @@
 //! Containers choose the links in their volumes, and can replace any entry at any time. Each entry is therefore located once
 //! without following links, and afterwards only reached through its descriptor.
 
+pub(crate) mod delete;
 mod direct;
 pub(crate) mod holes;
 pub(crate) mod listing;
