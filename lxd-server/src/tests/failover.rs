@@ -40,6 +40,8 @@ fn a_replica_starts_and_the_former_owner_delivers_its_newer_data() -> Outcome {
     one.on("node1").init("idle", replicated(1, "automatic"))?;
     one.on("node1").launch("plain", json!({}))?;
     wait_until_guarded(&one, "idle");
+    // A description that follows the last round would count as newer data.
+    wait_until_eq(|| one.path("local/containers/idle/backup.yaml").exists(), true);
     one.write(ROOT, "old");
     one.write(FILES, "old");
     one.snapshot(WEB, "replicated")?;
