@@ -33,6 +33,7 @@ pub const SCHEMA: &[&str] = &[
     include_str!("../migrations/0022_chassis.sql"),
     include_str!("../migrations/0023_indexes.sql"),
     include_str!("../migrations/0024_backup_heirs.sql"),
+    include_str!("../migrations/0025_leases.sql"),
 ];
 
 /// The version of LXD whose API the daemon provides. Terraform's provider requires 5.0, and from 5.19 on, lxd-ui expects

@@ -25,6 +25,9 @@ pub const BACKUP_STREAMS: &str = "backup_streams";
 /// The keys `replicas.*`, `protect.policy` and `snapshots.keep`, and the paths below `/1.0/protection`.
 pub const PROTECTION: &str = "instance_protection";
 
+/// The key `cluster.failover_time`, and the suspension of failovers.
+pub const FAILOVER_TIME: &str = "failover_time";
+
 /// The paths below `/1.0/backup-targets`, protection policies, and their keys.
 pub const BACKUP_TARGETS: &str = "backup_targets";
 
@@ -322,4 +325,5 @@ pub const ALL: &[&str] = &[
     "network_tunnel_encryption",
     BACKUP_IDENTITIES,
     BACKUP_CHECKS,
+    FAILOVER_TIME,
 ];

@@ -26,6 +26,8 @@ pub const FAILED_START: &str = "Failed to autostart instance";
 pub const CRASHED: &str = "Instance crashed";
 /// The type of the warning about a recent failover.
 pub const FAILED_OVER: &str = "Instance failed over";
+/// The type of the warning about a suspension of failovers.
+pub const SUSPENDED: &str = "Failover suspended";
 /// The type of the warning about a firewall of another program.
 pub const FIREWALL: &str = "Firewall blocks traffic";
 /// The type of the warning about a data directory that only root can reach.

@@ -80,6 +80,9 @@ pub struct Protection {
     pub failover: Mode,
     /// Whether the cluster would try an automatic failover. The instance then stops when its member loses the quorum.
     pub guarded: bool,
+    /// The end of the suspension through which a guarded instance keeps running, and does not fail over.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suspended_until: Option<Timestamp>,
     /// The reason why the instance cannot fail over, or empty. It follows from the configuration, not from an outage.
     pub obstacle: String,
     /// The result of a dry run. It is missing if the instance has an obstacle or is not meant to fail over.
@@ -196,4 +199,22 @@ pub struct PlannedFailover {
     /// The custom volumes that the replica lacks, and that the failover therefore detaches.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<String>,
+}
+
+/// A request to suspend automatic failovers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SuspendPost {
+    /// The seconds from now.
+    pub duration: u64,
+}
+
+/// The outcome of a request to suspend or resume automatic failovers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Suspension {
+    /// The end of the suspension, or `None` if failovers were resumed.
+    pub until: Option<Timestamp>,
+    /// The members that may still have their former lease, with the reasons.
+    pub unconfirmed: Map,
 }

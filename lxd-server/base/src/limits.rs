@@ -191,10 +191,8 @@ pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(5);
 pub const START_RETRY_MIN: Duration = Duration::from_secs(5);
 /// Longest pause before the daemon repeats a failed start of an instance.
 pub const START_RETRY_MAX: Duration = Duration::from_secs(300);
-/// Time without a renewal of a member's lease after which the leader writes a fence.
-pub const FENCE_AFTER: Duration = Duration::from_secs(3);
-/// Time that guarded instances have to shut down before the lease ends.
-pub const SHUTDOWN_BEFORE_LEASE_ENDS: Duration = Duration::from_secs(4);
+/// Longest suspension of automatic failovers.
+pub const SUSPENSION_MAX: Duration = Duration::from_hours(24);
 /// Instances of a lost member that are taken over at the same time.
 pub const TAKEOVERS_MAX: usize = 8;
 /// Time after its schedule from which a backup, restore test or prune is reported as late.

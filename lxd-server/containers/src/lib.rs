@@ -80,7 +80,7 @@ pub use files::{
     NewFile,
 };
 pub use flush::start_writeback;
-pub use guard::{Guard, Mark};
+pub use guard::{Guard, Mark, RetiredGuard};
 pub use inspection::{Inspection, inspect};
 pub use interfaces::{Counters, Interface};
 pub use isolation::{Access, Isolation};

@@ -3,10 +3,11 @@
 use axum::extract::State;
 use base::id::{InstanceId, MemberId};
 use shared_api::paths;
-use shared_api::protection::{FailoverPost, PlannedFailover, Protection};
+use shared_api::protection::{FailoverPost, PlannedFailover, Protection, SuspendPost, Suspension};
+use std::time::Duration;
 
 use crate::access::{Action, Caller};
-use crate::app::protection::{self, Answer, Delivery, Selection, Takeover};
+use crate::app::protection::{self, Answer, Delivery, Selection, Takeover, suspension};
 use crate::app::replicas::holder::{self, Stock};
 use crate::app::replicas::{labels, lease, retention, stranded};
 use crate::context::Context;
@@ -22,6 +23,8 @@ pub(super) fn routes() -> Router {
     let server = Router::new(Scope::Server)
         .route(paths::PROTECTION_FAILOVER, get(dry_run).post(fail_over).needs(Action::Administer))
         .route(paths::PROTECTION_KEEP_RUNNING, keep_running)
+        .route(paths::PROTECTION_RESUME, post(resume).needs(Action::Administer))
+        .route(paths::PROTECTION_SUSPEND, post(suspend).needs(Action::Administer))
         .route(paths::INTERNAL_FAILOVER, post(take_over).needs(Action::Coordinate))
         .route(paths::INTERNAL_FAILOVER_DATA, post(accept_delivery).needs(Action::Coordinate))
         .route(paths::INTERNAL_FAILOVER_SURRENDER, post(surrender).needs(Action::Coordinate))
@@ -29,6 +32,7 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_COPIES_STRANDED, post(adopt_stranded).needs(Action::Coordinate))
         .route(paths::INTERNAL_FAILOVER_SURVEY, post(survey).needs(Action::Coordinate))
         .route(paths::INTERNAL_LEASE, post(note_renewal).needs(Action::Coordinate))
+        .route(paths::INTERNAL_LEASE_RENEWAL, post(renew).needs(Action::Coordinate))
         .route(paths::INTERNAL_ROUND, post(serve_round).needs(Action::Coordinate));
     Router::new(Scope::Project)
         .route(paths::PROTECTION, get(list).needs(Action::View).spans_projects())
@@ -63,6 +67,22 @@ async fn fail_over(
 
 async fn keep_running(State(ctx): State<Context>) -> Result<Empty> {
     lease::keep_running(&ctx).await.map(|()| Empty)
+}
+
+async fn suspend(
+    who: Caller,
+    State(ctx): State<Context>,
+    Body(request): Body<SuspendPost>,
+) -> Result<Sync<Suspension>> {
+    suspension::begin(&ctx, &who, Duration::from_secs(request.duration)).await.map(Sync)
+}
+
+async fn resume(who: Caller, State(ctx): State<Context>) -> Result<Sync<Suspension>> {
+    suspension::end(&ctx, &who).await.map(Sync)
+}
+
+async fn renew(State(ctx): State<Context>) -> Result<Sync<Duration>> {
+    lease::confirm(&ctx).await.map(Sync)
 }
 
 async fn take_over(State(ctx): State<Context>, Body(request): Body<Takeover>) -> Result<Empty> {

@@ -375,8 +375,8 @@ impl Runtime for Fake {
         self.change_mark(id, mark)
     }
 
-    async fn extend_lease(&self, until: Duration) -> io::Result<()> {
-        self.extend(until)
+    async fn set_lease(&self, until: Duration) -> io::Result<()> {
+        self.set_deadline(until)
     }
 
     async fn interrupt(&self, id: InstanceId) -> io::Result<()> {

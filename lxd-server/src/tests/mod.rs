@@ -10,6 +10,7 @@ mod delete_protection;
 mod evacuation;
 mod failed_moves;
 mod failover;
+mod failover_time;
 pub(crate) mod fake;
 mod fan;
 mod grants;

@@ -70,7 +70,7 @@ pub(super) fn check_interval(value: &str) -> Checked {
 }
 
 /// Parses a number with a unit. A number alone means seconds.
-fn parse_interval(value: &str) -> Option<Duration> {
+pub fn parse_interval(value: &str) -> Option<Duration> {
     let value = value.trim();
     let (number, unit) = value.split_at(value.bytes().take_while(u8::is_ascii_digit).count());
     let seconds = match unit.trim_start().to_ascii_lowercase().as_str() {

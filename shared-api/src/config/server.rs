@@ -48,6 +48,11 @@ const OVN_SOCKET: &str = "unix:/var/run/ovn/ovnnb_db.sock";
 /// The keys of the server.
 pub const KEYS: &[Key] = &[
     key("backups.compression_algorithm", Text(compression), "gzip", "Compression of backups"),
+    row(
+        setting::server::CLUSTER_FAILOVER_TIME,
+        Text(failover_time),
+        "Seconds from the loss of a member to its failover (5 to 300)",
+    ),
     key(CLUSTER_ADDRESS, Text(member_address), "", "Address for the other members").local(),
     row(
         setting::server::CLUSTER_HEALING_THRESHOLD,
@@ -183,6 +188,11 @@ fn voters(value: &str) -> Result<(), String> {
 fn standbys(value: &str) -> Result<(), String> {
     let valid = (0..=5).contains(&number(value)?);
     ensure(valid, || "Value must be between 0 and 5".to_owned())
+}
+
+fn failover_time(value: &str) -> Result<(), String> {
+    let valid = value.parse().is_ok_and(|seconds: u64| (5..=300).contains(&seconds));
+    ensure(valid, || "Value must be a number of seconds between 5 and 300".to_owned())
 }
 
 fn threshold(value: &str) -> Result<(), String> {

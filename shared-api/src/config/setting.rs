@@ -191,6 +191,7 @@ settings! {
     }
 
     server {
+        CLUSTER_FAILOVER_TIME: u64 = ("cluster.failover_time", "14");
         CLUSTER_HEALING_THRESHOLD: u64 = ("cluster.healing_threshold", "0");
         CLUSTER_JOIN_TOKEN_EXPIRY: Expiry = ("cluster.join_token_expiry", "3H");
         CLUSTER_MAX_STANDBY: usize = ("cluster.max_standby", "2");

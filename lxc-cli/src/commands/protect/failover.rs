@@ -16,7 +16,7 @@ use crate::table::{self, Format, OutputArguments, Rows};
     arg_required_else_help = true,
     group = ArgGroup::new("subject").required(true),
     after_help = "If the member does not respond, make sure that its host is off, because an instance without \
-    automatic failover would otherwise run twice. The failover then takes about 11 seconds. A member that responds \
+    automatic failover would otherwise run twice. The failover then takes about 11 seconds by default. During a suspension, it needs --force. A member that responds \
     only gives up the instances whose data it has lost, or all with --force. The exit code is 1 if an instance stays \
     down.\n\n\
     Examples:\n  \
@@ -121,7 +121,7 @@ async fn fail_over(
     let path = client.in_project(paths::PROTECTION_FAILOVER, &[]);
     let started = client.post(&path, post).await?.context("The response contains no operation")?;
     ctx.ui
-        .remark("Failing over; a member that does not respond delays this by about 11 seconds")?;
+        .remark("Failing over; a member that does not respond delays this by its lease (11 seconds by default)")?;
     let ended: Option<Operation> = client.wait(&started).await?.metadata()?;
     let outcome = ended.and_then(|operation| operation.metadata?.remove("plan"));
     let outcome = outcome.context("The response contains no outcome of the failover")?;

@@ -6,7 +6,9 @@ pub(super) mod failover;
 mod keep_running;
 mod list;
 pub(super) mod notice;
+mod resume;
 mod status;
+mod suspend;
 
 use std::io;
 
@@ -50,8 +52,10 @@ enum Verb {
     /// List protection policies
     #[command(visible_alias = "ls")]
     List(ListArguments),
+    Resume(resume::Arguments),
     Show(configured::show::Arguments<Policy>),
     Status(status::Arguments),
+    Suspend(suspend::Arguments),
 }
 
 pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
@@ -62,8 +66,10 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Failover(arguments) => failover::run(ctx, arguments).await,
         Verb::KeepRunning(arguments) => keep_running::run(ctx, arguments).await,
         Verb::List(arguments) => list::run(ctx, arguments).await,
+        Verb::Resume(arguments) => resume::run(ctx, arguments).await,
         Verb::Show(arguments) => configured::show::run(ctx, arguments).await,
         Verb::Status(arguments) => status::run(ctx, arguments).await,
+        Verb::Suspend(arguments) => suspend::run(ctx, arguments).await,
     }
 }
 
@@ -134,6 +140,7 @@ pub(super) fn state(protection: &Protection) -> &'static str {
         Protection { obstacle, .. } if !obstacle.is_empty() => "IMPOSSIBLE",
         Protection { readiness: Some(Readiness::NotReady), .. } => "NOT READY",
         Protection { readiness: Some(Readiness::NotChecked), .. } => "NOT CHECKED",
+        Protection { suspended_until: Some(_), .. } => "SUSPENDED",
         Protection { guarded: true, .. } => "AUTOMATIC",
         Protection { failover: Mode::Manual, .. } => "MANUAL",
         Protection { count: 0, .. } => "OFF",

@@ -13,6 +13,7 @@ use crate::table::{self, Column, OutputArguments};
 #[derive(clap::Args)]
 #[command(after_help = "States of the failover:\n  \
     AUTOMATIC    The instance would fail over automatically, and stops if its member loses the quorum\n  \
+    SUSPENDED    It keeps running without a quorum, because of \"lxc protect suspend\"\n  \
     MANUAL       It would fail over with \"lxc protect failover\"\n  \
     NOT READY    It would not survive the loss of its member now\n  \
     NOT CHECKED  A member is busy or runs an earlier release\n  \
@@ -20,7 +21,7 @@ use crate::table::{self, Column, OutputArguments};
     OFF          It has no replicas\n\n\
     Exit codes, as for monitoring plugins:\n  \
     0  Everything is protected\n  \
-    1  An instance is unprotected, or its failover is impossible\n  \
+    1  An instance is unprotected, or its failover is impossible or suspended\n  \
     2  An instance is down or not ready, or a replica, backup, restore test or prune has a problem\n  \
     3  The status could not be read")]
 pub(crate) struct Arguments {
@@ -67,10 +68,16 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
              To attach a policy: lxc config set INSTANCE protect.policy=POLICY",
         )?;
     }
+
+    let suspension = all.iter().find_map(|one| one.suspended_until).map(clock::minute);
+    if let Some(until) = &suspension {
+        ctx.ui.remark(format_args!("Automatic failovers are suspended until {until}"))?;
+    }
+
     if all.iter().any(is_critical) {
         return Err(CRITICAL.into());
     }
-    if has_unprotected || all.iter().any(|one| !one.obstacle.is_empty()) {
+    if has_unprotected || suspension.is_some() || all.iter().any(|one| !one.obstacle.is_empty()) {
         return Err(WARNING.into());
     }
     Ok(())

@@ -10,7 +10,7 @@ pub(crate) mod server;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{Error, ErrorKind, Result};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixDatagram;
@@ -34,11 +34,19 @@ pub struct Guard {
     directory: PathBuf,
 }
 
+/// A guard that is being replaced. It still ends its containers with its lease, unless they are released.
+#[derive(Debug)]
+pub struct RetiredGuard {
+    socket: UnixDatagram,
+    ids: Vec<String>,
+}
+
 /// A datagram to the guard. A guard outlives upgrades of the daemon, so requests and answers must stay compatible.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Request {
     Extend { until: Duration },
+    Set { until: Duration },
     Hold { id: String, monitor: Monitor },
     Release { id: String },
 }
@@ -73,6 +81,26 @@ impl Guard {
     /// The kind is [`ErrorKind::NotConnected`] if no guard runs.
     pub fn extend(&self, until: Duration) -> Result<()> {
         self.send(&Request::Extend { until })
+    }
+
+    /// Like [`Self::extend`], but an earlier time shortens the lease.
+    ///
+    /// # Errors
+    /// The kind is [`ErrorKind::Other`] if the guard rejects the request, as those of earlier releases do.
+    pub fn set_lease(&self, until: Duration) -> Result<()> {
+        self.send(&Request::Set { until })
+    }
+
+    /// Lets the next start create a new guard beside the running one, so that the containers always have a guard.
+    ///
+    /// # Errors
+    /// No guard runs.
+    pub fn retire(&self) -> Result<RetiredGuard> {
+        let socket = self.connect()?;
+        match fs::remove_file(self.directory.join(server::LOCK)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            _ => Ok(RetiredGuard { socket, ids: self.marks().into_keys().collect() }),
+        }
     }
 
     /// Returns the mark of a container.
@@ -152,7 +180,8 @@ impl Guard {
     }
 
     fn send(&self, request: &Request) -> Result<()> {
-        let answer = self.exchange(request).map_err(|error| match error.kind() {
+        let answer = self.connect().and_then(|socket| exchange(&socket, request));
+        let answer = answer.map_err(|error| match error.kind() {
             ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
                 Error::new(ErrorKind::NotConnected, "the guard is not running")
             }
@@ -162,17 +191,13 @@ impl Guard {
         answer.map_err(Error::other)
     }
 
-    fn exchange(&self, request: &Request) -> Result<Answer> {
+    fn connect(&self) -> Result<UnixDatagram> {
         // The kernel replaces the empty name by an address for the answer.
         let socket = UnixDatagram::bind("")?;
         socket.set_write_timeout(Some(ANSWER_TIMEOUT))?;
         socket.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         self.at_socket(|path| socket.connect(path))?;
-        let request = serde_json::to_vec(request)?;
-        let mut answer = [0; MESSAGE_BYTES_MAX];
-        uninterrupted(|| socket.send(&request))?;
-        let length = uninterrupted(|| socket.recv(&mut answer))?;
-        Ok(serde_json::from_slice(&answer[..length])?)
+        Ok(socket)
     }
 
     /// Passes a short path of the socket to `work`, because addresses are limited to 108 bytes.
@@ -186,10 +211,32 @@ impl Guard {
     }
 }
 
+impl RetiredGuard {
+    /// Releases the containers, after the new guard has confirmed its lease.
+    ///
+    /// # Errors
+    /// The retired guard does not answer.
+    pub fn release(self) -> Result<()> {
+        for id in self.ids {
+            exchange(&self.socket, &Request::Release { id })?.map_err(Error::other)?;
+        }
+        Ok(())
+    }
+}
+
 impl From<&Running> for Monitor {
     fn from(running: &Running) -> Self {
         Self { pid: running.monitor, since: running.monitor_since.clone() }
     }
+}
+
+fn exchange(socket: &UnixDatagram, request: &Request) -> Result<Answer> {
+    let request = serde_json::to_vec(request)?;
+    uninterrupted(|| socket.send(&request))?;
+
+    let mut answer = [0; MESSAGE_BYTES_MAX];
+    let length = uninterrupted(|| socket.recv(&mut answer))?;
+    Ok(serde_json::from_slice(&answer[..length])?)
 }
 
 /// Repeats a call that a signal has interrupted. The kernel does not restart calls with a timeout.
@@ -212,11 +259,13 @@ mod tests {
         let monitor = Monitor { pid: 12, since: "b 34".to_owned() };
         let requests = [
             Request::Extend { until: Duration::new(5, 6) },
+            Request::Set { until: Duration::new(5, 6) },
             Request::Hold { id: id(), monitor },
             Request::Release { id: id() },
         ];
         let expected = [
             r#"{"extend":{"until":{"secs":5,"nanos":6}}}"#,
+            r#"{"set":{"until":{"secs":5,"nanos":6}}}"#,
             r#"{"hold":{"id":"7","monitor":{"pid":12,"since":"b 34"}}}"#,
             r#"{"release":{"id":"7"}}"#,
         ];

@@ -19,7 +19,7 @@ use crate::process::{self, since_boot, wait_for_input, wait_until};
 const GUARD_NAME: &CStr = c"lxd-guard";
 const SWEEPER_NAME: &CStr = c"lxd-sweeper";
 /// The file that the guard locks. It contains the process id.
-const LOCK: &str = "guard.pid";
+pub(super) const LOCK: &str = "guard.pid";
 
 /// Starts the guard unless it runs, and returns when it has confirmed the lease. This process must be single-threaded.
 pub(crate) fn start(guard: &Guard, until: Duration) -> Result<()> {
@@ -54,7 +54,7 @@ fn run(guard: &Guard, mut lock: File, socket: UnixDatagram, until: Duration) -> 
     let (_lock, socket) = start_sweeper(guard, (lock, socket))?;
     let timer = KillTimer::new()?;
     let mut server = Server { guard, timer, until: Duration::ZERO, held: BTreeMap::new() };
-    server.extend(until)?;
+    server.set(until)?;
     // A container can have been marked while no guard ran.
     for id in guard.marks().into_keys() {
         if let Some(running) = guard.container(&id).running() {
@@ -130,17 +130,16 @@ impl Server<'_> {
             return Err(Error::new(ErrorKind::TimedOut, "the lease has ended"));
         }
         match serde_json::from_slice(request)? {
-            Request::Extend { until } => self.extend(until),
+            Request::Extend { until } => self.set(until.max(self.until)),
+            Request::Set { until } => self.set(until),
             Request::Hold { id, monitor } => self.hold(id, monitor),
             Request::Release { id } => self.held.remove(&id).map_or(Ok(()), KillPipe::disarm),
         }
     }
 
-    fn extend(&mut self, until: Duration) -> Result<()> {
-        if until > self.until {
-            self.timer.set(until)?;
-            self.until = until;
-        }
+    fn set(&mut self, until: Duration) -> Result<()> {
+        self.timer.set(until)?;
+        self.until = until;
         Ok(())
     }
 

@@ -198,14 +198,26 @@ impl Runtime for Liblxc {
         Ok(())
     }
 
-    async fn extend_lease(&self, until: Duration) -> io::Result<()> {
-        let guard = self.guard();
-        match spawn_blocking(move || guard.extend(until)).await? {
-            Err(error) if error.kind() == io::ErrorKind::NotConnected => {
-                let helper = Program::helper()?.args(self.guard().start_arguments(until));
-                helper.run().await.map(drop).map_err(|failed| io::Error::other(reason(failed)))
-            }
-            extended => extended,
+    async fn set_lease(&self, until: Duration) -> io::Result<()> {
+        let set = || {
+            let guard = self.guard();
+            spawn_blocking(move || guard.set_lease(until))
+        };
+        let retired = match set().await? {
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => None,
+            // The guard of an earlier release outlives the upgrade, and cannot shorten its lease.
+            Err(error) if error.kind() == io::ErrorKind::Other => Some(self.guard().retire()?),
+            done => return done,
+        };
+
+        let helper = Program::helper()?.args(self.guard().start_arguments(until));
+        helper.run().await.map_err(|failed| io::Error::other(reason(failed)))?;
+        // The helper may have found a guard with a longer lease.
+        set().await??;
+
+        match retired {
+            Some(retired) => spawn_blocking(move || retired.release()).await?,
+            None => Ok(()),
         }
     }
 

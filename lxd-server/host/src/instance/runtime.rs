@@ -93,9 +93,9 @@ pub trait Runtime: Send + Sync {
     /// The guard does not answer, or a running container is to be guarded without a lease. The call can be repeated.
     async fn set_mark(&self, id: InstanceId, mark: Option<Mark>) -> io::Result<()>;
 
-    /// Lets guarded containers run until this [time since the boot](base::clock::since_boot). Never shortens the lease,
+    /// Lets guarded containers run until this [time since the boot](base::clock::since_boot). Can shorten the lease,
     /// and starts the guard if necessary. The guard kills them half a second before the end.
-    async fn extend_lease(&self, until: Duration) -> io::Result<()>;
+    async fn set_lease(&self, until: Duration) -> io::Result<()>;
 
     /// Thaws a container and asks it to shut down because the lease is about to end. Does not wait for its end, which then
     /// counts as a power failure. A container that is not running is no error.

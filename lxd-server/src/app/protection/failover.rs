@@ -5,7 +5,9 @@ use super::surrender;
 use super::takeover::{Proof, Takeover, take_over};
 use crate::app::model::names::instance_url;
 use crate::app::model::{expand, member};
+use crate::app::replicas::lease;
 use crate::app::replicas::scope::{self, Scope};
+use crate::app::replicas::terms::Terms;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::members::Member;
@@ -17,7 +19,7 @@ use base::id::{InstanceId, MemberId};
 use base::limits::TAKEOVERS_MAX;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
-use replicated_sqlite::leases::ExpiredFence;
+use replicated_sqlite::leases::{ExpiredFence, LEASE};
 use serde::{Deserialize, Serialize};
 use shared_api::config::{Effective, setting};
 use shared_api::operations::Operation;
@@ -60,6 +62,14 @@ pub struct Request {
 
 impl Request {
     pub(super) const AUTOMATIC: Self = Self { extent: Extent::Guarded, force: false };
+}
+
+/// The treatment of a lease from a suspension, or from a longer `cluster.failover_time` than the present one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LongLease {
+    Reject,
+    /// The operator vouches that the host is off.
+    Ignore,
 }
 
 /// A [`Selection`] whose names have been looked up.
@@ -168,7 +178,8 @@ pub(super) async fn fence_and_run(
     member: &Member,
     request: Request,
 ) -> Result<Vec<PlannedFailover>> {
-    run(ctx, fence(ctx, member).await?, request).await
+    let long_lease = if request.force { LongLease::Ignore } else { LongLease::Reject };
+    run(ctx, fence(ctx, member, long_lease).await?, request).await
 }
 
 /// Fails over instances of a member that responds.
@@ -197,14 +208,33 @@ pub(super) async fn ask_owner(
 }
 
 /// Fences a member and waits for the end of its lease. It is an error if the member returns meanwhile.
-pub(super) async fn fence(ctx: &Context, member: &Member) -> Result<ExpiredFence> {
-    let fence = ctx.db.replica().fence_member(member.id.get()).await?.wait().await;
+pub(super) async fn fence(
+    ctx: &Context,
+    member: &Member,
+    long_lease: LongLease,
+) -> Result<ExpiredFence> {
+    let fence = ctx.db.replica().fence_member(member.id.get()).await?;
+    let usual = ctx.db.read(Terms::read).await?.timing.lease.max(LEASE);
+
+    // A member that needs no lease does not lower its bound.
+    let has_lease = ctx.db.read(lease::members).await?.contains(&member.id);
+    if has_lease && fence.bound() > usual && long_lease == LongLease::Reject {
+        return Err(Error::conflict(long_lease_of(&member.name)));
+    }
+    let fence = fence.assume_at_most(if has_lease { usual } else { LEASE }).wait().await;
 
     let is_back = lookup::answering(ctx).await?.iter().any(|one| one.id == member.id);
     if is_back || !ctx.db.read(|tx| Ok(fence.holds(tx)?)).await? {
         return Err(responds(&member.name));
     }
     Ok(fence)
+}
+
+/// Describes a member that was lost with a long lease.
+pub(super) fn long_lease_of(member: &str) -> String {
+    format!(
+        "Member \"{member}\" has a long lease and may still run its instances; if its host is off, use \"lxc protect failover --force\""
+    )
 }
 
 /// Plans the failover of instances of the member `node`.

@@ -106,6 +106,8 @@ pub async fn hand_over(ctx: &Context) {
     if let Err(error) = handed {
         tracing::warn!("Replicas lack the last changes of their instances: {}", error.chain());
     }
+
+    lease::give_up(ctx).await;
 }
 
 /// Keeps the task and a stopping daemon from changing the mark and the report of an instance.

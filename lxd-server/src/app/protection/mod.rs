@@ -23,6 +23,7 @@ mod status;
 mod supervisor;
 mod surrender;
 mod survey;
+pub mod suspension;
 mod takeover;
 
 pub use checks::{FailoverChecks, was_ready};

@@ -1,6 +1,6 @@
 //! The targets of instances whose volumes are all in remote pools. They need no replica, so any suitable member will do.
 
-use super::failover::{ask, fence};
+use super::failover::{LongLease, ask, fence};
 use super::plan::{IfTied, Step, Target};
 use super::takeover::{Proof, Takeover};
 use crate::access::{Action, Caller, Entity, authorize};
@@ -75,7 +75,7 @@ impl StrandedInstance {
         let instance = row.id;
         ctx.operations.clone().spawn(task, move |_| async move {
             // `fence` waits for the end of the lease, and the target checks the proof again in its write.
-            let proof = Proof::Fence(fence(&ctx, &owner).await?);
+            let proof = Proof::Fence(fence(&ctx, &owner, LongLease::Reject).await?);
             ask(&ctx, node, Takeover { instance, proof, is_automatic: false }).await
         })
     }

@@ -5,6 +5,7 @@ use super::coverage::{self, Coverage, Facts};
 use super::duties::Errors;
 use super::outlook::{Verdict, is_meant_to_fail_over};
 use super::plan::{self, IfTied, Step, seconds_since};
+use super::suspension::Leases;
 use crate::access::Caller;
 use crate::app::model::names::instance_url;
 use crate::app::model::{cache, projects};
@@ -57,11 +58,16 @@ pub async fn list(
     let steps = dry_run(ctx, scopes).await?;
 
     let view = View::read(ctx).await?;
+    let leases = ctx.db.read_local(Leases::read).await?;
     let errors = if who.is_admin() { Errors::Shown } else { Errors::Hidden };
     let show = |one: &Coverage| one.show(view.now, view.is_online(one.location()), errors);
     let instances = coverages.iter().zip(ids).map(|(one, id)| {
         let Step { scope, verdict, .. } = &steps[&id];
-        view.add_replicas(show(one), scope, verdict.clone())
+        let mut shown = view.add_replicas(show(one), scope, verdict.clone());
+        if let Some(owner) = view.members.iter().find(|one| one.id == scope.instance.row.node) {
+            leases.describe(&mut shown, owner, view.now);
+        }
+        shown
     });
     Ok(instances.chain(others.iter().map(show)).collect())
 }

@@ -6,16 +6,15 @@
 use super::failover::{self, Request};
 use super::shared;
 use crate::app::model::cache;
+use crate::app::replicas::lease;
+use crate::app::replicas::terms::Terms;
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::{config, reports};
 use crate::error::Result;
 use crate::tasks::{LastRun, Task};
 use base::id::MemberId;
-use base::limits::FENCE_AFTER;
 use futures::FutureExt;
-use replicated_sqlite::leases::{Fence, LEASE, MARGIN};
-use shared_api::config::{Effective, setting};
+use replicated_sqlite::leases::{Fence, Timing};
 use std::collections::HashMap;
 use std::future::pending;
 use std::sync::{MutexGuard, PoisonError};
@@ -23,14 +22,16 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Pause between two checks while members are watched.
-const POLL: Duration = Duration::from_millis(500);
 /// Pause before the next attempt for instances that have stayed down.
 const RETRY: Duration = Duration::from_secs(5);
 
 /// The task that watches the other members with guarded instances. It is idle unless this member is the leader.
 #[derive(Default)]
-pub struct Supervisor(HashMap<MemberId, Watch>);
+pub struct Supervisor {
+    watches: HashMap<MemberId, Watch>,
+    /// The pause before the next check, if it is shorter than the period.
+    pause: Option<Duration>,
+}
 
 struct Watch {
     /// The last sign of life before the watch began.
@@ -44,31 +45,38 @@ impl Task<Context> for Supervisor {
     const PERIOD: Option<Duration> = Some(Duration::from_secs(1));
 
     async fn wake_up(&mut self, _: &Context, _: LastRun) {
-        if self.0.is_empty() { pending().await } else { sleep(POLL).await }
+        match self.pause {
+            Some(pause) => sleep(pause).await,
+            None => pending().await,
+        }
     }
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let members = cache::list(ctx, |tx, _| reports::guarded_members(tx)).await?;
-        let status = (!members.is_empty()).then(|| ctx.db.status());
-        let Some(status) = status.filter(|status| status.leads() && !status.peers.is_empty())
-        else {
-            self.0.clear();
+        let members = cache::list(ctx, |tx, _| lease::members(tx)).await?;
+        if members.is_empty() {
+            *self = Self::default();
             return Ok(());
-        };
+        }
 
-        let settings = ctx.db.read_local(config::all).await?;
-        let threshold = Duration::from_secs(
-            Effective::server(&settings).parsed(setting::server::CLUSTER_HEALING_THRESHOLD),
-        );
-        let patience = threshold.saturating_sub(LEASE + MARGIN).max(FENCE_AFTER);
+        let timing = cache::list(ctx, |tx, _| Ok(vec![Terms::read(tx)?])).await?[0].timing;
+        let status = ctx.db.status();
+        // With a short time to failover, a voter must notice soon that it has become the leader.
+        let is_alert =
+            timing.period < Timing::default().period && status.voters.contains(&status.node);
+        self.pause = (is_alert || status.leads()).then_some(timing.period / 2);
+        if !status.leads() || status.peers.is_empty() {
+            self.watches.clear();
+            return Ok(());
+        }
 
-        self.0.retain(|node, _| members.contains(node));
+        self.watches.retain(|node, _| members.contains(node));
         for node in members.iter().copied().filter(|node| *node != status.node) {
             let heard = status.peers.get(&node).and_then(|peer| peer.last_ack);
             let since = heard.unwrap_or_else(Instant::now);
-            let watch = self.0.entry(node).or_insert(Watch { since, fence: None, attempt: None });
+            let watch =
+                self.watches.entry(node).or_insert(Watch { since, fence: None, attempt: None });
             let renewed = renewals(ctx).get(&node).copied().unwrap_or(watch.since);
-            if renewed.max(watch.since).elapsed() < patience {
+            if renewed.max(watch.since).elapsed() < timing.silence {
                 watch.fence = None;
                 watch.attempt = None;
             } else {

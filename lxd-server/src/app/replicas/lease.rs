@@ -2,26 +2,30 @@
 //! it safe to start them elsewhere afterwards.
 
 use super::shared;
+use super::terms::Terms;
 use crate::app::model::cache;
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::failovers;
+use crate::db::tables::{failovers, reports};
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::lookup;
-use crate::tasks::{GUARDED_STARTS, Task};
+use crate::tasks::{GUARDED_STARTS, LastRun, Task};
 use base::clock;
 use base::id::{InstanceId, MemberId};
-use base::limits::{PEER_TIMEOUT, SHUTDOWN_BEFORE_LEASE_ENDS};
+use base::limits::PEER_TIMEOUT;
+use futures::FutureExt;
 use host::instance::Mark;
-use replicated_sqlite::leases::LEASE;
+use replicated_sqlite::leases::{LEASE, Lengths, Timing, Wanted};
 use shared_api::paths;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// Time between two renewals.
+/// Longest time for the read and the write of a renewal.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest time between two renewals.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// The lease as this daemon knows it. The guard may have a longer one from the previous daemon.
@@ -31,6 +35,16 @@ pub(super) struct Lease {
     until: Option<Duration>,
     /// Whether the instances were asked to shut down for this end.
     is_announced: bool,
+    /// The timing at the last renewal.
+    timing: Timing,
+    /// Whether the host shuts down, so that a long lease would only delay the failover.
+    is_given_up: bool,
+}
+
+/// The state of the database at a renewal.
+struct Seen {
+    timing: Timing,
+    taken_over: Vec<InstanceId>,
 }
 
 /// The task that renews the lease while this member has guarded instances.
@@ -40,13 +54,27 @@ pub struct Renewal {
     example: Option<InstanceId>,
 }
 
+impl Renewal {
+    /// Returns whether this member needs a lease.
+    fn is_needed(&mut self, ctx: &Context) -> bool {
+        let is_guarded = |id: &InstanceId| ctx.runtime.mark(*id) == Some(Mark::Guarded);
+        self.example = self.example.filter(is_guarded).or_else(|| guarded(ctx).pop());
+        self.example.is_some()
+    }
+}
+
 impl Task<Context> for Renewal {
     const PERIOD: Option<Duration> = Some(PERIOD);
 
+    async fn wake_up(&mut self, ctx: &Context, last: LastRun) {
+        match timing(ctx).period {
+            PERIOD => std::future::pending().await,
+            shorter => sleep(shorter.saturating_sub(last.duration)).await,
+        }
+    }
+
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        let is_guarded = |id: &InstanceId| ctx.runtime.mark(*id) == Some(Mark::Guarded);
-        self.example = self.example.filter(is_guarded).or_else(|| guarded(ctx).pop());
-        if self.example.is_none() {
+        if !self.is_needed(ctx) {
             *lease(ctx) = Lease::default();
             // Instances without a guard may have been failed over by hand.
             return revoke(ctx, cache::list(ctx, taken_over).await?.to_vec()).await;
@@ -57,7 +85,8 @@ impl Task<Context> for Renewal {
         }
 
         let ending = async {
-            sleep(remaining(ctx).saturating_sub(SHUTDOWN_BEFORE_LEASE_ENDS).max(PERIOD)).await;
+            let Timing { period, shutdown, .. } = timing(ctx);
+            sleep(remaining(ctx).saturating_sub(shutdown).max(period)).await;
             announce_end(ctx).await;
             std::future::pending().await
         };
@@ -75,30 +104,38 @@ pub async fn keep(ctx: &Context) -> ! {
     loop {
         // The end of the lease is logged.
         let _ = Renewal::default().run(ctx).await;
-        sleep(PERIOD).await;
+        sleep(timing(ctx).period).await;
     }
 }
 
 /// Renews the lease, after it has ended the instances that other members have taken over.
 pub async fn renew(ctx: &Context) -> Result<()> {
-    let node = ctx.node.id();
-    let replica = ctx.db.replica();
-    let renewal =
-        timeout(LEASE / 2, replica.renew_lease(clock::since_boot, |tx| taken_over(tx, node)));
-    let renewal = renewal.await.ok().filter(|_| !ctx.node.replica().is_placeholder());
-    let renewal = renewal.and_then(Result::ok).ok_or_else(no_lease)?;
+    let lengths = take(ctx).boxed().await?;
 
-    revoke(ctx, renewal.seen).await?;
-    extend(ctx, renewal.until).await?;
-    // The file only exists after `keep_running`.
-    let _ = fs::remove_file(kept_running(ctx));
-
-    if let Some(leader) = lookup::leader(ctx).await? {
-        // Without the report, the leader writes a fence, which the next renewal deletes.
-        let report = async move { leader.remote.work(paths::INTERNAL_LEASE, &node).await };
-        tokio::spawn(timeout(PEER_TIMEOUT, report));
-    }
+    // A bound that stays high only delays a failover, and the next renewal tries again.
+    let _ = timeout(timing(ctx).period, ctx.db.replica().lower_bound(lengths).boxed()).await;
     Ok(())
+}
+
+/// Adapts the lease and its bound to the present terms, and returns the time for which instances keep running with it.
+pub async fn confirm(ctx: &Context) -> Result<Duration> {
+    let lengths = take(ctx).boxed().await?;
+    ctx.db.replica().lower_bound(lengths).boxed().await?;
+    Ok(remaining(ctx).saturating_sub(timing(ctx).shutdown))
+}
+
+/// Cuts a long lease to the default length, because the host shuts down.
+pub async fn give_up(ctx: &Context) {
+    lease(ctx).is_given_up = true;
+    if remaining(ctx) > LEASE {
+        // After a failure, the failover waits for the long lease.
+        let _ = timeout(TIMEOUT, confirm(ctx)).await;
+    }
+}
+
+/// Returns the members whose work depends on their leases.
+pub fn members(tx: &mut Tx<'_>) -> Result<Vec<MemberId>> {
+    reports::guarded_members(tx)
 }
 
 /// Returns an error unless an instance may start on this member now.
@@ -121,7 +158,8 @@ pub async fn admit(ctx: &Context, id: InstanceId) -> Result<()> {
 
 /// Returns whether enough of the lease is left to start guarded instances.
 pub fn is_held(ctx: &Context) -> bool {
-    remaining(ctx) > SHUTDOWN_BEFORE_LEASE_ENDS + PERIOD
+    let Timing { period, shutdown, .. } = timing(ctx);
+    remaining(ctx) > shutdown + period
 }
 
 /// Gives this member a lease without a quorum, until it can renew one or the host restarts.
@@ -156,7 +194,8 @@ fn taken_over(tx: &mut Tx<'_>, node: MemberId) -> Result<Vec<InstanceId>> {
 pub(in crate::app) async fn revoke(ctx: &Context, ids: Vec<InstanceId>) -> Result<()> {
     for id in ids {
         if ctx.runtime.mark(id) != Some(Mark::Revoked) || ctx.runtime.is_running(id) {
-            let revoked = timeout(PERIOD, ctx.runtime.set_mark(id, Some(Mark::Revoked))).await;
+            let revoked =
+                timeout(timing(ctx).period, ctx.runtime.set_mark(id, Some(Mark::Revoked))).await;
             // A process that dies late must not cost the other instances their lease.
             if ctx.runtime.mark(id) != Some(Mark::Revoked) {
                 let revoked = revoked.unwrap_or_else(|late| Err(late.into()));
@@ -167,15 +206,60 @@ pub(in crate::app) async fn revoke(ctx: &Context, ids: Vec<InstanceId>) -> Resul
     Ok(())
 }
 
+/// Takes a lease on the present terms. Afterwards, no more than its length is left of earlier ones.
+async fn take(ctx: &Context) -> Result<Lengths> {
+    let deadline = Instant::now() + TIMEOUT;
+    let turn = timeout_at(deadline, shared::state(ctx).renewal_turn.lock()).await;
+    let _turn = turn.ok().ok_or_else(no_lease)?;
+
+    let node = ctx.node.id();
+    let now = clock::now();
+    let longest = if lease(ctx).is_given_up { LEASE } else { Duration::MAX };
+    let read = |tx: &mut Tx<'_>| -> Result<_> {
+        let terms = Terms::read(tx)?;
+        let seen = Seen { timing: terms.timing, taken_over: taken_over(tx, node)? };
+        Ok(Wanted { length: terms.lease(now).min(longest), seen })
+    };
+
+    let renewal = timeout_at(deadline, ctx.db.replica().renew_lease(clock::since_boot, read)).await;
+    let renewal = renewal.ok().filter(|_| !ctx.node.replica().is_placeholder());
+    let renewal = renewal.and_then(Result::ok).ok_or_else(no_lease)?;
+    revoke(ctx, renewal.seen.taken_over).await?;
+
+    // A slow renewal must not cut a longer lease more than necessary.
+    let latest = clock::since_boot() + renewal.lengths.length;
+    lease(ctx).timing = renewal.seen.timing;
+    set_end(ctx, |known| known.min(latest).max(renewal.until)).await?;
+    // The file only exists after `keep_running`.
+    let _ = fs::remove_file(kept_running(ctx));
+
+    if let Some(leader) = lookup::leader(ctx).await? {
+        // Without the report, the leader writes a fence, which the next renewal deletes.
+        let report = async move { leader.remote.work(paths::INTERNAL_LEASE, &node).await };
+        tokio::spawn(timeout(PEER_TIMEOUT, report));
+    }
+    Ok(renewal.lengths)
+}
+
 /// Passes the later one of this end and the known one to the guard.
 async fn extend(ctx: &Context, until: Duration) -> Result<()> {
-    let until = until.max(lease(ctx).until.unwrap_or_default());
-    ctx.runtime.extend_lease(until).await.context("extend the lease of the guard")?;
+    set_end(ctx, |known| known.max(until)).await
+}
+
+/// Passes a new end of the lease to the guard. `choose` receives the known end, and may return an earlier one.
+async fn set_end(ctx: &Context, choose: impl FnOnce(Duration) -> Duration) -> Result<()> {
+    let _turn = shared::state(ctx).guard_turn.lock().await;
+    let until = choose(lease(ctx).until.unwrap_or_default());
+    if until <= clock::since_boot() {
+        return Err(no_lease());
+    }
+
+    ctx.runtime.set_lease(until).await.context("pass the lease to the guard")?;
 
     let was_held = is_held(ctx);
     let mut lease = lease(ctx);
-    if lease.until < Some(until) {
-        *lease = Lease { until: Some(until), is_announced: false };
+    if lease.until.replace(until) < Some(until) {
+        lease.is_announced = false;
     }
     if !was_held {
         ctx.tasks.wake(GUARDED_STARTS);
@@ -185,7 +269,7 @@ async fn extend(ctx: &Context, until: Duration) -> Result<()> {
 
 /// Asks the guarded instances to shut down if the lease is about to end.
 async fn announce_end(ctx: &Context) {
-    let is_ending = lease(ctx).until.is_some() && remaining(ctx) <= SHUTDOWN_BEFORE_LEASE_ENDS;
+    let is_ending = lease(ctx).until.is_some() && remaining(ctx) <= timing(ctx).shutdown;
     if !is_ending || std::mem::replace(&mut lease(ctx).is_announced, true) {
         return;
     }
@@ -194,6 +278,10 @@ async fn announce_end(ctx: &Context) {
     let running = guarded(ctx).into_iter().filter(|id| ctx.runtime.is_running(*id));
     // The guard kills those that do not react.
     futures::future::join_all(Vec::from_iter(running.map(|id| ctx.runtime.interrupt(id)))).await;
+}
+
+fn timing(ctx: &Context) -> Timing {
+    lease(ctx).timing
 }
 
 fn remaining(ctx: &Context) -> Duration {

@@ -18,6 +18,7 @@ pub(in crate::app) mod scope;
 pub(in crate::app) mod sender;
 mod shared;
 pub mod stranded;
+pub(in crate::app) mod terms;
 
 pub use cleanup::StoreCleanup;
 pub use round::end_pauses;

@@ -20,6 +20,10 @@ pub(super) struct State {
     pub costs: Mutex<HashMap<Key, Cost>>,
     /// The lease of this member.
     pub lease: Mutex<Lease>,
+    /// The lock with which each end of the lease reaches the guard before the next one is chosen.
+    pub guard_turn: tokio::sync::Mutex<()>,
+    /// The lock with which renewals take effect in the order of their reads.
+    pub renewal_turn: tokio::sync::Mutex<()>,
     /// The limits for concurrent rounds.
     pub turns: Turns,
 }

@@ -81,12 +81,13 @@ pub struct Joiner {
 }
 
 /// Tables whose rows belong to a member, except for `nodes_roles`.
-const MEMBER_TABLES: [&str; 16] = [
+const MEMBER_TABLES: [&str; 17] = [
     "deletions",
     "evacuations",
     "failovers",
     "images_nodes",
     "instances",
+    "leases",
     "nodes_chassis",
     "nodes_config",
     "nodes_cluster_groups",

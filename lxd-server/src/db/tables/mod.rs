@@ -20,6 +20,7 @@ pub mod images;
 pub mod instances;
 pub mod key_rotation;
 pub mod key_users;
+pub mod leases;
 pub mod load_balancers;
 pub mod logical_networks;
 pub mod members;

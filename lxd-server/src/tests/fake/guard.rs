@@ -78,13 +78,13 @@ impl Fake {
         Ok(())
     }
 
-    pub(super) fn extend(&self, until: Duration) -> io::Result<()> {
+    pub(super) fn set_deadline(&self, until: Duration) -> io::Result<()> {
         let mut state = self.hosts.state();
         let guard = state.guard(self);
         if guard.deadline.is_none() {
             self.wait_until_deadline();
         }
-        guard.deadline = guard.deadline.max(Some(until.saturating_sub(containers::Guard::MARGIN)));
+        guard.deadline = Some(until.saturating_sub(containers::Guard::MARGIN));
         drop(state);
         self.hosts.state().guard(self).deadline.map(drop).ok_or_else(no_guard)
     }
@@ -96,7 +96,8 @@ impl Fake {
         let deadline = move || Hosts(hosts.upgrade()?).state().guards.get(&root)?.deadline;
         thread::spawn(move || {
             while let Some(deadline) = deadline() {
-                thread::sleep(deadline.saturating_sub(since_boot()));
+                // The lease can be shortened meanwhile.
+                thread::sleep(deadline.saturating_sub(since_boot()).min(Duration::from_secs(1)));
             }
         });
     }
@@ -119,12 +120,12 @@ async fn marked_containers_need_the_lease() {
     start().await.unwrap();
     host.set_mark(id, Some(Mark::Guarded)).await.unwrap_err();
     // On a busy machine, this short lease ends before it is confirmed.
-    let _ = host.extend_lease(since_boot() + containers::Guard::MARGIN.mul_f32(1.1)).await;
+    let _ = host.set_lease(since_boot() + containers::Guard::MARGIN.mul_f32(1.1)).await;
     host.end(id).unwrap().await.unwrap();
     assert_eq!(host.ended(id), None);
     start().await.unwrap_err();
 
-    host.extend_lease(since_boot() + Duration::from_secs(3600)).await.unwrap();
+    host.set_lease(since_boot() + Duration::from_secs(3600)).await.unwrap();
     start().await.unwrap();
     host.interrupt(id).await.unwrap();
     assert_eq!((host.is_running(id), host.ended(id)), (false, None));

@@ -291,6 +291,7 @@ fn warning(facts: &Facts, warning: &Warning) -> Option<Finding> {
         "Image unavailable" => {
             format!("Start the offline members. If they are lost for good: lxc image delete {name}")
         }
+        health::SUSPENDED => "When the work is done: lxc protect resume".to_owned(),
         health::FAILED_START | health::CRASHED => format!("lxc start {name} --project {project}"),
         _ => format!("See also: lxc warning show {}", warning.uuid),
     };

@@ -1,8 +1,9 @@
 //! The daemon of a member. It renews its lease, starts its instances, fences silent members and takes over.
 
-use crate::leases::{ExpiredFence, Fence, LEASE, Renewal};
+use crate::leases::{ExpiredFence, Fence, LEASE, Lengths, Renewal, Timing, Wanted, with_margin};
 use crate::simulation::leases::Site;
 use crate::simulation::leases::machines::Instance;
+use crate::simulation::leases::operator::Terms;
 use crate::types::NodeId;
 use crate::{Db, Error, Tx};
 use rand::Rng;
@@ -17,15 +18,18 @@ pub(super) const SCHEMA: &str = "
     CREATE TABLE fences (
         node_id INTEGER PRIMARY KEY REFERENCES nodes (id) ON DELETE CASCADE, number INTEGER NOT NULL) STRICT;
     CREATE TABLE instances (id INTEGER PRIMARY KEY, owner INTEGER NOT NULL REFERENCES nodes (id)) STRICT;
+    CREATE TABLE terms (id INTEGER PRIMARY KEY, time INTEGER NOT NULL, suspended INTEGER NOT NULL) STRICT;
+    INSERT INTO terms VALUES (1, 14000, 0);
     CREATE TABLE lifted (id INTEGER PRIMARY KEY, node_id INTEGER NOT NULL) STRICT;
     CREATE TRIGGER lift AFTER DELETE ON fences BEGIN INSERT INTO lifted (node_id) VALUES (old.node_id); END;";
 
-/// Pause between two renewals.
-const RENEWAL: Duration = Duration::from_secs(1);
+/// The step that the last release lacks.
+pub(super) const LEASES: &str = "
+    CREATE TABLE leases (node_id INTEGER PRIMARY KEY REFERENCES nodes (id) ON DELETE CASCADE,
+        length INTEGER NOT NULL, bound INTEGER NOT NULL, number INTEGER NOT NULL) STRICT";
+
 /// Pause between two checks of the leader.
 const TICK: Duration = Duration::from_millis(250);
-/// Time without a report after which the leader writes a fence, in ms.
-const SILENCE: u64 = 3_000;
 
 /// A deliberate violation of the protocol, which the simulation must notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +44,12 @@ pub(super) enum Flaw {
     ShortWait,
     /// A takeover accepts any fence of the owner.
     AnyFence,
+    /// The leader waits for the lease of the present setting instead of the member's bound.
+    PresentSetting,
+    /// A member lowers its bound, but keeps its longer lease.
+    KeptLease,
+    /// A member takes a lease without recording its length.
+    UnrecordedLength,
 }
 
 /// The leader's request to take over an instance.
@@ -66,6 +76,8 @@ pub(super) struct Daemon {
     pub(super) db: Db,
     pub(super) site: Site,
     pub(super) flaw: Option<Flaw>,
+    /// Whether it runs the last release, which knows neither the terms nor bounds.
+    pub(super) is_old: bool,
 }
 
 impl Daemon {
@@ -101,30 +113,69 @@ impl Daemon {
             self.site.open().renewing.insert(self.id);
             let renewal = self.renew().await;
             self.site.open().renewing.remove(&self.id);
-            if let Ok(Renewal { until, seen }) = renewal {
+            if let Ok(Renewal { mut until, lengths, seen }) = renewal {
+                if self.flaw == Some(Flaw::KeptLease) {
+                    until = until.max(self.site.open().machines.timer(self.id));
+                }
                 self.site.open().machines.set_lease(self.id, until, seen.clone());
+
                 self.report();
                 tokio::spawn(self.clone().start(seen));
+                if lengths.bound > lengths.length {
+                    tokio::spawn(self.clone().lower_bound(lengths));
+                }
             }
-            sleep(RENEWAL).await;
+            sleep(self.timing().period).await;
         }
     }
 
     async fn renew(&self) -> Result<Renewal<BTreeSet<Instance>>, Error> {
         let clock = || self.site.open().machines.clock(self.id);
-        let owned = |tx: &mut Tx<'_>| instances_of(tx, self.id);
-        let until = clock() + LEASE;
+        let start = clock();
+        let wanted = |tx: &mut Tx<'_>| {
+            let length = if self.is_old { LEASE } else { self.read_terms(tx)?.lease(start) };
+            Ok::<_, Error>(Wanted { length, seen: instances_of(tx, self.id)? })
+        };
+        let unchecked = |tx: &mut Tx<'_>| {
+            let Wanted { length, seen } = wanted(tx)?;
+            Ok(Renewal { until: start + length, lengths: Lengths::of(tx, self.id)?, seen })
+        };
+        let has_fence = |tx: &mut Tx<'_>| is_fenced(tx, self.id);
+
         match self.flaw {
             Some(Flaw::LateClock) => {
-                let seen = self.db.renew_lease(clock, owned).await?.seen;
-                Ok(Renewal { until: clock() + LEASE, seen })
+                let renewal = self.db.renew_lease(clock, wanted).await?;
+                Ok(Renewal { until: clock() + renewal.lengths.length, ..renewal })
             }
-            Some(Flaw::LocalRead) if !self.db.read_local(|tx| is_fenced(tx, self.id)).await? => {
-                Ok(Renewal { until, seen: self.db.read_local(owned).await? })
+            Some(Flaw::LocalRead) if !self.db.read_local(has_fence).await? => {
+                self.db.read_local(unchecked).await
             }
-            Some(Flaw::KeptFence) => Ok(Renewal { until, seen: self.db.read(owned).await? }),
-            _ => self.db.renew_lease(clock, owned).await,
+            Some(Flaw::UnrecordedLength) if !self.db.read(has_fence).await? => {
+                self.db.read_local(unchecked).await
+            }
+            Some(Flaw::KeptFence) => self.db.read(unchecked).await,
+            _ => self.db.renew_lease(clock, wanted).await,
         }
+    }
+
+    /// Lowers the bound after a delay, in which the member may take a longer lease again.
+    async fn lower_bound(self, renewed: Lengths) -> Result<(), Error> {
+        if self.site.open().rng.random_bool(0.3) {
+            let delay = self.site.open().rng.random_range(0..=15_000);
+            sleep(Duration::from_millis(delay)).await;
+        }
+        self.db.lower_bound(renewed).await
+    }
+
+    /// Reads the terms, and adopts their timing.
+    fn read_terms(&self, tx: &mut Tx<'_>) -> Result<Terms, Error> {
+        let terms = Terms::read(tx)?;
+        self.site.open().timings.insert(self.id, terms.timing);
+        Ok(terms)
+    }
+
+    fn timing(&self) -> Timing {
+        self.site.open().timings.get(&self.id).copied().unwrap_or_default()
     }
 
     /// Starts instances after a delay, in which the lease may end or be replaced.
@@ -155,12 +206,13 @@ impl Daemon {
                 watched_since.clear();
                 continue;
             }
+            let silence = self.timing().silence;
             let site = self.site.open();
             let now = site.net.now();
             for member in status.voters {
                 let since = watched_since.entry(member).or_insert(now);
                 let reported = site.reports.get(&(self.id, member)).copied().unwrap_or(0);
-                if now >= reported.max(*since) + SILENCE {
+                if Duration::from_millis(now - reported.max(*since)) >= silence {
                     *since = now;
                     tokio::spawn(self.clone().fail_over(member));
                 }
@@ -177,6 +229,8 @@ impl Daemon {
         let instances = self.db.read_local(|tx| instances_of(tx, owner)).await?;
         let status = self.db.status();
         let site = &mut *self.site.open();
+        site.short_fences += u64::from(fence.bound() < LEASE);
+        site.long_fences += u64::from(fence.bound() > LEASE);
         site.leader_changes += u64::from(status.term != term);
         for instance in instances {
             let is_candidate = |id: &NodeId| *id != owner && site.net.reaches(self.id, *id);
@@ -190,11 +244,23 @@ impl Daemon {
     }
 
     /// Waits for a fence in one of the two ways that the interface offers.
-    async fn wait(&self, fence: Fence) -> Condition {
+    async fn wait(&self, mut fence: Fence) -> Condition {
         if self.flaw == Some(Flaw::ShortWait) {
             sleep(LEASE / 2).await;
             return Condition::Unexpired(fence);
         }
+        if self.flaw == Some(Flaw::PresentSetting) {
+            fence = fence.assume_at_most(self.timing().lease);
+        }
+
+        // Some fences are those of a leader that was downgraded after the schema step.
+        if self.is_old || fence.bound() != LEASE && self.site.open().rng.random_bool(0.2) {
+            let waited = fence.assume_at_most(LEASE).wait();
+            let (mut expired, ()) = tokio::join!(waited, sleep(with_margin(LEASE)));
+            expired.bound = None;
+            return Condition::Expired(expired);
+        }
+
         let polls = self.site.open().rng.random_bool(0.5);
         let expired = loop {
             match fence.expired() {

@@ -45,6 +45,11 @@ impl Machines {
         Duration::from_millis(self.net.now()).mul_f64(self.kernels[&id].rate)
     }
 
+    /// Returns the end of a machine's lease.
+    pub(super) fn timer(&self, id: NodeId) -> Duration {
+        self.kernels[&id].timer
+    }
+
     /// Replaces the lease of a machine. Running instances stay even if it omits them, so that only the timer protects.
     pub(super) fn set_lease(&mut self, id: NodeId, until: Duration, owned: BTreeSet<Instance>) {
         self.trace.log(&format!("{id} has a lease until {until:?} for {owned:?}"));

@@ -2,9 +2,10 @@
 
 mod daemon;
 mod machines;
+mod operator;
 mod tests;
 
-use crate::leases::{LEASE, MARGIN, Renewal};
+use crate::leases::{LEASE, Timing, Wanted, with_margin};
 use crate::simulation::disk::Speed;
 use crate::simulation::faults::Recovery;
 use crate::simulation::host::Death;
@@ -13,14 +14,15 @@ use crate::simulation::trace::Trace;
 use crate::simulation::workload::STEPS;
 use crate::simulation::world::{Verdict, World};
 use crate::types::NodeId;
-use crate::{Error, Tx};
-use daemon::{Daemon, Flaw, SCHEMA, Takeover};
+use crate::{Error, ExpectedSchema, Tx};
+use daemon::{Daemon, Flaw, LEASES, SCHEMA, Takeover};
 use futures::FutureExt;
 use machines::Machines;
+use operator::Operator;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -30,6 +32,10 @@ const FAULT_TIME: u64 = 60_000;
 const STRETCH: u64 = 8;
 /// Speeds of clocks. The extremes differ by 8 %, and the margin of a fence covers 10 %.
 const RATES: [f64; 3] = [0.96, 1.0, 1.04];
+/// The schema of the present release.
+const UPGRADED: [&str; 3] = [STEPS[0], SCHEMA, LEASES];
+
+static EXPECTED: LazyLock<ExpectedSchema> = LazyLock::new(|| ExpectedSchema::new(UPGRADED.into()));
 
 /// Everything around the databases. Clones share it.
 #[derive(Clone)]
@@ -57,6 +63,14 @@ struct State {
     rejected: u64,
     /// Number of waits for a fence during which the term changed.
     leader_changes: u64,
+    /// The members that run the last release.
+    old: BTreeSet<NodeId>,
+    /// The timing that each member has read last.
+    timings: BTreeMap<NodeId, Timing>,
+    /// Number of waits for a lease that is shorter than the default.
+    short_fences: u64,
+    /// Number of waits for a longer one.
+    long_fences: u64,
 }
 
 impl Site {
@@ -75,7 +89,15 @@ impl World {
         let Some(site) = self.site.clone() else { return };
         let state = &mut *site.open();
         let flaw = state.flaw;
-        let daemon = |id| Some(Daemon { id, db: self.hosts[&id].db()?, site: site.clone(), flaw });
+        let daemon = |id| {
+            Some(Daemon {
+                id,
+                db: self.hosts[&id].db()?,
+                site: site.clone(),
+                flaw,
+                is_old: state.old.contains(&id),
+            })
+        };
         for (id, host) in &self.hosts {
             let token = state.daemons.entry(*id).or_default();
             if token.strong_count() == 0
@@ -95,17 +117,22 @@ impl World {
     }
 
     /// Runs the simulation: starts instances, injects faults, and checks that all instances run again.
-    fn fail_over(&mut self, flaw: Option<Flaw>) -> Verdict {
-        let site = self.create_site(flaw)?;
+    fn fail_over(&mut self, flaw: Option<Flaw>, operator: Operator) -> Verdict {
+        let site = self.create_site(flaw, operator)?;
         site.open().report_loss = [0.0, 0.5, 0.7][self.rng.random_range(0..3)];
         self.plan.stretch = STRETCH;
         let longest_pause = [6_000, 12_000, 18_000][self.rng.random_range(0..3)];
         let mut next = self.now;
+        let mut next_change = self.now;
         let end = self.now + FAULT_TIME;
         while self.now < end {
             if self.now >= next {
                 self.inject_lease_fault(&site);
                 next = self.now + self.rng.random_range(1..=longest_pause);
+            }
+            if operator != Operator::Idle && self.now >= next_change {
+                self.operate(&site);
+                next_change = self.now + self.rng.random_range(1..=10_000);
             }
             self.suspend_in_renewal(&site);
             self.end_faults();
@@ -120,7 +147,7 @@ impl World {
 
     /// Kills the leader's daemon three times, which returns within three seconds. No instance may notice.
     fn restart_leaders(&mut self) -> Verdict {
-        let site = self.create_site(None)?;
+        let site = self.create_site(None, Operator::Idle)?;
         for _ in 0..3 {
             let leader = self.leader().ok_or("there is no leader")?;
             self.die(leader, Death::Kill);
@@ -135,20 +162,21 @@ impl World {
 
     /// Follows the fences of a member from their creation to their deletion, on a clock without drift.
     fn follow_fences(&mut self) -> Verdict {
-        self.create_tables()?;
+        self.create_tables(&UPGRADED)?;
         self.call(2, |db| {
             async move {
                 let first = db.fence_member(2).await?;
                 sleep(LEASE).await;
                 let again = db.fence_member(2).await?;
-                sleep(LEASE + MARGIN - Duration::from_millis(1)).await;
+                sleep(with_margin(LEASE).saturating_sub(Duration::from_millis(1))).await;
                 assert_eq!(again.expired(), None, "an existing fence needs the whole time again");
                 let expired = again.wait().await;
                 assert_eq!((first.expired(), expired.node()), (Some(expired), 2));
                 let hold = |tx: &mut Tx<'_>| Ok::<_, Error>([first.holds(tx)?, expired.holds(tx)?]);
                 assert_eq!(db.read(hold).await?, [true; 2]);
-                let renewal = db.renew_lease(|| Duration::ZERO, hold).await?;
-                assert_eq!(renewal, Renewal { until: LEASE, seen: [false; 2] });
+                let wanted = |tx: &mut Tx<'_>| hold(tx).map(|seen| Wanted { length: LEASE, seen });
+                let renewal = db.renew_lease(|| Duration::ZERO, wanted).await?;
+                assert_eq!((renewal.until, renewal.seen), (LEASE, [false; 2]));
                 db.fence_member(2).await?;
                 assert_eq!(db.read(hold).await?, [false; 2], "a new fence has a new number");
                 Ok(())
@@ -158,20 +186,24 @@ impl World {
     }
 
     /// Creates a group whose members own two instances each.
-    fn create_tables(&mut self) -> Verdict {
+    fn create_tables(&mut self, steps: &'static [&'static str]) -> Verdict {
         (self.plan.voters, self.plan.spares, self.plan.drift) = (self.plan.voters.min(5), 0, 0.0);
+        self.plan.options.schema = Some(&EXPECTED);
         self.create_group()?;
         let rows = self.hosts.keys().map(|id| {
             format!("INSERT INTO nodes VALUES ({id}); INSERT INTO instances (owner) VALUES ({id}), ({id});")
         });
-        let step = SCHEMA.to_owned() + &rows.collect::<String>();
+        let rows = rows.collect::<String>();
         let leader = self.leader().ok_or("there is no leader")?;
-        self.call(leader, |db| async move { db.migrate(&[STEPS[0], &step]).await }.boxed())
+        self.call(leader, |db| async move { db.migrate(steps).await }.boxed())?;
+        self.call(leader, |db| async move { db.execute(&rows).await.map(drop) }.boxed())
     }
 
     /// Creates a group with drifting clocks, and waits until its daemons have started all instances.
-    fn create_site(&mut self, flaw: Option<Flaw>) -> Result<Site, String> {
-        self.create_tables()?;
+    fn create_site(&mut self, flaw: Option<Flaw>, operator: Operator) -> Result<Site, String> {
+        let is_old = operator == Operator::Upgrading;
+        self.create_tables(if is_old { &UPGRADED[..2] } else { &UPGRADED })?;
+
         for host in self.hosts.values_mut() {
             host.rate = RATES[self.rng.random_range(0..RATES.len())];
         }
@@ -190,6 +222,10 @@ impl World {
             takeovers: Vec::new(),
             rejected: 0,
             leader_changes: 0,
+            old: self.hosts.keys().copied().filter(|_| is_old).collect(),
+            timings: BTreeMap::new(),
+            short_fences: 0,
+            long_fences: 0,
         })));
         self.site = Some(site.clone());
         self.until_all_instances_run(&site)?;
@@ -240,6 +276,8 @@ impl World {
         let lifted = self.call(1, |db| async move { db.read_local(lifted).await }.boxed())?;
         let state = site.open();
         self.add("lifted fences", lifted.cast_unsigned());
+        self.add("short fences", state.short_fences);
+        self.add("long fences", state.long_fences);
         self.add("failovers", state.machines.failovers);
         self.add("instances killed", state.machines.killed);
         self.add("rejected takeovers", state.rejected);

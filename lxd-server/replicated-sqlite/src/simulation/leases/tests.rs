@@ -2,6 +2,7 @@
 
 use crate::simulation::entropy;
 use crate::simulation::leases::daemon::Flaw;
+use crate::simulation::leases::operator::Operator;
 use crate::simulation::tests::{child, run, scenario, seeds, simulate};
 use crate::simulation::world::World;
 
@@ -10,8 +11,11 @@ const FIXED: u64 = 24;
 /// Number of seeds within which a flaw must be noticed. The search ends at the first one that does.
 const SEARCH: u64 = 100;
 /// The least number of events in [`FIXED`] seeds, without which they would prove little.
-const MINIMUMS: [(&str, u64); 4] = [
+const MINIMUMS: [(&str, u64); 7] = [
     ("failovers", 12),
+    ("short-fences", 50),
+    ("long-fences", 50),
+    ("changes-before-upgrades", 20),
     ("lifted-fences", 100),
     ("rejected-takeovers", 50),
     ("leader-changes-in-fences", 30),
@@ -20,7 +24,12 @@ const MINIMUMS: [(&str, u64); 4] = [
 #[test]
 fn fixed_seeds_never_run_an_instance_twice() {
     if let Some(seed) = entropy::seed() {
-        simulate(seed, |world| world.fail_over(None));
+        let operator = match seed % 3 {
+            0 => Operator::Idle,
+            1 => Operator::Changing,
+            _ => Operator::Upgrading,
+        };
+        simulate(seed, |world| world.fail_over(None, operator));
         return;
     }
     let this = "simulation::leases::tests::fixed_seeds_never_run_an_instance_twice";
@@ -73,13 +82,46 @@ fn a_takeover_under_another_fence_is_noticed() {
     notice("a_takeover_under_another_fence_is_noticed", Flaw::AnyFence);
 }
 
+#[test]
+fn a_wait_for_the_present_setting_is_noticed() {
+    notice("a_wait_for_the_present_setting_is_noticed", Flaw::PresentSetting);
+}
+
+#[test]
+fn a_kept_longer_lease_is_noticed() {
+    notice("a_kept_longer_lease_is_noticed", Flaw::KeptLease);
+}
+
+#[test]
+fn an_unrecorded_length_is_noticed() {
+    notice("an_unrecorded_length_is_noticed", Flaw::UnrecordedLength);
+}
+
+#[test]
+fn a_delayed_write_lowers_no_bound() {
+    let this = "simulation::leases::tests::a_delayed_write_lowers_no_bound";
+    scenario(this, World::follow_bounds);
+}
+
+#[test]
+fn the_shortest_lease_outlasts_an_election() {
+    let this = "simulation::leases::tests::the_shortest_lease_outlasts_an_election";
+    scenario(this, World::lose_leaders);
+}
+
 /// Runs seeds with a flaw, each in a process of the test `name`, until an instance runs twice.
 fn notice(name: &str, flaw: Flaw) {
     if let Some(seed) = entropy::seed() {
         simulate(seed, |world| {
             // The search is shorter in small groups, and with only the faults that are aimed at leases.
             (world.plan.voters, world.plan.faults) = (3, 0);
-            world.fail_over(Some(flaw))
+            let operator = match flaw {
+                Flaw::PresentSetting | Flaw::KeptLease | Flaw::UnrecordedLength => {
+                    Operator::Changing
+                }
+                _ => Operator::Idle,
+            };
+            world.fail_over(Some(flaw), operator)
         });
         return;
     }

@@ -1,0 +1,132 @@
+//! The operator, who upgrades members, changes the time to failover and suspends failovers, also during faults.
+
+use crate::leases::{LEASE, Lengths, Timing, Wanted};
+use crate::simulation::host::Death;
+use crate::simulation::leases::{Site, UPGRADED};
+use crate::simulation::world::{Verdict, World};
+use crate::{Db, Error, Tx};
+use futures::FutureExt;
+use rand::Rng;
+use std::time::Duration;
+
+/// The times to failover that the operator chooses from, in ms.
+const TIMES: [u64; 5] = [5_000, 5_000, 8_000, 14_000, 25_000];
+
+/// The behaviour of the operator in a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Operator {
+    Idle,
+    /// The terms change every few seconds.
+    Changing,
+    /// The terms change too, and the members begin with the last release.
+    Upgrading,
+}
+
+/// The settings that are in effect.
+#[derive(Default)]
+pub(super) struct Terms {
+    pub(super) timing: Timing,
+    /// The end of the suspension, which each member compares with its own clock.
+    suspended: Duration,
+}
+
+impl Terms {
+    pub(super) fn read(tx: &mut Tx<'_>) -> Result<Self, Error> {
+        let select = "SELECT time, suspended FROM terms WHERE EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'leases')";
+        let row: Option<(i64, i64)> = tx.fetch_optional(sqlx::query_as(select))?;
+        let Some((time, suspended)) = row else { return Ok(Self::default()) };
+
+        let duration = |millis: i64| Duration::from_millis(millis.cast_unsigned());
+        Ok(Self { timing: Timing::new(duration(time)), suspended: duration(suspended) })
+    }
+
+    pub(super) fn lease(&self, now: Duration) -> Duration {
+        self.timing.lease_after(self.suspended.saturating_sub(now))
+    }
+}
+
+impl World {
+    /// Changes the terms at a random member, and takes the next step of the upgrade. Both can fail.
+    pub(super) fn operate(&mut self, site: &Site) {
+        let time = TIMES[self.rng.random_range(0..TIMES.len())];
+        let end = self.now + self.rng.random_range(1..=30_000);
+        let suspended = if self.rng.random_bool(0.3) { end } else { 0 };
+
+        let host = &self.hosts[&self.rng.random_range(1..=self.plan.voters)];
+        if let Some(db) = host.db() {
+            self.trace.log(&format!("the time becomes {time}, suspended until {suspended}"));
+            host.spawn(set_terms(db, time, suspended).map(drop));
+        }
+
+        let old = site.open().old.pop_first();
+        if let Some(id) = old {
+            self.count("changes before upgrades");
+            let stretch = std::mem::replace(&mut self.plan.stretch, 1);
+            self.die(id, Death::Kill);
+            self.plan.stretch = stretch;
+        } else if let Some(leader) = self.leader()
+            && let Some(db) = self.hosts[&leader].db()
+        {
+            self.hosts[&leader].spawn(async move { drop(db.migrate(&UPGRADED).await) });
+        }
+    }
+
+    /// Freezes three leaders in turn with the shortest time to failover. Only their own instances may stop.
+    pub(super) fn lose_leaders(&mut self) -> Verdict {
+        let site = self.create_site(None, Operator::Idle)?;
+        self.call(1, |db| set_terms(db, TIMES[0], 0).boxed())?;
+
+        for _ in 0..3 {
+            self.pass(25_000)?;
+            let leader = self.leader().ok_or("there is no leader")?;
+            self.hosts.entry(leader).and_modify(|host| host.frozen = self.now + 8_000);
+
+            for _ in 0..800 {
+                self.pass(10)?;
+                let machines = &site.open().machines;
+                // The real guard acts half a second early.
+                let is_ending =
+                    |id: &_| machines.timer(*id) < machines.clock(*id) + Duration::from_millis(500);
+                if let Some(id) = self.others(leader).into_iter().find(is_ending) {
+                    return Err(format!("{id} has lost its lease with the leader"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Follows the bound of a member whose length changes back and forth.
+    pub(super) fn follow_bounds(&mut self) -> Verdict {
+        self.create_tables(&UPGRADED)?;
+        self.call(2, |db| {
+            async move {
+                let long = 30 * LEASE;
+                renew(&db, long).await?;
+                let delayed = renew(&db, LEASE).await?;
+                renew(&db, long).await?;
+                let latest = renew(&db, LEASE).await?;
+
+                db.lower_bound(delayed).await?;
+                assert_eq!(db.fence_member(2).await?.bound(), long);
+                db.lower_bound(latest).await?;
+                assert_eq!(db.fence_member(2).await?.bound(), LEASE);
+                Ok(())
+            }
+            .boxed()
+        })
+    }
+
+    fn pass(&mut self, time: u64) -> Verdict {
+        let end = self.now + time;
+        self.until("time passes", |world| world.now >= end)
+    }
+}
+
+async fn set_terms(db: Db, time: u64, suspended: u64) -> Result<(), Error> {
+    db.execute(&format!("UPDATE terms SET time = {time}, suspended = {suspended}")).await.map(drop)
+}
+
+async fn renew(db: &Db, length: Duration) -> Result<Lengths, Error> {
+    let wanted = |_: &mut Tx<'_>| Ok::<_, Error>(Wanted { length, seen: () });
+    Ok(db.renew_lease(|| Duration::ZERO, wanted).await?.lengths)
+}
