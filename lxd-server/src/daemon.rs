@@ -191,7 +191,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Mounted, tasks::DNS_NAMES, networks::dns::Names::new);
     all.add(ctx, Serving, "free-memory", |_| owned::MemorySurvey);
     all.add(ctx, Ready, "usb-devices", instances::UsbHotplug::new);
-    all.add(ctx, Ready, "autostart", |_| instances::LateStarts);
+    all.add(ctx, Ready, tasks::AUTOSTART, |_| instances::LateStarts);
     all.add(ctx, Ready, "abandoned-instances", |_| instances::AbandonedInstances);
     all.add(ctx, Ready, "schedules", |_| instances::Schedules::default());
     all.add(ctx, Ready, "backups", |_| offsite::Schedules::default());

@@ -308,6 +308,7 @@ pub const ALL: &[&str] = &[
     "instance_force_delete",
     "network_load_balancer_health_check",
     "network_load_balancer_state",
+    "instance_auto_restart",
     IDEMPOTENCY_KEY,
     JOIN_TOKEN_OPTIONS,
     "clustering_evacuation_plan",

@@ -24,6 +24,8 @@ pub const BACKUP_TARGET: &str = "Backup target problem";
 pub const FAILED_START: &str = "Failed to autostart instance";
 /// The type of the warning about an instance that has ended without a shutdown.
 pub const CRASHED: &str = "Instance crashed";
+/// The type of the warning about a recent restart because of `boot.autorestart`.
+pub const RESTARTED: &str = "Instance restarted automatically";
 /// The type of the warning about a recent failover.
 pub const FAILED_OVER: &str = "Instance failed over";
 /// The type of the warning about a suspension of failovers.

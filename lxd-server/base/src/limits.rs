@@ -191,6 +191,8 @@ pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(5);
 pub const START_RETRY_MIN: Duration = Duration::from_secs(5);
 /// Longest pause before the daemon repeats a failed start of an instance.
 pub const START_RETRY_MAX: Duration = Duration::from_secs(300);
+/// Time for which an automatic restart is reported, and increases the delay of the next one.
+pub const RESTART_MEMORY: Duration = Duration::from_mins(10);
 /// Longest suspension of automatic failovers.
 pub const SUSPENSION_MAX: Duration = Duration::from_hours(24);
 /// Instances of a lost member that are taken over at the same time.

@@ -173,6 +173,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
     all.extend(full_pools(ctx).await);
     all.extend(sizes::conditions(ctx).await);
     all.extend(super::instances::outages::conditions(ctx).await.unwrap_or_default());
+    all.extend(super::instances::autorestart::conditions(ctx).await.unwrap_or_default());
     all.extend(super::protection::conditions(ctx).await.unwrap_or_default());
     all.extend(Box::pin(super::instances::unknown_data(ctx)).await);
     if ctx.db.status().leads() {

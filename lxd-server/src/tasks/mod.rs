@@ -31,6 +31,8 @@ pub const NETWORKS: &str = "networks";
 pub const DNS_NAMES: &str = "dns-names";
 /// The task that follows and replaces the keys of encrypted networks.
 pub const TUNNEL_KEYS: &str = "tunnel-keys";
+/// The task that starts instances again after a failure.
+pub const AUTOSTART: &str = "autostart";
 /// The task that guards protected instances, and reports whether they run.
 pub const GUARDING: &str = "guarding";
 /// The task that starts protected instances that should run.

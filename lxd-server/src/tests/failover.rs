@@ -83,6 +83,7 @@ fn only_guarded_instances_stop_without_a_quorum() -> Outcome {
     one.on("node1").launch("manual", replicated(1, "manual"))?;
     one.on("node1").launch("plain", json!({}))?;
     wait_until_guarded(&one, "web");
+    one.patch(WEB, config("boot.autorestart", "true"))?;
     rejected(one.post(KEEP_RUNNING, json!({})), "This member has a quorum");
     let running = || ["web", "manual", "plain"].map(|name| one.containers.instance(name).is_some());
     for is_kept in [false, true] {

@@ -41,7 +41,7 @@ fn foreign_keys_of_an_instance_are_dropped_or_reported_together() -> Outcome {
             let part = described.pointer_mut(part).unwrap();
             part["config"]["volatile.uuid.generation"] = UUID.into();
             part["config"]["volatile.apply_template"] = "create".into();
-            part["config"]["boot.autorestart"] = "true".into();
+            part["config"]["boot.host_shutdown_action"] = "stop".into();
             part["config"]["migration.stateful"] = "true".into();
             part["devices"] = json!({
                 "eth0": {"type": "nic", "nictype": "p2p", "attached": "true"},
@@ -50,16 +50,16 @@ fn foreign_keys_of_an_instance_are_dropped_or_reported_together() -> Outcome {
         }
     })?;
 
-    let options = "--config boot.autorestart= --config migration.stateful= --device eth0,attached= --device tpm,type=none";
+    let options = "--config boot.host_shutdown_action= --config migration.stateful= --device eth0,attached= --device tpm,type=none";
     rejected(import(&one, "new", &file, json!({})), options);
 
     let overrides = json!({
-        "config": {"boot.autorestart": "", "migration.stateful": ""},
+        "config": {"boot.host_shutdown_action": "", "migration.stateful": ""},
         "devices": {"eth0": {"attached": ""}, "tpm": {"type": "none"}},
     });
     let notes = import(&one, "new", &file, overrides)?;
     assert!(notes[0].as_str().unwrap().ends_with(": volatile.uuid.generation"), "{notes}");
-    assert!(notes[1].as_str().unwrap().contains("boot.autorestart"), "{notes}");
+    assert!(notes[1].as_str().unwrap().contains("boot.host_shutdown_action"), "{notes}");
 
     one.put(NEW, json!({"restore": "snap0"}))?;
     assert_eq!(one.key("new", "user.a")?, "b");

@@ -63,3 +63,54 @@ fn a_restart_that_would_fail_leaves_the_instance_running() -> Outcome {
     assert_eq!(one.containers.take_calls(), ["start web"]);
     Ok(())
 }
+
+/// Ends the container of `web` as a crash does.
+fn crash(member: &Member) {
+    let id = member.containers.instance("web").unwrap().id;
+    member.block_on(member.ctx().runtime.control(id, Control::Kill)).unwrap();
+}
+
+#[test]
+fn autorestart_repeats_starts_with_one_warning_until_a_client_stops_the_instance() -> Outcome {
+    let [one] = cluster()?;
+    one.launch("web", config("boot.autorestart", "true"))?;
+    crash(&one);
+    wait_until_eq(|| one.places(), "web Running node1");
+    assert_eq!(warned(&one, health::RESTARTED), [WEB]);
+
+    one.containers.exit("web", Target::Stop);
+    let text = "from inside. It keeps ending, so its start is delayed by 5 seconds";
+    wait_until_eq(
+        || one.get("/1.0/warnings?recursion=1").unwrap().to_string().contains(text),
+        true,
+    );
+    assert_eq!(warned(&one, health::RESTARTED), [WEB]);
+
+    one.act("web", "stop")?;
+    assert_eq!(warned(&one, health::RESTARTED), [""; 0]);
+    assert!(status(&one, "web")["outage"].is_null());
+
+    one.act("web", "start")?;
+    crash(&one);
+    wait_until_eq(|| one.places(), "web Running node1");
+    Ok(())
+}
+
+#[test]
+fn autorestart_respects_a_forced_stop_and_one_that_has_timed_out() -> Outcome {
+    let [mut one] = cluster()?;
+    for name in ["forced", "web"] {
+        one.launch(name, config("boot.autorestart", "true"))?;
+    }
+    one.put("/1.0/instances/forced/state", json!({"action": "stop", "force": true}))?;
+
+    one.containers.set_fault(Some(Fault::Halt));
+    let stop = json!({"action": "stop", "timeout": 1});
+    rejected(one.put("/1.0/instances/web/state", stop), "Failed shutting down");
+    one.restart();
+    crash(&one);
+
+    wait_until_eq(|| warned(&one, health::CRASHED), [WEB]);
+    assert_eq!(one.places(), "forced Stopped node1, web Stopped node1");
+    Ok(())
+}

@@ -40,6 +40,11 @@ pub const KEYS: &[Key] = &[
         Text(protect::check_timeout),
         "Seconds for a test to pass",
     ),
+    row(
+        setting::instance::BOOT_AUTORESTART,
+        Boolean,
+        "Whether to start again after a crash or a shutdown from inside",
+    ),
     key("boot.autostart", Boolean, "", "Whether to start with the server"),
     row(
         setting::instance::BOOT_AUTOSTART_DELAY,

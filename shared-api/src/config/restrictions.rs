@@ -93,6 +93,7 @@ const HARMLESS: &[&str] = &[
     "volatile.*",
     "agent.nic_config",
     "backups.*",
+    "boot.autorestart",
     "boot.autostart",
     "boot.autostart.*",
     "boot.stop.priority",

@@ -97,6 +97,7 @@ settings! {
 
     instance {
         BACKUPS_TEST_TIMEOUT: u64 = ("backups.test.timeout", "120");
+        BOOT_AUTORESTART: bool = ("boot.autorestart", "false");
         BOOT_AUTOSTART_DELAY: u64 = ("boot.autostart.delay", "0");
         BOOT_AUTOSTART_PRIORITY: i64 = ("boot.autostart.priority", "0");
         BOOT_HOST_SHUTDOWN_TIMEOUT: u64 = ("boot.host_shutdown_timeout", "30");

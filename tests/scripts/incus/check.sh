@@ -58,7 +58,7 @@ prints "$(lxc config get old:web volatile.eth0.hwaddr)" lxc config get web volat
 check_web web data
 
 echo '--- Unsupported settings'
-remedy=(--config boot.autorestart= --device 'tpm,type=none')
+remedy=(--config boot.host_shutdown_action= --device 'tpm,type=none')
 fails "${remedy[*]}" lxc import odd
 fails "${remedy[*]}" lxc move old:odd local:
 lxc move old:odd local: "${remedy[@]}"

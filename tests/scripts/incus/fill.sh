@@ -38,7 +38,7 @@ for state in first second last; do
 done
 
 # This instance has settings that only Incus knows, and has never run.
-incus create busybox odd --config boot.autorestart=true
+incus create busybox odd --config boot.host_shutdown_action=stop
 incus config device add odd tpm tpm path=/dev/tpm0 pathrm=/dev/tpmrm0
 incus snapshot create odd first
 

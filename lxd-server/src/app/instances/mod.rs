@@ -4,6 +4,7 @@ mod abandon;
 mod addresses;
 mod admission;
 mod apply;
+pub(in crate::app) mod autorestart;
 pub(in crate::app) mod backups;
 mod change;
 mod console;

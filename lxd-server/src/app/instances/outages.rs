@@ -28,6 +28,14 @@ pub(super) enum Cause {
     Crash(String),
     /// The start is repeated.
     FailedStart(String),
+    /// The instance has ended, and starts again because of `boot.autorestart`.
+    Restart(String),
+}
+
+impl Cause {
+    fn is_retried(&self) -> bool {
+        !matches!(self, Self::Crash(_))
+    }
 }
 
 pub(super) struct Outage {
@@ -59,7 +67,12 @@ pub(super) fn record(ctx: &Context, id: InstanceId, cause: Cause) -> bool {
 
 /// Lets the next start of an instance begin as soon as its pools and OVN are available.
 pub(super) fn skip_delay(ctx: &Context, id: InstanceId) {
-    outages(ctx).entry(id).and_modify(|outage| outage.delay = Duration::ZERO);
+    set_delay(ctx, id, Duration::ZERO);
+}
+
+/// Replaces the pause between the last failure of an instance and its next start.
+pub(super) fn set_delay(ctx: &Context, id: InstanceId, delay: Duration) {
+    outages(ctx).entry(id).and_modify(|outage| outage.delay = delay);
 }
 
 /// Continues the outage that the previous daemon has recorded.
@@ -88,23 +101,24 @@ pub(super) fn cause(ctx: &Context, id: InstanceId) -> Option<Cause> {
     outages(ctx).get(&id).map(|outage| outage.cause.clone())
 }
 
-/// Returns whether the start of an instance has failed, and will be repeated.
+/// Returns whether an instance waits for another start.
 pub(super) fn is_retried(ctx: &Context, id: InstanceId) -> bool {
-    matches!(cause(ctx, id), Some(Cause::FailedStart(_)))
+    cause(ctx, id).is_some_and(|cause| cause.is_retried())
 }
 
 /// Returns the instances whose next start is due.
 pub(super) fn due(ctx: &Context) -> Vec<InstanceId> {
-    let is_due = |outage: &Outage| {
-        matches!(outage.cause, Cause::FailedStart(_)) && outage.since.elapsed() >= outage.delay
-    };
+    let is_due =
+        |outage: &Outage| outage.cause.is_retried() && outage.since.elapsed() >= outage.delay;
     outages(ctx).iter().filter_map(|(id, outage)| is_due(outage).then_some(*id)).collect()
 }
 
 /// Returns the reasons of all outages.
 pub(in crate::app) fn reasons(ctx: &Context) -> BTreeMap<InstanceId, String> {
     let reason = |outage: &Outage| match &outage.cause {
-        Cause::Crash(reason) | Cause::FailedStart(reason) => reason.clone(),
+        Cause::Crash(reason) | Cause::FailedStart(reason) | Cause::Restart(reason) => {
+            reason.clone()
+        }
     };
     outages(ctx).iter().map(|(id, outage)| (*id, reason(outage))).collect()
 }
@@ -113,9 +127,16 @@ pub(in crate::app) fn reasons(ctx: &Context) -> BTreeMap<InstanceId, String> {
 pub(in crate::app) async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     let mut all = Vec::new();
     for (id, message) in reasons(ctx) {
+        let kind = match cause(ctx, id) {
+            Some(Cause::Crash(_)) => health::CRASHED,
+            Some(Cause::FailedStart(_)) => health::FAILED_START,
+            // The warning about a restart outlasts its outage.
+            Some(Cause::Restart(_)) | None => continue,
+        };
+
         let row = ctx.db.read_local(|tx| instances::by_id(tx, id)).await?;
         all.extend(row.filter(|row| row.node == ctx.node.id()).map(|row| Condition {
-            kind: if is_retried(ctx, id) { health::FAILED_START } else { health::CRASHED },
+            kind,
             severity: Severity::Moderate,
             url: instance_url(&row.project, &row.name),
             project: row.project,
@@ -125,7 +146,7 @@ pub(in crate::app) async fn conditions(ctx: &Context) -> Result<Vec<Condition>> 
     Ok(all)
 }
 
-fn next_delay(former: Option<Duration>) -> Duration {
+pub(super) fn next_delay(former: Option<Duration>) -> Duration {
     (former.unwrap_or_default() * 2).clamp(START_RETRY_MIN, START_RETRY_MAX)
 }
 

@@ -2,7 +2,7 @@
 
 use super::outages::{self, Cause};
 use super::state::{self, Stop};
-use super::{apply, delete, ports, unlisted, watch};
+use super::{apply, autorestart, delete, ports, unlisted, watch};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{instance_lock, place_lock};
@@ -139,7 +139,7 @@ async fn can_start(ctx: &Context, one: &Expanded) -> bool {
     ports::are_available(ctx, one).await
 }
 
-/// The task that repeats failed starts. An instance whose storage pools or OVN are missing waits for them.
+/// The task that repeats failed starts and restarts instances. An instance whose storage pools or OVN are missing waits for them.
 pub struct LateStarts;
 
 impl Task<Context> for LateStarts {
@@ -178,6 +178,8 @@ fn may_start(ctx: &Context, id: InstanceId) -> bool {
 async fn start(ctx: &Context, one: &Expanded, occasion: Occasion) -> bool {
     let id = one.row.id;
     let _locked = ctx.jobs.lock([instance_lock(id)]).await;
+
+    autorestart::follow_key(ctx, one);
 
     // A client may have stopped the instance in the meantime.
     let is_wanted = occasion == Occasion::Boot || state::is_active(ctx, id).await.unwrap_or(false);

@@ -1,5 +1,6 @@
 //! The state in memory for instances.
 
+use super::autorestart::Restart;
 use super::outages::Outage;
 use crate::context::{Context, FeatureState};
 use base::id::InstanceId;
@@ -16,6 +17,8 @@ pub(super) struct State {
     pub metadata_turn: tokio::sync::Mutex<()>,
     /// The instances that are down after a failure.
     pub outages: Mutex<BTreeMap<InstanceId, Outage>>,
+    /// The instances that were restarted automatically a short time ago.
+    pub restarts: Mutex<BTreeMap<InstanceId, Restart>>,
     /// The instances that should run, but were not listed as complete.
     pub unlisted: tokio::sync::Mutex<Vec<InstanceId>>,
 }

@@ -2,8 +2,8 @@
 
 use super::outages::{self, Cause};
 use super::{
-    addresses, apply, backups, ephemeral, identities, lock_here, on_host, parents, reconnect,
-    recovery, rehearsal, require_here, require_root_disk, snapshots, task, watch,
+    addresses, apply, autorestart, backups, ephemeral, identities, lock_here, on_host, parents,
+    reconnect, recovery, rehearsal, require_here, require_root_disk, snapshots, task, watch,
 };
 use crate::access::Caller;
 use crate::app::data::pause::{control, control_error};
@@ -146,6 +146,10 @@ async fn run(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) -> 
 
 async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) -> Result<()> {
     let id = found.row.id;
+    if matches!(action, Action::Stop(_)) {
+        autorestart::disarm(ctx, id);
+    }
+
     let is_killed = *action == Action::Stop(Stop::Forced) && ctx.runtime.is_running(id);
     let _killing = ctx.jobs.lock(is_killed.then(|| watch::kill_lock(id))).await;
     if is_killed {
@@ -257,6 +261,7 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     }
     backups::offsite::require_complete(&found.row)?;
     ephemeral::keep(ctx, id)?;
+    autorestart::arm(ctx, id);
     let found = addresses::refresh(ctx, found).await?;
     identities::check_start(ctx, &found).await?;
     let devices = Vec::from_iter(found.devices.keys().cloned());

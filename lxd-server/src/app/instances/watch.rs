@@ -3,7 +3,7 @@
 use base::id::InstanceId;
 
 use super::outages::{self, Cause};
-use super::{apply, ephemeral, resume, state};
+use super::{apply, autorestart, ephemeral, resume, state};
 use crate::access::Caller;
 use crate::app::model::locks::instance_lock;
 use crate::app::model::names::instance_url;
@@ -33,10 +33,10 @@ pub(super) fn watch(ctx: &Context, id: InstanceId) {
 }
 
 /// Records that an instance has stopped without a request, and deletes it if it is ephemeral. Starts it again if it has
-/// asked for that.
+/// asked for that, or has `boot.autorestart`.
 pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
     // A job that stops, restarts or deletes the instance ends first.
-    let _locked = ctx.jobs.lock([instance_lock(id)]).await;
+    let locked = ctx.jobs.lock([instance_lock(id)]).await;
     if ctx.stop.is_cancelled() || ctx.runtime.is_running(id) {
         return Ok(());
     }
@@ -60,6 +60,17 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
             publish("instance-restarted");
             return Ok(());
         }
+
+        if !ctx.jobs.is_locked(&kill_lock(id)) && autorestart::is_wanted(ctx, id).await? {
+            let delay = autorestart::schedule(ctx, id, crash(ctx, id));
+            ctx.local.set_running(id, false).await?;
+
+            // The task skips locked instances.
+            drop(locked);
+            tokio::spawn(autorestart::wake_after(ctx.clone(), delay));
+            return Ok(());
+        }
+
         if let Some(reason) = crash(ctx, id) {
             outages::record(ctx, id, Cause::Crash(reason));
         }
