@@ -103,6 +103,33 @@ fn an_isolated_member_only_stops_its_protected_instances() -> Result<()> {
 }
 
 #[test]
+fn an_isolated_instance_runs_until_the_suspension_ends() -> Result<()> {
+    let site = Site::form("failover-suspension", 3, Driver::Dir)?;
+    let owner = site.host(0);
+    let web = Recorder::start(&site.rack, 7000)?;
+    site.create(0, "web", &web.writer())?;
+    owner.sh("lxc start web && lxc config set web replicas.count=1 boot.autorestart=true")?;
+    protection::wait_guarded(owner, "web")?;
+
+    // The second suspension shortens the lease of the first.
+    owner.sh("lxc protect suspend --for 1h && lxc config set cluster.failover_time=5")?;
+    let before = web.wait_after(Timestamp::MIN)?;
+    owner.sh("lxc protect suspend --for 10s")?;
+    site.rack.isolate(0)?;
+
+    let found =
+        protection::wait(site.host(1), "web", "a takeover", |found| found.location != "node1")?;
+    let resumed = web.wait_after(found.last_failover.context("no failover is shown")?.date)?;
+    ensure!(resumed.run != before.run, "the isolated member still runs the instance");
+
+    let written = web.records()?;
+    records::check_one_writer(&written)?;
+    let last = written.iter().rfind(|record| record.run == before.run).context("no record")?;
+    ensure!(last.time.duration_since(before.time).as_secs() >= 10, "it has stopped at {last:?}");
+    site.rack.finish()
+}
+
+#[test]
 fn a_replica_is_consistent_although_quiet_directories_keep_changing() -> Result<()> {
     let mut site = Site::form("failover-quiet", 3, Driver::Dir)?;
     let owner = site.host(0);
