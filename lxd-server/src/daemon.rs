@@ -8,6 +8,7 @@ use crate::app::data::{backups, daemon_storage};
 use crate::app::instances::Guests;
 use crate::app::maintenance::evacuate;
 use crate::app::model::member;
+use crate::app::networks::floating::{self, Otherwise};
 use crate::app::networks::{self, Networks};
 use crate::app::pools::{self, Pools};
 use crate::app::{actions, everywhere, images, instances, offsite, owned, volumes, warnings};
@@ -177,7 +178,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Serving, "history", |_| cluster::history::Recorder);
     all.add(ctx, Serving, "daily-backup", |_| cluster::DailyBackup);
     all.add(ctx, Serving, "request-expiry", |_| runs::Expiry);
-    all.add(ctx, Serving, "lease", |_| replicas::lease::Renewal::default());
+    all.add(ctx, Serving, tasks::LEASE, |_| replicas::lease::Renewal::default());
     all.add(ctx, Serving, "failover", |_| protection::Supervisor::default());
     all.add(ctx, Mounted, "volume-descriptions", instances::Descriptions::new);
     all.add(ctx, Mounted, tasks::POOL_PROBES, |_| pools::Probes::default());
@@ -188,6 +189,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Ready, "ovn-repair", |_| networks::ovn::Repair);
     all.add(ctx, Mounted, tasks::TUNNEL_KEYS, networks::encryption::TunnelKeys::new);
     all.add(ctx, Ready, "load-balancers", |_| networks::load_balancers::HealthChecks);
+    all.add(ctx, Mounted, tasks::FLOATING_ADDRESSES, floating::FloatingAddresses::new);
     all.add(ctx, Mounted, tasks::DNS_NAMES, networks::dns::Names::new);
     all.add(ctx, Serving, "free-memory", |_| owned::MemorySurvey);
     all.add(ctx, Ready, "usb-devices", instances::UsbHotplug::new);
@@ -385,13 +387,7 @@ async fn wait_for_stop(ctx: &Context) -> Result<StopReason> {
 /// Hands the vote and the leadership to other members, waits for running requests, and closes the databases.
 pub async fn stop(ctx: &Context, reason: StopReason) {
     ctx.stop.cancel();
-    if reason == StopReason::Shutdown {
-        Box::pin(protection::hand_over(ctx)).await;
-        let _ = tokio::time::timeout(HANDOVER, shutdown::announce(ctx)).await;
-    } else if !matches!(tokio::time::timeout(HANDOVER, protection::suspend(ctx)).await, Ok(Ok(())))
-    {
-        tracing::warn!("Guarded instances stop unless the daemon is back before its lease ends");
-    }
+    tokio::join!(Box::pin(leave_instances(ctx, reason)), Box::pin(leave_addresses(ctx, reason)));
     // The next daemon continues an instance that is still paused.
     let _ = tokio::time::timeout(HANDOVER, replicas::end_pauses(ctx)).await;
     if tokio::time::timeout(HANDOVER, handover::hand_over(ctx)).await.is_err() {
@@ -412,4 +408,28 @@ pub async fn stop(ctx: &Context, reason: StopReason) {
     ctx.db.replica().close().await;
     ctx.local.close().await;
     tracing::info!("The daemon has stopped");
+}
+
+/// Lets guarded instances fail over without loss, or outlast the restart.
+async fn leave_instances(ctx: &Context, reason: StopReason) {
+    if reason == StopReason::Shutdown {
+        Box::pin(protection::hand_over(ctx)).await;
+        let _ = tokio::time::timeout(HANDOVER, shutdown::announce(ctx)).await;
+    } else if !matches!(tokio::time::timeout(HANDOVER, protection::suspend(ctx)).await, Ok(Ok(())))
+    {
+        tracing::warn!("Guarded instances stop unless the daemon is back before its lease ends");
+    }
+}
+
+/// Hands the floating addresses to other members.
+async fn leave_addresses(ctx: &Context, reason: StopReason) {
+    let otherwise = match reason {
+        StopReason::Restart => Otherwise::Keep,
+        StopReason::Shutdown => Otherwise::Release,
+    };
+
+    let left = tokio::time::timeout(HANDOVER, floating::leave(ctx, otherwise)).await;
+    if let Err(error) = left.context("finish in time").flatten() {
+        tracing::warn!("The floating addresses were not handed over: {}", error.chain());
+    }
 }

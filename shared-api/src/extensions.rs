@@ -327,4 +327,5 @@ pub const ALL: &[&str] = &[
     BACKUP_IDENTITIES,
     BACKUP_CHECKS,
     FAILOVER_TIME,
+    "network_floating_addresses",
 ];

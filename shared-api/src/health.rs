@@ -30,6 +30,8 @@ pub const RESTARTED: &str = "Instance restarted automatically";
 pub const FAILED_OVER: &str = "Instance failed over";
 /// The type of the warning about a suspension of failovers.
 pub const SUSPENDED: &str = "Failover suspended";
+/// The type of the warning about a floating address for which no member answers.
+pub const FLOATING_ADDRESS: &str = "Floating address unavailable";
 /// The type of the warning about a firewall of another program.
 pub const FIREWALL: &str = "Firewall blocks traffic";
 /// The type of the warning about a data directory that only root can reach.

@@ -19,7 +19,7 @@ pub struct NetworkLoadBalancer {
     #[serde(deserialize_with = "null::as_default")]
     pub ports: Vec<NetworkLoadBalancerPort>,
     pub listen_address: String,
-    /// Always empty, because all members have the load balancer.
+    /// The name of the member that has its floating address, or empty.
     pub location: String,
 }
 

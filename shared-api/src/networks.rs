@@ -159,7 +159,8 @@ pub struct NetworkForward {
     #[serde(deserialize_with = "null::as_default")]
     pub ports: Vec<NetworkForwardPort>,
     pub listen_address: String,
-    /// Name of the member, or `none` on a standalone server. Empty in OVN networks.
+    /// Name of the member, or `none` on a standalone server. Empty in OVN networks, and while no member has a floating
+    /// address.
     pub location: String,
 }
 

@@ -140,6 +140,7 @@ pub const INTERNAL_FAILOVER: &str = "/internal/failover";
 pub const INTERNAL_FAILOVER_DATA: &str = "/internal/failover/data";
 pub const INTERNAL_FAILOVER_SURRENDER: &str = "/internal/failover/surrender";
 pub const INTERNAL_FAILOVER_SURVEY: &str = "/internal/failover/survey";
+pub const INTERNAL_FLOATING: &str = "/internal/floating";
 pub const INTERNAL_LEASE: &str = "/internal/lease";
 pub const INTERNAL_LEASE_RENEWAL: &str = "/internal/lease/renewal";
 pub const INTERNAL_ROUND: &str = "/internal/round";

@@ -93,6 +93,9 @@ pub struct Protection {
     pub outage: String,
     /// The reasons why it is not ready, and conditions such as a late round. They do not include the obstacle.
     pub problems: Vec<String>,
+    /// The reasons why its forwards and floating addresses would not survive the loss of their member.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub forward_problems: Vec<String>,
     pub replicas: Vec<Replica>,
     pub last_failover: Option<Failover>,
 }

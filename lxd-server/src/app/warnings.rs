@@ -37,7 +37,7 @@ const SPACE_MODERATE: u64 = 80;
 const SPACE_HIGH: u64 = 95;
 
 /// The types of the warnings that only the leader records.
-const LEADER: [&str; 8] = [
+const LEADER: [&str; 9] = [
     OFFLINE,
     NO_FILES,
     fixed_addresses::WITHOUT_DHCP,
@@ -46,6 +46,7 @@ const LEADER: [&str; 8] = [
     health::CERTIFICATE,
     health::CLOCK,
     health::SUSPENDED,
+    health::FLOATING_ADDRESS,
 ];
 const OFFLINE: &str = "Offline cluster member";
 const NO_FILES: &str = "Image unavailable";
@@ -182,6 +183,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
         all.extend(images_without_files(ctx).await);
         all.extend(super::networks::encryption::conditions(ctx).await);
         all.extend(super::protection::suspension::condition(ctx).await);
+        all.extend(super::networks::floating::conditions(ctx).await.unwrap_or_default());
         all.extend(fixed_addresses::conditions(ctx).await);
         all.extend(ignored_keys::conditions(ctx).await);
     }

@@ -27,12 +27,16 @@ pub const POOL_PROBES: &str = "pool-probes";
 pub const WARNINGS: &str = "warnings";
 /// The task that reconciles the networks of this host.
 pub const NETWORKS: &str = "networks";
+/// The task that takes and hands over floating addresses.
+pub const FLOATING_ADDRESSES: &str = "floating-addresses";
 /// The task that writes the names of all instances for the DNS servers of this host.
 pub const DNS_NAMES: &str = "dns-names";
 /// The task that follows and replaces the keys of encrypted networks.
 pub const TUNNEL_KEYS: &str = "tunnel-keys";
 /// The task that starts instances again after a failure.
 pub const AUTOSTART: &str = "autostart";
+/// The task that renews the lease of this member.
+pub const LEASE: &str = "lease";
 /// The task that guards protected instances, and reports whether they run.
 pub const GUARDING: &str = "guarding";
 /// The task that starts protected instances that should run.

@@ -5,7 +5,8 @@ use std::{fmt::Write, fs};
 
 use shared_api::config::{Key, Scope, Type, Usage};
 use shared_api::config::{
-    effect, load_balancer, network, pool, project, restrictions, server, target, volume, zone,
+    effect, forward, load_balancer, network, pool, project, restrictions, server, target, volume,
+    zone,
 };
 
 use crate::render::is_update;
@@ -96,6 +97,11 @@ fn storage_and_networks() -> Vec<Section> {
     let others = network::TYPES.iter().filter(|kind| kind.name != network::DEFAULT_TYPE);
     sections.extend(others.map(|kind| of_type("Networks", kind.name, kind.keys)));
     sections.extend([
+        Section::new(
+            "Forwards",
+            "Set them with `lxc network forward create` or `lxc network forward set NETWORK ADDRESS KEY=VALUE`.",
+            forward::KEYS,
+        ),
         Section::new(
             "Load balancers",
             "Set them with `lxc network load-balancer create` or `lxc network load-balancer set NETWORK ADDRESS KEY=VALUE`.",

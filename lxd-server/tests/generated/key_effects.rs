@@ -12,9 +12,10 @@ use shared_api::config::{Usage, tables, volume};
 /// The folders of the daemon that use configurations.
 const DAEMON: [&str; 4] = ["src/app", "host/src", "src/http", "src/peers"];
 /// The files of shared-api with functions that read keys for the daemon.
-const ACCESSORS: [&str; 10] = [
+const ACCESSORS: [&str; 11] = [
     "encryption.rs",
     "fan.rs",
+    "floating.rs",
     "load_balancer.rs",
     "network.rs",
     "nic.rs",

@@ -9,13 +9,14 @@ use roff::{Inline, Roff, bold, italic, line_break, roman};
 use crate::configuration;
 
 /// The pages of `man/guide` that operators need on a host without a network, and their man pages.
-const PAGES: [(&str, &str); 22] = [
+const PAGES: [(&str, &str); 23] = [
     ("getting-started.md", "lxd-getting-started"),
     ("forming-a-cluster.md", "lxd-clustering"),
     ("instances.md", "lxd-instances"),
     ("images.md", "lxd-images"),
     ("storage.md", "lxd-storage"),
     ("networks.md", "lxd-networks"),
+    ("floating-addresses.md", "lxd-floating-addresses"),
     ("ovn.md", "lxd-ovn"),
     ("projects.md", "lxd-projects"),
     ("backups.md", "lxd-backups"),

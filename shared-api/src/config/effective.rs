@@ -3,8 +3,8 @@
 use super::keys::{Key, matches};
 use super::setting::{FileMode, Parsed, Setting};
 use super::{
-    Map, device, instance, is_true, load_balancer, member, network, nic, pool, project, proxy,
-    restrictions, server, target, volume, zone,
+    Map, device, forward, instance, is_true, load_balancer, member, network, nic, pool, project,
+    proxy, restrictions, server, target, volume, zone,
 };
 
 /// A configuration in which keys that are unset or empty have the defaults of their tables.
@@ -49,6 +49,11 @@ impl<'a> Effective<'a> {
     /// Reads the configuration of a network of any type.
     pub fn network(config: &'a Map) -> Self {
         Self { config, tables: network::ALL }
+    }
+
+    /// Reads the keys for a floating address, which forwards and load balancers share.
+    pub fn floating(config: &'a Map) -> Self {
+        Self { config, tables: &[forward::KEYS] }
     }
 
     pub fn load_balancer(config: &'a Map) -> Self {

@@ -8,11 +8,14 @@ use super::device::get;
 use super::keys::Type::Text;
 use super::keys::{Key, check_options, key};
 use super::network::subnet;
-use super::{Invalid, Map};
+use super::{Invalid, Map, floating};
 use crate::networks::{NetworkForwardPort, NetworkForwardPut};
 
 /// The keys of network forwards.
 pub const KEYS: &[Key] = &[
+    floating::FLOATING,
+    floating::API,
+    floating::PARENT,
     key("target_address", Text(any), "", "Target of all ports without their own"),
     key("user.*", Text(any), "", "Free text"),
 ];
@@ -20,6 +23,8 @@ pub const KEYS: &[Key] = &[
 /// Checks a forward of connections to the address `listen`. `network` is the configuration of its network.
 pub fn validate(listen: IpAddr, forward: &NetworkForwardPut, network: &Map) -> Result<(), Invalid> {
     check_options(&[KEYS], &forward.config)?;
+    floating::validate(listen, &forward.config)?;
+
     if let Some(target) = get(&forward.config, "target_address") {
         check_target(listen, target, network).map_err(|problem| {
             Invalid::new(match problem {

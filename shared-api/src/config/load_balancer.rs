@@ -8,13 +8,16 @@ use super::check::{Checked, any, ensure};
 use super::forward::{check_protocol, check_target_address, check_target_ports, listen_ports};
 use super::keys::Type::{Boolean, Text};
 use super::keys::{Key, check_options, key, row};
-use super::{Effective, Invalid, Map, setting};
+use super::{Effective, Invalid, Map, floating, setting};
 use crate::load_balancers::{
     NetworkLoadBalancerBackend, NetworkLoadBalancerPort, NetworkLoadBalancerPut,
 };
 
 /// The keys of load balancers.
 pub const KEYS: &[Key] = &[
+    floating::FLOATING,
+    floating::API,
+    floating::PARENT,
     row(setting::load_balancer::HEALTHCHECK, Boolean, "Whether members check the backends"),
     row(
         setting::load_balancer::HEALTHCHECK_FAILURE_COUNT,
@@ -66,6 +69,8 @@ pub fn validate(
     network: &Map,
 ) -> Result<(), Invalid> {
     check_options(&[KEYS], &balancer.config)?;
+    floating::validate(listen, &balancer.config)?;
+
     let mut names = HashSet::new();
     for (number, backend) in balancer.backends.iter().enumerate() {
         let place = format!("backend specification {number}");

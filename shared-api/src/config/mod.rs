@@ -8,6 +8,7 @@ pub mod effect;
 mod effective;
 pub mod encryption;
 pub mod fan;
+pub mod floating;
 pub mod forward;
 pub mod idmap;
 pub mod instance;

@@ -95,6 +95,11 @@ settings! {
         SHIFT: bool = ("shift", "false");
     }
 
+    floating {
+        FLOATING: bool = ("floating", "false");
+        FLOATING_API: bool = ("floating.api", "false");
+    }
+
     instance {
         BACKUPS_TEST_TIMEOUT: u64 = ("backups.test.timeout", "120");
         BOOT_AUTORESTART: bool = ("boot.autorestart", "false");

@@ -152,6 +152,7 @@ pub(super) fn state(protection: &Protection) -> &'static str {
 pub(super) fn problems(one: &Protection) -> Vec<String> {
     let outage = (!one.outage.is_empty()).then(|| format!("It should be running: {}", one.outage));
     let all = [&one.obstacle].into_iter().chain(&one.problems).chain(&one.backup_problems);
+    let all = all.chain(&one.forward_problems);
     let all = all.map(String::as_str).chain(one.unprotected.then_some("Unprotected"));
     outage.into_iter().chain(all.filter(|text| !text.is_empty()).map(str::to_owned)).collect()
 }

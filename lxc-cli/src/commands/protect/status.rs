@@ -21,7 +21,7 @@ use crate::table::{self, Column, OutputArguments};
     OFF          It has no replicas\n\n\
     Exit codes, as for monitoring plugins:\n  \
     0  Everything is protected\n  \
-    1  An instance is unprotected, or its failover is impossible or suspended\n  \
+    1  An instance is unprotected, its failover is impossible or suspended, or its forward depends on one member\n  \
     2  An instance is down or not ready, or a replica, backup, restore test or prune has a problem\n  \
     3  The status could not be read")]
 pub(crate) struct Arguments {
@@ -77,7 +77,10 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     if all.iter().any(is_critical) {
         return Err(CRITICAL.into());
     }
-    if has_unprotected || suspension.is_some() || all.iter().any(|one| !one.obstacle.is_empty()) {
+
+    let is_limited =
+        |one: &Protection| !one.obstacle.is_empty() || !one.forward_problems.is_empty();
+    if has_unprotected || suspension.is_some() || all.iter().any(is_limited) {
         return Err(WARNING.into());
     }
     Ok(())

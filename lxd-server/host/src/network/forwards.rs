@@ -7,6 +7,7 @@ use shared_api::config::device::get;
 use shared_api::config::forward::ports;
 use shared_api::networks::{NetworkForward, NetworkForwardPort};
 
+use super::floating::rules as floating;
 use super::load_balancers::{self, all_backends};
 use super::nft::{Script, nft};
 use super::plan::Plan;
@@ -24,8 +25,9 @@ pub(super) fn chains(plan: &Plan) -> Script {
     nft!(
         "chain fwdprert {{ type nat hook prerouting priority -100;\n{translate}\n}}
         chain fwdout {{ type nat hook output priority -100;\n{translate}\n}}
-        chain fwdpstrt {{ type nat hook postrouting priority 100;\n{masquerade}\n}}\n",
-        translate = Script::lines(translate),
+        chain fwdpstrt {{ type nat hook postrouting priority 100;\n{masquerade}\n}}\n{input}",
+        input = floating::input_chain(&plan.traffic),
+        translate = Script::lines(floating::translate(&plan.traffic).chain(translate)),
         masquerade = Script::lines(masquerade(plan)),
     )
 }

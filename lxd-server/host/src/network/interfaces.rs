@@ -94,7 +94,7 @@ pub async fn state(name: &str) -> Result<State, Error> {
     let links = netlink.links().await?;
     let link = links.iter().find(|link| link.name == name);
     let link = link.ok_or_else(|| Error::NotFound(name.to_owned()))?;
-    let addresses = netlink.addresses().await?;
+    let addresses = netlink.addresses_with_floating().await?;
     let addresses = addresses.iter().filter(|address| address.index == link.index);
     Ok(State {
         addresses: addresses.map(address).collect(),

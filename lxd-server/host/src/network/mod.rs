@@ -14,6 +14,7 @@ mod error;
 mod external_tunnels;
 mod fan;
 mod firewall;
+pub mod floating;
 mod forwards;
 mod health;
 mod instance_rules;

@@ -1,7 +1,9 @@
 //! Netlink requests for interfaces, addresses and routes.
 
+mod floating;
 mod vxlan;
 
+pub(super) use floating::Tag;
 pub(super) use vxlan::Entry;
 
 use std::fmt;
@@ -121,8 +123,14 @@ impl Netlink {
         Ok(all(request.execute(), "list ports").await?.into_iter().map(Link::from).collect())
     }
 
-    /// Returns the addresses of all interfaces.
+    /// Returns the addresses of all interfaces, except floating ones, which do not identify this host.
     pub(super) async fn addresses(&self) -> Result<Vec<AddressEntry>, Error> {
+        let all = self.addresses_with_floating().await?;
+        Ok(all.into_iter().filter(|entry| entry.tag().is_none()).collect())
+    }
+
+    /// Returns the addresses of all interfaces.
+    pub(super) async fn addresses_with_floating(&self) -> Result<Vec<AddressEntry>, Error> {
         let messages = all(self.handle.address().get().execute(), "list addresses").await?;
         Ok(messages.into_iter().filter_map(AddressEntry::read).collect())
     }

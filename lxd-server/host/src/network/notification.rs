@@ -1,5 +1,7 @@
 //! Reads single fields of the kernel's notifications, whose format rtnetlink(7) describes.
 
+use super::netlink::Tag;
+
 /// The types of messages, each for a new or changed object and for a deleted one.
 const LINKS: [u16; 2] = [16, 17];
 const ADDRESSES: [u16; 2] = [20, 21];
@@ -12,12 +14,14 @@ const TYPE_AT: usize = 4;
 const FAMILY_AT: usize = 16;
 const INTERFACE_AT: usize = 20;
 const NEIGHBOUR_STATE_AT: usize = 24;
+const ADDRESS_ATTRIBUTES_AT: usize = 24;
 const ROUTE_ATTRIBUTES_AT: usize = 28;
 const LINK_ATTRIBUTES_AT: usize = 32;
 
 const AF_BRIDGE: u8 = 7;
 const NUD_PERMANENT: u16 = 0x80;
 const RTA_OIF: u16 = 4;
+const IFA_RT_PRIORITY: u16 = 9;
 const IFLA_EVENT: u16 = 44;
 const IFLA_EVENT_FEATURES: u32 = 2;
 
@@ -36,6 +40,12 @@ impl Notification<'_> {
     pub(super) fn is_change_of_offloads(&self) -> bool {
         self.is_about(&LINKS)
             && self.attribute(LINK_ATTRIBUTES_AT, IFLA_EVENT) == Some(IFLA_EVENT_FEATURES)
+    }
+
+    /// Returns whether it is about a floating address, which each renewal of the lease replaces.
+    pub(super) fn is_about_floating_address(&self) -> bool {
+        let metric = || self.attribute(ADDRESS_ATTRIBUTES_AT, IFA_RT_PRIORITY);
+        self.is_about(&ADDRESSES) && metric().and_then(Tag::from_metric).is_some()
     }
 
     /// Returns the index of the interface to which the changed object belongs.

@@ -1,7 +1,7 @@
 //! The forwards, load balancers and ACLs of a network. Their rules are in one table of nftables, which is replaced at once.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use shared_api::load_balancers::NetworkLoadBalancer;
 use shared_api::networks::{NetworkAcl, NetworkForward};
@@ -14,11 +14,13 @@ use super::{acls, forwards};
 /// Forwards, load balancers and ACLs that administrators define for a network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// The forwards of this member.
+    /// The forwards of this member, and the floating ones.
     pub forwards: Vec<NetworkForward>,
     pub load_balancers: Vec<NetworkLoadBalancer>,
     /// Targets of forwards and load balancers that are on other members.
     pub remote_targets: BTreeSet<IpAddr>,
+    /// The addresses at which the API listens, if the network has forwards or load balancers.
+    pub api: Vec<SocketAddr>,
     /// The ACLs of the network.
     pub acls: Vec<NetworkAcl>,
     /// The VLANs of the instances of all members, or `None` if none of them chooses its VLANs.

@@ -65,9 +65,12 @@ fn has_changes(socket: &Socket) -> bool {
     }
 }
 
-/// Returns whether a notification comes from traffic or from the start of an instance, neither of which damages a network.
+/// Returns whether a notification comes from traffic, a lease or the start of an instance, none of which damages a network.
 fn is_harmless(socket: &Socket, notification: &Notification<'_>) -> bool {
-    if notification.is_learned() || notification.is_change_of_offloads() {
+    if notification.is_learned()
+        || notification.is_change_of_offloads()
+        || notification.is_about_floating_address()
+    {
         return true;
     }
 

@@ -3,6 +3,7 @@
 mod cluster;
 mod encryption;
 mod events;
+mod floating;
 mod init;
 mod memory;
 mod ready;
@@ -21,10 +22,12 @@ use shared_api::paths;
 /// Returns the routes below `/internal`.
 pub(super) fn routes() -> Router {
     let recovery = get(recover::get).post(recover::post);
+    let floating = post(floating::examine).put(floating::follow);
     let stream = post(streams::connect).delete(streams::close);
     let routes = Router::new(Scope::Server)
         .route(paths::INTERNAL_ENCRYPTION, get(encryption::get).needs(Action::Coordinate))
         .route(paths::INTERNAL_EVENTS, get(events::get).needs(Action::Coordinate))
+        .route(paths::INTERNAL_FLOATING, floating.needs(Action::Coordinate))
         .route(paths::INTERNAL_INIT_OBSTACLES, post(init::obstacles).needs(Action::Control))
         .route(paths::INTERNAL_INIT_PASSWORD, post(init::is_password).needs(Action::Control))
         .route(paths::INTERNAL_INIT_SURVEY, post(init::inspect_cluster).needs(Action::Control))

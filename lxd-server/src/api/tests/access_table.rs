@@ -256,6 +256,8 @@ pub(super) const TABLE: &[(&str, &str, &str)] = &[
     ("POST", "/internal/backup-targets/{name}", "----"),
     ("GET", "/internal/encryption", "----"),
     ("GET", "/internal/events", "----"),
+    ("POST", "/internal/floating", "----"),
+    ("PUT", "/internal/floating", "----"),
     ("GET", "/internal/copies", "----"),
     ("POST", "/internal/copies", "----"),
     ("POST", "/internal/copies/stranded", "----"),

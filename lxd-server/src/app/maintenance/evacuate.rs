@@ -15,7 +15,7 @@ use crate::db::tables::members::{self, State};
 use crate::error::{Error, Kind, Result};
 use crate::operations::{NewOperation, Progress};
 use crate::peers::lookup;
-use crate::tasks::GUARDING;
+use crate::tasks::{FLOATING_ADDRESSES, GUARDING};
 use futures::future::join_all;
 use shared_api::config::instance::EVACUATED_FROM;
 use shared_api::operations::Operation;
@@ -78,6 +78,7 @@ fn start(ctx: &Context, mode: String) -> Result<Operation> {
             own.db.write_idempotent(|tx| evacuations::end(tx, node)).await?;
             // The instances that stay must lose their guard before the host shuts down.
             own.tasks.run_once(GUARDING).await?;
+            own.tasks.run_once(FLOATING_ADDRESSES).await?;
         }
         ended
     })

@@ -1,16 +1,20 @@
-//! Network forwards, which send connections to an address on to instances. Those of a bridge belong to one member.
+//! Network forwards, which send connections to an address on to instances. Those of a bridge belong to one member,
+//! unless their address floats.
 
+use super::floating::{self, Floating};
 use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
 use super::ovn::is_logical;
 use crate::context::Context;
 use crate::db::tables::network_forwards::{self as forwards, StoredForward};
 use crate::db::tables::objects::Object;
-use crate::db::tables::{load_balancers, members};
+use crate::db::tables::{floating_addresses, load_balancers, members};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::peers::lookup;
 use base::id::MemberId;
+use futures::FutureExt;
 use serde::Deserialize;
+use shared_api::config::floating::settings;
 use shared_api::config::forward::validate;
 use shared_api::config::{self, Map, device};
 use shared_api::networks::{
@@ -70,15 +74,18 @@ pub async fn create(
     let id = new_id();
     let here = here(ctx);
     let new = &without_empty(NetworkForwardPut { description, config, ports });
-    let created = ctx.db.write("create", |tx| {
+    let plan = |tx: &mut Tx<'_>| {
         let found = find_network(tx, network, "forwards")?;
-        let node = match target {
-            Some(target) => lookup::target(tx, target)?.id,
-            None => here,
-        };
-        let node = (!is_logical(&found.kind)).then_some(node);
-        let stored = check_new(tx, &found, node, &listen_address, new).map_err(failed)?;
+        let node = member(tx, target, here)?;
+        let node = has_member(&found, new).then_some(node);
+        check_new(tx, &found, node, &listen_address, new).map_err(failed)
+    };
+
+    let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
+    let created = ctx.db.write("create", |tx| {
+        let stored = plan(tx)?;
         forwards::save(tx, &StoredForward { id, ..stored })?;
+        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
         Ok(id)
     });
     let id = created.await?;
@@ -162,20 +169,49 @@ async fn change(
 ) -> Result<()> {
     let failed = |error: Error| error.prefix("Failed updating forward");
     let here = here(ctx);
-    let changed = ctx.db.write("change", |tx| {
+    let plan = |tx: &mut Tx<'_>| {
         let network = find_network(tx, place.network, "forwards")?;
         let former = find(tx, &network, place, Some(here)).map_err(failed)?;
         unchanged(&former.forward)?;
+
         let new = without_empty(change(former.forward.clone().into()));
         let listen = parse(&former.forward.listen_address)?;
-        check(tx, &network, former.node, listen, &new).map_err(failed)?;
+        let node = former.node.map_or_else(|| member(tx, place.target, here), Ok)?;
+        let node = has_member(&network, &new).then_some(node);
+        check(tx, &network, node, listen, &new).map_err(failed)?;
+        if node.is_none() && forwards::by_address(tx, &former.forward.listen_address)?.len() > 1 {
+            let text = "Other members have a forward for that listen address; delete those first";
+            return Err(failed(Error::conflict(text)));
+        }
+
         let NetworkForwardPut { description, config, ports } = new;
-        let forward = NetworkForward { description, config, ports, ..former.forward.clone() };
-        forwards::save(tx, &StoredForward { forward, ..former.clone() })?;
-        Ok(former)
+        let forward = NetworkForward { description, config, ports, ..former.forward };
+        Ok(StoredForward { id: former.id, network: network.id, node, forward })
+    };
+
+    let assignment = admit(ctx, place.network, &plan).await.map_err(failed)?;
+    let changed = ctx.db.write("change", |tx| {
+        let new = plan(tx)?;
+        let former = forwards::list(tx, new.network)?.into_iter().find(|one| one.id == new.id);
+
+        forwards::save(tx, &new)?;
+        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+        former.ok_or_else(not_found)
     });
     let former = changed.await?;
     apply(ctx, place.network, former.id, Some(former)).await.map_err(failed)
+}
+
+/// Checks the floating address of a planned forward on the hosts, and returns its first assignment.
+async fn admit(
+    ctx: &Context,
+    network: &str,
+    plan: &(dyn Fn(&mut Tx<'_>) -> Result<StoredForward> + Sync),
+) -> Result<Option<floating_addresses::Assignment>> {
+    let planned = |tx: &mut Tx<'_>| {
+        Ok(Floating::of_forward(&find_network(tx, network, "forwards")?, &plan(tx)?.forward))
+    };
+    floating::admit(ctx, &planned).boxed().await
 }
 
 /// Applies a changed forward to the hosts. If that fails, `former` is restored, or the new forward `id` deleted.
@@ -224,6 +260,7 @@ fn check(
     forward: &NetworkForwardPut,
 ) -> Result<()> {
     validate(listen, forward, &network.config).map_err(Error::invalid)?;
+    floating::check(tx, network, listen, &forward.config)?;
     listeners::check_size(network, forward.ports.iter().map(|port| (&port.listen_port[..], 1)))?;
     let Some(node) = node else { return Ok(()) };
     let Some(member) = members::get(tx, node)? else { return Ok(()) };
@@ -258,6 +295,16 @@ fn find(
             "Network forward found on more than one cluster member. Please target a specific member",
         )),
     }
+}
+
+/// Returns whether a forward belongs to one member.
+fn has_member(network: &Object, forward: &NetworkForwardPut) -> bool {
+    !is_logical(&network.kind) && settings(&forward.config).is_none()
+}
+
+/// Returns the member that a request names, or else `here`.
+fn member(tx: &mut Tx<'_>, target: Option<&str>, here: MemberId) -> Result<MemberId> {
+    target.map_or(Ok(here), |target| Ok(lookup::target(tx, target)?.id))
 }
 
 /// Returns the member that first received the request.

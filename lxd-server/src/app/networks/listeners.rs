@@ -1,8 +1,8 @@
 //! The rules that forwards and load balancers share: their listen addresses, and how changes reach the network.
 
-use super::Networks;
 use super::ovn::external::{self, External};
 use super::ovn::{self, is_logical};
+use super::{Networks, floating};
 use crate::app::everywhere::{ObjectKind, apply_everywhere};
 use crate::context::Context;
 use crate::db::Tx;
@@ -51,13 +51,19 @@ pub(super) fn choose(tx: &mut Tx<'_>, network: &Object, requested: IpAddr) -> Re
     };
     external::check(tx, network, &[address.into()], &External::Listener)?;
     // The router answers for the whole address, whichever ports it forwards.
+    reject_member_address(tx, address)?;
+    Ok(address)
+}
+
+/// Returns an error if the cluster reaches a member at this address.
+pub(super) fn reject_member_address(tx: &mut Tx<'_>, address: IpAddr) -> Result<()> {
     let has_it = |member: &Member| {
         member.address.parse().is_ok_and(|own: Address| own.host.parse() == Ok(address))
     };
     if members::list(tx)?.iter().any(has_it) {
         return Err(Error::invalid(format_args!("The cluster uses {address} to reach a member")));
     }
-    Ok(address)
+    Ok(())
 }
 
 /// Limits the size of a forward or load balancer in OVN, which stores each port of a range separately. Each item is a list of
@@ -123,7 +129,9 @@ pub(super) async fn apply_or_restore(
         // The leader applies the restored rows, so the client does not wait for a second timeout.
         return ctx.db.finish_request(Err(error), restore).await;
     }
-    let Err(error) = apply_everywhere::<Networks>(ctx, network).await else { return Ok(()) };
+    let Err(error) = apply_everywhere::<Networks>(ctx, network).await else {
+        return floating::wait_for_members(ctx).await;
+    };
     let restored = ctx.db.finish_request(Err(error), restore).await;
     apply_everywhere::<Networks>(ctx, network).await?;
     restored

@@ -1,15 +1,17 @@
 //! Load balancers, which distribute connections to an address over instances. In a bridge, every member does that and
 //! checks the instances.
 
+use super::floating::{self, Floating};
 use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
 use super::ovn::is_logical;
 use crate::context::Context;
 use crate::db::tables::load_balancers::{self as balancers, StoredBalancer};
 use crate::db::tables::objects::Object;
-use crate::db::tables::{members, network_forwards as forwards};
+use crate::db::tables::{floating_addresses, members, network_forwards as forwards};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Result};
 use crate::tasks::Task;
+use futures::FutureExt;
 use host::network::checked_ports;
 use serde::Deserialize;
 use shared_api::config::load_balancer::validate;
@@ -93,10 +95,16 @@ pub async fn create(
     let NetworkLoadBalancersPost { description, config, backends, ports, listen_address } = request;
     let id = new_id();
     let new = &NetworkLoadBalancerPut { description, config, backends, ports };
-    let created = ctx.db.write("create", |tx| {
+    let plan = |tx: &mut Tx<'_>| {
         let found = find(tx, network)?;
-        let stored = check_new(tx, &found, &listen_address, new).map_err(failed)?;
+        check_new(tx, &found, &listen_address, new).map_err(failed)
+    };
+
+    let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
+    let created = ctx.db.write("create", |tx| {
+        let stored = plan(tx)?;
         balancers::save(tx, &StoredBalancer { id, ..stored })?;
+        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
         Ok(id)
     });
     let id = created.await?;
@@ -182,18 +190,38 @@ async fn change(
     change: &(dyn Fn(NetworkLoadBalancerPut) -> NetworkLoadBalancerPut + Sync),
 ) -> Result<()> {
     let failed = |error: Error| error.prefix("Failed updating load balancer");
-    let changed = ctx.db.write("change", |tx| {
+    let plan = |tx: &mut Tx<'_>| {
         let found = find(tx, network)?;
         let former = find_balancer(tx, &found, address).map_err(failed)?;
         unchanged(&former.balancer)?;
         let new = change(former.balancer.clone().into());
         let listen = parse(&former.balancer.listen_address)?;
         let balancer = check(tx, &found, listen, &new).map_err(failed)?;
-        balancers::save(tx, &StoredBalancer { balancer, ..former.clone() })?;
-        Ok(former)
+        Ok(StoredBalancer { balancer, ..former })
+    };
+
+    let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
+    let changed = ctx.db.write("change", |tx| {
+        let new = plan(tx)?;
+        let former = balancers::by_address(tx, &new.balancer.listen_address)?;
+
+        balancers::save(tx, &new)?;
+        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+        former.ok_or_else(not_found)
     });
     let former = changed.await?;
     apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
+}
+
+/// Checks the floating address of a planned load balancer on the hosts, and returns its first assignment.
+async fn admit(
+    ctx: &Context,
+    network: &str,
+    plan: &(dyn Fn(&mut Tx<'_>) -> Result<StoredBalancer> + Sync),
+) -> Result<Option<floating_addresses::Assignment>> {
+    let planned =
+        |tx: &mut Tx<'_>| Ok(Floating::of_balancer(&find(tx, network)?, &plan(tx)?.balancer));
+    floating::admit(ctx, &planned).boxed().await
 }
 
 /// Returns a checked new load balancer, still without an id. Its address must be unused on all members.
@@ -225,6 +253,7 @@ fn check(
     new: &NetworkLoadBalancerPut,
 ) -> Result<NetworkLoadBalancer> {
     validate(listen, new, &network.config).map_err(Error::invalid)?;
+    floating::check(tx, network, listen, &new.config)?;
     let sizes = new.ports.iter().map(|port| (&port.listen_port[..], port.target_backend.len()));
     listeners::check_size(network, sizes)?;
     for member in members::list(tx)? {

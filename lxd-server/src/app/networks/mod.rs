@@ -8,6 +8,7 @@ pub mod allocations;
 pub mod changed;
 pub mod dns;
 pub mod encryption;
+pub mod floating;
 pub mod forwards;
 pub mod host_names;
 pub mod leases;

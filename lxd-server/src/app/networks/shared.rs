@@ -1,11 +1,13 @@
 //! The state in memory for networks.
 
+use super::floating::Held;
 use super::ovn::host_side::Attempt;
 use super::ovn::northbound::Writer;
 use super::probe::steps::Probes;
 use crate::context::{Context, FeatureState};
 use shared_api::config::Map;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 
@@ -18,6 +20,10 @@ pub(super) struct State {
     pub keys: Mutex<BTreeMap<String, Map>>,
     /// The number of requests to start all networks again.
     pub repeats: AtomicU64,
+    /// The floating addresses of this host.
+    pub floating: tokio::sync::Mutex<Held>,
+    /// On the leader, the reasons why floating addresses have no member.
+    pub unassigned: Mutex<BTreeMap<IpAddr, String>>,
     /// The open probes of measurements.
     pub probes: Probes,
     /// The lock of the record of the machine.

@@ -8,6 +8,7 @@ use crate::db::tables::objects::NETWORKS;
 use crate::db::tables::{load_balancers as balancers, network_acls, network_forwards as forwards};
 use crate::error::Result;
 use host::network::{Traffic, Tunnel, all_backends, all_targets};
+use shared_api::config::floating::settings;
 use std::net::IpAddr;
 
 /// Returns the forwards of this member, and the load balancers and ACLs of the network. `tunnel` is its connection to the other members.
@@ -20,7 +21,9 @@ pub(super) async fn traffic(
     let node = ctx.node.id();
     let read = ctx.db.read_local(|tx| {
         let Some(object) = NETWORKS.by_name(tx, &network.name)? else { return Ok(None) };
-        let own = forwards::list(tx, object.id)?.into_iter().filter(|one| one.node == Some(node));
+        let all = forwards::list(tx, object.id)?.into_iter();
+        let own =
+            all.filter(|one| one.node == Some(node) || settings(&one.forward.config).is_some());
         let forwards = own.map(|one| one.forward).collect();
         let stored = balancers::list(tx, object.id)?.into_iter();
         let load_balancers = stored.map(|one| one.balancer).collect();
@@ -32,8 +35,13 @@ pub(super) async fn traffic(
     });
     // A server that joins a cluster does not have its database yet.
     let Some((object, mut traffic)) = read.await? else { return Ok(Traffic::default()) };
-    let Traffic { forwards, load_balancers, remote_targets, .. } = &mut traffic;
-    if tunnel.is_some() && !(forwards.is_empty() && load_balancers.is_empty()) {
+    let Traffic { forwards, load_balancers, remote_targets, api, .. } = &mut traffic;
+    let has_listeners = !forwards.is_empty() || !load_balancers.is_empty();
+    if has_listeners {
+        *api = ctx.listeners.addresses();
+    }
+
+    if tunnel.is_some() && has_listeners {
         let here = leases::addresses_on(lookups.own_instances(ctx).await?, &object);
         let is_remote = |target: &IpAddr| !here.contains(target);
         let backends = load_balancers.iter().flat_map(all_backends);

@@ -5,6 +5,7 @@ use super::surrender;
 use super::takeover::{Proof, Takeover, take_over};
 use crate::app::model::names::instance_url;
 use crate::app::model::{expand, member};
+use crate::app::networks::floating;
 use crate::app::replicas::lease;
 use crate::app::replicas::scope::{self, Scope};
 use crate::app::replicas::terms::Terms;
@@ -146,14 +147,25 @@ pub async fn fail_over(ctx: &Context, selection: Selection<'_>) -> Result<Operat
     })
 }
 
-/// Lets holders take over the instances of a member whose lease has ended, and returns the outcomes.
+/// Lets holders take over the instances and floating addresses of a member whose lease has ended, and returns the outcomes.
 pub(super) async fn run(
     ctx: &Context,
     fence: ExpiredFence,
     request: Request,
 ) -> Result<Vec<PlannedFailover>> {
-    let steps = steps(ctx, MemberId::new(fence.node()), request).await?;
-    Ok(in_order(&steps, |step| take(ctx, Proof::Fence(fence), request.extent, step).boxed()).await)
+    let is_off = matches!(request.extent, Extent::All | Extent::Removal);
+    let addresses = floating::fail_over(ctx, fence, is_off).boxed();
+    let instances = async {
+        let steps = steps(ctx, MemberId::new(fence.node()), request).await?;
+        let proof = Proof::Fence(fence);
+        Ok(in_order(&steps, |step| take(ctx, proof, request.extent, step).boxed()).await)
+    };
+
+    let (addresses, outcomes) = tokio::join!(addresses, instances);
+    if let Err(error) = addresses {
+        tracing::warn!("Floating addresses have not failed over: {}", error.chain());
+    }
+    outcomes
 }
 
 /// Calls `take` for each failover, in the order of their priorities. Those of one priority run concurrently, unless one

@@ -9,6 +9,7 @@ use super::suspension::Leases;
 use crate::access::Caller;
 use crate::app::model::names::instance_url;
 use crate::app::model::{cache, projects};
+use crate::app::networks::floating;
 use crate::app::replicas::scope::{self, Scope};
 use crate::context::Context;
 use crate::db::tables::members::Member;
@@ -24,7 +25,7 @@ use shared_api::health;
 use shared_api::offsite::Kind;
 use shared_api::protection::{self, Protection};
 use shared_api::warnings::Severity;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 /// Returns the protection of the objects that a caller may see in a project or in all. A name selects a single instance.
 pub async fn list(
@@ -56,6 +57,10 @@ pub async fn list(
     let (coverages, scopes): (Vec<_>, Vec<_>) = instances.into_iter().unzip();
     let ids = Vec::from_iter(scopes.iter().map(Scope::id));
     let steps = dry_run(ctx, scopes).await?;
+    let forwards = match steps.values().any(|step| is_meant_to_fail_over(&step.scope)) {
+        true => Box::pin(floating::fragile_forwards(ctx)).await?,
+        false => BTreeMap::new(),
+    };
 
     let view = View::read(ctx).await?;
     let leases = ctx.db.read_local(Leases::read).await?;
@@ -66,6 +71,9 @@ pub async fn list(
         let mut shown = view.add_replicas(show(one), scope, verdict.clone());
         if let Some(owner) = view.members.iter().find(|one| one.id == scope.instance.row.node) {
             leases.describe(&mut shown, owner, view.now);
+        }
+        if is_meant_to_fail_over(scope) {
+            shown.forward_problems.extend(forwards.get(&id).into_iter().flatten().cloned());
         }
         shown
     });

@@ -25,7 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 /// Pause before the next attempt for instances that have stayed down.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// The task that watches the other members with guarded instances. It is idle unless this member is the leader.
+/// The task that watches the other members that need leases. It is idle unless this member is the leader.
 #[derive(Default)]
 pub struct Supervisor {
     watches: HashMap<MemberId, Watch>,

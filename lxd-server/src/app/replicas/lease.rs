@@ -1,12 +1,13 @@
-//! The lease of this member, with which its guarded instances end. `replicated_sqlite::leases` has the rule that makes
-//! it safe to start them elsewhere afterwards.
+//! The lease of this member, with which its guarded instances and floating addresses end. `replicated_sqlite::leases` has
+//! the rule that makes it safe to start them elsewhere afterwards.
 
 use super::shared;
 use super::terms::Terms;
 use crate::app::model::cache;
+use crate::app::networks::floating;
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::{failovers, reports};
+use crate::db::tables::{failovers, floating_addresses, reports};
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::lookup;
 use crate::tasks::{GUARDED_STARTS, LastRun, Task};
@@ -17,6 +18,7 @@ use futures::FutureExt;
 use host::instance::Mark;
 use replicated_sqlite::leases::{LEASE, Lengths, Timing, Wanted};
 use shared_api::paths;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::{MutexGuard, PoisonError};
@@ -39,6 +41,8 @@ pub(super) struct Lease {
     timing: Timing,
     /// Whether the host shuts down, so that a long lease would only delay the failover.
     is_given_up: bool,
+    /// Whether a floating address may still have an earlier lease.
+    has_stale_address: bool,
 }
 
 /// The state of the database at a renewal.
@@ -47,7 +51,7 @@ struct Seen {
     taken_over: Vec<InstanceId>,
 }
 
-/// The task that renews the lease while this member has guarded instances.
+/// The task that renews the lease while this member has guarded instances or floating addresses.
 #[derive(Default)]
 pub struct Renewal {
     /// One of these instances. While it is guarded, the marks of the others need not be read.
@@ -56,10 +60,10 @@ pub struct Renewal {
 
 impl Renewal {
     /// Returns whether this member needs a lease.
-    fn is_needed(&mut self, ctx: &Context) -> bool {
+    async fn is_needed(&mut self, ctx: &Context) -> bool {
         let is_guarded = |id: &InstanceId| ctx.runtime.mark(*id) == Some(Mark::Guarded);
         self.example = self.example.filter(is_guarded).or_else(|| guarded(ctx).pop());
-        self.example.is_some()
+        self.example.is_some() || floating::needs_lease(ctx).await
     }
 }
 
@@ -74,13 +78,13 @@ impl Task<Context> for Renewal {
     }
 
     async fn run(&mut self, ctx: &Context) -> Result<()> {
-        if !self.is_needed(ctx) {
+        if !self.is_needed(ctx).await {
             *lease(ctx) = Lease::default();
             // Instances without a guard may have been failed over by hand.
             return revoke(ctx, cache::list(ctx, taken_over).await?.to_vec()).await;
         }
 
-        if fs::read_to_string(kept_running(ctx)).is_ok_and(|boot| boot == clock::boot_id()) {
+        if is_kept_running(ctx) {
             extend(ctx, clock::since_boot() + LEASE).await?;
         }
 
@@ -113,14 +117,14 @@ pub async fn renew(ctx: &Context) -> Result<()> {
     let lengths = take(ctx).boxed().await?;
 
     // A bound that stays high only delays a failover, and the next renewal tries again.
-    let _ = timeout(timing(ctx).period, ctx.db.replica().lower_bound(lengths).boxed()).await;
+    let _ = timeout(timing(ctx).period, lower_bound(ctx, lengths)).await;
     Ok(())
 }
 
 /// Adapts the lease and its bound to the present terms, and returns the time for which instances keep running with it.
 pub async fn confirm(ctx: &Context) -> Result<Duration> {
     let lengths = take(ctx).boxed().await?;
-    ctx.db.replica().lower_bound(lengths).boxed().await?;
+    lower_bound(ctx, lengths).await?;
     Ok(remaining(ctx).saturating_sub(timing(ctx).shutdown))
 }
 
@@ -135,7 +139,10 @@ pub async fn give_up(ctx: &Context) {
 
 /// Returns the members whose work depends on their leases.
 pub fn members(tx: &mut Tx<'_>) -> Result<Vec<MemberId>> {
-    reports::guarded_members(tx)
+    let mut all = BTreeSet::from_iter(reports::guarded_members(tx)?);
+    let addresses = floating_addresses::list(tx)?;
+    all.extend(addresses.iter().filter(|one| !one.is_kept).map(|one| one.node));
+    Ok(Vec::from_iter(all))
 }
 
 /// Returns an error unless an instance may start on this member now.
@@ -241,12 +248,21 @@ async fn take(ctx: &Context) -> Result<Lengths> {
     Ok(renewal.lengths)
 }
 
+/// Records that no more than the present length is left of any lease.
+async fn lower_bound(ctx: &Context, lengths: Lengths) -> Result<()> {
+    if lease(ctx).has_stale_address {
+        return Err(Error::internal("A floating address has not received the lease"));
+    }
+    Ok(ctx.db.replica().lower_bound(lengths).boxed().await?)
+}
+
 /// Passes the later one of this end and the known one to the guard.
 async fn extend(ctx: &Context, until: Duration) -> Result<()> {
     set_end(ctx, |known| known.max(until)).await
 }
 
-/// Passes a new end of the lease to the guard. `choose` receives the known end, and may return an earlier one.
+/// Passes a new end of the lease to the guard and the floating addresses. `choose` receives the known end, and may return
+/// an earlier one.
 async fn set_end(ctx: &Context, choose: impl FnOnce(Duration) -> Duration) -> Result<()> {
     let _turn = shared::state(ctx).guard_turn.lock().await;
     let until = choose(lease(ctx).until.unwrap_or_default());
@@ -256,8 +272,13 @@ async fn set_end(ctx: &Context, choose: impl FnOnce(Duration) -> Duration) -> Re
 
     ctx.runtime.set_lease(until).await.context("pass the lease to the guard")?;
 
+    // A failed address must not cost the instances their lease. The task for addresses logs the cause.
+    let new = floating::Lease { until, is_forced: is_kept_running(ctx) };
+    let followed = floating::follow_lease(ctx, new).boxed().await;
+
     let was_held = is_held(ctx);
     let mut lease = lease(ctx);
+    lease.has_stale_address = followed.is_err();
     if lease.until.replace(until) < Some(until) {
         lease.is_announced = false;
     }
@@ -290,6 +311,10 @@ fn remaining(ctx: &Context) -> Duration {
 
 fn lease(ctx: &Context) -> MutexGuard<'_, Lease> {
     shared::state(ctx).lease.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn is_kept_running(ctx: &Context) -> bool {
+    fs::read_to_string(kept_running(ctx)).is_ok_and(|boot| boot == clock::boot_id())
 }
 
 /// Returns the file with the id of the boot in which [`keep_running`] was called.

@@ -1,6 +1,7 @@
 //! Load balancers of networks (`networks_load_balancers`). All members have them.
 
 use crate::db::Tx;
+use crate::db::tables::floating_addresses::LOCATION;
 use crate::db::tables::json;
 use crate::error::{ErrorContext, Result};
 use replicated_sqlite::SqliteRow;
@@ -17,19 +18,22 @@ pub struct StoredBalancer {
     pub balancer: NetworkLoadBalancer,
 }
 
-const SELECT: &str = "SELECT id, network_id, listen_address, description, config, backends, ports
-    FROM networks_load_balancers";
+/// Returns the load balancers of all networks.
+pub fn all(tx: &mut Tx<'_>) -> Result<Vec<StoredBalancer>> {
+    let rows = tx.fetch_all(sqlx::query(AssertSqlSafe(select("ORDER BY listen_address"))));
+    rows.context("read the load balancers")?.iter().map(read).collect()
+}
 
 /// Returns the load balancers of a network, sorted by address.
 pub fn list(tx: &mut Tx<'_>, network: i64) -> Result<Vec<StoredBalancer>> {
-    let query = format!("{SELECT} WHERE network_id = ? ORDER BY listen_address");
+    let query = select("WHERE network_id = ? ORDER BY listen_address");
     let rows = tx.fetch_all(sqlx::query(AssertSqlSafe(query)).bind(network));
     rows.context("read the load balancers")?.iter().map(read).collect()
 }
 
 /// Returns the load balancer of an address, which may belong to any network.
 pub fn by_address(tx: &mut Tx<'_>, address: &str) -> Result<Option<StoredBalancer>> {
-    let query = format!("{SELECT} WHERE listen_address = ?");
+    let query = select("WHERE listen_address = ?");
     let query = sqlx::query(AssertSqlSafe(query)).bind(address);
     tx.fetch_optional(query).context("read a load balancer")?.as_ref().map(read).transpose()
 }
@@ -61,6 +65,13 @@ pub fn delete(tx: &mut Tx<'_>, id: i64) -> Result<()> {
     Ok(())
 }
 
+fn select(clauses: &str) -> String {
+    format!(
+        "SELECT id, network_id, listen_address, description, config, backends, ports, {LOCATION}
+        FROM networks_load_balancers {clauses}"
+    )
+}
+
 fn read(row: &SqliteRow) -> Result<StoredBalancer> {
     Ok(StoredBalancer {
         id: row.get(0),
@@ -71,7 +82,7 @@ fn read(row: &SqliteRow) -> Result<StoredBalancer> {
             config: json(row, 4)?,
             backends: json(row, 5)?,
             ports: json(row, 6)?,
-            location: String::new(),
+            location: row.get(7),
         },
     })
 }

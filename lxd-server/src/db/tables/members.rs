@@ -421,6 +421,7 @@ mod tests {
         // Fences, roles and the progress of a rotation are not kept. The others record former ids.
         let others = [
             "fences",
+            "floating_addresses",
             "joins",
             "key_rotation_members",
             "nodes_roles",

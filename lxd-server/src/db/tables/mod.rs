@@ -14,6 +14,7 @@ pub mod deletions;
 pub(super) mod devices;
 pub mod evacuations;
 pub mod failovers;
+pub mod floating_addresses;
 pub mod groups;
 pub mod image_profiles;
 pub mod images;

@@ -25,15 +25,19 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 }
 
 fn rows(balancers: &[NetworkLoadBalancer]) -> Rows {
+    // Only a floating address has a location.
+    let has_locations = balancers.iter().any(|balancer| !balancer.location.is_empty());
     let row = |balancer: &NetworkLoadBalancer| {
-        vec![
+        let mut row = vec![
             balancer.listen_address.clone(),
             balancer.description.clone(),
             balancer.ports.len().to_string(),
-        ]
+        ];
+        row.extend(has_locations.then(|| balancer.location.clone()));
+        row
     };
-    Rows {
-        columns: vec!["LISTEN ADDRESS", "DESCRIPTION", "PORTS"],
-        rows: balancers.iter().map(row).collect(),
-    }
+
+    let mut columns = vec!["LISTEN ADDRESS", "DESCRIPTION", "PORTS"];
+    columns.extend(has_locations.then_some("LOCATION"));
+    Rows { columns, rows: balancers.iter().map(row).collect() }
 }

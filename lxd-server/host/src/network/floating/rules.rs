@@ -1,0 +1,92 @@
+//! Firewall rules for floating addresses. Without them, all services of the host would answer at such an address.
+
+use std::net::{IpAddr, SocketAddr};
+
+use shared_api::config::floating::settings;
+use shared_api::networks::NetworkForwardPort;
+
+use crate::network::Traffic;
+use crate::network::forwards::{listen_ports, rule, target};
+use crate::network::nft::{Script, nft};
+
+/// A floating address of a network.
+struct Listener {
+    address: IpAddr,
+    /// The socket of the API, if it answers at the address.
+    api: Option<SocketAddr>,
+}
+
+/// Returns the address that receives the connections to the API at a floating address. `bound` are those of its sockets.
+pub fn api_socket(bound: &[SocketAddr], floating: IpAddr) -> Option<SocketAddr> {
+    bound.iter().find_map(|socket| {
+        let is_same_family = socket.is_ipv4() == floating.is_ipv4();
+        if !socket.ip().is_unspecified() {
+            return (is_same_family && !socket.ip().is_loopback()).then_some(*socket);
+        }
+
+        // The wildcard of IPv6 includes IPv4.
+        (is_same_family || socket.is_ipv6()).then(|| SocketAddr::new(floating, socket.port()))
+    })
+}
+
+/// Returns the rules that send connections to the API. They precede those for instances.
+pub(in crate::network) fn translate(traffic: &Traffic) -> impl Iterator<Item = Script> {
+    listeners(traffic).filter_map(|Listener { address, api }| {
+        let port = NetworkForwardPort {
+            protocol: "tcp".to_owned(),
+            listen_port: api?.port().to_string(),
+            target_address: api?.ip().to_string(),
+            ..NetworkForwardPort::default()
+        };
+        Some(rule(&address.to_string(), &listen_ports(&port), &target(&port)))
+    })
+}
+
+/// Returns the chain that keeps other connections from the host, if the network has floating addresses.
+pub(in crate::network) fn input_chain(traffic: &Traffic) -> Option<Script> {
+    let mut rules = Vec::new();
+    for Listener { address, api } in listeners(traffic) {
+        let family = if address.is_ipv4() { "ip" } else { "ip6" };
+        let own = nft!("{family} daddr {address}", family, address);
+
+        rules.extend(api.map(|api| nft!("{own} tcp dport {port} accept", own, port = api.port())));
+        rules.push(nft!("{own} meta l4proto != {{ icmp, icmpv6 }} ct state new drop", own));
+    }
+
+    (!rules.is_empty()).then(|| {
+        let rules = Script::lines(rules);
+        nft!("chain floating {{ type filter hook input priority 0;\n{rules}\n}}\n", rules)
+    })
+}
+
+fn listeners(traffic: &Traffic) -> impl Iterator<Item = Listener> {
+    let forwards = traffic.forwards.iter().map(|one| (&one.listen_address, &one.config));
+    let balancers = traffic.load_balancers.iter().map(|one| (&one.listen_address, &one.config));
+
+    forwards.chain(balancers).filter_map(|(listen, config)| {
+        let address = listen.parse().ok()?;
+        let has_api = settings(config)?.has_api;
+        Some(Listener { address, api: api_socket(&traffic.api, address).filter(|_| has_api) })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_api_needs_a_socket_for_the_family_of_the_address() {
+        for (bound, floating, expected) in [
+            ("192.0.2.1:8443", "192.0.2.50", "192.0.2.1:8443"),
+            ("0.0.0.0:443", "192.0.2.50", "192.0.2.50:443"),
+            ("[::]:8443", "192.0.2.50", "192.0.2.50:8443"),
+            ("[::]:8443", "2001:db8::50", "[2001:db8::50]:8443"),
+            ("0.0.0.0:8443", "2001:db8::50", "none"),
+            ("[2001:db8::1]:8443", "192.0.2.50", "none"),
+            ("127.0.0.1:8443", "192.0.2.50", "none"),
+        ] {
+            let found = api_socket(&[bound.parse().unwrap()], floating.parse().unwrap());
+            assert_eq!(found, expected.parse().ok(), "{bound} for {floating}");
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! The floating addresses for which this host answers, and their lifetimes in the kernel.
+
+use super::Floating;
+use crate::app::model::cache;
+use crate::app::model::errors::host_error;
+use crate::app::networks::shared;
+use crate::context::Context;
+use crate::db::tables::floating_addresses::{self, Assignment};
+use crate::error::Result;
+use host::network;
+use host::network::floating::{Addresses, Expiry};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::MutexGuard;
+
+/// Time for which each refresh announces a new address, because a broadcast can be lost.
+const ANNOUNCEMENTS: Duration = Duration::from_secs(5);
+
+/// The lease of this member.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Lease {
+    /// The end, as time since the boot of the host.
+    pub until: Duration,
+    /// Whether it rests on an operator's word that the other hosts are off.
+    pub is_forced: bool,
+}
+
+/// The way in which this host has an address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Terms {
+    pub floating: Floating,
+    /// Whether the address outlasts the lease.
+    pub is_kept: bool,
+    /// The sockets of the API, which the rules of the network name.
+    pub api: Vec<SocketAddr>,
+}
+
+/// The addresses that this daemon refreshes. Its lock orders all their changes in the kernel.
+#[derive(Default)]
+pub(in crate::app::networks) struct Held {
+    pub(super) lease: Lease,
+    /// Whether a kept address waits for a lease.
+    pub(super) wants_lease: bool,
+    entries: BTreeMap<IpAddr, Entry>,
+    /// Whether the host had any floating address before the last refresh, such as one of the previous daemon.
+    has_any: bool,
+}
+
+struct Entry {
+    terms: Terms,
+    /// The time from which the kernel has had the address without a break.
+    since: Instant,
+}
+
+/// Returns whether this member needs a lease for floating addresses.
+pub async fn needs_lease(ctx: &Context) -> bool {
+    let is_leased = |own: Arc<Vec<Assignment>>| own.iter().any(|one| !one.is_kept);
+    own_assignments(ctx).await.is_ok_and(is_leased) || lock(ctx).await.wants_lease
+}
+
+/// Lets the addresses end with a new lease, which can be shorter than the former one.
+pub async fn follow_lease(ctx: &Context, lease: Lease) -> Result<()> {
+    let mut held = lock(ctx).await;
+    held.lease = lease;
+
+    if held.is_empty() && own_assignments(ctx).await?.is_empty() {
+        return Ok(());
+    }
+    held.refresh(ctx).await
+}
+
+pub(super) async fn lock(ctx: &Context) -> MutexGuard<'_, Held> {
+    shared::state(ctx).floating.lock().await
+}
+
+/// Returns the assignments of this member in its copy of the database.
+pub(super) async fn own_assignments(ctx: &Context) -> Result<Arc<Vec<Assignment>>> {
+    cache::list(ctx, floating_addresses::of_member).await
+}
+
+impl Held {
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty() && !self.has_any
+    }
+
+    pub(super) fn has(&self, terms: &Terms) -> bool {
+        self.entries.get(&terms.floating.address).is_some_and(|entry| entry.terms == *terms)
+    }
+
+    /// Begins to answer for an address. No earlier write of this member may still be able to give it away.
+    pub(super) async fn insert(&mut self, ctx: &Context, terms: Terms) -> Result<()> {
+        self.entries.insert(terms.floating.address, Entry { terms, since: Instant::now() });
+        self.refresh(ctx).await
+    }
+
+    /// Stops answering for an address.
+    pub(super) async fn remove(&mut self, ctx: &Context, address: IpAddr) -> Result<()> {
+        self.entries.remove(&address);
+
+        let removed = async { Addresses::read(&ctx.dir).await?.remove(address).await };
+        removed.await.map_err(|error| host_error(&error))
+    }
+
+    /// Gives the addresses the lifetime of the lease, and removes those that this member has lost.
+    pub(super) async fn refresh(&mut self, ctx: &Context) -> Result<()> {
+        // This read follows the renewal of the lease, and bypasses the cache. It therefore shows all failovers from before
+        // the renewal, and later ones wait for the end of the lease.
+        let node = ctx.node.id();
+        let own = ctx.db.read_local(|tx| floating_addresses::of_member(tx, node)).await?;
+
+        self.entries.retain(|address, _| own.iter().any(|one| one.address == *address));
+        self.apply(ctx, &own).await.map_err(|error| host_error(&error))
+    }
+
+    async fn apply(&mut self, ctx: &Context, own: &[Assignment]) -> Result<(), network::Error> {
+        let addresses = Addresses::read(&ctx.dir).await?;
+        let leased = Expiry::At(self.lease.until);
+        self.has_any = !addresses.floating().is_empty();
+
+        // Addresses without an entry are those of the previous daemon. It cannot have begun to hand them over, because it
+        // would have removed them first.
+        let mut result = Ok(());
+        for address in addresses.floating() {
+            result = result.and(match own.iter().find(|one| one.address == address) {
+                None => addresses.remove(address).await,
+                Some(one) if one.is_kept || self.entries.contains_key(&address) => Ok(()),
+                Some(_) if self.lease.until.is_zero() => Ok(()),
+                Some(_) => addresses.renew(address, leased).await,
+            });
+        }
+
+        for entry in self.entries.values_mut() {
+            let expiry = if entry.terms.is_kept { Expiry::Never } else { leased };
+            result = result.and(entry.apply(&addresses, expiry).await);
+        }
+        result
+    }
+}
+
+impl Entry {
+    async fn apply(&mut self, addresses: &Addresses, expiry: Expiry) -> Result<(), network::Error> {
+        let Floating { address, settings, .. } = &self.terms.floating;
+        let position = addresses.locate(*address, settings.parent.as_deref()).await.ok();
+        // The task finds the same obstacle, and hands the address over.
+        let Some(position) = position.filter(|_| !addresses.is_foreign(*address)) else {
+            return addresses.remove(*address).await;
+        };
+
+        if !addresses.floating().contains(address) {
+            self.since = Instant::now();
+        }
+
+        let is_present = addresses.set(&position, expiry).await?;
+        if is_present
+            && self.since.elapsed() < ANNOUNCEMENTS
+            && let Err(error) = position.announce()
+        {
+            tracing::warn!(%address, "{}", host_error(&error));
+        }
+        Ok(())
+    }
+}
