@@ -51,7 +51,7 @@ impl Cell {
     /// Returns whether the cell needs a debug build of the daemon.
     #[must_use]
     pub fn needs_failpoints(&self) -> bool {
-        self.steps.contains(&Step::Crash)
+        self.steps.iter().any(|step| matches!(step, Step::Crash | Step::FailAt(..)))
     }
 
     fn try_run(&self) -> Result<Row> {
@@ -65,6 +65,7 @@ impl Cell {
         scene.repair().context("the service does not return")?;
         let evidence = scene.evidence()?;
         let mut violations = evidence.violations(self.outcome);
+        violations.extend(scene.answers.check().err().map(|error| format!("{error:#}")));
         if violations.is_empty() {
             violations.extend(scene.site.rack.finish().err().map(|error| format!("{error:#}")));
         }

@@ -19,6 +19,9 @@ const TAKEN_OVER: &str = "failover: taken over";
 const OBSERVE: Step = Wait(5);
 /// A time after which a failover would have happened.
 const OUTLAST: Step = Wait(20);
+const SHORTEST: Step = Lxc("config set cluster.failover_time=5");
+const LONG: Step = Lxc("config set cluster.failover_time=40");
+const SUSPEND: Step = Lxc("protect suspend --for 5m");
 
 /// The name, the outcome and the steps of a cell.
 struct Plan(&'static str, Outcome, &'static [Step]);
@@ -78,6 +81,34 @@ const OF_A_FOLLOWER: &[Plan] = &[
         "isolated and rebooted",
         FailsOver,
         &[Isolate(Owner), PowerOff(Owner), PowerOn(Owner), Takeover, OBSERVE],
+    ),
+    // The length of the lease changes.
+    Plan(
+        "short lease, isolated",
+        FailsOver,
+        &[SHORTEST, OBSERVE, Isolate(Owner), Takeover, OBSERVE],
+    ),
+    Plan("short lease, paused", FailsOver, &[SHORTEST, OBSERVE, Pause(Owner), Takeover, OBSERVE]),
+    Plan(
+        "short lease, leader isolated",
+        Uninterrupted,
+        &[SHORTEST, OBSERVE, Isolate(Leader), OUTLAST],
+    ),
+    Plan(
+        "long lease shortened while paused",
+        FailsOver,
+        &[LONG, OBSERVE, Pause(Owner), SHORTEST, Takeover, OBSERVE],
+    ),
+    Plan("suspended lease, isolated", Uninterrupted, &[SUSPEND, Isolate(Owner), OUTLAST]),
+    Plan(
+        "resumed lease, paused",
+        FailsOver,
+        &[SUSPEND, Lxc("protect resume"), Pause(Owner), Takeover, OBSERVE],
+    ),
+    Plan(
+        "crash while the address is handed over",
+        Runs,
+        &[FailAt(Owner, "floating address: removed"), OBSERVE, Stop(Owner), Start(Owner), OUTLAST],
     ),
     // The old owner returns.
     Plan("link returns before the fence", Uninterrupted, &[Isolate(Owner), Wait(1)]),

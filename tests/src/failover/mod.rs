@@ -1,6 +1,7 @@
 //! Failovers of real containers: clusters whose hosts lose power, containers that write numbered records, and the fault
 //! matrix that uses both.
 
+mod answers;
 mod cell;
 mod matrix;
 pub mod protection;
@@ -9,6 +10,7 @@ mod scene;
 mod site;
 mod verdict;
 
+pub use answers::Answers;
 pub use cell::{Cell, Row};
 pub use matrix::matrix;
-pub use site::{Driver, Site};
+pub use site::{Driver, FLOATING, Site};

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 
 use super::{
-    Driver, Site,
+    Answers, Driver, FLOATING, Site,
     protection::{self, Failover, LIMIT, Protection},
     records::{self, FILE, Recorder, VOLUME},
     verdict::Evidence,
@@ -66,8 +66,10 @@ pub(super) enum Step {
     FailAt(Part, &'static str),
     /// Waits until a daemon has reached its failpoint.
     Crash,
-    /// Waits until the container writes on another member.
+    /// Waits until the container writes on another member, which also has its floating address.
     Takeover,
+    /// Runs `lxc` with these arguments on a member without the instance and its replicas.
+    Lxc(&'static str),
     /// Lets this number of seconds pass.
     Wait(u64),
 }
@@ -76,6 +78,8 @@ pub(super) enum Step {
 pub(super) struct Scene {
     pub(super) site: Site,
     recorder: Recorder,
+    /// The answers for the floating address of the container.
+    pub(super) answers: Answers,
     owner: usize,
     holders: Vec<usize>,
     leader: usize,
@@ -105,13 +109,28 @@ impl Scene {
             lxc config set {INSTANCE} replicas.count={replicas} replicas.interval=10s"
         ))?;
         recorder.wait_after(Timestamp::MIN)?;
+
+        let answers = Answers::watch(&site.rack, FLOATING)?;
+        site.forward_to(INSTANCE)?;
+        answers.wait_for(host)?;
+
         let replicas = protection::wait_round(host, INSTANCE)?.replicas;
         let holders = replicas.iter().map(|replica| site.index(&replica.member));
         let holders = holders.collect::<Result<Vec<_>>>()?;
         let observer = (0..count).find(|index| *index != owner && !holders.contains(index));
         let observer = observer.context("all other members have a replica")?;
         let (powered_off, failovers) = Default::default();
-        Ok(Self { site, recorder, owner, holders, leader, observer, powered_off, failovers })
+        Ok(Self {
+            site,
+            recorder,
+            answers,
+            owner,
+            holders,
+            leader,
+            observer,
+            powered_off,
+            failovers,
+        })
     }
 
     pub(super) fn inject_faults(&mut self, step: Step) -> Result<()> {
@@ -146,6 +165,7 @@ impl Scene {
             }
             Step::Crash => self.wait_crash(),
             Step::Takeover => self.wait_takeover(),
+            Step::Lxc(arguments) => self.observer().sh(&format!("lxc {arguments}")).map(drop),
             Step::Wait(seconds) => {
                 thread::sleep(Duration::from_secs(seconds));
                 Ok(())
@@ -172,6 +192,10 @@ impl Scene {
             self.recorder.wait_after(found.replicated_at().context("no replica is complete")?)?;
             self.note(found);
         }
+
+        let location = Protection::of(self.observer(), INSTANCE)?.location;
+        self.answers.wait_for(self.site.host(self.site.index(&location)?))?;
+
         // After two failovers, the API does not show whether the first owner has delivered its data.
         let find = format!("ls -d {DATA}/storage-pools/*/containers/{INSTANCE}");
         wait_until("all former owners deliver and delete their data", LIMIT, || {
@@ -219,6 +243,8 @@ impl Scene {
             is_up(&found.location)
         })?;
         seen.into_iter().for_each(|found| self.note(found));
+        self.answers.wait_for(self.site.host(self.site.index(&found.location)?))?;
+
         let date = found.last_failover.context("the failover is not shown")?.date;
         self.recorder.wait_after(date).map(drop)
     }

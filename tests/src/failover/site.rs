@@ -1,15 +1,21 @@
 //! A cluster whose hosts can lose power and boot again.
 
+use std::net::{IpAddr, Ipv4Addr};
+
 use anyhow::{Context, Result};
 
 use crate::{
     cluster::{self, Cluster},
-    daemon::Daemon,
+    daemon::{Daemon, LIMIT},
     flavour::Flavour,
     host::{DATA, Host},
     image,
     rack::Rack,
+    wait::wait_until,
 };
+
+/// A free address in the network of the hosts.
+pub const FLOATING: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 50);
 
 /// The storage driver of the instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,6 +114,19 @@ impl Site {
         host.lxc(&["init", "busybox", instance, "--target", &host.name])?;
         let push = ["file", "push", "-", &format!("{instance}/etc/rc.local")];
         host.stdout(&mut host.client(host.flavour, &push)?, service).map(drop)
+    }
+
+    /// Creates a forward from [`FLOATING`] to a running instance, and returns the address of the instance.
+    pub fn forward_to(&self, instance: &str) -> Result<IpAddr> {
+        let host = self.host(0);
+        let target: IpAddr = wait_until("the instance has an address", LIMIT, || {
+            let row = host.lxc(&["list", instance, "--format", "csv", "--columns", "4"]).ok()?;
+            row.split(' ').next()?.parse().ok()
+        })?;
+
+        let keys = format!("floating=true target_address={target}");
+        host.sh(&format!("lxc network forward create {} {FLOATING} {keys}", cluster::BRIDGE))?;
+        Ok(target)
     }
 
     pub fn power_off(&mut self, index: usize) -> Result<()> {

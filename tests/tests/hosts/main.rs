@@ -25,6 +25,7 @@ mod failover;
 mod fan;
 mod faults;
 mod firewalls;
+mod floating;
 mod forming;
 mod forwarding;
 mod groups;

@@ -24,7 +24,7 @@ use crate::{
     rows::Row,
 };
 
-const SERVICE: &str = "echo hello >/tmp/index.html; httpd -p 80 -h /tmp";
+pub(crate) const SERVICE: &str = "echo hello >/tmp/index.html; httpd -p 80 -h /tmp";
 /// The timeout of a request to a container, and the pause before the next one.
 const PROBE: Duration = Duration::from_millis(50);
 /// The default of `replicas.interval` in seconds, in which each idle container has one round.
@@ -119,7 +119,7 @@ impl Protected {
     }
 }
 
-fn wait_answers(client: &Host, services: &[SocketAddr]) -> Result<()> {
+pub(crate) fn wait_answers(client: &Host, services: &[SocketAddr]) -> Result<()> {
     client.namespace().enter_network(|| {
         services.iter().try_for_each(|service| {
             wait_until_with_interval("a container answers", LIMIT, PROBE, || get(service).ok())

@@ -4,6 +4,7 @@ mod busy;
 mod daemons;
 mod data;
 mod failover;
+mod floating;
 mod growth;
 mod instances;
 mod load;

@@ -32,6 +32,7 @@ pub(crate) const ONCE: &[Part] = &[
     without_lxd("scale", crate::scale::run),
     without_lxd("many replicas", crate::replicas::run),
     without_lxd("protected containers", crate::failover::run),
+    without_lxd("floating address", crate::floating::run),
     without_lxd("rounds of replicas", crate::replication::run),
     both("off-site backups", crate::offsite::run),
 ];

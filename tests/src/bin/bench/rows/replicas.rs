@@ -2,8 +2,8 @@
 
 use super::{
     FILES, Line, Row,
-    Unit::{Megabytes, Ms, Percent, Seconds},
-    When::Growth,
+    Unit::{Count, Megabytes, Ms, Percent, Seconds},
+    When::{Growth, Named},
     line,
 };
 
@@ -12,6 +12,17 @@ pub(super) const LINES: &[Line] = &[
     line(Row::ProtectedOutage, Growth, Seconds, "power loss, {} containers")
         .sizes(&[50])
         .limit(30.0),
+    line(Row::FloatingOutage, Growth, Seconds, "power loss, floating address, failover time 5 s")
+        .limit(8.0),
+    line(Row::FloatingDelay, Growth, Ms, "floating address later than its container").limit(1000.0),
+    line(Row::FloatingHandover, Growth, Ms, "longest wait in two planned handovers").limit(1000.0),
+    line(
+        Row::FloatingBusy,
+        Named,
+        Count,
+        "containers stopped in 10 busy minutes, failover time 5 s",
+    )
+    .limit(0.0),
     line(Row::ProtectedIdle, Growth, Percent, "{} idle containers, share of a core")
         .sizes(&[5, 100])
         .growth(1.4),

@@ -102,6 +102,10 @@ pub(crate) enum Row {
     StopErrors,
     // Replicas and failover
     ProtectedOutage,
+    FloatingOutage,
+    FloatingDelay,
+    FloatingHandover,
+    FloatingBusy,
     ProtectedIdle,
     ProtectedRoundUnchanged,
     ProtectedRsyncUnchanged,
