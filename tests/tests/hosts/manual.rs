@@ -63,6 +63,11 @@ fn networks() -> Result<()> {
 }
 
 #[test]
+fn floating_addresses() -> Result<()> {
+    run_in_cluster("floating-addresses", 2)
+}
+
+#[test]
 fn projects() -> Result<()> {
     run_in_cluster("projects", 1)
 }
