@@ -46,6 +46,12 @@ pub const MOVE_CONFIG: &str = "instance_move_config";
 /// The extension for tokens in a field other than the password, of LXD 5.21.
 pub const TRUST_TOKEN: &str = "explicit_trust_token";
 
+/// The extension for placement groups, of LXD 6.6.
+pub const PLACEMENT_GROUPS: &str = "instance_placement_groups";
+
+/// The plan at `/1.0/cluster/rebalance`, and the key `scope` of placement groups. LXD has neither.
+pub const REBALANCE_PLAN: &str = "clustering_rebalance_plan";
+
 /// The supported extensions in LXD's order. Those for the health and state of load balancers are from Incus.
 pub const ALL: &[&str] = &[
     "container_host_shutdown_timeout",
@@ -305,6 +311,7 @@ pub const ALL: &[&str] = &[
     "cloud_init_ssh_keys",
     "client_cert_presence",
     "ovn_dhcp_ranges",
+    PLACEMENT_GROUPS,
     "instance_force_delete",
     "network_load_balancer_health_check",
     "network_load_balancer_state",
@@ -313,6 +320,7 @@ pub const ALL: &[&str] = &[
     JOIN_TOKEN_OPTIONS,
     "clustering_evacuation_plan",
     "clustering_reboot",
+    REBALANCE_PLAN,
     "cluster_upgrade_status",
     "cluster_role_reasons",
     "cluster_history",

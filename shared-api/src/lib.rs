@@ -27,6 +27,7 @@ mod null;
 pub mod offsite;
 pub mod operations;
 pub mod paths;
+pub mod placement;
 pub mod profiles;
 pub mod projects;
 pub mod protection;

@@ -114,6 +114,11 @@ name! {
     PolicyName, check_policy
 }
 
+name! {
+    /// The name of a placement group, with the rules of a [`PolicyName`].
+    PlacementGroupName, check_placement_group
+}
+
 const INSTANCE_CHARS_MAX: usize = 63;
 const MEMBER_CHARS_MAX: usize = 63;
 const POLICY_CHARS_MAX: usize = 63;
@@ -138,11 +143,19 @@ fn check_member(name: &str) -> Result<(), Invalid> {
 }
 
 fn check_policy(name: &str) -> Result<(), Invalid> {
+    check_plain("policy", name)
+}
+
+fn check_placement_group(name: &str) -> Result<(), Invalid> {
+    check_plain("placement group", name)
+}
+
+fn check_plain(noun: &str, name: &str) -> Result<(), Invalid> {
     check_present(name)?;
     let starts_well = name.starts_with(|first: char| first.is_ascii_alphanumeric());
     if !starts_well || !name.chars().all(is_host_char) || name.len() > POLICY_CHARS_MAX {
         return reject(format!(
-            "Invalid policy name \"{}\"; use up to 63 letters, digits, dots, hyphens and underscores, and start with a letter or digit",
+            "Invalid {noun} name \"{}\"; use up to 63 letters, digits, dots, hyphens and underscores, and start with a letter or digit",
             name.escape_debug()
         ));
     }

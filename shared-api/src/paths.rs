@@ -1,8 +1,10 @@
 //! The paths of the API: a template for the router and, with parameters, a function for clients.
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+mod storage;
 
-use crate::volumes::CUSTOM;
+pub use storage::*;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 pub const ROOT: &str = "/";
 pub const API: &str = "/1.0";
@@ -32,6 +34,7 @@ pub const CLUSTER_MEMBERS: &str = "/1.0/cluster/members";
 pub const CLUSTER_MEMBER: &str = "/1.0/cluster/members/{name}";
 pub const CLUSTER_MEMBER_EVACUATION: &str = "/1.0/cluster/members/{name}/evacuation";
 pub const CLUSTER_MEMBER_STATE: &str = "/1.0/cluster/members/{name}/state";
+pub const CLUSTER_REBALANCE: &str = "/1.0/cluster/rebalance";
 pub const CLUSTER_TUNNELS: &str = "/1.0/cluster/tunnels";
 pub const CLUSTER_UPGRADE: &str = "/1.0/cluster/upgrade";
 pub const CLUSTER_ROLES: &str = "/1.0/cluster/roles";
@@ -93,6 +96,8 @@ pub const PROTECTION_RESUME: &str = "/1.0/protection/resume";
 pub const PROTECTION_SUSPEND: &str = "/1.0/protection/suspend";
 pub const PROTECTION_POLICIES: &str = "/1.0/protection/policies";
 pub const PROTECTION_POLICY: &str = "/1.0/protection/policies/{name}";
+pub const PLACEMENT_GROUPS: &str = "/1.0/placement-groups";
+pub const PLACEMENT_GROUP: &str = "/1.0/placement-groups/{name}";
 pub const PROFILES: &str = "/1.0/profiles";
 pub const PROFILE: &str = "/1.0/profiles/{name}";
 pub const PROJECTS: &str = "/1.0/projects";
@@ -401,6 +406,10 @@ pub fn operation_websocket(id: impl AsRef<str>) -> String {
     fill(OPERATION_WEBSOCKET, id.as_ref())
 }
 
+pub fn placement_group(name: impl AsRef<str>) -> String {
+    fill(PLACEMENT_GROUP, name.as_ref())
+}
+
 pub fn profile(name: impl AsRef<str>) -> String {
     fill(PROFILE, name.as_ref())
 }
@@ -411,55 +420,6 @@ pub fn project(name: impl AsRef<str>) -> String {
 
 pub fn project_state(name: impl AsRef<str>) -> String {
     fill(PROJECT_STATE, name.as_ref())
-}
-
-pub fn storage_pool(name: impl AsRef<str>) -> String {
-    fill(STORAGE_POOL, name.as_ref())
-}
-
-pub fn storage_pool_disk(name: impl AsRef<str>) -> String {
-    fill(STORAGE_POOL_DISK, name.as_ref())
-}
-
-pub fn storage_pool_resources(name: impl AsRef<str>) -> String {
-    fill(STORAGE_POOL_RESOURCES, name.as_ref())
-}
-
-pub fn storage_volumes(pool: impl AsRef<str>) -> String {
-    fill(STORAGE_VOLUMES, pool.as_ref())
-}
-
-/// `kind` is `custom` or `container`.
-pub fn storage_volume(pool: &str, kind: &str, name: &str) -> String {
-    [pool, kind, name].into_iter().fold(STORAGE_VOLUME.to_owned(), |path, part| fill(&path, part))
-}
-
-pub fn storage_volume_export(pool: &str, name: &str) -> String {
-    format!("{}/export", storage_volume(pool, CUSTOM, name))
-}
-
-pub fn storage_volume_backups(pool: &str, name: &str) -> String {
-    format!("{}/backups", storage_volume(pool, CUSTOM, name))
-}
-
-pub fn storage_volume_backup(pool: &str, name: &str, backup: &str) -> String {
-    format!("{}/{}", storage_volume_backups(pool, name), escape(backup))
-}
-
-pub fn storage_volume_backup_export(pool: &str, name: &str, backup: &str) -> String {
-    format!("{}/export", storage_volume_backup(pool, name, backup))
-}
-
-pub fn storage_volume_snapshots(pool: &str, kind: &str, name: &str) -> String {
-    format!("{}/snapshots", storage_volume(pool, kind, name))
-}
-
-pub fn storage_volume_snapshot(pool: &str, kind: &str, name: &str, snapshot: &str) -> String {
-    format!("{}/{}", storage_volume_snapshots(pool, kind, name), escape(snapshot))
-}
-
-pub fn storage_volume_state(pool: &str, kind: &str, name: &str) -> String {
-    format!("{}/state", storage_volume(pool, kind, name))
 }
 
 pub fn warning(id: impl AsRef<str>) -> String {

@@ -183,6 +183,8 @@ pub const FIRST_ROUNDS_MAX: usize = 2;
 pub const LAST_ROUNDS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for which a member can be offline before its replicas are rebuilt elsewhere.
 pub const HOLDER_OFFLINE_MAX: Duration = Duration::from_secs(300);
+/// Time for which a new instance keeps its place in a placement group while it waits for its image, or after a crash.
+pub const PLACEMENT_RESERVATION_MAX: Duration = Duration::from_secs(15 * 60);
 /// Time beyond two intervals after which a replica is reported as late.
 pub const REPLICA_DELAY_MAX: Duration = Duration::from_secs(30);
 /// Time that a member has to check whether instances would start on it.

@@ -17,6 +17,7 @@ mod network_peers;
 mod networks;
 mod offsite;
 mod operations;
+mod placement_groups;
 mod policies;
 mod profiles;
 mod projects;

@@ -12,9 +12,9 @@ use shared_api::paths;
 
 use super::{
     certificates, cluster, events, images, instances, internal, load_balancers, metadata, metrics,
-    network_acls, network_forwards, network_peers, networks, offsite, operations, policies,
-    profiles, projects, protection, resources, server, storage_pools, storage_volumes, warnings,
-    zones,
+    network_acls, network_forwards, network_peers, networks, offsite, operations, placement_groups,
+    policies, profiles, projects, protection, resources, server, storage_pools, storage_volumes,
+    warnings, zones,
 };
 use crate::context::Context;
 use crate::error::Error;
@@ -74,6 +74,7 @@ pub(super) fn declarations() -> routing::Router {
         .merge(network_peers::routes())
         .merge(networks::routes())
         .merge(operations::routes())
+        .merge(placement_groups::routes())
         .merge(policies::routes())
         .merge(profiles::routes())
         .merge(projects::routes())

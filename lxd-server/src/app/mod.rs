@@ -16,6 +16,7 @@ pub mod networks;
 pub mod offsite;
 pub mod operations;
 pub mod owned;
+pub mod placement_groups;
 pub mod pools;
 pub mod profiles;
 pub mod projects;

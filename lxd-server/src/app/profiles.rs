@@ -5,6 +5,7 @@ use crate::app::instances::values::{check_networks, check_values};
 use crate::app::instances::{self, Reach};
 use crate::app::model::grants;
 use crate::app::model::links::{self, Change, Named, Target};
+use crate::app::model::placement;
 use crate::app::model::policy::Policy;
 use crate::app::model::projects::{self, Place};
 use crate::app::model::protect;
@@ -125,6 +126,7 @@ pub(in crate::app) async fn create_with_id(
         grants::check(tx, place.who, &home.name, None, &profile.devices)?;
         check_values(&profile.config, &profile.devices)?;
         protect::check_names(tx, &profile.config)?;
+        placement::check_name(tx, &home.name, &profile.config)?;
         check_restrictions(&Policy::of(tx, place.who, &home.name)?, profile, &profile.config)
             .map_err(|error| error.prefix("Failed checking if profile creation allowed"))?;
         let inserted = profiles::insert(tx, home.id, id, profile);
@@ -272,6 +274,7 @@ async fn change(
         let devices = usable::changed(&old.devices, &profile.devices);
         check_values(&keys, &devices)?;
         protect::check_names(tx, &keys)?;
+        placement::check_name(tx, &home.name, &keys)?;
         check_restrictions(&Policy::of(tx, place.who, &home.name)?, &profile, &keys)
             .map_err(|error| error.prefix("Failed checking if profile update allowed"))?;
         profiles::update(tx, home.id, device_id, &profile)?;

@@ -6,7 +6,9 @@ use crate::app::model::{names, policy, project_limits, protect, schema};
 use crate::app::networks::scoped;
 use crate::context::Context;
 use crate::db::tables::scope::{Scope, name_of};
-use crate::db::tables::{images, instances, network_acls, profiles, projects, volumes};
+use crate::db::tables::{
+    images, instances, network_acls, placement_groups, profiles, projects, volumes,
+};
 use crate::db::{Database, Tx, new_id};
 use crate::error::{Error, Result};
 use crate::operations::NewOperation;
@@ -164,7 +166,7 @@ pub async fn delete(db: &Database, name: &str) -> Result<()> {
         let project = find(tx, name);
         let project =
             project.map_err(|error| error.prefix(format_args!("Fetch project \"{name}\"")))?;
-        if !is_empty(tx, &project)? {
+        if !is_empty(tx, &project)? || !placement_groups::list(tx, Some(name))?.is_empty() {
             return Err(Error::invalid("Only empty projects can be removed"));
         }
         projects::delete(tx, project.id)
@@ -284,6 +286,8 @@ fn show(tx: &mut Tx<'_>, project: projects::Project) -> Result<Project> {
     );
     own.extend(profiles::names(tx, project.id)?.iter().map(paths::profile));
     own.extend(images::list(tx, project.id)?.iter().map(|image| paths::image(&image.fingerprint)));
+    let groups = placement_groups::list(tx, Some(&project.name))?;
+    own.extend(groups.iter().map(|group| paths::placement_group(&group.name)));
     let mut used_by: Vec<String> = own.into_iter().map(|path| url(path, &project.name)).collect();
     for volume in volumes::in_project(tx, &project.name)? {
         let path = paths::storage_volume(&volume.pool, CUSTOM, &volume.name);

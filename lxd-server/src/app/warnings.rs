@@ -3,6 +3,7 @@
 mod fixed_addresses;
 mod ignored_keys;
 mod obstacles;
+mod placement;
 mod sizes;
 
 pub use obstacles::obstacles;
@@ -42,6 +43,8 @@ const LEADER: [&str; 9] = [
     NO_FILES,
     fixed_addresses::WITHOUT_DHCP,
     ignored_keys::IGNORED_KEYS,
+    placement::MISSING,
+    placement::VIOLATED,
     health::BACKUP_TARGET,
     health::CERTIFICATE,
     health::CLOCK,
@@ -186,6 +189,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
         all.extend(super::networks::floating::conditions(ctx).await.unwrap_or_default());
         all.extend(fixed_addresses::conditions(ctx).await);
         all.extend(ignored_keys::conditions(ctx).await);
+        all.extend(placement::conditions(ctx).await);
     }
     all
 }

@@ -33,6 +33,7 @@ mod offsite;
 mod options;
 mod outages;
 mod placement;
+mod placement_groups;
 mod policies;
 mod pool_disks;
 mod project_networks;

@@ -3,8 +3,8 @@
 use super::keys::{Key, matches};
 use super::setting::{FileMode, Parsed, Setting};
 use super::{
-    Map, device, forward, instance, is_true, load_balancer, member, network, nic, pool, project,
-    proxy, restrictions, server, target, volume, zone,
+    Map, device, forward, instance, is_true, load_balancer, member, network, nic, placement, pool,
+    project, proxy, restrictions, server, target, volume, zone,
 };
 
 /// A configuration in which keys that are unset or empty have the defaults of their tables.
@@ -62,6 +62,10 @@ impl<'a> Effective<'a> {
 
     pub fn zone(config: &'a Map) -> Self {
         Self { config, tables: &[zone::KEYS] }
+    }
+
+    pub fn placement(config: &'a Map) -> Self {
+        Self { config, tables: &[placement::KEYS] }
     }
 
     /// Reads the configuration of a storage pool with any driver.

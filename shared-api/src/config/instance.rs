@@ -6,7 +6,9 @@ use super::check::{any, ensure, expiry, hwaddr, interface, ipv4, ipv6, priority,
 use super::keys::Type::{Boolean, Integer, OneOf, Size, Text};
 use super::keys::{Key, Problem, key, row, validate as check_keys};
 use super::limits::{Allowance, Cpus, Memory};
-use super::{Effective, Invalid, Map, idmap, protect, replicas, schedule, setting, snapshot_names};
+use super::{
+    Effective, Invalid, Map, idmap, placement, protect, replicas, schedule, setting, snapshot_names,
+};
 
 /// The key of an evacuated instance with the member whose restoration starts it or moves it back.
 pub const EVACUATED_FROM: &str = "volatile.evacuate.origin";
@@ -124,6 +126,7 @@ pub const KEYS: &[Key] = &[
         "Whether to pass the host's NVIDIA runtime through",
     )
     .profile_only(),
+    key(placement::GROUP, Text(any), "", "Name of the placement group"),
     protect::POLICY_ROW,
     key("raw.apparmor", Text(any), "", "Lines to add to the AppArmor profile"),
     key(

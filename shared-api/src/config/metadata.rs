@@ -78,6 +78,7 @@ fn place(table: &str) -> Option<(String, Option<&'static str>)> {
         ("device", "usb") => ("device-unix-usb".to_owned(), "device-conf"),
         ("device", kind) => (format!("device-{kind}"), "device-conf"),
         ("member", _) => ("cluster".to_owned(), "cluster"),
+        ("placement", _) => ("placement-group".to_owned(), "placement-group"),
         ("project", _) => ("project".to_owned(), "specific"),
         ("restrictions", _) => ("project".to_owned(), "restricted"),
         _ => (format!("network-{}", table.replace(' ', "-")), "config-options"),
@@ -88,8 +89,8 @@ fn place(table: &str) -> Option<(String, Option<&'static str>)> {
 fn group_by_prefix(name: &'static str) -> &'static str {
     match name.split('.').next().unwrap_or_default() {
         "limits" => "resource-limits",
-        prefix @ ("boot" | "cloud-init" | "cluster" | "core" | "images" | "raw" | "security"
-        | "snapshots" | "volatile") => prefix,
+        prefix @ ("boot" | "cloud-init" | "cluster" | "core" | "images" | "placement" | "raw"
+        | "security" | "snapshots" | "volatile") => prefix,
         _ => "miscellaneous",
     }
 }

@@ -23,6 +23,7 @@ pub mod network;
 pub mod nic;
 pub mod ovn;
 pub mod peer;
+pub mod placement;
 pub mod pool;
 pub mod project;
 pub mod project_networks;
@@ -189,6 +190,7 @@ mod tests {
             load_balancer::KEYS,
             member::KEYS,
             peer::KEYS,
+            placement::KEYS,
             project::KEYS,
             restrictions::KEYS,
             server::KEYS,

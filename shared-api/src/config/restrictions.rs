@@ -12,7 +12,7 @@ use super::keys::{Key, key, matches};
 use super::nic::has_vlans;
 use super::project::is_restricted;
 use super::project_networks::{SUBNETS, UPLINKS, ZONES, subnets};
-use super::{Devices, Effective, Map, Schedule, idmap, protect};
+use super::{Devices, Effective, Map, Schedule, idmap, placement, protect};
 
 /// The key that applies the restrictions to all clients.
 pub const RESTRICTED: &str = "restricted";
@@ -114,6 +114,7 @@ const HARMLESS: &[&str] = &[
     "linux.sysctl.*",
     "migration.*",
     "nvidia.*",
+    placement::GROUP,
     protect::POLICY,
     "replicas.*",
     "security.agent.metrics",

@@ -173,6 +173,10 @@ settings! {
         SECURITY_PORT_ISOLATION: bool = ("security.port_isolation", "false");
     }
 
+    placement {
+        SCOPE: String = ("scope", "member");
+    }
+
     pool {
         BTRFS_MOUNT_OPTIONS: String = ("btrfs.mount_options", "user_subvol_rm_allowed");
         CEPH_OSD_PG_NUM: String = ("ceph.osd.pg_num", "32");

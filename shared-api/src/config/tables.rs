@@ -2,8 +2,8 @@
 
 use super::device::get;
 use super::{
-    Key, Map, Usage, acl, effect, forward, instance, load_balancer, member, network, peer, pool,
-    project, restrictions, server, target, volume, zone,
+    Key, Map, Usage, acl, effect, forward, instance, load_balancer, member, network, peer,
+    placement, pool, project, restrictions, server, target, volume, zone,
 };
 
 /// The keys that a kind of object accepts.
@@ -23,6 +23,7 @@ pub fn tables() -> Vec<Table> {
         ("load balancer", load_balancer::KEYS),
         ("member", member::KEYS),
         ("peer", peer::KEYS),
+        ("placement group", placement::KEYS),
         ("pool", pool::COMMON),
         ("project", project::KEYS),
         ("restrictions", restrictions::KEYS),

@@ -74,6 +74,7 @@ const HOUSES: &[House] = &[
             "environment",
             "projects",
             "profiles",
+            "placement_groups",
             "protection",
             "instances",
             "replicas",

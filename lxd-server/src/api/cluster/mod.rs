@@ -7,7 +7,7 @@ mod tunnels;
 
 use crate::access::{Action, Caller};
 use crate::api::instances::send_file;
-use crate::app::cluster;
+use crate::app::{cluster, maintenance};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::etag::ETag;
@@ -19,6 +19,7 @@ use axum::extract::State;
 use axum::response::Response;
 use shared_api::cluster::{Cluster, ClusterCertificatePut, ClusterPut, MemberRoles, VoidTokens};
 use shared_api::paths;
+use shared_api::placement::RebalancePlan;
 use shared_api::upgrades::Upgrade;
 
 /// Returns the routes of this module.
@@ -29,6 +30,7 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER_BACKUP, get(back_up).needs(Action::Administer))
         .route(paths::CLUSTER_CERTIFICATE, put(put_certificate).needs(Action::Administer))
         .route(paths::CLUSTER_KEYS, post(rotate_keys).needs(Action::Administer))
+        .route(paths::CLUSTER_REBALANCE, get(plan_rebalance).needs(Action::Administer))
         .route(paths::CLUSTER_UPGRADE, get(upgrade).needs(Action::Administer))
         // Only the leader knows which database replicas are up to date.
         .route(paths::CLUSTER_ROLES, get(roles).needs(Action::View).at(Owner::Leader))
@@ -54,6 +56,10 @@ async fn put_certificate(
     Body(request): Body<ClusterCertificatePut>,
 ) -> Result<Sync<VoidTokens>> {
     cluster::replace_certificate(&ctx, &request, &caller).await.map(Sync)
+}
+
+async fn plan_rebalance(State(ctx): State<Context>) -> Result<Sync<RebalancePlan>> {
+    maintenance::plan_rebalance(&ctx).await.map(Sync)
 }
 
 async fn rotate_keys(caller: Caller, State(ctx): State<Context>) -> Result<Sync<VoidTokens>> {

@@ -5,6 +5,7 @@ use super::{addresses, admission, apply, identities, lock_here, snapshots, task}
 use crate::access::Caller;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::names::instance_url;
+use crate::app::model::placement;
 use crate::app::model::policy::Policy;
 use crate::app::model::projects::{self, Place};
 use crate::app::model::protect;
@@ -158,6 +159,7 @@ fn update(
     let changed = Expanded { row, config, devices, scope: requested.scope };
     apply::check(tx, who, &changed)?;
     admission::check_update(&policy, present, &changed)?;
+    placement::check_change(tx, present, &changed)?;
     store(tx, device_id, &changed.row)?;
     identities::update_cloud_init_id(tx, changed.row.id, &present.config)
 }

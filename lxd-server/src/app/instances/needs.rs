@@ -10,8 +10,8 @@ use crate::db::tables::scope::Scope;
 use crate::db::tables::volumes::{self, Kind};
 use crate::error::Result;
 use shared_api::architecture::Architecture;
-use shared_api::config::device;
 use shared_api::config::project::VOLUMES;
+use shared_api::config::{device, placement};
 use shared_api::instances::{InstanceSource, InstancesPost};
 
 /// Returns the requirements of a request. Invalid parts add none, because the chosen member reports them.
@@ -35,6 +35,8 @@ fn read(tx: &mut Tx<'_>, project: &str, request: &InstancesPost) -> Result<Needs
     let InstancesPost { instance, source, .. } = request;
     let home = projects::home(tx, project)?.id;
     let mut used = Vec::new();
+    // An uploaded backup has no source, and its profiles are not known yet.
+    let is_upload = source.kind.is_empty();
     let image = local_image(source);
     let of_image = || images::profiles_of(tx, project, image.as_ref()?).ok();
     let names = instance.profiles.or_else(of_image);
@@ -43,6 +45,7 @@ fn read(tx: &mut Tx<'_>, project: &str, request: &InstancesPost) -> Result<Needs
     }
     let (config, devices) = expand::apply(used.iter(), &instance.config, &instance.devices);
     let mut needs = Needs::of(&Scope::of(tx, project)?, &config, &devices);
+    needs.group = device::get(&config, placement::GROUP).filter(|_| !is_upload).map(str::to_owned);
     let named = instance.architecture.parse().ok().map(Architecture::id);
     let image = image.and_then(|selector| images::find(tx, project, &selector).ok());
     needs.architectures.extend(image.map(|image| image.architecture).or(named));

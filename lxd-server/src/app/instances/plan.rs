@@ -7,7 +7,7 @@ use super::{identities, values};
 use crate::app::images::{self, Selector};
 use crate::app::model::names::of_restore_test;
 use crate::app::model::policy::Policy;
-use crate::app::model::{expand, grants, project_limits, projects, protect};
+use crate::app::model::{expand, grants, placement, project_limits, projects, protect};
 use crate::app::volumes::check_attached;
 use crate::context::Context;
 use crate::db::Tx;
@@ -226,6 +226,7 @@ impl Planner<'_> {
             !key.starts_with("image.") || request.instance.config.contains_key(key)
         });
         admission::check_new(&Policy::of(tx, who, project)?, name, &own, &plan.expanded)?;
+        placement::check_name(tx, project, &plan.expanded.config)?;
         protect::check_names(tx, &own.config)
     }
 

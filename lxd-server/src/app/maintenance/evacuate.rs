@@ -13,7 +13,7 @@ use crate::db::tables::evacuations;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::members::{self, State};
 use crate::error::{Error, Kind, Result};
-use crate::operations::{NewOperation, Progress};
+use crate::operations::{NewOperation, Notes, Progress};
 use crate::peers::lookup;
 use crate::tasks::{FLOATING_ADDRESSES, GUARDING};
 use futures::future::join_all;
@@ -86,6 +86,7 @@ fn start(ctx: &Context, mode: String) -> Result<Operation> {
 
 async fn take_steps(ctx: &Context, mode: &str, progress: &Progress) -> Result<()> {
     let mut taken = BTreeSet::new();
+    let mut violations = BTreeSet::new();
     let mut failures = Failures::default();
     loop {
         require_state(ctx, State::Evacuated).await?;
@@ -96,16 +97,18 @@ async fn take_steps(ctx: &Context, mode: &str, progress: &Progress) -> Result<()
         };
         steps.retain(|step| !taken.contains(&step.instance.row.id));
         if steps.is_empty() {
+            violations.into_iter().for_each(|text| Notes::new(progress).add(text));
             return failures.check("this member");
         }
-        let next = concurrent(steps).map(async |Step { instance, action, .. }| {
+        let next = concurrent(steps).map(async |Step { instance, action, violation, .. }| {
             let outcome = take(ctx, &instance.row, action, progress).await;
-            (instance.row, outcome)
+            (instance.row, outcome.map(|()| violation))
         });
         for (row, outcome) in join_all(Vec::from_iter(next)).await {
             taken.insert(row.id);
-            if let Err(error) = outcome {
-                failures.add(&row, &error);
+            match outcome {
+                Ok(violation) => violations.extend(violation),
+                Err(error) => failures.add(&row, &error),
             }
         }
     }

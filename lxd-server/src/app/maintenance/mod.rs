@@ -4,12 +4,15 @@
 //! earlier opposite one, which ends after its current instances.
 
 pub mod evacuate;
+mod mobility;
 pub mod plan;
+mod rebalance;
 pub mod reboot;
 pub mod restore;
 
 pub use evacuate::{evacuate, resume_evacuation};
 pub use plan::plan_evacuation;
+pub use rebalance::plan_rebalance;
 pub use reboot::reboot;
 pub use restore::restore;
 

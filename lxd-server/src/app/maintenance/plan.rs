@@ -1,32 +1,26 @@
 //! The plan of an evacuation. The evacuation takes the first steps of the current plan until none is left, so it does what
 //! clients see in the plan.
 
+use super::mobility::{check_substitutes, gets_volumes, mode_of, obstacle, shared_pools};
 use crate::access::Caller;
 use crate::app::cluster;
 use crate::app::data::transfer;
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::names::instance_volume;
+use crate::app::model::placement::Groups;
 use crate::app::model::policy::Policy;
-use crate::app::model::volume_users::has_other_users;
 use crate::app::model::{member, schema};
 use crate::app::owned::{Candidate, Candidates, Needs};
 use crate::app::pools::{mounted_pool, no_pool};
 use crate::app::volumes::companions;
-use crate::app::volumes::substitutes::{self, Destination};
 use crate::context::Context;
-use crate::db::Tx;
 use crate::db::tables::instances::{self, State};
-use crate::db::tables::objects::{Object, POOLS};
 use crate::db::tables::replicas;
 use crate::error::{Error, Result};
-use base::id::{MoveId, VolumeId};
 use futures::{StreamExt, stream};
 use host::storage::volumes;
 use shared_api::cluster::EvacuationStep;
-use shared_api::config::pool::capabilities;
-use shared_api::config::{Effective, Map, device, setting};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Instances whose data is measured at the same time.
 const AT_ONCE: usize = 4;
@@ -37,6 +31,8 @@ pub(super) struct Step {
     pub(super) action: Action,
     /// The warnings about its move, or empty.
     warnings: String,
+    /// The violation of its placement group that remains after all steps.
+    pub(super) violation: Option<String>,
 }
 
 pub(super) enum Action {
@@ -56,7 +52,11 @@ pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<Evacuation
     let steps = stream::iter(steps(ctx, mode).await?).map(async |step| {
         let size = size(ctx, &step.instance).await;
         let (action, target, reason) = match step.action {
-            Action::Migrate(target) => ("migrate", target.name, step.warnings),
+            Action::Migrate(target) => {
+                let mut warnings = vec![step.warnings, step.violation.unwrap_or_default()];
+                warnings.retain(|warning| !warning.is_empty());
+                ("migrate", target.name, warnings.join("; "))
+            }
             Action::Stop(reason) => ("stop", String::new(), reason),
             Action::Fail(reason) => ("none", String::new(), reason),
         };
@@ -87,9 +87,9 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
         let mut rows = instances::on_member(tx, own.id)?;
         rows.retain(|row| row.state == State::Ready);
         let mut candidates = candidates.clone();
+        let mut groups = Groups::read(tx, None)?;
         let mut steps = Vec::new();
-        let mut shared = POOLS.list(tx)?;
-        shared.retain(|pool| capabilities(&pool.kind).shares_volumes);
+        let shared = shared_pools(tx)?;
         for instance in expand::expand_all(tx, rows)? {
             let policy = Policy::of(tx, &Caller::Daemon, &instance.row.project)?;
             let mut movable = companions::movable(tx, &instance)?;
@@ -98,6 +98,7 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
             let mut needs = Needs::of(&instance.scope, &instance.config, &instance.devices)
                 .with_architecture(instance.row.architecture);
             needs.preferred = replicas::holders(tx, instance.row.id)?;
+            needs.ratings = groups.rate(&instance).permissive();
 
             let mut conflicts = Vec::new();
             let suits = |member: &Candidate| {
@@ -125,7 +126,14 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
                 Action::Migrate(target) => check_substitutes(tx, target, &instance)?,
                 Action::Stop(_) | Action::Fail(_) => String::new(),
             };
-            steps.push(Step { instance, action, warnings });
+            if let (Action::Migrate(target), Some(group)) = (&action, groups.of(&instance)) {
+                group.place(&instance.row.name, target.id);
+            }
+            steps.push(Step { instance, action, warnings, violation: None });
+        }
+
+        for step in &mut steps {
+            step.violation = groups.of(&step.instance).and_then(|group| group.violation());
         }
         Ok(steps)
     });
@@ -137,84 +145,6 @@ fn explain(error: Error, conflicts: &[String]) -> String {
     match conflicts.first() {
         Some(conflict) => format!("{}: {conflict}", error.message),
         None => error.message,
-    }
-}
-
-/// Returns the warnings about the volumes that an instance would use on a member instead of its present ones.
-///
-/// # Errors
-/// Conflict if other instances use one of these, or one that stays behind. The instance could not return to that one.
-fn check_substitutes(tx: &mut Tx<'_>, member: &Candidate, instance: &Expanded) -> Result<String> {
-    let to = Destination { node: member.id, ..Destination::of(instance) };
-
-    let mut warnings = Vec::new();
-    for substitute in substitutes::find(tx, instance, to)? {
-        if let Some(former) = substitute.former
-            && has_other_users(tx, former, instance.row.id)?
-        {
-            return Err(Error::conflict(format_args!(
-                "Storage volume \"{}\" is shared with other instances",
-                substitute.volume.name
-            )));
-        }
-        warnings.push(substitute.describe(&instance.row.name));
-    }
-    Ok(warnings.join("; "))
-}
-
-/// Returns the mode of an evacuation, or else that of an instance.
-fn mode_of<'a>(instance: &'a Expanded, mode: &'a str) -> &'a str {
-    if mode.is_empty() {
-        Effective::instance(&instance.config).text(setting::instance::CLUSTER_EVACUATE)
-    } else {
-        mode
-    }
-}
-
-/// Returns whether an instance has its volumes after a move to a member. Only in the mode `migrate` may the member's
-/// volumes with the same names replace the `movable` ones.
-fn gets_volumes(
-    tx: &mut Tx<'_>,
-    member: &Candidate,
-    instance: &Expanded,
-    mode: &str,
-    movable: &BTreeMap<String, VolumeId>,
-) -> bool {
-    let mut arrived = instance.clone();
-    arrived.row.node = member.id;
-    let found = companions::find(tx, &Caller::Daemon, MoveId::default(), instance, &arrived);
-    found.is_ok_and(|found| {
-        let moving = BTreeSet::from_iter(found.iter().map(|one| &one.original));
-        let movable = BTreeSet::from_iter(movable.values());
-        if mode == "auto" { moving == movable } else { moving.is_subset(&movable) }
-    })
-}
-
-/// Returns the reason why an instance must stay on its member. The volumes of the `movable` devices are none.
-fn obstacle(
-    instance: &Expanded,
-    mode: &str,
-    shared: &[Object],
-    movable: &BTreeMap<String, VolumeId>,
-) -> Option<String> {
-    match mode {
-        "stop" => Some("The evacuation mode is \"stop\"".to_owned()),
-        "auto" => {
-            let mut devices =
-                instance.devices.iter().filter(|(name, _)| !movable.contains_key(*name));
-            let (name, _) = devices.find(|(_, device)| is_local(device, shared))?;
-            Some(format!("Uses the device \"{name}\" of this member"))
-        }
-        _ => None,
-    }
-}
-
-/// Returns whether a device may be missing or different on other members. All have the volumes of the `shared` pools.
-fn is_local(device: &Map, shared: &[Object]) -> bool {
-    let is_shared = shared.iter().any(|pool| device.get("pool") == Some(&pool.name));
-    match device::get(device, "type") {
-        Some("disk") => device::get(device, "source").is_some() && !is_shared,
-        kind => matches!(kind, Some("gpu" | "unix-block" | "unix-char" | "usb")),
     }
 }
 

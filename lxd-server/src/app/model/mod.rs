@@ -12,6 +12,7 @@ pub mod member;
 pub mod missed;
 pub mod names;
 pub mod objects;
+pub mod placement;
 pub mod policy;
 pub mod problems;
 pub mod project_limits;

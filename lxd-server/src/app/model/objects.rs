@@ -130,6 +130,7 @@ pub fn urls(object: &Object) -> [String; 2] {
             paths::storage_volumes(parent) + "/custom",
             paths::storage_volume(parent, "custom", name),
         ],
+        Kind::PlacementGroup => [paths::PLACEMENT_GROUPS.into(), paths::placement_group(name)],
         Kind::Profile => [paths::PROFILES.into(), paths::profile(name)],
         Kind::Instance => [paths::INSTANCES.into(), paths::instance(name)],
     };

@@ -10,12 +10,20 @@ use crate::error::Result;
 use serde_json::json;
 use shared_api::config::ovn;
 use shared_api::config::project::{self, PROFILES, VOLUMES};
-use shared_api::config::{device, nic, protect};
+use shared_api::config::{device, nic, placement, protect};
 use shared_api::projects::DEFAULT;
 
 /// The kinds on which instances and volumes can depend.
-const KINDS: [Kind; 7] =
-    [Kind::Pool, Kind::Acl, Kind::Zone, Kind::Network, Kind::Policy, Kind::Project, Kind::Profile];
+const KINDS: [Kind; 8] = [
+    Kind::Pool,
+    Kind::Acl,
+    Kind::Zone,
+    Kind::Network,
+    Kind::Policy,
+    Kind::Project,
+    Kind::PlacementGroup,
+    Kind::Profile,
+];
 
 /// Returns the objects that an instance and its attached volumes need.
 pub(super) fn of_instance(
@@ -85,6 +93,13 @@ fn references(object: &Object, all: &Objects) -> Vec<String> {
     let mut ids = vec![Kind::Project.id(project)];
     ids.extend(device::get(config, protect::POLICY).map(|name| Kind::Policy.id(name)));
     ids.extend(device::pools(devices).map(|(_, name)| Kind::Pool.id(name)));
+
+    // An instance can inherit the name of a group in its project from a profile of another one.
+    let inherited = profiles(object, all).into_iter().filter_map(|id| all.get(&id));
+    for user in inherited.chain([object]) {
+        let group = device::get(&user.config, placement::GROUP);
+        ids.extend(group.map(|name| Object::named(Kind::PlacementGroup, project, name).id()));
+    }
 
     for device in devices.values() {
         // A parent is a bridge of the host.

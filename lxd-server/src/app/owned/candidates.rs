@@ -2,6 +2,7 @@
 
 use super::memory;
 use crate::app::model::names::network_url;
+use crate::app::model::placement::Ratings;
 use crate::app::model::policy::Policy;
 use crate::app::model::problems::unavailable;
 use crate::app::model::{cache, schema};
@@ -38,6 +39,10 @@ pub struct Needs {
     pub preferred: Vec<MemberId>,
     /// The node id of the member that the instance leaves, which is only chosen if no other one is suitable.
     pub leaves: Option<MemberId>,
+    /// The placement group in which a new instance needs a reservation.
+    pub group: Option<String>,
+    /// The ratings of the members by the instance's placement group.
+    pub ratings: Ratings,
     /// The hard limit in bytes.
     memory: Option<u64>,
     pools: Vec<String>,
@@ -184,7 +189,7 @@ impl Candidates {
     }
 
     /// Chooses the member with the most free memory among those with the fewest instances that suit and meet the needs, and
-    /// counts one more instance for it. A preferred member comes before all others.
+    /// counts one more instance for it. The placement group decides first, and then the preferred members.
     pub fn choose(
         &mut self,
         needs: &Needs,
@@ -201,6 +206,15 @@ impl Candidates {
         if able.len() > 1 {
             able.retain(|one| Some(one.id) != needs.leaves);
         }
+
+        able.retain(|one| {
+            let objection = needs.ratings.objection(one.id);
+            obstacles.extend(objection.map(|objection| format!("\"{}\" {objection}", one.name)));
+            objection.is_none()
+        });
+        let least = able.iter().map(|one| needs.ratings.of(one.id)).min();
+        able.retain(|one| Some(needs.ratings.of(one.id)) == least);
+
         if able.iter().any(|one| needs.preferred.contains(&one.id)) {
             able.retain(|one| needs.preferred.contains(&one.id));
         }

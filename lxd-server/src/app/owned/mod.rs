@@ -2,6 +2,7 @@
 //! A route declares its `Owner`, which `http/owner.rs` finds with the functions in this module.
 
 mod candidates;
+mod group_reservations;
 mod memory;
 mod placement;
 mod reservations;

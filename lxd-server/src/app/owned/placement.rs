@@ -29,8 +29,8 @@ impl From<Option<OtherMember>> for Placement {
 
 /// Chooses the member that serves a request for a new instance.
 ///
-/// The owner of an existing copy refreshes it. A new copy stays with its original, unless the request has a `target` or
-/// the project of the copy may not use that member.
+/// The owner of an existing copy refreshes it. A new copy stays with its original, unless the request has a `target`, the
+/// copy has a placement group, or the project of the copy may not use that member.
 pub async fn place_request(
     ctx: &Context,
     place: Place<'_>,
@@ -39,7 +39,7 @@ pub async fn place_request(
     needs: &Needs,
 ) -> Result<Placement> {
     let wanted = Wanted { project: place.project, name: &request.name, needs };
-    let placement = match predetermined(ctx, place, target, request).await? {
+    let placement = match predetermined(ctx, place, target, request, needs).await? {
         Some(placement) => placement,
         None => choose(ctx, place, target, &wanted).await?,
     };
@@ -81,6 +81,7 @@ async fn predetermined(
     place: Place<'_>,
     target: Option<&str>,
     request: &InstancesPost,
+    needs: &Needs,
 ) -> Result<Option<Placement>> {
     let InstancesPost { name, source, .. } = request;
     if source.refresh
@@ -88,7 +89,7 @@ async fn predetermined(
     {
         return Ok(Some(super::instance_owner(ctx, place.project, name).await?.into()));
     }
-    if source.kind != "copy" || target.is_some() {
+    if source.kind != "copy" || target.is_some() || needs.group.is_some() {
         return Ok(None);
     }
     let Some((project, original)) = super::source(place, &source.project, &source.source) else {

@@ -2,6 +2,7 @@
 //! image has arrived, so simultaneous launches would otherwise all find the same member the emptiest.
 
 use super::candidates::{Candidate, Candidates, Needs};
+use super::group_reservations::GroupReservation;
 use super::shared;
 use crate::app::model::policy::Policy;
 use crate::context::Context;
@@ -17,6 +18,7 @@ use uuid::Uuid;
 #[derive(Debug)]
 pub struct Reservation {
     _expected: Arc<Expected>,
+    _in_group: Option<GroupReservation>,
 }
 
 #[derive(Debug)]
@@ -66,10 +68,17 @@ pub(super) async fn reserve(
             candidates.count(one.node);
         }
     }
-    let chosen = candidates.choose(wanted.needs, |member| member.is_allowed(policy))?;
+
+    let choose = |needs: &Needs| candidates.clone().choose(needs, |one| one.is_allowed(policy));
+    let in_group = wanted.needs.group.as_ref().map(|name| GroupReservation::new(ctx, name));
+    let chosen = match &in_group {
+        Some(reservation) => Box::pin(reservation.store(ctx, wanted, choose)).await?,
+        None => choose(wanted.needs)?,
+    };
+
     let project = wanted.project.to_owned();
     let name = wanted.name.to_owned();
     let expected = Arc::new(Expected { node: chosen.id, project, name });
     all.push(Arc::downgrade(&expected));
-    Ok((chosen, Reservation { _expected: expected }))
+    Ok((chosen, Reservation { _expected: expected, _in_group: in_group }))
 }

@@ -3,6 +3,7 @@
 use super::retention;
 use super::scope::{self, Scope};
 use crate::access::Caller;
+use crate::app::model::placement::{Groups, Misfit, Ratings};
 use crate::app::model::policy::Policy;
 use crate::app::owned::{Candidates, Needs};
 use crate::context::Context;
@@ -24,6 +25,8 @@ struct Offer {
     /// Whether it has a replica, but cannot be expected to receive rounds.
     is_absent: bool,
     shares_domain: bool,
+    /// Its rating by the placement group of the instance, after a failover.
+    misfit: Misfit,
     lacks_data: bool,
     is_new: bool,
     /// The number of replicas that it holds.
@@ -46,11 +49,26 @@ pub(super) async fn assign(ctx: &Context, scopes: &[Scope]) -> Result<()> {
     let plan = |tx: &mut Tx<'_>, scopes: &[Scope]| {
         let members = members::list(tx)?;
         let mut loads = replicas::counts(tx)?;
+        let mut groups = Groups::read(tx, None)?;
+
+        // A new instance adapts to the replicas of its placement group, instead of displacing them.
+        let mut scopes = Vec::from_iter(scopes);
+        scopes.sort_by_key(|scope| scope.replicas.is_empty());
 
         let mut planned = Vec::new();
         for scope in scopes {
-            let view = View { scope, members: &members, loads: &loads, now };
-            let mut changes = choose(view.offers(tx, &candidates)?, scope.settings.count);
+            let ratings = &groups.rate(&scope.instance);
+            let view = View { scope, members: &members, loads: &loads, ratings, now };
+            let mut offers = view.offers(tx, &candidates)?;
+
+            // The instances of this member fail over together, so the next ones see this one on its holders.
+            if let Some(group) = groups.of(&scope.instance) {
+                offers.sort_unstable();
+                let holders = offers.iter().take(scope.settings.count).map(|offer| offer.node);
+                group.instances.insert(scope.instance.row.name.clone(), holders.collect());
+            }
+
+            let mut changes = choose(offers, scope.settings.count);
             // The row keeps the base for the newer data of a former owner.
             changes.removed.retain(|holder| !scope.has_remains_on(*holder));
 
@@ -120,13 +138,14 @@ struct View<'a> {
     members: &'a [Member],
     /// The number of replicas that each member holds, by node id.
     loads: &'a HashMap<MemberId, usize>,
+    ratings: &'a Ratings,
     now: Timestamp,
 }
 
 impl View<'_> {
     /// Rates the other members that hold a replica of the instance or could receive one.
     fn offers(&self, tx: &mut Tx<'_>, candidates: &Candidates) -> Result<Vec<Offer>> {
-        let Self { scope, members, loads, now } = *self;
+        let Self { scope, members, loads, ratings, now } = *self;
         let instance = &scope.instance;
         let row = &scope.instance.row;
         let policy = Policy::of(tx, &Caller::Daemon, &row.project)?;
@@ -157,6 +176,7 @@ impl View<'_> {
             (replica.is_some() || is_able).then(|| Offer {
                 is_absent: !is_present || is_occupied || scope.has_remains_on(member.id),
                 shares_domain: owner.is_some_and(|one| one.failure_domain == member.failure_domain),
+                misfit: ratings.of(member.id),
                 lacks_data: !has_data,
                 is_new: replica.is_none(),
                 load: loads.get(&member.id).copied().unwrap_or_default(),

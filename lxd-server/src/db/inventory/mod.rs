@@ -48,6 +48,7 @@ pub enum Kind {
     Certificate,
     Image,
     Volume,
+    PlacementGroup,
     Profile,
     Instance,
     /// A kind that a later release has written.
@@ -164,6 +165,7 @@ impl Kind {
             Self::Certificate => "certificates",
             Self::Image => "images",
             Self::Volume => "storage_volumes",
+            Self::PlacementGroup => "placement_groups",
             Self::Profile => "profiles",
             Self::Instance => "instances",
             Self::Unknown => "unknown",

@@ -41,7 +41,7 @@ impl Query {
     }
 }
 
-fn cluster() -> [Query; 9] {
+fn cluster() -> [Query; 10] {
     let members = names("nodes", "nodes_cluster_groups", "node_id", "group_id", "name");
     let projects =
         names("projects", "certificates_projects", "project_id", "certificate_id", "name");
@@ -73,6 +73,11 @@ fn cluster() -> [Query; 9] {
         Query::new(Kind::Project, "projects", &[&named(&[]), &config("projects", "project")]),
         Query::new(Kind::Certificate, "certificates", &[&certificate]).only("type IN (1, 3)"),
         Query::new(Kind::Image, "images", &[image, PROJECT]),
+        Query::new(
+            Kind::PlacementGroup,
+            "placement_groups",
+            &[&named(&[]), PROJECT, "'config', json(config)"],
+        ),
         Query::new(Kind::Profile, "profiles", &[&named(&[]), PROJECT, &profile]),
     ]
 }

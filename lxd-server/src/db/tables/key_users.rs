@@ -3,6 +3,7 @@
 use super::references::User;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
+use base::id::ProjectId;
 use replicated_sqlite::SqliteRow;
 use sqlx::Row;
 
@@ -37,6 +38,20 @@ pub fn list(tx: &mut Tx<'_>, key: &str) -> Result<Vec<Setting>> {
         ORDER BY 3, 2, 4, 5, 6";
     let rows = tx.fetch_all(sqlx::query(query).bind(key)).context("read the users of a key")?;
     Ok(rows.iter().map(setting).collect())
+}
+
+/// Changes a key in the instances and profiles of a project in which it has the value `old`.
+pub fn replace(tx: &mut Tx<'_>, project: ProjectId, key: &str, old: &str, new: &str) -> Result<()> {
+    for update in [
+        "UPDATE instances_config SET value = ? WHERE key = ? AND value = ?
+            AND instance_id IN (SELECT id FROM instances WHERE project_id = ?)",
+        "UPDATE profiles_config SET value = ? WHERE key = ? AND value = ?
+            AND profile_id IN (SELECT id FROM profiles WHERE project_id = ?)",
+    ] {
+        let update = sqlx::query(update).bind(new).bind(key).bind(old).bind(project);
+        tx.execute(update).context("change a key of instances and profiles")?;
+    }
+    Ok(())
 }
 
 fn setting(row: &SqliteRow) -> Setting {

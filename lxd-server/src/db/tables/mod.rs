@@ -31,6 +31,8 @@ pub mod network_forwards;
 pub mod network_peers;
 mod new_keys;
 pub mod objects;
+pub mod placement_groups;
+pub mod placement_reservations;
 pub mod places;
 pub mod policies;
 pub mod profiles;

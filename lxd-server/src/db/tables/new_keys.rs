@@ -4,7 +4,7 @@ use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use shared_api::config::device::get;
 use shared_api::config::server::{HEALING_THRESHOLD, REPLICAS_BANDWIDTH};
-use shared_api::config::{Devices, Map, project_networks, protect};
+use shared_api::config::{Devices, Map, placement, project_networks, protect};
 
 /// Keys that have appeared together with a schema step.
 struct Step {
@@ -14,7 +14,7 @@ struct Step {
     probe: &'static str,
 }
 
-const STEPS: [Step; 4] = [
+const STEPS: [Step; 5] = [
     Step {
         keys: &["replicas.", HEALING_THRESHOLD, REPLICAS_BANDWIDTH],
         probe: "INSERT INTO fences (node_id, number) SELECT 0, 0 WHERE 0",
@@ -33,6 +33,7 @@ const STEPS: [Step; 4] = [
     },
     Step { keys: &["network.ovn."], probe: "INSERT INTO nodes_chassis (name) SELECT '' WHERE 0" },
     Step { keys: &["boot.autorestart"], probe: "INSERT INTO leases (node_id) SELECT 0 WHERE 0" },
+    Step { keys: &[placement::GROUP], probe: "INSERT INTO placement_groups (id) SELECT 0 WHERE 0" },
 ];
 
 /// Returns an error if a configuration has keys that not all members know yet. The others would reject every later change
@@ -73,7 +74,13 @@ mod tests {
         let old = testing::with_schema(&SCHEMA[..17]).await;
         let new = testing::database().await;
         let keys = |key: &str, value: &str| Map::from([(key.to_owned(), value.to_owned())]);
-        for key in ["boot.autorestart", "replicas.count", protect::POLICY, protect::TEST_TIMEOUT] {
+        for key in [
+            "boot.autorestart",
+            "replicas.count",
+            placement::GROUP,
+            protect::POLICY,
+            protect::TEST_TIMEOUT,
+        ] {
             let set = keys(key, "1");
             let error = old.write_idempotent(|tx| require_support(tx, &set)).await.unwrap_err();
             assert!(error.message.contains("finish the upgrade"), "{error}");

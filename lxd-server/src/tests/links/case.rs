@@ -46,6 +46,10 @@ impl Case<'_> {
                 self.add_pending(&self.holder(), "ovn", "");
                 self.create(&self.collection(), name, json!({"target_network": "far"}))?;
             }
+            Target::PlacementGroup => {
+                let keys = map("policy=spread rigor=strict");
+                self.create(&self.collection(), name, json!({"config": keys}))?;
+            }
             Target::Pool => {
                 self.create(&self.collection(), name, json!({"driver": "dir"}))?;
             }
@@ -129,6 +133,7 @@ impl Case<'_> {
             Target::Interface | Target::Network => "/1.0/networks",
             Target::Member => "/1.0/cluster/members",
             Target::Peer => return format!("/1.0/networks/{}/peers", self.holder()),
+            Target::PlacementGroup => "/1.0/placement-groups",
             Target::Policy => POLICIES,
             Target::Pool => "/1.0/storage-pools",
             Target::Profile => "/1.0/profiles",

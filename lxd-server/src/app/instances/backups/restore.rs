@@ -8,7 +8,7 @@ use crate::app::instances::create::{Draft, Origin, build};
 use crate::app::instances::{identities, task, values};
 use crate::app::model::names::instance_url;
 use crate::app::model::projects::{self, Place};
-use crate::app::model::{expand, grants};
+use crate::app::model::{expand, grants, placement};
 use crate::app::pools;
 use crate::app::volumes::substitutes::{self, Destination, Substitute};
 use crate::context::Context;
@@ -64,8 +64,12 @@ pub async fn restore_backup(
     for Snapshot { saved, .. } in &mut snapshots {
         overrides.apply_to_snapshot(&original, &mut saved.devices, &mut saved.profiles);
     }
-    let notes = foreign_keys::adapt(&mut draft.request.instance, &mut snapshots)?;
+    let mut notes = foreign_keys::adapt(&mut draft.request.instance, &mut snapshots)?;
     let found = Box::pin(find_substitutes(ctx, &draft, index, overrides)).await?;
+
+    let keys = &draft.request.instance.config;
+    let group = ctx.db.read(|tx| placement::missing(tx, place.project, keys)).await?;
+    notes.extend(group.map(|name| placement::describe_missing(place.project, &name)));
 
     let data = Foreign::Upload(Box::new(upload));
     let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event }));

@@ -5,12 +5,12 @@ use crate::access::Caller;
 use crate::app::instances::{addresses, admission, change, create, identities};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::policy::Policy;
-use crate::app::model::{project_limits, projects};
+use crate::app::model::{placement, project_limits, projects};
 use crate::db::Tx;
 use crate::db::tables::instances::Instance;
 use crate::db::tables::{profiles, snapshots};
 use crate::error::{Error, Result};
-use base::id::MemberId;
+use base::id::{InstanceId, MemberId};
 use serde::{Deserialize, Serialize};
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances::InstancePost;
@@ -73,6 +73,18 @@ pub(super) fn arrived(
     Ok(expand::expand_all(tx, vec![row])?.remove(0))
 }
 
+/// Rates the members by the placement group that an instance has after its move.
+pub(super) fn rate(tx: &mut Tx<'_>, id: InstanceId, new: &Move) -> Result<placement::Ratings> {
+    let present = expand::by_id(tx, id)?;
+    let mut arrived = arrived(tx, &present, new, present.row.node)?;
+    if arrived.row.project == present.row.project {
+        // The group recognises the instance by its present name.
+        arrived.row.name = present.row.name;
+    }
+
+    Ok(placement::Groups::read(tx, Some(&arrived.row.project))?.rate(&arrived))
+}
+
 /// Checks that a client may turn the instance `present` into `arrived`. Its volumes are not checked.
 pub(super) fn check(
     tx: &mut Tx<'_>,
@@ -105,6 +117,7 @@ pub(super) fn check(
     check_limits(tx, present, arrived)?;
     policy.check(|rules| rules.check_volatile(&to.name, &from.config, &to.config))?;
     identities::check_change(tx, present, arrived)?;
+    placement::check_change(tx, present, arrived)?;
     admission::check_update(&policy, present, arrived)
 }
 

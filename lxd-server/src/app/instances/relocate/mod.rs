@@ -117,6 +117,9 @@ pub async fn relocate(
     authorize(place.who, Action::Change, Entity::Project(&project))?;
     projects::check(&ctx.db, &project).await?;
 
+    if target.is_some_and(|target| target.starts_with('@')) {
+        needs.ratings = ctx.db.read(|tx| destination::rate(tx, row.id, &new)).await?;
+    }
     let member = receiver(ctx, Place { project: &project, ..place }, target, &needs).await?;
     ctx.db.read_local(|tx| pools::require_instance_support(tx, &new.pool)).await?;
     let is_there = member.is_none() && new.pool == row.pool && project == row.project;

@@ -3,6 +3,7 @@
 
 use Rule::{ById, Follow, Impossible, InUse, Keep, Reject};
 use shared_api::config::instance::EVACUATED_FROM;
+use shared_api::config::placement;
 use shared_api::config::project_networks::{SUBNETS, UPLINKS};
 use shared_api::config::protect::{POLICY, TARGET};
 use shared_api::config::restrictions::GROUPS;
@@ -51,6 +52,7 @@ pub enum Target {
     Member,
     Network,
     Peer,
+    PlacementGroup,
     Policy,
     Pool,
     Profile,
@@ -93,6 +95,7 @@ pub const LINKS: &[Link] = &[
     link(Holder::Instance, "network", Target::Network, InUse, InUse),
     link(Holder::Instance, "parent", Target::Interface, InUse, InUse),
     link(Holder::Instance, "security.acls", Target::Acl, InUse, InUse),
+    link(Holder::Instance, placement::GROUP, Target::PlacementGroup, Follow, InUse),
     link(Holder::Instance, POLICY, Target::Policy, Impossible, InUse),
     link(Holder::Instance, TARGET, Target::BackupTarget, Impossible, InUse),
     link(Holder::Instance, EVACUATED_FROM, Target::Member, Follow, Follow),
@@ -112,6 +115,7 @@ pub const LINKS: &[Link] = &[
     link(Holder::Profile, "network", Target::Network, InUse, InUse),
     link(Holder::Profile, "parent", Target::Interface, InUse, InUse),
     link(Holder::Profile, "security.acls", Target::Acl, InUse, InUse),
+    link(Holder::Profile, placement::GROUP, Target::PlacementGroup, Follow, InUse),
     link(Holder::Profile, POLICY, Target::Policy, Impossible, InUse),
     link(Holder::Profile, TARGET, Target::BackupTarget, Impossible, InUse),
     link(Holder::Project, POLICY, Target::Policy, Impossible, InUse),
@@ -127,6 +131,7 @@ pub const LINKS: &[Link] = &[
     link(Holder::Snapshot, "network", Target::Network, Follow, Keep),
     link(Holder::Snapshot, "parent", Target::Interface, Follow, Keep),
     link(Holder::Snapshot, "security.acls", Target::Acl, Follow, Keep),
+    link(Holder::Snapshot, placement::GROUP, Target::PlacementGroup, Follow, Keep),
     link(Holder::Volume, "pool", Target::Pool, Impossible, InUse),
     link(Holder::Volume, POLICY, Target::Policy, Impossible, InUse),
     link(Holder::Volume, TARGET, Target::BackupTarget, Impossible, InUse),

@@ -14,7 +14,7 @@ use crate::db::Tx;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::snapshots::Saved;
-use crate::db::tables::{instances, projects as project_table, snapshots};
+use crate::db::tables::{instances, key_users, projects as project_table, snapshots};
 use crate::error::{Error, Result};
 use host::network::capabilities;
 use shared_api::config::project_networks::SUBNETS;
@@ -57,6 +57,11 @@ pub fn apply(tx: &mut Tx<'_>, object: Named<'_>, change: Change<'_>) -> Result<(
 
         let update = Update { link, object, change };
         match (link.holder, rule) {
+            (Holder::Instance | Holder::Profile, Rule::Follow)
+                if object.kind == Target::PlacementGroup =>
+            {
+                update.follow_in_own_project(tx)?;
+            }
             (Holder::Instance, Rule::Follow) => update.follow_in_instances(tx)?,
             (Holder::Snapshot, Rule::Follow) => update.follow_in_snapshots(tx)?,
             (Holder::Project, Rule::Follow | Rule::Reject) => update.apply_to_projects(tx, rule)?,
@@ -103,6 +108,12 @@ impl Update<'_> {
         }
     }
 
+    fn follow_in_own_project(&self, tx: &mut Tx<'_>) -> Result<()> {
+        let Change::RenameTo(new) = self.change else { return Ok(()) };
+        let project = projects::id(tx, self.object.project)?;
+        key_users::replace(tx, project, self.link.field, self.object.name, new)
+    }
+
     fn follow_in_snapshots(&self, tx: &mut Tx<'_>) -> Result<()> {
         let affected = self.affected_projects(tx)?;
 
@@ -120,6 +131,7 @@ impl Update<'_> {
         let mut affected = BTreeSet::new();
         for project in project_table::list(tx)? {
             let owner = match self.object.kind {
+                Target::PlacementGroup => project.name.clone(),
                 Target::Profile => projects::home(tx, &project.name)?.name,
                 Target::Acl | Target::Network => {
                     Scope::of_config(&project.name, &project.config).project().to_owned()
@@ -140,8 +152,8 @@ impl Update<'_> {
             return Saved { profiles: profiles.collect(), ..saved };
         }
 
-        let lists = saved.devices.values_mut().filter_map(|one| one.get_mut(self.link.field));
-        for list in lists {
+        let maps = saved.devices.values_mut().chain([&mut saved.config]);
+        for list in maps.filter_map(|keys| keys.get_mut(self.link.field)) {
             *list = self.changed_list(list);
         }
         saved

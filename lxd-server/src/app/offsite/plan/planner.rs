@@ -119,6 +119,7 @@ pub(super) fn label(object: &Object) -> String {
         }
         Kind::Image => "image",
         Kind::Volume => "volume",
+        Kind::PlacementGroup => "placement group",
         Kind::Profile => "profile",
         Kind::Instance => "instance",
         Kind::Unknown => "object",

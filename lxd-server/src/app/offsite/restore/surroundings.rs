@@ -3,6 +3,7 @@
 use super::Restore;
 use crate::access::Caller;
 use crate::app::model::locks::{files_lock, instance_lock, volume_lock};
+use crate::app::model::placement;
 use crate::app::model::projects::{self, DEFAULT};
 use crate::app::offsite::targets;
 use crate::app::{profiles, volumes};
@@ -16,6 +17,7 @@ use crate::error::{Error, Kind, Result};
 use crate::jobs::{Job, Undo};
 use base::id::{InstanceId, VolumeId};
 use serde::{Deserialize, Serialize};
+use shared_api::config::placement::GROUP;
 use shared_api::config::protect::POLICY;
 use shared_api::config::{Devices, device};
 use shared_api::paths;
@@ -140,8 +142,8 @@ impl Restore<'_> {
     /// Adapts a saved profile to this cluster. Returns `None` if the project has a profile of its name.
     fn adapt_profile(&self, tx: &mut Tx<'_>, saved: &Profile) -> Result<Option<AdaptedProfile>> {
         let Profile { mut config, description, devices, name, .. } = saved.clone();
-        let home = projects::home(tx, self.place.project)?.id;
-        if profile_table::id(tx, home, &name)?.is_some() {
+        let home = projects::home(tx, self.place.project)?;
+        if profile_table::id(tx, home.id, &name)?.is_some() {
             return Ok(None);
         }
 
@@ -157,6 +159,13 @@ impl Restore<'_> {
                 "Profile \"{name}\" has lost {POLICY}, because \"{policy}\" does not exist"
             ));
             config.remove(POLICY);
+        }
+
+        if let Some(group) = placement::missing(tx, &home.name, &config)? {
+            notes.push(format!(
+                "Profile \"{name}\" has lost {GROUP}, because \"{group}\" does not exist"
+            ));
+            config.remove(GROUP);
         }
 
         let devices = with_pools(tx, self.place.project, &devices)?;

@@ -26,6 +26,7 @@ use crate::operations::Progress;
 use base::failpoint::reached;
 use base::id::{InstanceId, VolumeId};
 use serde_json::json;
+use shared_api::config::placement;
 use shared_api::config::protect::{Backups, SCHEDULE, TEST_SCHEDULE, is_protection_key};
 use shared_api::config::{Devices, Map, device, replicas, setting};
 use shared_api::instances;
@@ -155,6 +156,7 @@ impl Restore<'_> {
 fn isolate(instance: &mut instances::Instance) {
     instance.config.extend(instance.expanded_config.clone());
     instance.config.remove("raw.lxc");
+    instance.config.remove(placement::GROUP);
     disarm(&mut instance.config, &INSTANCE_KEYS);
 
     let is_stored =

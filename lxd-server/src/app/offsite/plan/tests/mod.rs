@@ -234,7 +234,13 @@ fn a_backup_only_contains_the_objects_that_its_instance_needs() {
         object(Kind::Policy, "unused", json!({})),
         object(Kind::Acl, "web", json!({})),
         object(Kind::Zone, "example", json!({})),
-        profile("default", "lan", json!({"devices": {"eth1": nic("lan")}})),
+        profile(
+            "default",
+            "lan",
+            json!({"config": {"placement.group": "g"}, "devices": {"eth1": nic("lan")}}),
+        ),
+        object(Kind::PlacementGroup, "g", json!({"project": "shop"})),
+        object(Kind::PlacementGroup, "unused", json!({"project": "shop"})),
         profile("default", "unused", json!({})),
         pool("fast", "btrfs"),
         pool("unused", "dir"),
@@ -249,7 +255,7 @@ fn a_backup_only_contains_the_objects_that_its_instance_needs() {
     let (_, manifest) = repository.save(&web, &[&data]);
     assert_eq!(
         Vec::from_iter(manifest.objects.iter().map(Object::id)).join(" "),
-        "network_acls/web network_zones/example networks/lan networks/lxdbr0 profiles/default/default \
+        "network_acls/web network_zones/example networks/lan networks/lxdbr0 placement_groups/shop/g profiles/default/default \
          profiles/default/lan projects/default projects/shop protection_policies/daily storage_pools/fast \
          storage_pools/local"
     );

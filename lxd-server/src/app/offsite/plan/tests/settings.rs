@@ -147,6 +147,22 @@ fn settings_of_the_former_site_are_adapted() {
 }
 
 #[test]
+fn placement_groups_are_created_between_their_project_and_its_profiles() {
+    let saved = [
+        profile("shop", "web", json!({"config": {"placement.group": "g"}})),
+        object(Kind::PlacementGroup, "g", json!({"project": "shop"})),
+        project("shop", json!({})),
+    ];
+    let plan = plan(saved, &site(&["a"], initial()));
+
+    let urls = Vec::from_iter(plan.steps.iter().map(|step| step.requests[0].url.as_str()));
+    assert_eq!(
+        urls,
+        ["/1.0/projects", "/1.0/placement-groups?project=shop", "/1.0/profiles?project=shop"]
+    );
+}
+
+#[test]
 fn projects_are_confined_after_their_contents_and_before_clients_return() {
     let keys =
         json!({"limits.instances": "1", "restricted": "true", "restricted.cluster.groups": "fast"});

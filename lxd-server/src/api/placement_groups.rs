@@ -1,0 +1,142 @@
+//! `/1.0/placement-groups`.
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use serde_json::Map;
+use shared_api::paths;
+use shared_api::placement::{
+    PlacementGroup, PlacementGroupPost, PlacementGroupPut, PlacementGroupsPost,
+};
+
+use crate::access::{Action, Caller};
+use crate::app::everywhere::Patch;
+use crate::app::model::placement::url;
+use crate::app::placement_groups;
+use crate::context::Context;
+use crate::error::Result;
+use crate::http::etag::{ETag, IfMatch};
+use crate::http::extract::{Body, Path, Query};
+use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::routing::{Router, Scope, get, post, put};
+
+/// Returns the routes of this module.
+pub(super) fn routes() -> Router {
+    let change = put(replace).patch(patch).post(rename).delete(delete);
+    Router::new(Scope::Project)
+        .route(paths::PLACEMENT_GROUPS, get(list).needs(Action::View).spans_projects())
+        .route(paths::PLACEMENT_GROUPS, post(create).needs(Action::Change))
+        .route(paths::PLACEMENT_GROUP, get(show).needs(Action::View))
+        .route(paths::PLACEMENT_GROUP, change.needs(Action::Change))
+}
+
+async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
+    let mut all = placement_groups::list(&ctx.db, query.listed_project()).await?;
+    all.retain(|group| who.sees(&group.project));
+    if query.recursive() {
+        return Ok(Sync(all).into_response());
+    }
+
+    let urls = all.iter().map(|group| url(&group.project, &group.name));
+    Ok(Sync(Vec::from_iter(urls)).into_response())
+}
+
+async fn create(
+    who: Caller,
+    State(ctx): State<Context>,
+    query: Query,
+    Body(request): Body<PlacementGroupsPost>,
+) -> Result<Created> {
+    let project = query.project();
+    let location = url(project, &request.name);
+    placement_groups::create(&ctx.db, project, request).await?;
+
+    ctx.events.lifecycle_in(project, "placement-group-created", &location, &who, None);
+    Ok(Created { location })
+}
+
+async fn show(
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+) -> Result<Tagged<PlacementGroup>> {
+    let group = placement_groups::get(&ctx.db, query.project(), &name).await?;
+    let tag = tag(&group);
+    Ok(Tagged(group, tag))
+}
+
+async fn replace(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    condition: IfMatch,
+    Body(request): Body<PlacementGroupPut>,
+) -> Result<Empty> {
+    let project = query.project();
+    let edit = |group: &mut PlacementGroup| {
+        condition.check(&tag(group))?;
+        group.description.clone_from(&request.description);
+        group.config.clone_from(&request.config);
+        Ok(())
+    };
+    placement_groups::change(&ctx.db, project, &name, edit).await?;
+
+    ctx.events.lifecycle_in(project, "placement-group-updated", url(project, &name), &who, None);
+    Ok(Empty)
+}
+
+async fn patch(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    condition: IfMatch,
+    Body(request): Body<Patch>,
+) -> Result<Empty> {
+    let project = query.project();
+    let edit = |group: &mut PlacementGroup| {
+        condition.check(&tag(group))?;
+        if let Some(description) = &request.description {
+            group.description.clone_from(description);
+        }
+        group.config.extend(request.config.clone());
+        Ok(())
+    };
+    placement_groups::change(&ctx.db, project, &name, edit).await?;
+
+    ctx.events.lifecycle_in(project, "placement-group-updated", url(project, &name), &who, None);
+    Ok(Empty)
+}
+
+async fn rename(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    Body(request): Body<PlacementGroupPost>,
+) -> Result<Created> {
+    let project = query.project();
+    placement_groups::rename(&ctx.db, project, &name, &request.name).await?;
+
+    let location = url(project, &request.name);
+    let context = Map::from_iter([("old_name".to_owned(), name.into())]);
+    ctx.events.lifecycle_in(project, "placement-group-renamed", &location, &who, Some(context));
+    Ok(Created { location })
+}
+
+async fn delete(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+) -> Result<Empty> {
+    let project = query.project();
+    placement_groups::delete(&ctx.db, project, &name).await?;
+
+    ctx.events.lifecycle_in(project, "placement-group-deleted", url(project, &name), &who, None);
+    Ok(Empty)
+}
+
+fn tag(PlacementGroup { name, description, config, .. }: &PlacementGroup) -> ETag {
+    ETag::of(&(name, description, config))
+}
