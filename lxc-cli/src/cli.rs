@@ -6,7 +6,8 @@ use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcomm
 
 use crate::commands::{
     alias, backup, cluster, config, file, image, info, instance, manpage, monitor, network,
-    operation, profile, project, protect, query, remote, storage, version, warning,
+    operation, placement_group, profile, project, protect, query, remote, storage, version,
+    warning,
 };
 use crate::options;
 
@@ -77,6 +78,7 @@ commands! {
     "network" => Network(network::Group),
     "operation" => Operation(operation::Group),
     "pause" => Pause(instance::pause::Arguments),
+    "placement-group" => PlacementGroup(placement_group::Group),
     "profile" => Profile(profile::Group),
     "project" => Project(project::Group),
     "protect" => Protect(protect::Group),

@@ -15,6 +15,7 @@ pub(crate) mod manpage;
 pub(crate) mod monitor;
 pub(crate) mod network;
 pub(crate) mod operation;
+pub(crate) mod placement_group;
 pub(crate) mod profile;
 pub(crate) mod project;
 pub(crate) mod protect;
@@ -55,6 +56,7 @@ pub(crate) async fn run(ctx: &Context, command: Command) -> anyhow::Result<()> {
         Command::Network(group) => network::run(ctx, group).await,
         Command::Operation(group) => operation::run(ctx, group).await,
         Command::Pause(arguments) => instance::pause::run(ctx, arguments).await,
+        Command::PlacementGroup(group) => placement_group::run(ctx, group).await,
         Command::Profile(group) => profile::run(ctx, group).await,
         Command::Project(group) => project::run(ctx, group).await,
         Command::Protect(group) => protect::run(ctx, group).await,

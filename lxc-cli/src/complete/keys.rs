@@ -51,6 +51,7 @@ impl Subject {
             "network zone record" => {
                 Self::new(paths::NETWORK_ZONE_RECORD, &[config::zone::RECORD_KEYS])
             }
+            "placement-group" => Self::new(paths::PLACEMENT_GROUP, &[config::placement::KEYS]),
             "profile" => Self::new(paths::PROFILE, &[config::instance::KEYS]),
             "project" => {
                 Self::new(paths::PROJECT, &[config::project::KEYS, config::restrictions::KEYS])
@@ -224,6 +225,7 @@ fn keys_of_type(wanted: &str) -> Vec<Key> {
 
 fn kind_of_value(key: &str) -> Kind {
     match key {
+        config::placement::GROUP => named(paths::PLACEMENT_GROUPS),
         config::protect::POLICY => named(paths::PROTECTION_POLICIES),
         config::protect::TARGET => named(paths::BACKUP_TARGETS),
         config::restrictions::GROUPS => named(paths::CLUSTER_GROUPS),

@@ -187,6 +187,7 @@ const RULES: &[(&str, &str, Kind)] = &[
     ("", "operation", Kind::Operation),
     ("", "option", Kind::DeviceKey),
     ("", "option=value", Kind::DevicePair),
+    ("", "placement-group", named(paths::PLACEMENT_GROUPS)),
     ("", "policy", named(paths::PROTECTION_POLICIES)),
     ("", "pool", named(paths::STORAGE_POOLS)),
     ("", "pool/volume", Kind::PoolVolume),

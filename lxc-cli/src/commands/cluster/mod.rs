@@ -15,6 +15,7 @@ mod info;
 mod list;
 mod list_tokens;
 mod maintain;
+mod rebalance;
 mod remove;
 mod rename;
 mod replace;
@@ -67,6 +68,7 @@ enum Verb {
     /// List all active cluster member join tokens
     ListTokens(ListArguments),
     Maintain(maintain::Arguments),
+    Rebalance(rebalance::Arguments),
     Remove(remove::Arguments),
     Rename(rename::Arguments),
     Replace(replace::Arguments),
@@ -99,6 +101,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::List(arguments) => list::run(ctx, arguments).await,
         Verb::ListTokens(arguments) => list_tokens::run(ctx, arguments).await,
         Verb::Maintain(arguments) => maintain::run(ctx, arguments).await,
+        Verb::Rebalance(arguments) => rebalance::run(ctx, arguments).await,
         Verb::Remove(arguments) => remove::run(ctx, arguments).await,
         Verb::Rename(arguments) => rename::run(ctx, arguments).await,
         Verb::Replace(arguments) => replace::run(ctx, arguments).await,
