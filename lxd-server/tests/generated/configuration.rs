@@ -5,8 +5,8 @@ use std::{fmt::Write, fs};
 
 use shared_api::config::{Key, Scope, Type, Usage};
 use shared_api::config::{
-    effect, forward, load_balancer, network, pool, project, restrictions, server, target, volume,
-    zone,
+    effect, forward, load_balancer, network, placement, pool, project, restrictions, server,
+    target, volume, zone,
 };
 
 use crate::render::is_update;
@@ -56,6 +56,7 @@ fn sections() -> Vec<Section> {
     ));
     sections.extend(storage_and_networks());
     sections.extend([
+        Section::new("Placement groups", "Set them with `lxc placement-group set NAME KEY=VALUE`. See [Placement groups](placement.md).", placement::KEYS),
         Section::new("Projects", "Set them with `lxc project set NAME KEY=VALUE`.", project::KEYS),
         Section::new(
             "Restrictions of projects",

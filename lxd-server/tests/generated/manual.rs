@@ -18,6 +18,7 @@ const PAGES: [(&str, &str); 23] = [
     ("networks.md", "lxd-networks"),
     ("floating-addresses.md", "lxd-floating-addresses"),
     ("ovn.md", "lxd-ovn"),
+    ("placement.md", "lxd-placement"),
     ("projects.md", "lxd-projects"),
     ("backups.md", "lxd-backups"),
     ("protection.md", "lxd-protection"),

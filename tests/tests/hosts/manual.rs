@@ -48,6 +48,11 @@ fn instances() -> Result<()> {
 }
 
 #[test]
+fn placement() -> Result<()> {
+    run_in_cluster("placement", 3)
+}
+
+#[test]
 fn images() -> Result<()> {
     run_in_cluster("images", 1)
 }
