@@ -38,7 +38,7 @@ const SPACE_MODERATE: u64 = 80;
 const SPACE_HIGH: u64 = 95;
 
 /// The types of the warnings that only the leader records.
-const LEADER: [&str; 9] = [
+const LEADER: [&str; 11] = [
     OFFLINE,
     NO_FILES,
     fixed_addresses::WITHOUT_DHCP,
