@@ -9,7 +9,7 @@ use roff::{Inline, Roff, bold, italic, line_break, roman};
 use crate::configuration;
 
 /// The pages of `man/guide` that operators need on a host without a network, and their man pages.
-const PAGES: [(&str, &str); 23] = [
+const PAGES: [(&str, &str); 24] = [
     ("getting-started.md", "lxd-getting-started"),
     ("forming-a-cluster.md", "lxd-clustering"),
     ("instances.md", "lxd-instances"),
