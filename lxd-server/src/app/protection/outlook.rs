@@ -2,6 +2,7 @@
 
 use super::plan::{Step, Target};
 use super::survey::{self, Answer, Forecast, Owned};
+use crate::app::model::placement::Ratings;
 use crate::app::owned::{self, Needs};
 use crate::app::replicas::scope::Scope;
 use crate::context::Context;
@@ -63,7 +64,7 @@ impl<'a> Outlook<'a> {
     }
 
     /// Ranks the targets of a step and adds its verdict. The steps of a member come in the order of their start.
-    pub(super) fn judge(&mut self, step: &mut Step) {
+    pub(super) fn judge(&mut self, step: &mut Step, ratings: &Ratings) {
         let owner = step.scope.instance.row.node;
         let mut left = self.left.remove(&owner).unwrap_or_else(|| self.free.clone());
         let starts = step.starts();
@@ -82,7 +83,7 @@ impl<'a> Outlook<'a> {
             }
         }
 
-        rank(&mut step.targets, step.scope.settings.interval, &left);
+        rank(&mut step.targets, step.scope.settings.interval, ratings, &left);
         if let Some(best) = step.targets.first().filter(|_| starts) {
             let needed = used.or(limit).unwrap_or(MEMORY_DEFAULT);
             left.entry(best.node).and_modify(|bytes| *bytes = bytes.saturating_sub(needed));
@@ -254,8 +255,14 @@ fn questions(steps: &[Step]) -> BTreeMap<MemberId, Vec<InstanceId>> {
     all
 }
 
-/// Sorts the best target first. A better forecast is worth the data of one interval, but no more.
-fn rank(targets: &mut [Target], interval: Duration, free: &HashMap<MemberId, u64>) {
+/// Sorts the best target first. A better forecast is worth the data of one interval, but no more. The ratings of a
+/// placement group never cost data or a start.
+fn rank(
+    targets: &mut [Target],
+    interval: Duration,
+    ratings: &Ratings,
+    free: &HashMap<MemberId, u64>,
+) {
     let times = targets.iter().filter(|target| target.has_data()).map(|target| target.taken);
     let latest = times.max().unwrap_or(Timestamp::MAX);
 
@@ -270,6 +277,7 @@ fn rank(targets: &mut [Target], interval: Duration, free: &HashMap<MemberId, u64
             lag,
             target.is_evacuated,
             target.forecast == Forecast::Unchecked,
+            ratings.of(target.node),
             Reverse(free.get(&target.node).copied()),
             target.node,
         )
@@ -294,6 +302,7 @@ mod tests {
         rank(
             &mut targets,
             INTERVAL,
+            &Ratings::default(),
             &HashMap::from(
                 [(1, 50), (2, 10), (3, 20), (4, 99)]
                     .map(|(node, free)| (MemberId::new(node), free)),
@@ -312,7 +321,7 @@ mod tests {
             target(5, 50, Forecast::Fine),
             target(6, 60, Forecast::Unchecked),
         ];
-        rank(&mut targets, INTERVAL, &HashMap::new());
+        rank(&mut targets, INTERVAL, &Ratings::default(), &HashMap::new());
         assert_eq!(targets.map(|target| target.node.get()), [6, 5, 4, 3, 2, 1]);
     }
 }

@@ -3,7 +3,7 @@
 use super::outlook::{Outlook, Verdict};
 use super::remote;
 use super::survey::Forecast;
-use crate::app::model::placement::{Group, Groups};
+use crate::app::model::placement::Groups;
 use crate::app::replicas::scope::Scope;
 use crate::context::Context;
 use crate::db::tables::members::{self, Member, State};
@@ -11,14 +11,12 @@ use crate::error::Result;
 use crate::peers::lookup;
 use base::clock;
 use base::id::MemberId;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use shared_api::config::{Effective, setting};
 use shared_api::protection::PlannedFailover;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-/// The time by which the replica that a placement group prefers may be older. Both then come from the same period.
-const GROUP_LAG_MAX: SignedDuration = SignedDuration::from_secs(2);
 /// The number of targets that check an instance in remote pools for its placement group.
 const GROUP_CHECKS: usize = 3;
 
@@ -116,12 +114,15 @@ pub(super) async fn plan(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) -> 
     let mut after_loss = HashMap::new();
     for (step, unasked) in steps.iter_mut().zip(unasked) {
         step.targets.extend(unasked);
-        outlook.judge(step);
 
         let instance = &step.scope.instance;
         let groups = after_loss.entry(instance.row.node).or_insert_with(|| groups.clone());
-        if let Some(group) = groups.of(instance) {
-            follow_group(step, group, &mut outlook);
+        let group = groups.of(instance);
+        let ratings = group.as_ref().map(|group| group.rate(&instance.row.name));
+
+        outlook.judge(step, &ratings.unwrap_or_default());
+        if let Some((group, best)) = group.zip(step.targets.first()) {
+            group.place(&step.scope.instance.row.name, best.node);
         }
     }
     Ok(steps)
@@ -180,29 +181,6 @@ fn set_aside(step: &mut Step, groups: &mut Groups) -> Vec<Target> {
     let ratings = group.rate(&instance.row.name);
     step.targets.sort_by_key(|target| (ratings.of(target.node), target.node));
     step.targets.split_off(GROUP_CHECKS.min(step.targets.len()))
-}
-
-/// Lets a placement group choose among the targets that are as good as the first, so that it never costs data or a start.
-fn follow_group(step: &mut Step, group: &mut Group, outlook: &mut Outlook<'_>) {
-    let Some(first) = step.targets.first() else { return };
-    let is_as_good = |target: &Target| {
-        (target.forecast == first.forecast || target.forecast == Forecast::Fine)
-            && target.lacks == first.lacks
-            && target.is_evacuated == first.is_evacuated
-            && first.taken.duration_since(target.taken) <= GROUP_LAG_MAX
-    };
-
-    let name = &step.scope.instance.row.name;
-    let ratings = group.rate(name);
-    let equals = step.targets.iter().enumerate().filter(|(_, target)| is_as_good(target));
-    let Some((index, best)) = equals.min_by_key(|(_, one)| ratings.of(one.node)) else { return };
-    group.place(name, best.node);
-
-    if index > 0 {
-        // The later steps must not count on the memory that this instance takes there.
-        outlook.judge(&mut Step { targets: vec![best.clone()], ..step.clone() });
-        step.targets[..=index].rotate_right(1);
-    }
 }
 
 #[cfg(test)]
