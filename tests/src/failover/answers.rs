@@ -8,7 +8,7 @@ use std::{
     os::fd::AsRawFd,
     sync::{Arc, Mutex, MutexGuard},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, ensure};
@@ -40,15 +40,16 @@ impl Answers {
         let shared = Arc::downgrade(&answers.0);
 
         rack.switch().enter_network(|| {
-            let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+            let flags = SockFlag::SOCK_CLOEXEC;
             let raw = socket(AddressFamily::Packet, SockType::Raw, flags, SockProtocol::EthAll)?;
             bind(raw.as_raw_fd(), &switch()?)?;
 
             let socket = UdpSocket::from(raw);
+            socket.set_read_timeout(Some(PERIOD))?;
             thread::spawn(move || {
                 // The source identifies a request, so that a late reply does not count for the next one.
                 for source in (200..240).cycle().map(|last| Ipv4Addr::new(10, 0, 0, last)) {
-                    let senders = ask(&socket, source, address).unwrap_or_default();
+                    let Ok(senders) = ask(&socket, source, address) else { return };
                     let Some(all) = shared.upgrade() else { return };
                     Self(all).all().push(senders);
                 }
@@ -100,13 +101,12 @@ fn ask(socket: &UdpSocket, source: Ipv4Addr, address: Ipv4Addr) -> Result<Sender
     let address = address.octets();
     let request = [&[0xff; 6][..], &own, &HEADER, &[REQUEST], &own, &source, &[0; 6], &address];
 
-    let sent = socket.send(&request.concat());
-    thread::sleep(PERIOD);
-    sent?;
+    socket.send(&request.concat())?;
+    let sent = Instant::now();
 
     let mut senders = Senders::new();
     let mut frame = [0; 42];
-    while socket.recv(&mut frame).is_ok() {
+    while sent.elapsed() < PERIOD && socket.recv(&mut frame).is_ok() {
         let sender = &frame[6..12];
         if frame[12..] == [&HEADER[..], &[REPLY], sender, &address, &own, &source].concat() {
             let bytes = Vec::from_iter(sender.iter().map(|byte| format!("{byte:02x}")));

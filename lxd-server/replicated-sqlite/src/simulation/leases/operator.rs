@@ -77,12 +77,12 @@ impl World {
         self.call(1, |db| set_terms(db, TIMES[0], 0).boxed())?;
 
         for _ in 0..3 {
-            self.pass(25_000)?;
+            self.idle_for(25_000)?;
             let leader = self.leader().ok_or("there is no leader")?;
             self.hosts.entry(leader).and_modify(|host| host.frozen = self.now + 8_000);
 
             for _ in 0..800 {
-                self.pass(10)?;
+                self.idle_for(10)?;
                 let machines = &site.open().machines;
                 // The real guard acts half a second early.
                 let is_ending =
@@ -116,7 +116,7 @@ impl World {
         })
     }
 
-    fn pass(&mut self, time: u64) -> Verdict {
+    fn idle_for(&mut self, time: u64) -> Verdict {
         let end = self.now + time;
         self.until("time passes", |world| world.now >= end)
     }
