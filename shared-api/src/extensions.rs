@@ -31,6 +31,9 @@ pub const FAILOVER_TIME: &str = "failover_time";
 /// The paths below `/1.0/backup-targets`, protection policies, and their keys.
 pub const BACKUP_TARGETS: &str = "backup_targets";
 
+/// The paths below `/1.0/notification-targets`.
+pub const NOTIFICATIONS: &str = "notification_targets";
+
 /// Backups that follow their objects, and the field `cluster` in the choice of a backup.
 pub const BACKUP_IDENTITIES: &str = "backup_identities";
 
@@ -336,4 +339,5 @@ pub const ALL: &[&str] = &[
     BACKUP_CHECKS,
     FAILOVER_TIME,
     "network_floating_addresses",
+    NOTIFICATIONS,
 ];

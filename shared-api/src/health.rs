@@ -4,6 +4,8 @@ use jiff::Timestamp;
 
 use crate::storage::Usage;
 
+/// The type of the warning about a member that does not respond.
+pub const OFFLINE: &str = "Offline cluster member";
 /// The type of the warning about a wrong clock.
 pub const CLOCK: &str = "Time skew detected between cluster members";
 /// The type of the warning about the disk with the database.
@@ -32,6 +34,8 @@ pub const FAILED_OVER: &str = "Instance failed over";
 pub const SUSPENDED: &str = "Failover suspended";
 /// The type of the warning about a floating address for which no member answers.
 pub const FLOATING_ADDRESS: &str = "Floating address unavailable";
+/// The type of the warning about a member without a key for an encrypted network.
+pub const CLEARTEXT: &str = "Network not encrypted";
 /// The type of the warning about a firewall of another program.
 pub const FIREWALL: &str = "Firewall blocks traffic";
 /// The type of the warning about a data directory that only root can reach.

@@ -23,6 +23,7 @@ pub mod load_balancers;
 pub mod migration;
 pub mod name;
 pub mod networks;
+pub mod notifications;
 mod null;
 pub mod offsite;
 pub mod operations;

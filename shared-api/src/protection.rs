@@ -171,6 +171,20 @@ pub struct Failover {
     pub lacks: Vec<String>,
 }
 
+impl Failover {
+    /// Describes the lost data and the other effects, as the end of a sentence.
+    pub fn consequences(&self) -> String {
+        let mut parts = vec![format!("at most {} seconds of data were lost", self.loss)];
+        if !self.problem.is_empty() {
+            parts.push(self.problem.clone());
+        }
+        for volume in &self.lacks {
+            parts.push(format!("The replica lacked the volume \"{volume}\", which was detached"));
+        }
+        parts.join(". ")
+    }
+}
+
 /// A request to fail over one instance, or all instances of a member. Exactly one name is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

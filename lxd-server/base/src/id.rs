@@ -90,6 +90,8 @@ ids! {
     FailoverId;
     /// The id of a backup target.
     TargetId;
+    /// The id of a notification target.
+    NotificationTargetId;
     /// The id of one use of a backup repository.
     RunId;
     /// The id of a project.

@@ -211,6 +211,18 @@ pub const FAILOVER_WARNING: Duration = Duration::from_secs(24 * 3600);
 pub const BACKUP_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Time for which work waits for a foreign lock of a repository. restic considers a lock stale after 30 minutes.
 pub const REPOSITORY_LOCK_WAIT: Duration = Duration::from_secs(35 * 60);
+/// Time that the receiver of a notification has for one delivery.
+pub const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Pause after a failed delivery. It doubles with each further failure.
+pub const NOTIFICATION_RETRY_MIN: Duration = Duration::from_secs(2);
+/// The longest such pause.
+pub const NOTIFICATION_RETRY_MAX: Duration = Duration::from_secs(300);
+/// Time for which a notification waits for the failovers of a lost member. It exceeds the longest time to failover.
+pub const NOTIFICATION_HOLD_MAX: Duration = Duration::from_secs(7 * 60);
+/// Number of alerts that one notification lists.
+pub const NOTIFICATION_ALERTS_MAX: usize = 100;
+/// Number of undelivered messages that a notification target keeps.
+pub const QUEUED_NOTIFICATIONS_MAX: i64 = 100;
 /// Number of the latest entries that the log of a network ACL returns.
 pub const ACL_LOG_ENTRIES_MAX: usize = 10_000;
 /// Size of the end of `ovn-controller.log` that is searched for these entries.

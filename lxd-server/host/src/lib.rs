@@ -11,6 +11,7 @@ pub mod kernel;
 pub mod lxd_directory;
 pub mod movable_directory;
 pub mod network;
+pub mod notify;
 pub mod path;
 pub mod power;
 pub mod programs;

@@ -3,8 +3,8 @@
 use super::keys::{Key, matches};
 use super::setting::{FileMode, Parsed, Setting};
 use super::{
-    Map, device, forward, instance, is_true, load_balancer, member, network, nic, placement, pool,
-    project, proxy, restrictions, server, target, volume, zone,
+    Map, device, forward, instance, is_true, load_balancer, member, network, nic, notification,
+    placement, pool, project, proxy, restrictions, server, target, volume, zone,
 };
 
 /// A configuration in which keys that are unset or empty have the defaults of their tables.
@@ -79,6 +79,11 @@ impl<'a> Effective<'a> {
 
     pub fn project(config: &'a Map) -> Self {
         Self { config, tables: &[project::KEYS, restrictions::KEYS] }
+    }
+
+    /// Reads the configuration of a notification target of any type.
+    pub fn notification(config: &'a Map) -> Self {
+        Self { config, tables: notification::ALL }
     }
 
     pub fn target(config: &'a Map) -> Self {

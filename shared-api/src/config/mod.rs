@@ -21,6 +21,7 @@ pub mod member;
 pub mod metadata;
 pub mod network;
 pub mod nic;
+pub mod notification;
 pub mod ovn;
 pub mod peer;
 pub mod placement;

@@ -173,6 +173,14 @@ settings! {
         SECURITY_PORT_ISOLATION: bool = ("security.port_isolation", "false");
     }
 
+    notification {
+        DELAY: u64 = ("delay", "30");
+        INTERVAL: u64 = ("interval", "60");
+        LABEL: String = ("label", "lxd");
+        SEVERITY: String = ("severity", "moderate");
+        TLS: String = ("tls", "starttls");
+    }
+
     placement {
         SCOPE: String = ("scope", "member");
     }

@@ -2,8 +2,8 @@
 
 use super::device::get;
 use super::{
-    Key, Map, Usage, acl, effect, forward, instance, load_balancer, member, network, peer,
-    placement, pool, project, restrictions, server, target, volume, zone,
+    Key, Map, Usage, acl, effect, forward, instance, load_balancer, member, network, notification,
+    peer, placement, pool, project, restrictions, server, target, volume, zone,
 };
 
 /// The keys that a kind of object accepts.
@@ -33,12 +33,14 @@ pub fn tables() -> Vec<Table> {
         ("zone record", zone::RECORD_KEYS),
     ];
     let plain = plain.map(|(object, keys)| (object.to_owned(), keys));
+    let targets = notification::ALL.iter().map(|keys| ("notification target".to_owned(), *keys));
     let networks = network::TYPES.iter().map(|kind| (format!("network {}", kind.name), kind.keys));
     let pools = pool::DRIVERS.iter().map(|driver| (format!("pool {}", driver.name), driver.keys));
-    let supported = plain.into_iter().chain(networks).chain(pools).map(|(object, keys)| Table {
-        object,
-        keys: keys.iter().filter(|key| key.usage != Usage::Unsupported).collect(),
-    });
+    let supported =
+        plain.into_iter().chain(targets).chain(networks).chain(pools).map(|(object, keys)| Table {
+            object,
+            keys: keys.iter().filter(|key| key.usage != Usage::Unsupported).collect(),
+        });
     let keys = effect::instance_keys().chain(instance::OWN_KEYS).collect();
     let devices =
         effect::device_keys().map(|(kind, keys)| Table { object: format!("device {kind}"), keys });

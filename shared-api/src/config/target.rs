@@ -82,11 +82,18 @@ pub fn validate(config: &Map) -> Result<(), Invalid> {
 
 /// Checks the name of a target.
 pub fn validate_name(name: &str) -> Result<(), Invalid> {
+    validate_name_of("backup target", name)
+}
+
+/// Checks the name of any kind of target, which the error calls `noun`.
+pub fn validate_name_of(noun: &str, name: &str) -> Result<(), Invalid> {
     let is_valid = name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.len() <= NAME_BYTES_MAX
         && name.chars().all(|one| one.is_ascii_alphanumeric() || "-_.".contains(one));
-    let text = "The name of a backup target must begin with a letter or digit, and have up to 63 letters, digits, \
-                dashes, underscores and dots";
+    let text = format!(
+        "The name of a {noun} must begin with a letter or digit, and have up to 63 letters, digits, \
+         dashes, underscores and dots"
+    );
     if is_valid { Ok(()) } else { Err(Invalid::new(text)) }
 }
 
@@ -100,7 +107,7 @@ fn parts(value: &str) -> Checked {
     ensure(is_valid, || format!("Value must be between 1 and {PARTS_MAX}"))
 }
 
-fn certificates(value: &str) -> Checked {
+pub(super) fn certificates(value: &str) -> Checked {
     let is_valid = value.contains("-----BEGIN CERTIFICATE-----") && !value.contains("PRIVATE KEY");
     ensure(is_valid, || "Value must be certificates in PEM format, without a key".to_owned())
 }
