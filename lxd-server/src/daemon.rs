@@ -10,6 +10,7 @@ use crate::app::maintenance::evacuate;
 use crate::app::model::member;
 use crate::app::networks::floating::{self, Otherwise};
 use crate::app::networks::{self, Networks};
+use crate::app::notifications::Notifier;
 use crate::app::pools::{self, Pools};
 use crate::app::{actions, everywhere, images, instances, offsite, owned, volumes, warnings};
 use crate::app::{environment, protection, replicas};
@@ -177,6 +178,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Serving, "cluster-log", |_| cluster::ChangeLog::default());
     all.add(ctx, Serving, "history", |_| cluster::history::Recorder);
     all.add(ctx, Serving, "daily-backup", |_| cluster::DailyBackup);
+    all.add(ctx, Serving, "notifications", Notifier::new);
     all.add(ctx, Serving, "request-expiry", |_| runs::Expiry);
     all.add(ctx, Serving, tasks::LEASE, |_| replicas::lease::Renewal::default());
     all.add(ctx, Serving, "failover", |_| protection::Supervisor::default());

@@ -15,6 +15,7 @@ mod network_changes;
 mod network_forwards;
 mod network_peers;
 mod networks;
+mod notifications;
 mod offsite;
 mod operations;
 mod placement_groups;

@@ -12,9 +12,9 @@ use shared_api::paths;
 
 use super::{
     certificates, cluster, events, images, instances, internal, load_balancers, metadata, metrics,
-    network_acls, network_forwards, network_peers, networks, offsite, operations, placement_groups,
-    policies, profiles, projects, protection, resources, server, storage_pools, storage_volumes,
-    warnings, zones,
+    network_acls, network_forwards, network_peers, networks, notifications, offsite, operations,
+    placement_groups, policies, profiles, projects, protection, resources, server, storage_pools,
+    storage_volumes, warnings, zones,
 };
 use crate::context::Context;
 use crate::error::Error;
@@ -84,6 +84,7 @@ pub(super) fn declarations() -> routing::Router {
         .merge(server::routes())
         .merge(storage_pools::routes())
         .merge(storage_volumes::routes())
+        .merge(notifications::routes())
         .merge(warnings::routes())
         .merge(zones::routes())
 }

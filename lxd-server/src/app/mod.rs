@@ -13,6 +13,7 @@ pub mod maintenance;
 pub mod metrics;
 pub mod model;
 pub mod networks;
+pub mod notifications;
 pub mod offsite;
 pub mod operations;
 pub mod owned;

@@ -1,6 +1,7 @@
 //! Projects. Each has its own profiles and networks, or uses those of `default`.
 
 use crate::app::everywhere::Patch;
+use crate::app::model::links::{self, Change, Named, Target};
 use crate::app::model::projects::{find, id, url};
 use crate::app::model::{names, policy, project_limits, protect, schema};
 use crate::app::networks::scoped;
@@ -148,6 +149,7 @@ pub async fn rename(ctx: &Context, old: &str, new: &str) -> Result<Operation> {
         if has_data(tx, id, old)? {
             return Err(Error::invalid("Only empty projects can be renamed"));
         }
+        links::apply(tx, Named::in_cluster(Target::Project, old), Change::RenameTo(name))?;
         projects::rename(tx, id, name)
     });
     renamed.await?;
@@ -169,6 +171,7 @@ pub async fn delete(db: &Database, name: &str) -> Result<()> {
         if !is_empty(tx, &project)? || !placement_groups::list(tx, Some(name))?.is_empty() {
             return Err(Error::invalid("Only empty projects can be removed"));
         }
+        links::apply(tx, Named::in_cluster(Target::Project, name), Change::Delete)?;
         projects::delete(tx, project.id)
     })
     .await

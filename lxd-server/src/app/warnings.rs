@@ -2,6 +2,7 @@
 
 mod fixed_addresses;
 mod ignored_keys;
+mod notification_targets;
 mod obstacles;
 mod placement;
 mod sizes;
@@ -38,8 +39,9 @@ const SPACE_MODERATE: u64 = 80;
 const SPACE_HIGH: u64 = 95;
 
 /// The types of the warnings that only the leader records.
-const LEADER: [&str; 11] = [
-    OFFLINE,
+const LEADER: &[&str] = &[
+    health::OFFLINE,
+    notification_targets::FAILING,
     NO_FILES,
     fixed_addresses::WITHOUT_DHCP,
     ignored_keys::IGNORED_KEYS,
@@ -47,11 +49,11 @@ const LEADER: [&str; 11] = [
     placement::VIOLATED,
     health::BACKUP_TARGET,
     health::CERTIFICATE,
+    health::CLEARTEXT,
     health::CLOCK,
     health::SUSPENDED,
     health::FLOATING_ADDRESS,
 ];
-const OFFLINE: &str = "Offline cluster member";
 const NO_FILES: &str = "Image unavailable";
 
 /// Returns all warnings, latest first.
@@ -87,6 +89,11 @@ pub async fn set_status(ctx: &Context, uuid: &str, status: &str) -> Result<()> {
 pub async fn delete(ctx: &Context, uuid: &str) -> Result<()> {
     let existed = ctx.db.write("delete", |tx| warnings::delete(tx, uuid)).await?;
     if existed { Ok(()) } else { Err(missing()) }
+}
+
+/// Returns whether warnings of a type concern the whole cluster, and not the member that records them.
+pub(super) fn is_about_cluster(kind: &str) -> bool {
+    LEADER.contains(&kind)
 }
 
 fn missing() -> Error {
@@ -183,6 +190,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
     if ctx.db.status().leads() {
         all.extend(expiring_certificate(ctx));
         all.extend(offline_members(ctx).await);
+        all.extend(notification_targets::conditions(ctx).await);
         all.extend(images_without_files(ctx).await);
         all.extend(super::networks::encryption::conditions(ctx).await);
         all.extend(super::protection::suspension::condition(ctx).await);
@@ -303,7 +311,7 @@ async fn offline_members(ctx: &Context) -> Vec<Condition> {
     let members = ctx.db.read_local(members::list).await.unwrap_or_default();
     let offline = members.into_iter().filter(|one| !one.online && one.state == State::Member);
     let condition = |member: members::Member| Condition {
-        kind: OFFLINE,
+        kind: health::OFFLINE,
         severity: Severity::Moderate,
         url: paths::cluster_member(&member.name),
         message: match member.heartbeat {

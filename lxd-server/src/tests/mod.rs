@@ -28,6 +28,7 @@ mod moves_between_projects;
 mod moves_with_volumes;
 mod network_rows;
 mod network_traffic;
+mod notifications;
 mod offline_owners;
 mod offsite;
 mod options;

@@ -66,6 +66,7 @@ const HOUSES: &[House] = &[
         floors: &[
             "actions",
             "metrics",
+            "notifications",
             "warnings",
             "operations",
             "offsite",

@@ -28,6 +28,7 @@ pub use lxd::{create_secret, is_secret};
 pub use maintain::{Maintenance, maintain_once, refresh};
 pub use profiles::{find_profiles, profiles_of};
 pub use proxies::check_proxies;
+pub(in crate::app) use proxies::proxies;
 pub use remote::{Server, from_server};
 pub use replicate::{Copies, keep_copy};
 pub use view::{get, list, list_all};

@@ -1,4 +1,4 @@
-//! The proxies through which this member reaches image servers. Requests to other members never use them.
+//! The proxies through which this member reaches image servers and webhooks. Requests to other members never use them.
 
 use crate::app::model::errors::host_error;
 use crate::args;
@@ -10,7 +10,7 @@ use shared_api::config::Map;
 use shared_api::download::Proxies;
 
 /// Returns the configured proxies. The daemon's environment supplies the missing settings.
-pub(super) async fn proxies(ctx: &Context) -> Result<Proxies> {
+pub(in crate::app) async fn proxies(ctx: &Context) -> Result<Proxies> {
     let keys = ctx.db.read_local(config::all).await?;
     Ok(configured(&keys).or(args::proxies()))
 }

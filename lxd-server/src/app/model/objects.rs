@@ -125,6 +125,9 @@ pub fn urls(object: &Object) -> [String; 2] {
         Kind::Policy => [paths::PROTECTION_POLICIES.into(), paths::protection_policy(name)],
         Kind::Project => [paths::PROJECTS.into(), paths::project(name)],
         Kind::Certificate => [paths::CERTIFICATES.into(), paths::certificate(name)],
+        Kind::NotificationTarget => {
+            [paths::NOTIFICATION_TARGETS.into(), paths::of_target(paths::NOTIFICATION_TARGET, name)]
+        }
         Kind::Image => [paths::IMAGES.into(), paths::image(name)],
         Kind::Volume => [
             paths::storage_volumes(parent) + "/custom",

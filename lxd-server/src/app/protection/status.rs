@@ -165,19 +165,9 @@ async fn of_replicas(ctx: &Context) -> Result<Vec<Condition>> {
         let is_recent = |one: &protection::Failover| {
             one.pending || seconds_since(one.date, view.now) < FAILOVER_WARNING.as_secs()
         };
-        if let Some(protection::Failover { from, loss, problem, lacks, .. }) =
-            last_failover.filter(is_recent)
-        {
-            let mut message =
-                format!("Taken over from \"{from}\"; at most {loss} seconds of data were lost");
-            if !problem.is_empty() {
-                message = format!("{message}. {problem}");
-            }
-            for volume in lacks {
-                message = format!(
-                    "{message}. The replica lacked the volume \"{volume}\", which was detached"
-                );
-            }
+        if let Some(failover) = last_failover.filter(is_recent) {
+            let message =
+                format!("Taken over from \"{}\"; {}", failover.from, failover.consequences());
             add(health::FAILED_OVER, Severity::Moderate, message);
         }
     }

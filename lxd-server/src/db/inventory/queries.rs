@@ -22,7 +22,7 @@ pub(super) struct Query {
 
 /// Returns the queries for all kinds.
 pub(super) fn all(schema: Schema) -> Vec<Query> {
-    let mut all = vec![instances(schema), volumes(schema)];
+    let mut all = vec![instances(schema), volumes(schema), notification_targets()];
     all.extend(cluster());
     all.extend(networks(schema));
     all.extend(network_contents(schema));
@@ -80,6 +80,16 @@ fn cluster() -> [Query; 10] {
         ),
         Query::new(Kind::Profile, "profiles", &[&named(&[]), PROJECT, &profile]),
     ]
+}
+
+/// Returns the query for notification targets, whose keys only have placeholders for the secrets.
+fn notification_targets() -> Query {
+    let fields = named(&["'type', type"]);
+    Query::new(
+        Kind::NotificationTarget,
+        "notification_targets",
+        &[&fields, "'config', json(config)"],
+    )
 }
 
 fn networks(schema: Schema) -> [Query; 4] {

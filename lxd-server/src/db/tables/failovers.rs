@@ -48,10 +48,13 @@ pub struct Remainder {
 /// Returns the failovers of an instance, oldest first.
 pub fn of_instance(tx: &mut Tx<'_>, id: InstanceId) -> Result<Vec<Failover>> {
     let query = sqlx::query(AssertSqlSafe(select("instance_id = ?"))).bind(id);
-    let rows = tx.fetch_all(query).context("read the failovers")?;
-    let mut all = rows.iter().map(failover).collect::<Result<Vec<_>>>()?;
-    all.sort_by_key(|one| one.summary.date);
-    Ok(all)
+    oldest_first(&tx.fetch_all(query).context("read the failovers")?)
+}
+
+/// Returns the failovers that have taken instances from a member, oldest first.
+pub fn from_member(tx: &mut Tx<'_>, former: MemberId) -> Result<Vec<Failover>> {
+    let query = sqlx::query(AssertSqlSafe(select("node_id = ?"))).bind(former);
+    oldest_first(&tx.fetch_all(query).context("read the failovers")?)
 }
 
 /// Returns the failovers whose former owners still have data.
@@ -153,6 +156,12 @@ fn select(condition: &str) -> String {
         "SELECT id, instance_id, node_id, summary, iif({IS_PENDING}, remains, '[]')
         FROM failovers WHERE {condition}"
     )
+}
+
+fn oldest_first(rows: &[SqliteRow]) -> Result<Vec<Failover>> {
+    let mut all = rows.iter().map(failover).collect::<Result<Vec<_>>>()?;
+    all.sort_by_key(|one| one.summary.date);
+    Ok(all)
 }
 
 fn failover(row: &SqliteRow) -> Result<Failover> {

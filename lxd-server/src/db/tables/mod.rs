@@ -30,6 +30,8 @@ pub mod network_acls;
 pub mod network_forwards;
 pub mod network_peers;
 mod new_keys;
+pub mod notification_targets;
+pub mod notifications;
 pub mod objects;
 pub mod placement_groups;
 pub mod placement_reservations;

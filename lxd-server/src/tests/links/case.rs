@@ -85,6 +85,14 @@ impl Case<'_> {
                 self.add_pending(holder, "bridge", &format!("{key}={name}"));
                 Ok(format!("/1.0/networks/{holder}?target=node1"))
             }
+            Holder::NotificationTarget => {
+                let config = json!({"url": "(hidden)", "projects": name});
+                self.create(
+                    "/1.0/notification-targets",
+                    holder,
+                    json!({"type": "webhook", "config": config}),
+                )
+            }
             Holder::Peer => self.create_peering(),
             Holder::Policy => self.create(POLICIES, holder, self.request()),
             Holder::Profile => self.create("/1.0/profiles", holder, self.request()),

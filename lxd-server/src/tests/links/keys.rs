@@ -18,6 +18,7 @@ const PLAIN: &str = "
     serial snapshots.pattern source target_address user.* volatile.*.host_name volatile.*.name
     volatile.base_image volatile.cloud-init.instance-id volatile.initial_source volatile.member_id
     volatile.uuid volume.block.mount_options volume.snapshots.pattern zfs.pool_name
+    from label password server template to token url username
 ";
 
 /// Returns whether a key with an effect accepts the name of an object.
@@ -34,6 +35,7 @@ fn is_link(table: &str, key: &str) -> bool {
         "instance" if key.starts_with("volatile.") => &[Holder::Instance],
         "instance" => &[Holder::Instance, Holder::Profile],
         "network" => &[Holder::Network],
+        "notification" => &[Holder::NotificationTarget],
         "project" | "restrictions" => &[Holder::Project],
         "server" => &[Holder::Server],
         "volume" => &[Holder::Volume],

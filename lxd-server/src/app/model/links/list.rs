@@ -29,6 +29,7 @@ pub enum Holder {
     Instance,
     Member,
     Network,
+    NotificationTarget,
     /// One side of a mutual peering. The target of a pending peer need not exist.
     Peer,
     Policy,
@@ -107,6 +108,7 @@ pub const LINKS: &[Link] = &[
     link(Holder::Network, "dns.zone.forward", Target::Zone, Impossible, InUse),
     link(Holder::Network, "dns.zone.reverse.ipv4", Target::Zone, Impossible, InUse),
     link(Holder::Network, "dns.zone.reverse.ipv6", Target::Zone, Impossible, InUse),
+    link(Holder::NotificationTarget, "projects", Target::Project, Follow, Reject),
     link(Holder::Peer, "target_network", Target::Network, InUse, InUse),
     link(Holder::Peer, "target_project", Target::Project, InUse, InUse),
     link(Holder::Policy, TARGET, Target::BackupTarget, Impossible, InUse),

@@ -14,7 +14,9 @@ use crate::db::Tx;
 use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::scope::{Scope, name_of};
 use crate::db::tables::snapshots::Saved;
-use crate::db::tables::{instances, key_users, projects as project_table, snapshots};
+use crate::db::tables::{
+    instances, key_users, notification_targets, projects as project_table, snapshots,
+};
 use crate::error::{Error, Result};
 use host::network::capabilities;
 use shared_api::config::project_networks::SUBNETS;
@@ -66,6 +68,7 @@ pub fn apply(tx: &mut Tx<'_>, object: Named<'_>, change: Change<'_>) -> Result<(
             (Holder::Snapshot, Rule::Follow) => update.follow_in_snapshots(tx)?,
             (Holder::Project, Rule::Follow | Rule::Reject) => update.apply_to_projects(tx, rule)?,
             (Holder::Network, Rule::Reject) => update.reject_in_networks(tx)?,
+            (Holder::NotificationTarget, _) => update.apply_to_notification_targets(tx, rule)?,
             _ => {}
         }
     }
@@ -180,6 +183,26 @@ impl Update<'_> {
 
             project.config.insert(key.to_owned(), changed);
             project_table::update(tx, &project)?;
+        }
+        Ok(())
+    }
+
+    fn apply_to_notification_targets(&self, tx: &mut Tx<'_>, rule: Rule) -> Result<()> {
+        let key = self.link.field;
+        for mut target in notification_targets::list(tx)? {
+            let Some(list) = target.config.get(key) else { continue };
+            let changed = self.changed_list(list);
+            if changed == *list {
+                continue;
+            }
+            if rule == Rule::Reject {
+                return Err(
+                    self.in_use(&paths::of_target(paths::NOTIFICATION_TARGET, &target.name), key)
+                );
+            }
+
+            target.config.insert(key.to_owned(), changed);
+            notification_targets::store(tx, &target)?;
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use crate::db::tables::objects::{NETWORKS, Object};
 use crate::db::tables::warnings::Condition;
 use crate::error::Result;
 use shared_api::config::encryption;
+use shared_api::health;
 use shared_api::paths;
 use shared_api::warnings::Severity;
 
@@ -37,7 +38,7 @@ fn condition(network: &Object, members: &[Member]) -> Option<Condition> {
     let names = Vec::from_iter(members.iter().filter(lacks_key).map(|one| one.name.as_str()));
 
     (!names.is_empty()).then(|| Condition {
-        kind: "Network not encrypted",
+        kind: health::CLEARTEXT,
         severity: Severity::High,
         url: paths::network(&network.name),
         message: format!(

@@ -117,6 +117,7 @@ pub(super) fn label(object: &Object) -> String {
         Kind::Certificate => {
             return format!("certificate \"{}\" ({name:.12})", object.text("name"));
         }
+        Kind::NotificationTarget => "notification target",
         Kind::Image => "image",
         Kind::Volume => "volume",
         Kind::PlacementGroup => "placement group",

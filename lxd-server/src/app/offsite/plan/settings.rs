@@ -9,7 +9,7 @@ use crate::app::offsite::targets::retarget;
 use crate::db::inventory::{Kind, Object, State};
 use shared_api::config::ovn;
 use shared_api::config::project::PROFILES;
-use shared_api::config::{Scope, server};
+use shared_api::config::{Scope, notification, server};
 
 /// The beginning of the server's keys that name the proxies of the former site.
 const PROXIES: &str = "core.proxy_";
@@ -76,6 +76,7 @@ fn adapt(
             note_member(planner, &former);
             return Ok(false);
         }
+        Kind::NotificationTarget => note_secrets(planner, object),
         Kind::Config => adapt_server(planner, object),
         Kind::Group if planner.site.members == [STANDALONE] => return Ok(false),
         Kind::Group => {
@@ -117,6 +118,20 @@ fn note_member(planner: &mut Planner<'_>, member: &Object) {
         label(member),
         keys.join(", ")
     ));
+}
+
+/// Names the secrets that a new notification target lacks. A plan cannot contain them, because clients read it.
+fn note_secrets(planner: &mut Planner<'_>, target: &Object) {
+    let mut secrets = notification::SECRETS.to_vec();
+    secrets.retain(|key| target.config.contains_key(*key));
+
+    if !secrets.is_empty() && !planner.future.contains_key(&target.id()) {
+        planner.note(format!(
+            "Left out secrets of {}, which \"lxc notification target set\" restores: {}",
+            label(target),
+            secrets.join(", ")
+        ));
+    }
 }
 
 /// Removes the server's keys that describe a former host or site, and notes their names.

@@ -163,6 +163,21 @@ fn placement_groups_are_created_between_their_project_and_its_profiles() {
 }
 
 #[test]
+fn notification_targets_follow_their_projects_and_name_their_missing_secrets() {
+    let config = json!({"projects": "shop", "url": "(hidden)"});
+    let saved = [
+        object(Kind::NotificationTarget, "chat", json!({"config": config})),
+        object(Kind::Project, "shop", json!({})),
+    ];
+
+    let plan = plan(saved, &site(&["a"], initial()));
+    assert_eq!(plan.steps[1].requests[0].url, "/1.0/notification-targets");
+    assert_eq!(body(&plan, 1)["config"], config);
+    let note = "Left out secrets of notification target chat, which lxc notification target set restores: url";
+    assert_eq!(notes(&plan), [note]);
+}
+
+#[test]
 fn projects_are_confined_after_their_contents_and_before_clients_return() {
     let keys =
         json!({"limits.instances": "1", "restricted": "true", "restricted.cluster.groups": "fast"});

@@ -1,0 +1,89 @@
+//! `/1.0/notification-targets`.
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use shared_api::notifications::{Target, TargetPut, TargetsPost};
+use shared_api::paths;
+
+use crate::access::{Action, Caller};
+use crate::app::notifications::targets;
+use crate::context::Context;
+use crate::error::Result;
+use crate::http::etag::{ETag, IfMatch};
+use crate::http::extract::{Body, Path, Query};
+use crate::http::owner::Owner;
+use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::routing::{Router, Scope, get, post};
+
+/// Returns the routes of this module.
+pub(super) fn routes() -> Router {
+    Router::new(Scope::Server)
+        .route(paths::NOTIFICATION_TARGETS, get(list).post(create).needs(Action::Administer))
+        .route(
+            paths::NOTIFICATION_TARGET,
+            get(show).put(replace).delete(delete).needs(Action::Administer),
+        )
+        .route(
+            paths::NOTIFICATION_TARGET_TEST,
+            post(test).needs(Action::Administer).at(Owner::Target),
+        )
+}
+
+async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
+    let all = targets::list(&ctx).await?;
+    if query.recursive() {
+        return Ok(Sync(all).into_response());
+    }
+    Ok(Sync(Vec::from_iter(all.iter().map(|one| url(&one.name)))).into_response())
+}
+
+async fn create(
+    who: Caller,
+    State(ctx): State<Context>,
+    Body(request): Body<TargetsPost>,
+) -> Result<Created> {
+    let location = url(&request.name);
+    targets::create(&ctx, request).await?;
+    ctx.events.lifecycle("notification-target-created", &location, &who, None);
+    Ok(Created { location })
+}
+
+async fn show(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Tagged<Target>> {
+    let target = targets::get(&ctx, &name).await?;
+    let tag = tag(&target);
+    Ok(Tagged(target, tag))
+}
+
+async fn replace(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    condition: IfMatch,
+    Body(request): Body<TargetPut>,
+) -> Result<Empty> {
+    targets::replace(&ctx, &name, |target| condition.check(&tag(target)), request).await?;
+    ctx.events.lifecycle("notification-target-updated", url(&name), &who, None);
+    Ok(Empty)
+}
+
+async fn delete(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+) -> Result<Empty> {
+    targets::delete(&ctx, &name).await?;
+    ctx.events.lifecycle("notification-target-deleted", url(&name), &who, None);
+    Ok(Empty)
+}
+
+async fn test(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Empty> {
+    targets::test(&ctx, &name).await.map(|()| Empty)
+}
+
+fn url(name: &str) -> String {
+    paths::of_target(paths::NOTIFICATION_TARGET, name)
+}
+
+fn tag(Target { name, description, config, .. }: &Target) -> ETag {
+    ETag::of(&(name, description, config))
+}
