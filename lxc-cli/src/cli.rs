@@ -6,8 +6,8 @@ use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcomm
 
 use crate::commands::{
     alias, backup, cluster, config, file, image, info, instance, manpage, monitor, network,
-    operation, placement_group, profile, project, protect, query, remote, storage, version,
-    warning,
+    notification, operation, placement_group, profile, project, protect, query, remote, storage,
+    version, warning,
 };
 use crate::options;
 
@@ -76,6 +76,7 @@ commands! {
     "monitor" => Monitor(monitor::Arguments),
     "move" => Move(instance::r#move::Arguments),
     "network" => Network(network::Group),
+    "notification" => Notification(notification::Group),
     "operation" => Operation(operation::Group),
     "pause" => Pause(instance::pause::Arguments),
     "placement-group" => PlacementGroup(placement_group::Group),

@@ -14,6 +14,7 @@ pub(crate) mod instance;
 pub(crate) mod manpage;
 pub(crate) mod monitor;
 pub(crate) mod network;
+pub(crate) mod notification;
 pub(crate) mod operation;
 pub(crate) mod placement_group;
 pub(crate) mod profile;
@@ -54,6 +55,7 @@ pub(crate) async fn run(ctx: &Context, command: Command) -> anyhow::Result<()> {
         Command::Monitor(arguments) => monitor::run(ctx, arguments).await,
         Command::Move(arguments) => instance::r#move::run(ctx, arguments).await,
         Command::Network(group) => network::run(ctx, group).await,
+        Command::Notification(group) => notification::run(ctx, group).await,
         Command::Operation(group) => operation::run(ctx, group).await,
         Command::Pause(arguments) => instance::pause::run(ctx, arguments).await,
         Command::PlacementGroup(group) => placement_group::run(ctx, group).await,

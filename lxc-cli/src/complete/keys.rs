@@ -51,6 +51,9 @@ impl Subject {
             "network zone record" => {
                 Self::new(paths::NETWORK_ZONE_RECORD, &[config::zone::RECORD_KEYS])
             }
+            "notification target" => {
+                Self::new(paths::NOTIFICATION_TARGET, config::notification::ALL)
+            }
             "placement-group" => Self::new(paths::PLACEMENT_GROUP, &[config::placement::KEYS]),
             "profile" => Self::new(paths::PROFILE, &[config::instance::KEYS]),
             "project" => {
@@ -225,6 +228,7 @@ fn keys_of_type(wanted: &str) -> Vec<Key> {
 
 fn kind_of_value(key: &str) -> Kind {
     match key {
+        config::notification::PROJECTS => named(paths::PROJECTS),
         config::placement::GROUP => named(paths::PLACEMENT_GROUPS),
         config::protect::POLICY => named(paths::PROTECTION_POLICIES),
         config::protect::TARGET => named(paths::BACKUP_TARGETS),

@@ -149,6 +149,7 @@ const RULES: &[(&str, &str, Kind)] = &[
     ),
     ("network zone", "record", named(paths::NETWORK_ZONE_RECORDS)),
     ("network zone", "type", Kind::Words(&["A", "AAAA", "CNAME", "MX", "NS", "PTR", "SRV", "TXT"])),
+    ("notification", "target", named(paths::NOTIFICATION_TARGETS)),
     ("network", "protocol", Kind::Words(&["tcp", "udp"])),
     ("profile device", "type", Kind::DeviceType),
     ("publish", "key=value", Kind::Server),
