@@ -5,8 +5,8 @@ use std::{fmt::Write, fs};
 
 use shared_api::config::{Key, Scope, Type, Usage};
 use shared_api::config::{
-    effect, forward, load_balancer, network, placement, pool, project, restrictions, server,
-    target, volume, zone,
+    effect, forward, load_balancer, network, notification, placement, pool, project, restrictions,
+    server, target, volume, zone,
 };
 
 use crate::render::is_update;
@@ -68,6 +68,11 @@ fn sections() -> Vec<Section> {
             "Set them with `lxc backup target add` or `lxc backup target set NAME KEY=VALUE`.",
             target::KEYS,
         ),
+        Section {
+            heading: "Notification targets".to_owned(),
+            text: "Set them with `lxc notification target create` or `lxc notification target set NAME KEY=VALUE`. See [Notifications](notifications.md) for the keys of each type.",
+            keys: notification::ALL.iter().copied().flatten().collect(),
+        },
     ]);
     sections
 }

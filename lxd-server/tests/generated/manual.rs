@@ -9,7 +9,7 @@ use roff::{Inline, Roff, bold, italic, line_break, roman};
 use crate::configuration;
 
 /// The pages of `man/guide` that operators need on a host without a network, and their man pages.
-const PAGES: [(&str, &str); 24] = [
+const PAGES: [(&str, &str); 25] = [
     ("getting-started.md", "lxd-getting-started"),
     ("forming-a-cluster.md", "lxd-clustering"),
     ("instances.md", "lxd-instances"),
@@ -27,6 +27,7 @@ const PAGES: [(&str, &str); 24] = [
     ("operating.md", "lxd-operating"),
     ("failover.md", "lxd-failover"),
     ("monitoring.md", "lxd-monitoring"),
+    ("notifications.md", "lxd-notifications"),
     ("troubleshooting.md", "lxd-troubleshooting"),
     ("remote-clients.md", "lxd-remote-clients"),
     ("web-interface.md", "lxd-web-interface"),
