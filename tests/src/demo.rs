@@ -20,6 +20,7 @@ use crate::{
     host::Host,
     image::Image,
     image_server, keep,
+    mail_server::Mailbox,
     namespace::{Life, Namespace},
     ovn::{self, Parent},
     program, rack,
@@ -111,6 +112,17 @@ pub fn power_on(folder: &Path, name: &str) -> Result<()> {
     Daemon::start(&host)?.wait_answer(&host)
 }
 
+/// Returns the mail that the hosts have sent to their switch. If there is none, this waits for the first.
+pub fn mail(folder: &Path) -> Result<Vec<String>> {
+    State::running(folder)?;
+    let mailbox = Mailbox::in_folder(folder);
+
+    mailbox
+        .wait_for("Subject:")
+        .context("no mail has arrived; see \"lxc notification target list\"")?;
+    Ok(mailbox.read())
+}
+
 /// Adds an image to the image server. If the server is not running, it finds the image when it starts.
 pub fn add_image(folder: &Path, image: &Image) -> Result<()> {
     match State::load(folder) {
@@ -167,6 +179,7 @@ fn form(folder: &Path, flavour: Flavour, progress: impl Fn(&str)) -> Result<()> 
     let switch = Namespace::create(Life::Detached, rack::SWITCH, &[rack::SWITCH_ADDRESS])?;
     state.add(folder, "switch", Ipv4Addr::UNSPECIFIED, &switch)?;
     serve_images(folder, &switch)?;
+    Mailbox::in_folder(folder).serve(&switch)?;
     let mut hosts: Vec<Host> = Vec::new();
     for number in 1..=MEMBERS {
         let begin = Instant::now();

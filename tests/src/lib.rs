@@ -16,6 +16,7 @@ pub mod image;
 pub mod image_server;
 pub mod keep;
 pub mod load;
+pub mod mail_server;
 pub mod namespace;
 pub mod offsite;
 pub mod ovn;

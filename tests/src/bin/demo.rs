@@ -50,6 +50,8 @@ enum Action {
     PowerOff { host: String },
     /// Boot a host that is powered off
     PowerOn { host: String },
+    /// Print the mail that was sent to 10.0.0.250, and wait up to a minute if there is none
+    Mail,
     /// Create another image for the image server
     Image {
         #[arg(value_enum)]
@@ -82,6 +84,10 @@ fn main() -> Result<ExitCode> {
         Action::Shell { host } => run(&demo::host(&folder, &host)?, &["bash".into()]),
         Action::PowerOff { host } => demo::power_off(&folder, &host).map(|()| ExitCode::SUCCESS),
         Action::PowerOn { host } => demo::power_on(&folder, &host).map(|()| ExitCode::SUCCESS),
+        Action::Mail => {
+            print!("{}", demo::mail(&folder)?.join("\n"));
+            Ok(ExitCode::SUCCESS)
+        }
         Action::Image { name: Extra::Debian } => {
             demo::add_image(&folder, &image::debian()?)?;
             println!("./tests/demo exec node1 lxc launch demo:debian web");
@@ -113,7 +119,9 @@ fn up(folder: &Path, flavour: Flavour) -> Result<()> {
          ./tests/demo exec node3 lxc query /1.0/cluster\n\
          {debian}\n\
          ./tests/demo shell node1\n\
+         ./tests/demo exec node1 lxc notification target create ops smtp server=10.0.0.250 tls=none to=ops@example.com\n\
          ./tests/demo power-off node1    # power-on boots it again\n\
+         ./tests/demo mail    # prints the notifications\n\
          ./tests/demo image debian    # adds the image demo:debian\n\
          ./tests/demo ovn    # adds an OVN network\n\
          ./tests/demo exec node1 lxc backup target add offsite {backups}\n\

@@ -66,6 +66,7 @@ mod network_tunnels;
 mod network_types;
 mod no_majority;
 mod normalize;
+mod notifications;
 mod offsite;
 mod offsite_rebuild;
 mod operations;

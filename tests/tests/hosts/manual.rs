@@ -12,6 +12,7 @@ use tests::{
     flavour::{self, Flavour},
     host::Host,
     image, image_server,
+    mail_server::Mailbox,
     rack::{Rack, SWITCH_ADDRESS},
 };
 
@@ -127,6 +128,14 @@ fn failover() -> Result<()> {
 #[test]
 fn monitoring() -> Result<()> {
     run_in_cluster("monitoring", 1)
+}
+
+#[test]
+fn notifications() -> Result<()> {
+    let rack = rack("notifications", 1)?;
+    Mailbox::in_folder(&rack.folder).serve(rack.switch())?;
+    let _cluster = Cluster::form(&rack)?;
+    run(rack, "man/guide/notifications.md")
 }
 
 #[test]

@@ -24,6 +24,7 @@ const OBJECTS: &str = "
     lxc protect create standard backups.target=former backups.keep=daily=14
     lxc profile set default user.site=old
     lxc project create shop -c protect.policy=standard -c limits.instances=2
+    lxc notification target create chat webhook url=http://127.0.0.1:9/hook projects=shop
     lxc profile device add default root disk path=/ pool=bulk --project shop
     lxc profile create online --project shop
     lxc profile device add online eth0 nic network=shopnet --project shop
@@ -78,6 +79,7 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
         ("/1.0/projects/shop", "protect.policy", "standard"),
         ("/1.0/protection/policies/standard", "backups.target", "offsite"),
         ("/1.0/instances/web?project=shop", "backups.target", "offsite"),
+        ("/1.0/notification-targets/chat", "projects", "shop"),
         ("/1.0/networks/shopnet", "security.acls", "open"),
         ("/1.0/networks/shopnet/forwards/192.0.2.7", "target_address", "10.77.0.7"),
     ] {
