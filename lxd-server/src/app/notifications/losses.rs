@@ -114,7 +114,7 @@ fn prospect<'a>(scope: &'a Scope, members: &[Member]) -> Prospect<'a> {
 
 fn unavailable(scope: &Scope, prospect: Prospect<'_>) -> Affected {
     let reason = match prospect {
-        Prospect::Automatic => "Its automatic failover has not succeeded so far",
+        Prospect::Automatic => "Its automatic failover has not taken place yet",
         Prospect::Manual => "It waits for a manual failover",
         Prospect::Stranded(reason) => reason,
     };

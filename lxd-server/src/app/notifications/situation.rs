@@ -2,18 +2,20 @@
 
 use super::losses::{Loss, TOLERANCE};
 use crate::app::model::member::STANDALONE;
+use crate::app::replicas::terms::Terms;
 use crate::app::warnings::is_about_cluster;
 use crate::db::tables::members::{self, Member, State};
 use crate::db::tables::warnings;
 use crate::db::{Status, Tx};
 use crate::error::Result;
-use base::limits::NOTIFICATION_HOLD_MAX;
 use jiff::{SignedDuration, Timestamp};
 use shared_api::notifications::Alert;
 use shared_api::projects::DEFAULT;
 use shared_api::warnings::{self as api, Warning};
 use shared_api::{health, paths};
 
+/// The time after the end of a lease in which the takeovers are expected.
+const TAKEOVERS: SignedDuration = SignedDuration::from_mins(2);
 /// The time after the loss of a member in which missing protection counts as its effect.
 const AFTERMATH: SignedDuration = SignedDuration::from_mins(10);
 /// The time that replicas and their checks get to catch up after the return of a member.
@@ -24,6 +26,7 @@ pub(super) struct Situation {
     members: Vec<Member>,
     losses: Vec<Loss>,
     warnings: Vec<Warning>,
+    terms: Terms,
 }
 
 /// An open alert.
@@ -41,7 +44,7 @@ impl Situation {
 
         let mut warnings = warnings::list(tx)?;
         warnings.retain(|one| one.status != api::Status::Resolved && one.kind != health::OFFLINE);
-        Ok(Self { members, losses, warnings })
+        Ok(Self { members, losses, warnings, terms: Terms::read(tx)? })
     }
 
     pub(super) fn alerts(&self, now: Timestamp) -> Vec<Open> {
@@ -64,8 +67,13 @@ impl Situation {
                 && member.state == State::Member
                 && status.peers.get(&member.id).is_some_and(|peer| !peer.connected)
         };
-        let is_failing_over =
-            |loss: &Loss| loss.awaits_failover && now < loss.alert.since + NOTIFICATION_HOLD_MAX;
+
+        let timing = self.terms.timing;
+        let is_failing_over = |loss: &Loss| {
+            loss.awaits_failover
+                && self.terms.suspended_until(now).is_none()
+                && now < loss.alert.since + timing.silence + timing.lease + TAKEOVERS
+        };
 
         self.members.iter().any(is_silent) || self.losses.iter().any(is_failing_over)
     }
