@@ -50,7 +50,7 @@ enum Action {
     PowerOff { host: String },
     /// Boot a host that is powered off
     PowerOn { host: String },
-    /// Print the mail that was sent to 10.0.0.250, and wait up to a minute if there is none
+    /// Print the mail that was sent to 10.0.0.250, and wait up to a minute for the first
     Mail,
     /// Create another image for the image server
     Image {

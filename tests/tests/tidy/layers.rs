@@ -39,7 +39,13 @@ const CRATES: &[(&str, &[&str])] = &[
     ("sqlx", &["lxd-server/src/db/", "lxd-server/replicated-sqlite/"]),
     (
         "reqwest",
-        &["lxc-cli/", "lxd-server/src/", "lxd-server/host/src/image/download.rs", "tests/"],
+        &[
+            "lxc-cli/",
+            "lxd-server/src/",
+            "lxd-server/host/src/image/download.rs",
+            "lxd-server/host/src/notify/",
+            "tests/",
+        ],
     ),
     (
         "containers",
