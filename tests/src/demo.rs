@@ -112,7 +112,12 @@ pub fn power_on(folder: &Path, name: &str) -> Result<()> {
     Daemon::start(&host)?.wait_answer(&host)
 }
 
-/// Returns the mail that the hosts have sent to their switch. If the inbox is empty, this waits for the first.
+/// Returns the switch, which is in the network of the hosts but outside the cluster.
+pub fn switch(folder: &Path) -> Result<Namespace> {
+    Ok(Namespace::existing(State::running(folder)?.entries[0].init))
+}
+
+/// Returns the mail that the hosts have sent to their switch. If there is none, this waits for the first.
 pub fn mail(folder: &Path) -> Result<Vec<String>> {
     State::running(folder)?;
     let mailbox = Mailbox::in_folder(folder);

@@ -17,7 +17,8 @@ pub const SWITCH_ADDRESS: &str = "10.0.0.250";
 /// The setup of the switch's namespaces. Argument: its address.
 pub const SWITCH: &str = r#"
 ip link set lo up
-ip link add switch type bridge
+# Without an address of its own, the bridge would change it with its ports.
+ip link add switch address 02:00:00:00:00:fa type bridge
 ip link set switch up
 ip address add "$1/24" dev switch
 nft 'add table bridge cuts; add chain bridge cuts forward { type filter hook forward priority 0; }'

@@ -8,12 +8,12 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{ExitCode, Stdio},
+    process::{Child, ExitCode, Stdio},
 };
 
 use anyhow::Result;
 use clap::{Parser, Subcommand, ValueEnum};
-use tests::{demo, flavour::Flavour, host::Host, image, image_server};
+use tests::{demo, flavour::Flavour, host::Host, image, image_server, program};
 
 /// Run a cluster of three members on this machine, each on a simulated host
 ///
@@ -41,6 +41,11 @@ enum Action {
     /// Run a command as root on a host
     Exec {
         host: String,
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
+        command: Vec<String>,
+    },
+    /// Run a command in the network of the hosts, but outside the cluster
+    Outside {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         command: Vec<String>,
     },
@@ -81,6 +86,10 @@ fn main() -> Result<ExitCode> {
         }
         Action::Down => demo::down(&folder).map(|()| ExitCode::SUCCESS),
         Action::Exec { host, command } => run(&demo::host(&folder, &host)?, &command),
+        Action::Outside { command } => {
+            let mut env = program::command("/usr/bin/env");
+            exit_code(demo::switch(&folder)?.spawn(env.args(command).stdin(Stdio::inherit()))?)
+        }
         Action::Shell { host } => run(&demo::host(&folder, &host)?, &["bash".into()]),
         Action::PowerOff { host } => demo::power_off(&folder, &host).map(|()| ExitCode::SUCCESS),
         Action::PowerOn { host } => demo::power_on(&folder, &host).map(|()| ExitCode::SUCCESS),
@@ -151,7 +160,11 @@ fn add_ovn(folder: &Path) -> Result<()> {
 fn run(host: &Host, words: &[String]) -> Result<ExitCode> {
     let mut command = host.command("/usr/bin/env")?;
     command.args(words).stdin(Stdio::inherit()).env("TERM", term());
-    let status = host.spawn(&mut command)?.wait()?;
+    exit_code(host.spawn(&mut command)?)
+}
+
+fn exit_code(mut child: Child) -> Result<ExitCode> {
+    let status = child.wait()?;
     Ok(status.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, Into::into))
 }
 

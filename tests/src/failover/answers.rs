@@ -42,14 +42,16 @@ impl Answers {
         rack.switch().enter_network(|| {
             let flags = SockFlag::SOCK_CLOEXEC;
             let raw = socket(AddressFamily::Packet, SockType::Raw, flags, SockProtocol::EthAll)?;
-            bind(raw.as_raw_fd(), &switch()?)?;
+            let link = switch()?;
+            let own = link.addr().context("read the MAC address")?;
+            bind(raw.as_raw_fd(), &link)?;
 
             let socket = UdpSocket::from(raw);
             socket.set_read_timeout(Some(PERIOD))?;
             thread::spawn(move || {
                 // The source identifies a request, so that a late reply does not count for the next one.
                 for source in (200..240).cycle().map(|last| Ipv4Addr::new(10, 0, 0, last)) {
-                    let Ok(senders) = ask(&socket, source, address) else { return };
+                    let Ok(senders) = ask(&socket, own, source, address) else { return };
                     let Some(all) = shared.upgrade() else { return };
                     Self(all).all().push(senders);
                 }
@@ -94,9 +96,7 @@ impl Answers {
     }
 }
 
-fn ask(socket: &UdpSocket, source: Ipv4Addr, address: Ipv4Addr) -> Result<Senders> {
-    // The MAC address of the switch changes with its ports.
-    let own = switch()?.addr().context("read the MAC address")?;
+fn ask(socket: &UdpSocket, own: [u8; 6], source: Ipv4Addr, address: Ipv4Addr) -> Result<Senders> {
     let source = source.octets();
     let address = address.octets();
     let request = [&[0xff; 6][..], &own, &HEADER, &[REQUEST], &own, &source, &[0; 6], &address];
