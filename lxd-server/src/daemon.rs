@@ -191,7 +191,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Ready, "ovn-repair", |_| networks::ovn::Repair);
     all.add(ctx, Mounted, tasks::TUNNEL_KEYS, networks::encryption::TunnelKeys::new);
     all.add(ctx, Ready, "load-balancers", |_| networks::load_balancers::HealthChecks);
-    all.add(ctx, Mounted, tasks::FLOATING_ADDRESSES, floating::FloatingAddresses::new);
+    all.add(ctx, Serving, tasks::FLOATING_ADDRESSES, floating::FloatingAddresses::new);
     all.add(ctx, Mounted, tasks::DNS_NAMES, networks::dns::Names::new);
     all.add(ctx, Serving, "free-memory", |_| owned::MemorySurvey);
     all.add(ctx, Ready, "usb-devices", instances::UsbHotplug::new);

@@ -7,7 +7,7 @@
 /// creating, restoring and deleting a snapshot,
 /// changing a network forward, creating, changing, renaming, restoring, moving and deleting a custom volume, and
 /// rounds and failovers.
-pub const NAMES: [&str; 77] = [
+pub const NAMES: [&str; 78] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -73,6 +73,7 @@ pub const NAMES: [&str; 77] = [
     "snapshot: restored",
     "snapshot: forgotten",
     "forward: stored",
+    "floating address: removed",
     "volume: inserted",
     "volume: filled",
     "volume: resized",

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::id::InstanceId;
-use containers::{Container, Crash, Guard, LibraryInfo, Mark, Statistics, Target};
+use containers::{Container, Crash, Guard, LibraryInfo, Mark, RetiredGuard, Statistics, Target};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ok};
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
-use tokio::sync::OnceCell;
+use tokio::sync::{Mutex, OnceCell};
 use tokio::task::spawn_blocking;
 
 use super::console::Consoles;
@@ -30,13 +30,15 @@ pub struct Liblxc {
     files: Files,
     consoles: Consoles,
     host_names: HostNames,
+    /// A guard whose replacement is unfinished. It would end its containers unless a later renewal releases them.
+    retired: Mutex<Option<RetiredGuard>>,
 }
 
 impl Liblxc {
     /// Returns the containers of the daemon with this directory.
     pub fn new(root: &Path) -> Self {
         let (files, consoles, host_names) = Default::default();
-        Self { root: root.to_owned(), files, consoles, host_names }
+        Self { root: root.to_owned(), files, consoles, host_names, retired: Mutex::default() }
     }
 
     fn container(&self, id: InstanceId) -> Container {
@@ -203,19 +205,28 @@ impl Runtime for Liblxc {
             let guard = self.guard();
             spawn_blocking(move || guard.set_lease(until))
         };
-        let retired = match set().await? {
-            Err(error) if error.kind() == io::ErrorKind::NotConnected => None,
+        let mut retired = self.retired.lock().await;
+        let needs_guard = match set().await? {
+            Ok(()) => false,
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => true,
             // The guard of an earlier release outlives the upgrade, and cannot shorten its lease.
-            Err(error) if error.kind() == io::ErrorKind::Other => Some(self.guard().retire()?),
-            done => return done,
+            Err(error) if error.kind() == io::ErrorKind::Other => {
+                let guard = self.guard();
+                spawn_blocking(move || guard.extend(until)).await??;
+                *retired = Some(self.guard().retire()?);
+                true
+            }
+            Err(error) => return Err(error),
         };
 
-        let helper = Program::helper()?.args(self.guard().start_arguments(until));
-        helper.run().await.map_err(|failed| io::Error::other(reason(failed)))?;
-        // The helper may have found a guard with a longer lease.
-        set().await??;
+        if needs_guard {
+            let helper = Program::helper()?.args(self.guard().start_arguments(until));
+            helper.run().await.map_err(|failed| io::Error::other(reason(failed)))?;
+            // The helper may have found a guard with a longer lease.
+            set().await??;
+        }
 
-        match retired {
+        match retired.take() {
             Some(retired) => spawn_blocking(move || retired.release()).await?,
             None => Ok(()),
         }

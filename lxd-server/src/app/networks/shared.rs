@@ -1,6 +1,6 @@
 //! The state in memory for networks.
 
-use super::floating::Held;
+use super::floating::{Held, Lease};
 use super::ovn::host_side::Attempt;
 use super::ovn::northbound::Writer;
 use super::probe::steps::Probes;
@@ -9,7 +9,7 @@ use shared_api::config::Map;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Mutex;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]
@@ -22,6 +22,10 @@ pub(super) struct State {
     pub repeats: AtomicU64,
     /// The floating addresses of this host.
     pub floating: tokio::sync::Mutex<Held>,
+    /// The lease with which they end.
+    pub floating_lease: Mutex<Lease>,
+    /// Whether a kept address waits for a lease.
+    pub wants_lease: AtomicBool,
     /// On the leader, the reasons why floating addresses have no member.
     pub unassigned: Mutex<BTreeMap<IpAddr, String>>,
     /// The open probes of measurements.

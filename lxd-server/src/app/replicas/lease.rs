@@ -63,7 +63,9 @@ impl Renewal {
     async fn is_needed(&mut self, ctx: &Context) -> bool {
         let is_guarded = |id: &InstanceId| ctx.runtime.mark(*id) == Some(Mark::Guarded);
         self.example = self.example.filter(is_guarded).or_else(|| guarded(ctx).pop());
-        self.example.is_some() || floating::needs_lease(ctx).await
+
+        // Only a renewal ends the effect of `keep_running`.
+        self.example.is_some() || is_kept_running(ctx) || floating::needs_lease(ctx).await
     }
 }
 
@@ -236,9 +238,9 @@ async fn take(ctx: &Context) -> Result<Lengths> {
     // A slow renewal must not cut a longer lease more than necessary.
     let latest = clock::since_boot() + renewal.lengths.length;
     lease(ctx).timing = renewal.seen.timing;
-    set_end(ctx, |known| known.min(latest).max(renewal.until)).await?;
     // The file only exists after `keep_running`.
     let _ = fs::remove_file(kept_running(ctx));
+    set_end(ctx, |known| known.min(latest).max(renewal.until)).await?;
 
     if let Some(leader) = lookup::leader(ctx).await? {
         // Without the report, the leader writes a fence, which the next renewal deletes.
@@ -272,19 +274,20 @@ async fn set_end(ctx: &Context, choose: impl FnOnce(Duration) -> Duration) -> Re
 
     ctx.runtime.set_lease(until).await.context("pass the lease to the guard")?;
 
-    // A failed address must not cost the instances their lease. The task for addresses logs the cause.
-    let new = floating::Lease { until, is_forced: is_kept_running(ctx) };
-    let followed = floating::follow_lease(ctx, new).boxed().await;
-
     let was_held = is_held(ctx);
-    let mut lease = lease(ctx);
-    lease.has_stale_address = followed.is_err();
-    if lease.until.replace(until) < Some(until) {
-        lease.is_announced = false;
+    let former = lease(ctx).until.replace(until);
+    if former < Some(until) {
+        lease(ctx).is_announced = false;
     }
     if !was_held {
         ctx.tasks.wake(GUARDED_STARTS);
     }
+
+    // A slow or failed address must not cost the instances their lease. The task for addresses logs the cause.
+    lease(ctx).has_stale_address = true;
+    let new = floating::Lease { until, is_forced: is_kept_running(ctx) };
+    let followed = timeout(timing(ctx).period, floating::follow_lease(ctx, new)).await;
+    lease(ctx).has_stale_address = !matches!(followed, Ok(Ok(Ok(()))));
     Ok(())
 }
 

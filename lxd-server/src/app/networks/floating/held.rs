@@ -7,13 +7,16 @@ use crate::app::networks::shared;
 use crate::context::Context;
 use crate::db::tables::floating_addresses::{self, Assignment};
 use crate::error::Result;
+use futures::FutureExt;
 use host::network;
 use host::network::floating::{Addresses, Expiry};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::MutexGuard;
+use tokio::task::JoinHandle;
 
 /// Time for which each refresh announces a new address, because a broadcast can be lost.
 const ANNOUNCEMENTS: Duration = Duration::from_secs(5);
@@ -40,9 +43,6 @@ pub(super) struct Terms {
 /// The addresses that this daemon refreshes. Its lock orders all their changes in the kernel.
 #[derive(Default)]
 pub(in crate::app::networks) struct Held {
-    pub(super) lease: Lease,
-    /// Whether a kept address waits for a lease.
-    pub(super) wants_lease: bool,
     entries: BTreeMap<IpAddr, Entry>,
     /// Whether the host had any floating address before the last refresh, such as one of the previous daemon.
     has_any: bool,
@@ -57,18 +57,32 @@ struct Entry {
 /// Returns whether this member needs a lease for floating addresses.
 pub async fn needs_lease(ctx: &Context) -> bool {
     let is_leased = |own: Arc<Vec<Assignment>>| own.iter().any(|one| !one.is_kept);
-    own_assignments(ctx).await.is_ok_and(is_leased) || lock(ctx).await.wants_lease
+    own_assignments(ctx).await.is_ok_and(is_leased)
+        || shared::state(ctx).wants_lease.load(Ordering::SeqCst)
 }
 
-/// Lets the addresses end with a new lease, which can be shorter than the former one.
-pub async fn follow_lease(ctx: &Context, lease: Lease) -> Result<()> {
-    let mut held = lock(ctx).await;
-    held.lease = lease;
+/// Lets the addresses end with a new lease, which can be shorter than the former one. The caller need not wait for that.
+pub fn follow_lease(ctx: &Context, new: Lease) -> JoinHandle<Result<()>> {
+    *lease(ctx) = new;
 
-    if held.is_empty() && own_assignments(ctx).await?.is_empty() {
-        return Ok(());
-    }
-    held.refresh(ctx).await
+    let ctx = ctx.clone();
+    let refresh = async move {
+        let mut held = lock(&ctx).await;
+        if held.is_empty() && own_assignments(&ctx).await?.is_empty() {
+            return Ok(());
+        }
+        held.refresh(&ctx).await
+    };
+    tokio::spawn(refresh.boxed())
+}
+
+/// Requests a lease for a kept address, or withdraws the request.
+pub(super) fn want_lease(ctx: &Context, is_wanted: bool) {
+    shared::state(ctx).wants_lease.store(is_wanted, Ordering::SeqCst);
+}
+
+pub(super) fn lease(ctx: &Context) -> std::sync::MutexGuard<'_, Lease> {
+    shared::state(ctx).floating_lease.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(super) async fn lock(ctx: &Context) -> MutexGuard<'_, Held> {
@@ -105,18 +119,25 @@ impl Held {
 
     /// Gives the addresses the lifetime of the lease, and removes those that this member has lost.
     pub(super) async fn refresh(&mut self, ctx: &Context) -> Result<()> {
+        let until = lease(ctx).until;
+
         // This read follows the renewal of the lease, and bypasses the cache. It therefore shows all failovers from before
         // the renewal, and later ones wait for the end of the lease.
         let node = ctx.node.id();
         let own = ctx.db.read_local(|tx| floating_addresses::of_member(tx, node)).await?;
 
         self.entries.retain(|address, _| own.iter().any(|one| one.address == *address));
-        self.apply(ctx, &own).await.map_err(|error| host_error(&error))
+        self.apply(ctx, &own, until).await.map_err(|error| host_error(&error))
     }
 
-    async fn apply(&mut self, ctx: &Context, own: &[Assignment]) -> Result<(), network::Error> {
+    async fn apply(
+        &mut self,
+        ctx: &Context,
+        own: &[Assignment],
+        until: Duration,
+    ) -> Result<(), network::Error> {
         let addresses = Addresses::read(&ctx.dir).await?;
-        let leased = Expiry::At(self.lease.until);
+        let leased = Expiry::At(until);
         self.has_any = !addresses.floating().is_empty();
 
         // Addresses without an entry are those of the previous daemon. It cannot have begun to hand them over, because it
@@ -126,7 +147,7 @@ impl Held {
             result = result.and(match own.iter().find(|one| one.address == address) {
                 None => addresses.remove(address).await,
                 Some(one) if one.is_kept || self.entries.contains_key(&address) => Ok(()),
-                Some(_) if self.lease.until.is_zero() => Ok(()),
+                Some(_) if until.is_zero() => Ok(()),
                 Some(_) => addresses.renew(address, leased).await,
             });
         }

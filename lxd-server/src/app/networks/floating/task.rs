@@ -18,6 +18,7 @@ use crate::tasks::{self, LastRun, Task};
 use base::failpoint::reached;
 use base::id::MemberId;
 use futures::FutureExt;
+use futures::future::join_all;
 use host::network::floating::Addresses;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,22 +90,26 @@ impl Task<Context> for FloatingAddresses {
 pub async fn leave(ctx: &Context, otherwise: Otherwise) -> Result<()> {
     let _locked = ctx.jobs.lock([ASSIGNMENTS]).await;
     let own = held::own_assignments(ctx).await?;
-    if !own.is_empty() && !ctx.db.status().quorum {
+
+    let each = Vec::from_iter(own.iter().map(|old| leave_one(ctx, *old, otherwise).boxed()));
+    join_all(each).await.into_iter().collect()
+}
+
+async fn leave_one(ctx: &Context, old: Assignment, otherwise: Otherwise) -> Result<()> {
+    if !ctx.db.status().quorum {
+        if otherwise == Otherwise::Release {
+            held::lock(ctx).await.remove(ctx, old.address).await?;
+        }
         return Err(Error::unavailable("The cluster has no quorum"));
     }
 
-    for &old in own.iter() {
-        let Some(floating) = ctx.db.read_local(|tx| super::find(tx, old.address)).await? else {
-            hand_over(ctx, old, None).await?;
-            continue;
-        };
-
-        match (successor(ctx, &floating).await, otherwise) {
-            (None, Otherwise::Keep) => take(ctx, old, terms(ctx, &floating, true)).await?,
-            (successor, _) => hand_over(ctx, old, successor).await?,
-        }
+    let Some(floating) = ctx.db.read_local(|tx| super::find(tx, old.address)).await? else {
+        return hand_over(ctx, old, None).await;
+    };
+    match (successor(ctx, &floating).await, otherwise) {
+        (None, Otherwise::Keep) => take(ctx, old, terms(ctx, &floating, true)).await,
+        (successor, _) => hand_over(ctx, old, successor).await,
     }
-    Ok(())
 }
 
 /// Removes the lost addresses of the previous daemon, and returns the assignments whose addresses the host lacks.
@@ -142,6 +147,11 @@ async fn follow_own(ctx: &Context, doubtful: &[Assignment]) -> Result<bool> {
 
 /// Takes an address of this member, and hands it over if another member suits it better.
 async fn follow(ctx: &Context, old: Assignment, floating: &Floating) -> Result<()> {
+    // While the daemon starts, the lease alone renews the addresses of the previous one.
+    if !*ctx.ready.borrow() {
+        return Ok(());
+    }
+
     let finding = choice::own_finding(ctx, floating).await?;
     if finding > Finding::LastResort {
         return hand_over(ctx, old, successor(ctx, floating).await).await;
@@ -178,11 +188,11 @@ async fn take(ctx: &Context, old: Assignment, terms: Terms) -> Result<()> {
 
     // The rules depend on the members of the targets. The task for networks reports and repeats a failure.
     let network = ctx.db.read_local(|tx| NETWORKS.by_name(tx, &terms.floating.network)).await?;
-    if let Some(network) = network {
+    if let Some(network) = network.filter(|_| !ctx.stop.is_cancelled()) {
         let _ = start::<Networks>(ctx, &network).boxed().await;
     }
 
-    held::lock(ctx).await.wants_lease = !is_kept;
+    held::want_lease(ctx, !is_kept);
     let added = async {
         if !is_kept {
             ctx.tasks.run_once(tasks::LEASE).await?;
@@ -195,16 +205,17 @@ async fn take(ctx: &Context, old: Assignment, terms: Terms) -> Result<()> {
         Ok(())
     };
     let added = added.await;
-    held::lock(ctx).await.wants_lease = false;
+    held::want_lease(ctx, false);
     added
 }
 
 /// Adds an address without a quorum, if the operator has vouched that the other hosts are off.
 async fn take_if_forced(ctx: &Context, old: Assignment, floating: &Floating) -> Result<()> {
     let terms = terms(ctx, floating, old.is_kept);
+    let is_forced = held::lease(ctx).is_forced;
     let mut held = held::lock(ctx).await;
 
-    if held.lease.is_forced && !held.has(&terms) { held.insert(ctx, terms).await } else { Ok(()) }
+    if is_forced && !held.has(&terms) { held.insert(ctx, terms).await } else { Ok(()) }
 }
 
 /// Removes an address from this host, and only then gives it to a successor or to no member.
