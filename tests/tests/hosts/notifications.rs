@@ -113,9 +113,9 @@ fn a_failed_backup_reaches_alertmanager_and_a_mail_server_with_tls() -> Result<(
     let url = Repository::create(&mailbox.folder.join("repository"))?.url();
     offsite::add_target(host, "far", &url, "")?;
     run("lxc notification target create alerts alertmanager url=http://127.0.0.1:9093 delay=0
-        lxc storage volume create local data
-        mv repository away; ! lxc backup create far --volume local/data")?;
-    run_task(host, "warnings")?;
+        mv repository away
+        lxc storage volume create local data backups.target=far backups.schedule=@yearly")?;
+    run_task(host, "backups")?;
     mailbox.wait_for("Subject: [lxd] Backup or snapshot problem: data on node1")?;
     let labels = &wait_for_alerts(host, 1)?[0]["labels"];
     ensure!(labels["severity"] == "warning" && labels["member"] == "node1", "{labels}");

@@ -2,8 +2,8 @@
 
 use crate::app::replicas::scope::{self, Scope};
 use crate::db::Tx;
-use crate::db::tables::members::Member;
-use crate::db::tables::{failovers, instances};
+use crate::db::tables::members::{Member, State};
+use crate::db::tables::{evacuations, failovers, instances};
 use crate::error::Result;
 use jiff::{SignedDuration, Timestamp};
 use shared_api::notifications::{Affected, Alert};
@@ -16,10 +16,11 @@ pub(super) const TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 
 /// An offline member.
 pub(super) struct Loss {
-    pub member: Member,
     pub alert: Alert,
     /// Whether the cluster is expected to fail over more of its instances.
     pub awaits_failover: bool,
+    /// Whether an evacuation has ended before the loss, and left nothing to fail over.
+    pub is_planned: bool,
 }
 
 /// The prospect of an instance that is still on its offline member.
@@ -36,6 +37,9 @@ impl Loss {
         let name = &member.name;
         let since = member.heartbeat.unwrap_or_default();
         let moved = failed_over(tx, member, since - TOLERANCE)?;
+        let is_planned = member.state == State::Evacuated
+            && evacuations::mode(tx, member.id)?.is_none()
+            && moved.is_empty();
 
         let mut rows = instances::on_member(tx, member.id)?;
         rows.retain(|row| row.state == instances::State::Ready);
@@ -72,7 +76,7 @@ impl Loss {
             advice,
             ..Alert::default()
         };
-        Ok(Self { member: member.clone(), alert, awaits_failover: has(Prospect::Automatic) })
+        Ok(Self { alert, is_planned, awaits_failover: has(Prospect::Automatic) })
     }
 }
 

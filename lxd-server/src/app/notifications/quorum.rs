@@ -2,6 +2,7 @@
 
 use super::news;
 use super::sending::{self, BackOff, REPEAT};
+use crate::app::replicas::terms::Terms;
 use crate::context::Context;
 use crate::db::Status;
 use crate::db::tables::members::{self, Member};
@@ -12,7 +13,7 @@ use base::clock;
 use base::id::{MemberId, NotificationTargetId};
 use futures::FutureExt;
 use shared_api::config::notification::Filter;
-use shared_api::notifications::{Alert, Kind};
+use shared_api::notifications::{Alert, Kind, Message};
 use shared_api::warnings::Severity;
 use std::time::{Duration, Instant};
 use tokio_util::task::AbortOnDropHandle;
@@ -31,6 +32,8 @@ struct Report {
     target: NotificationTargetId,
     alert: Alert,
     sender: AbortOnDropHandle<()>,
+    /// The message about the end, which keeps its id if its write is repeated.
+    end: Option<Message>,
 }
 
 impl Watch {
@@ -53,13 +56,17 @@ impl Watch {
             return Ok(());
         }
 
+        // An outage that stops instances is reported, however long the delay of a target is.
+        let timing = ctx.db.read_local(Terms::read).await?.timing;
+        let harmless = timing.lease.saturating_sub(timing.shutdown);
+
         for target in targets.iter().filter(|target| target.kind != Kind::Heartbeat) {
-            let is_due = outage >= Filter::of(&target.config).delay.max(OUTAGE_MIN);
+            let is_due = outage >= Filter::of(&target.config).delay.min(harmless).max(OUTAGE_MIN);
             if is_due && self.reports.iter().all(|report| report.target != target.id) {
                 let alert = describe(status, &ctx.db.read_local(members::list).await?, outage);
                 let work = keep_sending(ctx.clone(), target.clone(), alert.clone());
                 let sender = AbortOnDropHandle::new(tokio::spawn(work.boxed()));
-                self.reports.push(Report { target: target.id, alert, sender });
+                self.reports.push(Report { target: target.id, alert, sender, end: None });
             }
         }
         Ok(())
@@ -68,11 +75,12 @@ impl Watch {
     /// Queues the end of the outage. This also informs the receivers that were unreachable during it.
     async fn end(&mut self, ctx: &Context) -> Result<()> {
         self.since = None;
-        while let Some(Report { target, alert, sender }) = self.reports.last() {
-            let message = sending::message(ctx, vec![news::resolved(alert)]);
-            ctx.db.write_idempotent(|tx| notifications::enqueue(tx, *target, &message)).await?;
-
+        while let Some(Report { target, alert, sender, end }) = self.reports.last_mut() {
             sender.abort();
+
+            let message =
+                end.get_or_insert_with(|| sending::message(ctx, vec![news::resolved(alert)]));
+            ctx.db.write_idempotent(|tx| notifications::enqueue(tx, *target, message)).await?;
             self.reports.pop();
         }
         Ok(())

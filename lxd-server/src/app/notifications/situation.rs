@@ -48,10 +48,10 @@ impl Situation {
     }
 
     pub(super) fn alerts(&self, now: Timestamp) -> Vec<Open> {
-        let losses = self.losses.iter().map(|loss| Open {
-            alert: loss.alert.clone(),
-            is_muted: loss.member.state == State::Evacuated,
-        });
+        let losses = self
+            .losses
+            .iter()
+            .map(|loss| Open { alert: loss.alert.clone(), is_muted: loss.is_planned });
         let warnings = self.warnings.iter().map(|warning| Open {
             alert: alert(warning),
             is_muted: warning.status == api::Status::Acknowledged
@@ -82,7 +82,7 @@ impl Situation {
     fn follows_from_loss(&self, warning: &Warning, now: Timestamp) -> bool {
         let explains = |member: &Member| match member.heartbeat {
             Some(returned) if member.online => now < returned + RECOVERY,
-            Some(lost) => (lost - TOLERANCE..lost + AFTERMATH).contains(&warning.last_seen_at),
+            Some(lost) => warning.last_seen_at >= lost - TOLERANCE && now < lost + AFTERMATH,
             None => false,
         };
         warning.kind == health::NOT_PROTECTED && self.members.iter().any(explains)
