@@ -179,13 +179,13 @@ pub fn of_volumes(tx: &mut Tx<'_>, volumes: &[Volume]) -> Result<Vec<Snapshot<Sa
     Ok(found)
 }
 
-/// Returns the snapshots of all instances whose profiles, devices or ids of volumes contain a text.
+/// Returns the snapshots of all instances whose keys, profiles, devices or ids of volumes contain a text.
 pub fn mentioning(tx: &mut Tx<'_>, text: &str) -> Result<Vec<Placed>> {
     let query = "SELECT snapshots.id, instance, projects.name, node_id
         FROM storage_volumes_snapshots AS snapshots
             JOIN instances ON instances.id = storage_volume_id
             JOIN projects ON projects.id = project_id
-        WHERE instr(json_extract(instance, '$.profiles', '$.devices', '$.volumes'), ?) > 0
+        WHERE instr(json_extract(instance, '$.profiles', '$.devices', '$.volumes', '$.config'), ?) > 0
         ORDER BY snapshots.id";
     let quoted = serde_json::to_string(text).context("write a name")?;
     let query = sqlx::query(query).bind(quoted.trim_matches('"'));
