@@ -117,7 +117,7 @@ pub fn switch(folder: &Path) -> Result<Namespace> {
     Ok(Namespace::existing(State::running(folder)?.entries[0].init))
 }
 
-/// Returns the mail that the hosts have sent to their switch. If there is none, this waits for the first.
+/// Returns the mail that the hosts have sent to their switch. This waits for the first one.
 pub fn mail(folder: &Path) -> Result<Vec<String>> {
     State::running(folder)?;
     let mailbox = Mailbox::in_folder(folder);

@@ -12,25 +12,28 @@ use shared_api::config::{Usage, tables, volume};
 /// The folders of the daemon that use configurations.
 const DAEMON: [&str; 4] = ["src/app", "host/src", "src/http", "src/peers"];
 /// The files of shared-api with functions that read keys for the daemon.
-const ACCESSORS: [&str; 11] = [
+const ACCESSORS: [&str; 13] = [
     "encryption.rs",
     "fan.rs",
     "floating.rs",
     "load_balancer.rs",
     "network.rs",
     "nic.rs",
+    "notification.rs",
     "ovn.rs",
+    "placement.rs",
     "pool.rs",
     "protect.rs",
     "replicas.rs",
     "target.rs",
 ];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 10] = [
+const CONSTANTS: [&str; 11] = [
     "../instances/identity.rs",
     "encryption.rs",
     "fan.rs",
     "instance.rs",
+    "placement.rs",
     "pool.rs",
     "project.rs",
     "protect.rs",

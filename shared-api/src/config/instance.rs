@@ -45,7 +45,7 @@ pub const KEYS: &[Key] = &[
     row(
         setting::instance::BOOT_AUTORESTART,
         Boolean,
-        "Whether to start again after a crash or a shutdown from inside",
+        "Whether to restart after a crash or an inside shutdown",
     ),
     key("boot.autostart", Boolean, "", "Whether to start with the server"),
     row(

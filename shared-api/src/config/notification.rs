@@ -8,7 +8,7 @@ use super::keys::Type::{OneOf, Text};
 use super::keys::{Key, check_options, key, row};
 use super::setting::notification::{DELAY, INTERVAL, LABEL, SEVERITY, TLS};
 use super::target::certificates;
-use super::{Effective, Invalid, Map};
+use super::{Effective, Invalid, Map, setting};
 use crate::notifications::Kind;
 use crate::warnings::Severity;
 
@@ -68,7 +68,7 @@ impl Filter {
         let config = Effective::notification(config);
         let projects = config.get(PROJECTS).split_terminator(',');
         Self {
-            delay: Duration::from_secs(config.parsed(DELAY)),
+            delay: Duration::from_secs(config.parsed(setting::notification::DELAY)),
             projects: projects.map(|name| name.trim().to_owned()).collect(),
             severity: match config.text(SEVERITY) {
                 "low" => Severity::Low,

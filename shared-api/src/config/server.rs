@@ -51,7 +51,7 @@ pub const KEYS: &[Key] = &[
     row(
         setting::server::CLUSTER_FAILOVER_TIME,
         Text(failover_time),
-        "Seconds from the loss of a member to its failover (5 to 300)",
+        "Seconds until a lost member fails over (5 to 300)",
     ),
     key(CLUSTER_ADDRESS, Text(member_address), "", "Address for the other members").local(),
     row(

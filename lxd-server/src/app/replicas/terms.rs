@@ -5,8 +5,7 @@ use crate::db::tables::{config, leases};
 use crate::error::Result;
 use jiff::Timestamp;
 use replicated_sqlite::leases::{Timing, with_margin};
-use shared_api::config::Effective;
-use shared_api::config::setting::server::{CLUSTER_FAILOVER_TIME, CLUSTER_HEALING_THRESHOLD};
+use shared_api::config::{Effective, setting};
 use std::time::Duration;
 
 /// The settings that are in effect. A member that is cut off keeps the lease of earlier terms.
@@ -23,11 +22,12 @@ impl Terms {
         let keys = config::all(tx)?;
         let seconds = |key| Duration::from_secs(Effective::server(&keys).parsed(key));
 
-        let chosen = Timing::new(seconds(CLUSTER_FAILOVER_TIME));
+        let chosen = Timing::new(seconds(setting::server::CLUSTER_FAILOVER_TIME));
         let awaits_upgrade = chosen != Timing::default() && !leases::have_lengths(tx)?;
         let mut timing = if awaits_upgrade { Timing::default() } else { chosen };
 
-        let patience = seconds(CLUSTER_HEALING_THRESHOLD).saturating_sub(with_margin(timing.lease));
+        let patience = seconds(setting::server::CLUSTER_HEALING_THRESHOLD)
+            .saturating_sub(with_margin(timing.lease));
         timing.silence = timing.silence.max(patience);
         Ok(Self { timing, awaits_upgrade, suspension: leases::suspension(tx)? })
     }
@@ -60,7 +60,7 @@ mod tests {
     #[tokio::test]
     async fn other_lengths_wait_for_the_upgrade() {
         let db = testing::with_schema(&SCHEMA[..23]).await;
-        let terms = set(&db, CLUSTER_FAILOVER_TIME.name, "5").await;
+        let terms = set(&db, setting::server::CLUSTER_FAILOVER_TIME.name, "5").await;
         assert_eq!((terms.timing, terms.awaits_upgrade), (Timing::default(), true));
 
         let error =
@@ -71,10 +71,10 @@ mod tests {
     #[tokio::test]
     async fn the_healing_threshold_only_delays_the_fence() {
         let db = testing::database().await;
-        let timing = set(&db, CLUSTER_HEALING_THRESHOLD.name, "60").await.timing;
+        let timing = set(&db, setting::server::CLUSTER_HEALING_THRESHOLD.name, "60").await.timing;
         assert_eq!([timing.silence, timing.lease], [49, 10].map(Duration::from_secs));
 
-        let timing = set(&db, CLUSTER_FAILOVER_TIME.name, "300").await.timing;
+        let timing = set(&db, setting::server::CLUSTER_FAILOVER_TIME.name, "300").await.timing;
         assert_eq!([timing.silence, timing.lease], [3, 270].map(Duration::from_secs));
     }
 }

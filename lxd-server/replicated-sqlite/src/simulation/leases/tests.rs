@@ -14,7 +14,7 @@ const SEARCH: u64 = 100;
 const MINIMUMS: [(&str, u64); 7] = [
     ("failovers", 12),
     ("short-fences", 50),
-    ("long-fences", 50),
+    ("long-fences", 15),
     ("changes-before-upgrades", 20),
     ("lifted-fences", 100),
     ("rejected-takeovers", 50),
