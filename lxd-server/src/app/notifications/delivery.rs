@@ -87,7 +87,7 @@ async fn send_queue(ctx: &Context, target: &Target) -> Result<Option<Attempt>> {
         position = number;
         match last.insert(sending::send(ctx, target, &message).await) {
             Ok(()) => {
-                ctx.db.write_idempotent(|tx| notifications::dequeue(tx, target.id, number)).await?
+                ctx.db.write_idempotent(|tx| notifications::dequeue(tx, target.id, number)).await?;
             }
             Err(notify::Error::Rejected(_)) => {}
             Err(_) => break,
