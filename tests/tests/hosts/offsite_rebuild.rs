@@ -21,6 +21,8 @@ const OBJECTS: &str = "
     lxc network acl rule add open ingress action=allow
     lxc network create shopnet ipv4.address=10.77.0.1/24 ipv6.address=none security.acls=open
     lxc network forward create shopnet 192.0.2.7 target_address=10.77.0.7 --target node2
+    lxc network forward create shopnet 10.0.0.50 floating=true
+    lxc placement-group create apart policy=spread rigor=strict
     lxc protect create standard backups.target=former backups.keep=daily=14
     lxc profile set default user.site=old
     lxc project create shop -c protect.policy=standard -c limits.instances=2
@@ -58,7 +60,7 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
     run(&rack.hosts[2], &format!("echo loose >{LOOSE}"))?;
     run(&rack.hosts[0], BACKUPS)?;
     lost.into_iter().try_for_each(Daemon::kill)?;
-    rack.hosts[..3].iter_mut().for_each(Host::end);
+    rack.hosts[..3].iter_mut().try_for_each(Host::power_off)?;
 
     let _daemons = form(&rack.hosts[3..])?;
     let host = &rack.hosts[3];
@@ -80,6 +82,8 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
         ("/1.0/protection/policies/standard", "backups.target", "offsite"),
         ("/1.0/instances/web?project=shop", "backups.target", "offsite"),
         ("/1.0/notification-targets/chat", "projects", "shop"),
+        ("/1.0/placement-groups/apart", "policy", "spread"),
+        ("/1.0/networks/shopnet/forwards/10.0.0.50", "floating", "true"),
         ("/1.0/networks/shopnet", "security.acls", "open"),
         ("/1.0/networks/shopnet/forwards/192.0.2.7", "target_address", "10.77.0.7"),
     ] {
