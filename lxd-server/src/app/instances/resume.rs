@@ -229,7 +229,19 @@ async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
         // The daemon may have been killed before it had applied a change.
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         outages::end(ctx, id)?;
-        return apply::apply(ctx, id, None).await.and(Ok(false));
+        return match apply::apply(ctx, id, None).await {
+            // Its next start applies everything.
+            Err(error) if is_ending(ctx, id) => {
+                let name = &one.row.name;
+                tracing::warn!(
+                    instance = name,
+                    "An ending instance was not updated: {}",
+                    error.chain()
+                );
+                Ok(false)
+            }
+            applied => applied.and(Ok(false)),
+        };
     }
     if shutdown.exists() {
         // The daemon was killed while it stopped the containers.
@@ -243,6 +255,11 @@ async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
         return watch::clean_up(ctx, id).await.and(Ok(false));
     }
     starts_with_host(ctx, one).await
+}
+
+/// Returns whether a container has ended, or is about to end with the lease of the previous daemon.
+fn is_ending(ctx: &Context, id: InstanceId) -> bool {
+    !ctx.runtime.is_running(id) || ctx.runtime.mark(id).is_some() && !lease::is_held(ctx)
 }
 
 /// Returns whether a stopped instance has to start after the boot of its host.
