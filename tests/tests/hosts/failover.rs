@@ -42,8 +42,9 @@ fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
     wait_page(client)?;
     // The snapshots follow the first round.
     let holder = protection::wait_round(client, "web")?.replicas.remove(0).member;
-    let status = client.lxc(&["protect", "status", "--format", "csv"])?;
-    ensure!(status.contains("web") && status.contains(&holder), "{status}");
+    let status = client.sh("lxc protect status --format csv; test $? = 1")?;
+    ensure!(status.contains("AUTOMATIC") && status.contains(&holder), "{status}");
+    ensure!(status.contains(&format!("The forward {LISTEN} fails with")), "{status}");
 
     // No round can send the files that are written after the isolation.
     site.rack.isolate(0)?;
