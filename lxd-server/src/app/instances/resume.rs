@@ -230,7 +230,7 @@ async fn resume_one(ctx: &Context, one: &Expanded) -> Result<bool> {
         let _locked = ctx.jobs.lock([instance_lock(id)]).await;
         outages::end(ctx, id)?;
         return match apply::apply(ctx, id, None).await {
-            // Its next start applies everything.
+            // The next start of the instance applies all changes.
             Err(error) if is_ending(ctx, id) => {
                 let name = &one.row.name;
                 tracing::warn!(
