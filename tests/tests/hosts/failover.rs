@@ -43,7 +43,8 @@ fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
     // The snapshots follow the first round.
     let holder = protection::wait_round(client, "web")?.replicas.remove(0).member;
     let status = client.sh("lxc protect status --format csv; test $? = 1")?;
-    ensure!(status.contains("AUTOMATIC") && status.contains(&holder), "{status}");
+    ensure!(status.contains("web") && status.contains(&holder), "{status}");
+    ensure!(status.contains("AUTOMATIC"), "{status}");
     ensure!(status.contains(&format!("The forward {LISTEN} fails with")), "{status}");
 
     // No round can send the files that are written after the isolation.
