@@ -2,7 +2,7 @@
 
 use super::plan::{Step, Target};
 use super::survey::{self, Answer, Forecast, Owned};
-use crate::app::model::placement::Ratings;
+use crate::app::model::placement::{Groups, Ratings};
 use crate::app::owned::{self, Needs};
 use crate::app::replicas::scope::Scope;
 use crate::context::Context;
@@ -47,8 +47,13 @@ pub(super) struct Outlook<'a> {
 
 impl<'a> Outlook<'a> {
     /// Asks the owners and targets of these steps.
-    pub(super) async fn survey(ctx: &Context, members: &'a [Member], steps: &[Step]) -> Self {
-        let mut questions = questions(steps);
+    pub(super) async fn survey(
+        ctx: &Context,
+        members: &'a [Member],
+        steps: &[Step],
+        groups: &mut Groups,
+    ) -> Self {
+        let mut questions = questions(steps, groups);
         questions.retain(|node, _| members.iter().any(|one| one.id == *node && one.online));
         let answers = survey::ask_all(ctx, &questions).await;
 
@@ -235,7 +240,7 @@ fn unchecked(member: &str) -> String {
 }
 
 /// Returns the instances that each member has to examine. All owners are asked, because they know the outages.
-fn questions(steps: &[Step]) -> BTreeMap<MemberId, Vec<InstanceId>> {
+fn questions(steps: &[Step], groups: &mut Groups) -> BTreeMap<MemberId, Vec<InstanceId>> {
     let mut all: BTreeMap<MemberId, Vec<InstanceId>> = BTreeMap::new();
     for Step { scope, targets, .. } in steps {
         let id = scope.id();
@@ -243,8 +248,11 @@ fn questions(steps: &[Step]) -> BTreeMap<MemberId, Vec<InstanceId>> {
 
         let mut nodes = Vec::from_iter(targets.iter().map(|target| target.node));
         if scope.is_remote {
-            // Ids are random, so the instances spread over the members.
-            nodes.sort_by_key(|node| node.get() ^ id.get().cast_unsigned());
+            match groups.of(&scope.instance).map(|group| group.rate(&scope.instance.row.name)) {
+                Some(ratings) => nodes.sort_by_key(|node| (ratings.of(*node), *node)),
+                // Ids are random, so the instances spread over the members.
+                None => nodes.sort_by_key(|node| node.get() ^ id.get().cast_unsigned()),
+            }
             nodes.truncate(REMOTE_CHECKS);
         }
 

@@ -17,9 +17,6 @@ use shared_api::protection::PlannedFailover;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-/// The number of targets that check an instance in remote pools for its placement group.
-const GROUP_CHECKS: usize = 3;
-
 /// The failover of one instance.
 #[derive(Clone, Debug)]
 pub(super) struct Step {
@@ -107,14 +104,11 @@ pub(super) async fn plan(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) -> 
     });
 
     let mut groups = ctx.db.read_local(|tx| Groups::read(tx, None)).await?;
-    let unasked = Vec::from_iter(steps.iter_mut().map(|step| set_aside(step, &mut groups)));
-    let mut outlook = Outlook::survey(ctx, &members, &steps).await;
+    let mut outlook = Outlook::survey(ctx, &members, &steps, &mut groups).await;
 
     // Only one member fails at a time, so the steps of each owner start from the present places.
     let mut after_loss = HashMap::new();
-    for (step, unasked) in steps.iter_mut().zip(unasked) {
-        step.targets.extend(unasked);
-
+    for step in &mut steps {
         let instance = &step.scope.instance;
         let groups = after_loss.entry(instance.row.node).or_insert_with(|| groups.clone());
         let group = groups.of(instance);
@@ -169,18 +163,6 @@ fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
     };
     let reason = reason.to_owned();
     Step::new(scope, targets, reason)
-}
-
-/// Removes and returns the targets in remote pools that suit the placement group least, so that the survey asks the others.
-fn set_aside(step: &mut Step, groups: &mut Groups) -> Vec<Target> {
-    let instance = &step.scope.instance;
-    let Some(group) = groups.of(instance).filter(|_| step.scope.is_remote) else {
-        return Vec::new();
-    };
-
-    let ratings = group.rate(&instance.row.name);
-    step.targets.sort_by_key(|target| (ratings.of(target.node), target.node));
-    step.targets.split_off(GROUP_CHECKS.min(step.targets.len()))
 }
 
 #[cfg(test)]
