@@ -95,8 +95,7 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
             let mut movable = companions::movable(tx, &instance)?;
             movable.retain(|_, _| moves_volumes);
             let mode = mode_of(&instance, mode);
-            let mut needs = Needs::of(&instance.scope, &instance.config, &instance.devices)
-                .with_architecture(instance.row.architecture);
+            let mut needs = Needs::of_instance(&instance);
             needs.preferred = replicas::holders(tx, instance.row.id)?;
             needs.ratings = groups.rate(&instance).permissive();
 

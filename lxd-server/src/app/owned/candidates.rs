@@ -1,6 +1,7 @@
 //! The members that accept instances, and the choice among them.
 
 use super::memory;
+use crate::app::model::expand::Expanded;
 use crate::app::model::names::network_url;
 use crate::app::model::placement::Ratings;
 use crate::app::model::policy::Policy;
@@ -91,6 +92,12 @@ impl Needs {
             networks: devices.values().filter_map(|nic| scope.network_of(nic)).collect(),
             ..Self::default()
         }
+    }
+
+    /// Returns the pools, networks, memory and architecture of an existing instance.
+    pub(in crate::app) fn of_instance(instance: &Expanded) -> Self {
+        Self::of(&instance.scope, &instance.config, &instance.devices)
+            .with_architecture(instance.row.architecture)
     }
 
     /// Returns the hard limit of the memory in bytes.

@@ -75,7 +75,7 @@ impl<'a> Outlook<'a> {
         let starts = step.starts();
 
         let instance = &step.scope.instance;
-        let limit = Needs::of(&instance.scope, &instance.config, &instance.devices).memory();
+        let limit = Needs::of_instance(instance).memory();
         let used = self.owned(&step.scope).and_then(|owned| owned.memory);
         for target in &mut step.targets {
             target.forecast = self.forecast(&step.scope, target.node, starts);

@@ -117,9 +117,7 @@ pub(super) async fn steps(ctx: &Context, scopes: Vec<Scope>, if_tied: IfTied) ->
 
 /// Returns the requirements for a target. A service on a member with little memory is better than none.
 fn needs(scope: &Scope) -> Needs {
-    let instance = &scope.instance;
-    let needs = Needs::of(&instance.scope, &instance.config, &instance.devices);
-    needs.without_memory().with_architecture(instance.row.architecture)
+    Needs::of_instance(&scope.instance).without_memory()
 }
 
 /// Returns whether the names of an instance's volumes are free on a member.

@@ -149,9 +149,7 @@ impl View<'_> {
         let instance = &scope.instance;
         let row = &scope.instance.row;
         let policy = Policy::of(tx, &Caller::Daemon, &row.project)?;
-        let needs =
-            Needs::of(&instance.scope, &instance.config, &instance.devices).without_memory();
-        let needs = needs.with_architecture(row.architecture);
+        let needs = Needs::of_instance(instance).without_memory();
         let able = Vec::from_iter(candidates.able(&needs).filter(|one| one.is_allowed(&policy)));
 
         let owner = members.iter().find(|member| member.id == row.node);

@@ -65,7 +65,7 @@ fn describe(tx: &mut Tx<'_>, instance: &Expanded) -> Result<Instance> {
         name: row.name.clone(),
         node: row.node,
         group: instance.config.get(GROUP).cloned().unwrap_or_default(),
-        memory: needs(instance).memory().unwrap_or_default(),
+        memory: Needs::of_instance(instance).memory().unwrap_or_default(),
         holders: replicas::holders(tx, row.id)?,
         failed_over_from: failovers::of_instance(tx, row.id)?.pop().map(|last| last.node),
     })
@@ -80,15 +80,14 @@ fn may_move(
     shared: &[Object],
 ) -> Result<bool> {
     let row = &instance.row;
-    let needs = needs(instance);
+    let needs = Needs::of_instance(instance);
     let Some(member) = candidates.able(&needs).find(|one| one.id == node) else { return Ok(false) };
 
     // The restoration of its member moves an evacuated instance back.
     if row.config.contains_key(EVACUATED_FROM) || project_limits::require_permanent(row).is_err() {
         return Ok(false);
     }
-    let failovers = failovers::of_instance(tx, row.id)?;
-    if failovers.iter().any(|one| one.node == node && one.summary.pending) {
+    if failovers::is_pending(tx, row.id, node)? {
         return Ok(false);
     }
 
@@ -97,9 +96,4 @@ fn may_move(
         && member.is_allowed(&Policy::of(tx, &Caller::Daemon, &row.project)?)
         && check_substitutes(tx, member, instance).is_ok_and(|warnings| warnings.is_empty())
         && gets_volumes(tx, member, instance, "auto", &movable))
-}
-
-fn needs(instance: &Expanded) -> Needs {
-    Needs::of(&instance.scope, &instance.config, &instance.devices)
-        .with_architecture(instance.row.architecture)
 }
