@@ -75,6 +75,16 @@ pub(super) async fn first(ctx: &Context, floating: &Floating) -> Result<Assignme
     Ok(Assignment::new(floating.address, pick(floating, vec![best])?.node))
 }
 
+/// Returns the member that would take an address from its `present` one.
+pub(super) async fn successor(
+    ctx: &Context,
+    floating: &Floating,
+    present: MemberId,
+) -> Option<MemberId> {
+    let best = best(ctx, floating, |node| node != present).await;
+    best.ok().map(|best| best.node)
+}
+
 /// Returns the best one of the eligible members.
 ///
 /// # Errors

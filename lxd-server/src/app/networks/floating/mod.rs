@@ -85,11 +85,11 @@ pub async fn fail_over(ctx: &Context, fence: ExpiredFence, is_off: bool) -> Resu
 
     for old in lost {
         let successor = match ctx.db.read_local(|tx| find(tx, old.address)).await? {
-            Some(floating) => choice::best(ctx, &floating, |other| other != node).await.ok(),
+            Some(floating) => choice::successor(ctx, &floating, node).await,
             None => None,
         };
 
-        let new = successor.map(|successor| Assignment::new(old.address, successor.node));
+        let new = successor.map(|successor| Assignment::new(old.address, successor));
         let written = ctx.db.write_idempotent(|tx| match fence.holds(tx)? {
             true => floating_addresses::replace(tx, old, new),
             false => Err(Error::conflict("The member of the floating address has returned")),

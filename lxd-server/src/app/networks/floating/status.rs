@@ -107,7 +107,7 @@ async fn without_successor(ctx: &Context, floating: &Floating) -> Result<Option<
         return Ok(Some(format!("No member has the floating address {address}")));
     };
 
-    let is_other = |node| node != present.node;
-    let fails_over = !present.is_kept && choice::best(ctx, floating, is_other).await.is_ok();
+    let fails_over =
+        !present.is_kept && choice::successor(ctx, floating, present.node).await.is_some();
     Ok((!fails_over).then(|| format!("No other member would take the floating address {address}")))
 }

@@ -106,7 +106,7 @@ async fn leave_one(ctx: &Context, old: Assignment, otherwise: Otherwise) -> Resu
     let Some(floating) = ctx.db.read_local(|tx| super::find(tx, old.address)).await? else {
         return hand_over(ctx, old, None).await;
     };
-    match (successor(ctx, &floating).await, otherwise) {
+    match (choice::successor(ctx, &floating, old.node).await, otherwise) {
         (None, Otherwise::Keep) => take(ctx, old, terms(ctx, &floating, true)).await,
         (successor, _) => hand_over(ctx, old, successor).await,
     }
@@ -154,7 +154,7 @@ async fn follow(ctx: &Context, old: Assignment, floating: &Floating) -> Result<(
 
     let finding = choice::own_finding(ctx, floating).await?;
     if finding > Finding::LastResort {
-        return hand_over(ctx, old, successor(ctx, floating).await).await;
+        return hand_over(ctx, old, choice::successor(ctx, floating, old.node).await).await;
     }
 
     // If no failover is possible, a lease would only end the address when the other member fails.
@@ -248,11 +248,6 @@ async fn assign(ctx: &Context) -> Result<bool> {
     let has_unassigned = !reasons.is_empty();
     *status::reasons(ctx) = reasons;
     Ok(has_unassigned)
-}
-
-async fn successor(ctx: &Context, floating: &Floating) -> Option<MemberId> {
-    let best = choice::best(ctx, floating, |node| node != ctx.node.id()).await;
-    best.ok().map(|best| best.node)
 }
 
 async fn replace(ctx: &Context, old: Assignment, new: Option<Assignment>) -> Result<()> {
