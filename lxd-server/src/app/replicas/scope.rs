@@ -22,9 +22,6 @@ use shared_api::config::replicas::{Mode, Settings, tie_to_host};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The members, including witnesses, of the smallest cluster that keeps its quorum without one of them.
-const MEMBERS_MIN: usize = 3;
-
 /// An instance with everything that concerns its protection.
 #[derive(Clone, Debug)]
 pub(in crate::app) struct Scope {
@@ -141,7 +138,7 @@ pub(in crate::app) fn of(tx: &mut Tx<'_>, mut rows: Vec<Instance>) -> Result<Vec
     }
 
     let users = volume_users::users(tx, &customs.concat())?;
-    let is_small = members::schemas(tx)?.len() < MEMBERS_MIN;
+    let is_small = members::schemas(tx)?.len() < members::FAILOVER_MIN;
     let remote = if all.is_empty() { RemotePools::default() } else { RemotePools::read(tx)? };
 
     let scope = |(instance, customs): (Expanded, Vec<Volume>)| {

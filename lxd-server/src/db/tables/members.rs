@@ -10,6 +10,9 @@ use replicated_sqlite::SqliteRow;
 use sqlx::Row;
 use std::collections::BTreeMap;
 
+/// The members, including witnesses, of the smallest cluster that keeps its quorum without one of them.
+pub const FAILOVER_MIN: usize = 3;
+
 /// The value of `nodes_roles.role` for standbys.
 const STANDBY: i64 = 1;
 /// The value of `nodes_roles.role` for event hubs.

@@ -27,8 +27,6 @@ use tokio::time::sleep;
 
 /// Pause between two checks of the links, and between two attempts to assign an address.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The size of the smallest cluster that keeps its quorum after the loss of any member.
-const MEMBERS_FOR_FAILOVER: usize = 3;
 
 /// Locked while this member changes its assignments.
 const ASSIGNMENTS: Object = Object::only("the floating addresses of this member");
@@ -159,7 +157,7 @@ async fn follow(ctx: &Context, old: Assignment, floating: &Floating) -> Result<(
 
     // If no failover is possible, a lease would only end the address when the other member fails.
     let members = cache::list(ctx, |tx, _| members::list(tx)).await?;
-    let terms = terms(ctx, floating, members.len() < MEMBERS_FOR_FAILOVER);
+    let terms = terms(ctx, floating, members.len() < members::FAILOVER_MIN);
     if old.is_kept != terms.is_kept || !held::lock(ctx).await.has(&terms) {
         // The write causes another run.
         return take(ctx, old, terms).await;
