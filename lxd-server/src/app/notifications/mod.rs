@@ -13,6 +13,7 @@ mod sending;
 mod situation;
 pub mod targets;
 
+use crate::app::model::cache;
 use crate::context::Context;
 use crate::db::Changes;
 use crate::db::tables::notification_targets;
@@ -45,7 +46,7 @@ impl Notifier {
     }
 
     async fn notify(&mut self, ctx: &Context) -> Result<()> {
-        let read = ctx.db.read_local(notification_targets::list);
+        let read = cache::list(ctx, |tx, _| notification_targets::list(tx));
         let targets = self.changes.follow(read.boxed()).await?;
         self.has_targets = !targets.is_empty();
 
