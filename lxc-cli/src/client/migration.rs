@@ -1,6 +1,6 @@
 //! Copies between two servers. One waits with an operation and the other connects to it, or this program connects both.
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use serde_json::Value;
@@ -76,6 +76,15 @@ impl Client {
     pub(crate) async fn supports(&self, extension: &str) -> anyhow::Result<bool> {
         let server: Description = self.get(paths::API).await?;
         Ok(server.supports(extension))
+    }
+
+    /// Returns an error that names the `feature` if the server lacks its API extension.
+    pub(crate) async fn require(&self, extension: &str, feature: &str) -> anyhow::Result<()> {
+        ensure!(
+            self.supports(extension).await?,
+            "The server does not support {feature} (API extension \"{extension}\")"
+        );
+        Ok(())
     }
 }
 

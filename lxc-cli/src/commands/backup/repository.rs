@@ -1,6 +1,6 @@
 //! The requests that the commands send for one backup target.
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, bail};
 use serde::Serialize;
 use shared_api::offsite::{Backup, File, FilesPost, SOURCE};
 use shared_api::operations::Operation;
@@ -133,10 +133,5 @@ impl Failures {
 }
 
 pub(super) async fn check_supported(client: &Client) -> anyhow::Result<()> {
-    ensure!(
-        client.supports(extensions::BACKUP_TARGETS).await?,
-        "The server does not support backup targets (API extension \"{}\")",
-        extensions::BACKUP_TARGETS
-    );
-    Ok(())
+    client.require(extensions::BACKUP_TARGETS, "backup targets").await
 }

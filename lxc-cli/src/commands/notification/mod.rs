@@ -5,7 +5,6 @@ mod delete;
 mod list;
 mod test;
 
-use anyhow::ensure;
 use clap::{Args, Subcommand};
 use shared_api::config::Map;
 use shared_api::notifications::{Target, TargetPut};
@@ -87,10 +86,5 @@ impl Configured for Target {
 }
 
 async fn check_supported(client: &Client) -> anyhow::Result<()> {
-    ensure!(
-        client.supports(extensions::NOTIFICATIONS).await?,
-        "The server does not support notifications (API extension \"{}\")",
-        extensions::NOTIFICATIONS
-    );
-    Ok(())
+    client.require(extensions::NOTIFICATIONS, "notifications").await
 }

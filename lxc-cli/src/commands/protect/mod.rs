@@ -12,7 +12,6 @@ mod suspend;
 
 use std::io;
 
-use anyhow::ensure;
 use clap::{Args, Subcommand};
 use shared_api::config::Map;
 use shared_api::offsite::Kind;
@@ -174,10 +173,5 @@ pub(super) fn loss(seconds: u64) -> String {
 }
 
 async fn check_supported(client: &Client) -> anyhow::Result<()> {
-    ensure!(
-        client.supports(extensions::PROTECTION).await?,
-        "The server does not support policies, replicas and failover (API extension \"{}\")",
-        extensions::PROTECTION
-    );
-    Ok(())
+    client.require(extensions::PROTECTION, "policies, replicas and failover").await
 }
