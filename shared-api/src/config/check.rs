@@ -1,6 +1,7 @@
 //! Checks of single values. The errors are LXD's reasons.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use crate::expiry::Expiry;
@@ -48,6 +49,12 @@ pub(super) fn priority(value: &str) -> Checked {
 
 pub(super) fn size(value: &str) -> Checked {
     value.parse::<Size>().map(drop).map_err(|error| error.to_string())
+}
+
+pub(super) fn seconds(value: &str, range: RangeInclusive<u64>) -> Checked {
+    ensure(value.parse().is_ok_and(|count| range.contains(&count)), || {
+        format!("Value must be a number of seconds between {} and {}", range.start(), range.end())
+    })
 }
 
 pub(super) fn expiry(value: &str) -> Checked {

@@ -1,9 +1,8 @@
 //! The keys of notification targets. The senders check addresses, URLs and templates.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::check::{Checked, any, ensure};
+use super::check::{Checked, any, ensure, seconds};
 use super::keys::Type::{OneOf, Text};
 use super::keys::{Key, check_options, key, row};
 use super::setting::notification::{DELAY, INTERVAL, LABEL, SEVERITY, TLS};
@@ -111,10 +110,4 @@ fn line(value: &str) -> Checked {
 fn label(value: &str) -> Checked {
     line(value)?;
     ensure(value.len() <= LABEL_BYTES_MAX, || format!("Value exceeds {LABEL_BYTES_MAX} bytes"))
-}
-
-fn seconds(value: &str, range: RangeInclusive<u64>) -> Checked {
-    ensure(value.parse().is_ok_and(|count| range.contains(&count)), || {
-        format!("Value must be a number of seconds between {} and {}", range.start(), range.end())
-    })
 }

@@ -2,7 +2,7 @@
 
 pub use super::keys::Scope;
 
-use super::check::{any, ensure, expiry, interface, parse_bool, uint32};
+use super::check::{any, ensure, expiry, interface, parse_bool, seconds, uint32};
 use super::keys::Type::{Boolean, Integer, Size, Text};
 use super::keys::{Key, Suggestion, key, row};
 use super::{Map, ovn, setting};
@@ -50,7 +50,7 @@ pub const KEYS: &[Key] = &[
     key("backups.compression_algorithm", Text(compression), "gzip", "Compression of backups"),
     row(
         setting::server::CLUSTER_FAILOVER_TIME,
-        Text(failover_time),
+        Text(|value| seconds(value, 5..=300)),
         "Seconds until a lost member fails over (5 to 300)",
     ),
     key(CLUSTER_ADDRESS, Text(member_address), "", "Address for the other members").local(),
@@ -188,11 +188,6 @@ fn voters(value: &str) -> Result<(), String> {
 fn standbys(value: &str) -> Result<(), String> {
     let valid = (0..=5).contains(&number(value)?);
     ensure(valid, || "Value must be between 0 and 5".to_owned())
-}
-
-fn failover_time(value: &str) -> Result<(), String> {
-    let valid = value.parse().is_ok_and(|seconds: u64| (5..=300).contains(&seconds));
-    ensure(valid, || "Value must be a number of seconds between 5 and 300".to_owned())
 }
 
 fn threshold(value: &str) -> Result<(), String> {
