@@ -25,7 +25,7 @@ fn a_distant_member_changes_a_row_that_the_leader_keeps_changing() {
         // These writes have no conflicts, and must not use up the turn of the one that has.
         keep_incrementing(world, DISTANT, 1);
         keep_incrementing(world, DISTANT, 2);
-        pass(world, 300)?;
+        world.idle_for(300)?;
 
         world.call(DISTANT, |db| increment(db, 0).boxed())?;
         assert!(world.hosts[&DISTANT].db().unwrap().metrics().conflicts > 2);
@@ -43,9 +43,9 @@ fn a_stalled_stream_carries_a_transaction_once() {
         world.net.set(DISTANT, LEADER, |route| route.cut = Some(Cut::Hold));
         let db = world.hosts[&DISTANT].db().unwrap();
         world.hosts[&DISTANT].spawn(increment(db.clone(), 0).map(drop));
-        pass(world, 3_000)?;
+        world.idle_for(3_000)?;
         world.net.restore_links();
-        pass(world, 2_000)?;
+        world.idle_for(2_000)?;
 
         assert_eq!(db.metrics().transactions, 1);
         assert_eq!(leader.metrics().replays - before, 1);
@@ -77,12 +77,7 @@ fn create_group(world: &mut World, deadline: Duration) -> Verdict {
 
     let address = world.hosts[&DISTANT].address();
     world.call(LEADER, |db| async move { db.add_learner(DISTANT, &address).await }.boxed())?;
-    pass(world, 2_000)
-}
-
-fn pass(world: &mut World, milliseconds: u64) -> Verdict {
-    let end = world.now + milliseconds;
-    world.until("the time passes", |world| world.now >= end)
+    world.idle_for(2_000)
 }
 
 fn keep_incrementing(world: &World, member: NodeId, key: i64) {

@@ -335,6 +335,12 @@ impl World {
             .retain(|id, restarts| hosts.get(id).is_some_and(|host| host.restarts == *restarts));
     }
 
+    /// Steps until some time has passed.
+    pub(super) fn idle_for(&mut self, milliseconds: u64) -> Verdict {
+        let end = self.now + milliseconds;
+        self.until("the time passes", |world| world.now >= end)
+    }
+
     /// Steps until a condition holds.
     pub(super) fn until(&mut self, what: &str, condition: impl Fn(&Self) -> bool) -> Verdict {
         let end = self.now + RECOVERY;

@@ -115,11 +115,6 @@ impl World {
             .boxed()
         })
     }
-
-    fn idle_for(&mut self, time: u64) -> Verdict {
-        let end = self.now + time;
-        self.until("time passes", |world| world.now >= end)
-    }
 }
 
 async fn set_terms(db: Db, time: u64, suspended: u64) -> Result<(), Error> {
