@@ -11,7 +11,8 @@ use tokio::runtime::Runtime;
 const TARGETS: &str = "/1.0/notification-targets";
 const OPS: &str = "/1.0/notification-targets/ops";
 
-/// A web server that records the bodies of all requests. It only accepts those to `/up` without the word `huge`.
+/// A web server that records the bodies of all requests. At `/up`, it accepts those without the word `huge`. At
+/// `/recovering`, it rejects the first three. Other paths fail.
 struct Webhook {
     address: String,
     bodies: Arc<Mutex<Vec<Value>>>,
@@ -23,10 +24,13 @@ impl Webhook {
         let bodies = Arc::<Mutex<Vec<Value>>>::default();
         let record = Arc::clone(&bodies);
         let handler = move |uri: Uri, body: String| async move {
-            record.lock().unwrap().push(serde_json::from_str(&body).unwrap_or_default());
+            let mut bodies = record.lock().unwrap();
+            bodies.push(serde_json::from_str(&body).unwrap_or_default());
+
             match uri.path() {
                 "/up" if body.contains("huge") => StatusCode::PAYLOAD_TOO_LARGE,
-                "/up" => StatusCode::OK,
+                "/recovering" if bodies.len() <= 3 => StatusCode::BAD_REQUEST,
+                "/up" | "/recovering" => StatusCode::OK,
                 _ => StatusCode::SERVICE_UNAVAILABLE,
             }
         };
@@ -52,6 +56,19 @@ impl Webhook {
     fn received(&self, field: &str) -> Vec<Value> {
         self.bodies.lock().unwrap().iter().map(|body| body[field].clone()).collect()
     }
+
+    /// Returns the ids of all requests so far, and `notice` for those that report a rejection.
+    fn sequence(&self) -> Vec<Value> {
+        let name = |body: &Value| match body["alerts"][0]["type"] == "Notification rejected" {
+            true => json!("notice"),
+            false => body["id"].clone(),
+        };
+        self.bodies.lock().unwrap().iter().map(name).collect()
+    }
+}
+
+fn message(id: &str) -> Message {
+    Message { id: id.to_owned(), ..Message::default() }
 }
 
 fn field(client: &Client, name: &str) -> Value {
@@ -124,20 +141,37 @@ fn the_receiver_learns_of_messages_that_were_displaced_or_rejected() -> Outcome 
 
     let filled = one.ctx().db.write_idempotent(|tx| {
         let target = notification_targets::list(tx)?[0].id;
-        let mut enqueue = |id: &str| {
-            notifications::enqueue(tx, target, &Message { id: id.to_owned(), ..Message::default() })
-        };
-        ["old"; 101].into_iter().chain(["huge", "new"]).try_for_each(&mut enqueue)?;
+        for id in ["old"; 101].into_iter().chain(["huge", "new"]) {
+            notifications::enqueue(tx, target, &message(id))?;
+        }
         assert_eq!(notifications::count(tx, target)?, 100);
-        assert_eq!(notifications::next(tx, target, 0)?.unwrap().message.dropped, 3);
+        assert_eq!(notifications::first(tx, target)?.unwrap().message.dropped, 3);
 
         notifications::dequeue(tx, target, 100)
     });
     one.block_on(filled).unwrap();
 
     wait_until_eq(|| field(&one, "queued"), 0);
-    assert_eq!(webhook.received("id"), ["old", "huge", "new"]);
-    assert_eq!(webhook.received("dropped"), [0, 0, 1]);
+    assert_eq!(webhook.sequence(), ["old", "huge", "notice", "huge", "new"]);
+    assert!(webhook.received("text")[2].to_string().contains("has answered with 413"));
+    Ok(())
+}
+
+#[test]
+fn a_receiver_that_rejects_everything_for_a_while_gets_all_messages() -> Outcome {
+    let webhook = Webhook::start();
+    let [one] = cluster()?;
+    one.post(TARGETS, webhook.target("recovering"))?;
+
+    let filled = one.ctx().db.write_idempotent(|tx| {
+        let target = notification_targets::list(tx)?[0].id;
+        notifications::enqueue(tx, target, &message("old"))?;
+        notifications::enqueue(tx, target, &message("new"))
+    });
+    one.block_on(filled).unwrap();
+
+    wait_until_eq(|| field(&one, "status"), "working");
+    assert_eq!(webhook.sequence(), ["old", "notice", "old", "notice", "old", "new"]);
     Ok(())
 }
 

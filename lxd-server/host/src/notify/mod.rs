@@ -26,7 +26,7 @@ pub enum Error {
     Invalid { key: &'static str, reason: String },
     #[error("The secret \"{0}\" is missing; set it with \"lxc notification target set\"")]
     MissingSecret(&'static str),
-    /// The contents of this message are the cause, so another one may succeed.
+    /// The contents of this message may be the cause, so another one may succeed.
     #[error("{0}")]
     Rejected(String),
     #[error("{0}")]

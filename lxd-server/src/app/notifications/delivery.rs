@@ -8,7 +8,7 @@ use crate::error::Result;
 use futures::FutureExt;
 use host::notify;
 use shared_api::config::{Effective, setting};
-use shared_api::notifications::Kind;
+use shared_api::notifications::{Alert, Kind, Message};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -77,23 +77,45 @@ async fn send_all(ctx: &Context, target: &Target) -> Result<Option<Attempt>> {
     Ok(Some(last.unwrap_or(Ok(())).and(repeated)))
 }
 
-/// Empties a queue, and returns the last attempt. A rejected message stays until the receiver accepts a later one.
+/// Empties a queue in its order, and returns the last attempt.
 async fn send_queue(ctx: &Context, target: &Target) -> Result<Option<Attempt>> {
     let mut last = None;
-    let mut position = 0;
     while let Some(Queued { number, message }) =
-        ctx.db.read(|tx| notifications::next(tx, target.id, position)).await?
+        ctx.db.read(|tx| notifications::first(tx, target.id)).await?
     {
-        position = number;
-        match last.insert(sending::send(ctx, target, &message).await) {
-            Ok(()) => {
-                ctx.db.write_idempotent(|tx| notifications::dequeue(tx, target.id, number)).await?;
+        let mut attempt = sending::send(ctx, target, &message).await;
+
+        // Servers use the same replies for bad contents and for a blocked sender. Only an accepted notice tells the two
+        // apart, and the second attempt covers a server that has recovered in between.
+        if let Err(notify::Error::Rejected(reason)) = &attempt {
+            let notice = rejection_notice(ctx, &message, reason);
+            if sending::send(ctx, target, &notice).await.is_err() {
+                return Ok(Some(attempt));
             }
-            Err(notify::Error::Rejected(_)) => {}
-            Err(_) => break,
+            attempt = sending::send(ctx, target, &message).await;
         }
+
+        if !matches!(attempt, Ok(()) | Err(notify::Error::Rejected(_))) {
+            return Ok(Some(attempt));
+        }
+        ctx.db.write_idempotent(|tx| notifications::dequeue(tx, target.id, number)).await?;
+        last = Some(attempt);
     }
     Ok(last)
+}
+
+/// Returns a short message that reports a rejected one, without any of its contents.
+fn rejection_notice(ctx: &Context, rejected: &Message, reason: &str) -> Message {
+    let alert = Alert {
+        kind: "Notification rejected".to_owned(),
+        severity: rejected.alerts.iter().map(|alert| alert.severity).max().unwrap_or_default(),
+        since: rejected.date,
+        summary: "The receiver has rejected a notification".to_owned(),
+        message: reason.to_owned(),
+        advice: vec!["See the open problems: lxc warning list".to_owned()],
+        ..Alert::default()
+    };
+    Message { dropped: rejected.dropped, ..sending::message(ctx, vec![alert]) }
 }
 
 /// Waits for a message in the queue, or for the end of the target's period.

@@ -64,12 +64,12 @@ pub fn enqueue(tx: &mut Tx<'_>, target: NotificationTargetId, message: &Message)
     tx.execute(delete).context("drop old notifications").map(drop)
 }
 
-/// Returns the first message whose number exceeds `after`. It counts the undelivered ones before it as dropped.
-pub fn next(tx: &mut Tx<'_>, target: NotificationTargetId, after: i64) -> Result<Option<Queued>> {
+/// Returns the oldest message of a queue, with the number of those that were dropped before it.
+pub fn first(tx: &mut Tx<'_>, target: NotificationTargetId) -> Result<Option<Queued>> {
     let query = "SELECT number, message, number - delivered - 1
         FROM notification_messages JOIN notification_targets ON id = target_id
-        WHERE target_id = ? AND number > ? ORDER BY number LIMIT 1";
-    let row = tx.fetch_optional(sqlx::query(query).bind(target).bind(after));
+        WHERE target_id = ? ORDER BY number LIMIT 1";
+    let row = tx.fetch_optional(sqlx::query(query).bind(target));
     let Some(row) = row.context("read the notifications")? else { return Ok(None) };
 
     let dropped = row.get::<i64, _>(2).unsigned_abs();
