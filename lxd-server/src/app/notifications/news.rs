@@ -19,6 +19,14 @@ pub(super) struct News {
 
 /// Compares the `open` alerts with the `known` ones. The end of a `withheld` alert is reported although its start was not.
 pub(super) fn compare(open: &[&Open], filter: &Filter, known: &Alerts, withheld: &Alerts) -> News {
+    // The filter may have lost projects since these alerts were selected.
+    let restrict = |alerts: &Alerts| -> Alerts {
+        let wanted = alerts.values().filter_map(|alert| of_projects(filter, alert.clone()));
+        wanted.map(|alert| (key(&alert), alert)).collect()
+    };
+    let known = restrict(known);
+    let withheld = restrict(withheld);
+
     let mut changes = Vec::new();
     let mut announced = Alerts::new();
     for Open { alert, is_muted } in open {
@@ -57,13 +65,18 @@ pub(super) fn resolved(alert: &Alert) -> Alert {
 }
 
 /// Returns the part of an alert that passes a filter.
-fn select(filter: &Filter, mut alert: Alert) -> Option<Alert> {
+fn select(filter: &Filter, alert: Alert) -> Option<Alert> {
+    of_projects(filter, alert).filter(|alert| alert.severity >= filter.severity)
+}
+
+/// Returns the part of an alert that concerns the projects of a filter.
+fn of_projects(filter: &Filter, mut alert: Alert) -> Option<Alert> {
     let is_wanted =
         |project: &String| filter.projects.is_empty() || filter.projects.contains(project);
     alert.instances.retain(|instance| is_wanted(&instance.project));
 
     let is_concerned = is_wanted(&alert.project) || !alert.instances.is_empty();
-    (is_concerned && alert.severity >= filter.severity).then_some(alert)
+    is_concerned.then_some(alert)
 }
 
 /// Returns whether a change is a failover that the alert about its member lists, or only the expiry of its warning.
@@ -144,5 +157,20 @@ mod tests {
         assert_eq!(select(&filter, loss(&["bank", "shop"]).alert), Some(loss(&["shop"]).alert));
         assert_eq!(select(&filter, loss(&["bank"]).alert), None);
         assert_eq!(select(&filter, open("full", High).alert), None);
+    }
+
+    #[test]
+    fn a_narrower_filter_withdraws_the_alerts_of_other_projects() {
+        let filter = Filter::of(&[("projects".to_owned(), "shop".to_owned())].into());
+        let all = [&loss(&["bank", "shop"]), &open("full", High)];
+        let known = &mut Alerts::new();
+        announce(known, &all);
+
+        let unchanged = compare(&all, &filter, known, &Alerts::new());
+        assert_eq!(unchanged.changes, []);
+        assert_eq!(Vec::from_iter(unchanged.announced.into_values()), [loss(&["shop"]).alert]);
+
+        let ended = compare(&[], &filter, known, known);
+        assert_eq!(ended.changes, [resolved(&loss(&[]).alert)]);
     }
 }
