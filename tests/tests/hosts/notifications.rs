@@ -18,17 +18,19 @@ const CREATE_MAIL: &str =
     "lxc notification target create ops smtp server=10.0.0.250 to=ops@example.com";
 const PASSWORD: &str = "tr0ub4dor-and-3";
 
-/// Creates the certificate of the mail server.
+/// Creates the certificate of the mail server and of Alertmanager.
 const CERTIFICATE: &str = "
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mail -keyout key -out ca \
-        -addext subjectAltName=IP:10.0.0.250 -addext basicConstraints=CA:FALSE
+        -addext subjectAltName=IP:10.0.0.250,IP:127.0.0.1 -addext basicConstraints=CA:FALSE
     cat key ca >server.pem";
 
-/// Starts an Alertmanager that has neither peers nor receivers.
+/// Starts an Alertmanager that has neither peers nor receivers. It requires TLS and [`PASSWORD`].
 const ALERTMANAGER: &str = "
-    cd; echo '{route: {receiver: none}, receivers: [{name: none}]}' >alertmanager.yml
+    echo '{tls_server_config: {cert_file: ca, key_file: key},
+        basic_auth_users: {lxd: $2b$04$n8ZWHzRu2f9u2PctGBSSNep3xHEzvdRlDXSQClguwgBYcoq6Nrf9a}}' >web.yml
+    echo '{route: {receiver: none}, receivers: [{name: none}]}' >alertmanager.yml
     prometheus-alertmanager --config.file=alertmanager.yml --storage.path=alerts --cluster.listen-address= \
-        --web.listen-address=127.0.0.1:9093 >alertmanager.log 2>&1 &";
+        --web.config.file=web.yml --web.listen-address=127.0.0.1:9093 >alertmanager.log 2>&1 &";
 
 #[test]
 fn a_dead_leader_is_one_mail_and_the_loss_of_the_quorum_another() -> Result<()> {
@@ -96,24 +98,31 @@ fn a_failed_backup_reaches_alertmanager_and_a_mail_server_with_tls() -> Result<(
     let _cluster = Cluster::form(&rack)?;
 
     run(&format!("echo wrong | {CREATE_MAIL} delay=0 username=lxd password=-"))?;
-    for (keys, answer) in [
-        ("tls=starttls", "invalid peer certificate"),
-        ("tls.ca=- <ca", "(535)"),
-        ("password=- <password", "has accepted the test"),
-        ("server=10.0.0.250:25", "STARTTLS is not supported"),
-        ("server=10.0.0.250 tls=implicit", "has accepted the test"),
+    run(
+        "echo wrong | lxc notification target create alerts alertmanager url=https://127.0.0.1:9093 \
+        delay=0 username=lxd password=-",
+    )?;
+    wait_for_alerts(host, 0)?;
+
+    for (name, keys, answer) in [
+        ("ops", "tls=starttls", "invalid peer certificate"),
+        ("ops", "tls.ca=- <ca", "(535)"),
+        ("ops", "password=- <password", "has accepted the test"),
+        ("ops", "server=10.0.0.250:25", "STARTTLS is not supported"),
+        ("ops", "server=10.0.0.250 tls=implicit", "has accepted the test"),
+        ("alerts", "label=site", "invalid peer certificate"),
+        ("alerts", "tls.ca=- <ca", "401 Unauthorized"),
+        ("alerts", "password=- <password", "has accepted the test"),
     ] {
         let output = run(&format!(
-            "lxc notification target set ops {keys}; lxc notification target test ops 2>&1 || true"
+            "lxc notification target set {name} {keys}; lxc notification target test {name} 2>&1 || true"
         ))?;
-        ensure!(output.contains(answer), "{keys}: {output}");
+        ensure!(output.contains(answer), "{name} {keys}: {output}");
     }
 
-    wait_for_alerts(host, 0)?;
     let url = Repository::create(&mailbox.folder.join("repository"))?.url();
     offsite::add_target(host, "far", &url, "")?;
-    run("lxc notification target create alerts alertmanager url=http://127.0.0.1:9093 delay=0
-        mv repository away
+    run("mv repository away
         lxc storage volume create local data backups.target=far backups.schedule=@yearly")?;
     run_task(host, "backups")?;
     mailbox.wait_for("Subject: [lxd] Backup or snapshot problem: data on node1")?;
@@ -133,8 +142,9 @@ fn a_failed_backup_reaches_alertmanager_and_a_mail_server_with_tls() -> Result<(
 /// Waits until Alertmanager has this number of active alerts about the project `default`, and returns them.
 fn wait_for_alerts(host: &Host, count: usize) -> Result<Vec<Value>> {
     wait_until(&format!("Alertmanager has {count} alerts"), LIMIT, || {
+        let url = "https://127.0.0.1:9093/api/v2/alerts?filter=project=default";
         let body =
-            host.sh("curl --fail '127.0.0.1:9093/api/v2/alerts?filter=project=default'").ok()?;
+            host.sh(&format!("curl --fail --insecure --user lxd:{PASSWORD} '{url}'")).ok()?;
         serde_json::from_str(&body).ok().filter(|alerts: &Vec<Value>| alerts.len() == count)
     })
 }
