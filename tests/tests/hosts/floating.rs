@@ -75,9 +75,7 @@ fn an_address_is_checked_and_only_exposes_the_api_on_request() -> Result<()> {
     // Without a link, no member has the address.
     second.sh("ip link set peer down")?;
     answers.wait_for_silence()?;
-    wait_until("the leader warns", LIMIT, || {
-        first.sh("lxc query '/1.0/warnings?recursion=1' | grep 'has no link'").ok()
-    })?;
+    wait_for_warning(first, "has no link")?;
     second.sh("ip link set peer up")?;
     answers.wait_for(second)?;
     first.sh(&format!("lxc network forward unset {BRIDGE} {FLOATING} floating.parent"))?;
@@ -97,6 +95,53 @@ fn an_address_is_checked_and_only_exposes_the_api_on_request() -> Result<()> {
     }
     wait_until("both hosts answer", LIMIT, || answers.check().err())?;
     site.rack.finish()
+}
+
+#[test]
+fn an_address_that_the_kernel_rejects_is_handed_over() -> Result<()> {
+    let site = site("floating-rejected", 2)?;
+    let answers = Answers::watch(&site.rack, FLOATING)?;
+    let first = site.host(0);
+    let second = site.host(1);
+
+    // Linux disables IPv4 on an interface whose MTU falls below 68.
+    first.sh("ip link add lan type ifb && ip link set lan up arp on mtu 60")?;
+    first.sh(&format!(
+        "lxc network forward create {BRIDGE} {FLOATING} floating=true floating.parent=lan"
+    ))?;
+    wait_for_warning(first, "On node1: .*add the address")?;
+
+    second.sh("ip link add lan type ifb && ip link set lan up arp on")?;
+    answers.wait_for(second)?;
+    answers.check()?;
+    site.rack.finish()
+}
+
+#[test]
+fn a_host_does_not_answer_for_an_address_without_its_firewall_rules() -> Result<()> {
+    let site = site("floating-unfiltered", 2)?;
+    let answers = Answers::watch(&site.rack, FLOATING)?;
+    let first = site.host(0);
+    first.sh(&format!("lxc network forward create {BRIDGE} {FLOATING} floating=true"))?;
+    answers.wait_for(first)?;
+
+    for host in [site.host(1), first] {
+        host.sh("set -e; cp $(which nft) ~/nft; mount --bind /bin/false $(which nft); ~/nft flush ruleset")?;
+    }
+    wait_for_warning(first, "The firewall rules are missing")?;
+    answers.wait_for_silence()?;
+
+    first.sh("umount --lazy $(which nft)")?;
+    answers.wait_for(first)?;
+    first.sh("nft list ruleset | grep 'chain floating'")?;
+    answers.check()?;
+    site.rack.finish()
+}
+
+fn wait_for_warning(member: &Host, pattern: &str) -> Result<()> {
+    let find = format!("lxc query '/1.0/warnings?recursion=1' | grep '{pattern}'");
+    wait_until(&format!("the leader warns \"{pattern}\""), LIMIT, || member.sh(&find).ok())
+        .map(drop)
 }
 
 fn rejects_unusable_addresses(member: &Host) -> Result<()> {

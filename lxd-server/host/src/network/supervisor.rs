@@ -3,7 +3,7 @@
 use super::health::Check;
 use super::obstacles::{self, Firewalls};
 use super::watch::Watch;
-use super::{CheckedPort, Error, Network, Obstacle, Running, rules, together};
+use super::{CheckedPort, Error, Network, Obstacle, Running, floating, rules, together};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -91,6 +91,14 @@ impl Networks {
     pub async fn offline_backends(&self, network: &str) -> BTreeSet<CheckedPort> {
         let running = self.running.lock().await;
         running.get(network).map(|network| network.plan.offline.clone()).unwrap_or_default()
+    }
+
+    /// Returns whether the kernel has the rules of a network for a floating address.
+    pub async fn has_rules_for(&self, network: &str, address: IpAddr) -> bool {
+        let running = self.running.lock().await;
+        running.get(network).is_some_and(|Running { plan, .. }| {
+            floating::rules::include(&plan.traffic, address) && rules::exist(plan)
+        })
     }
 
     /// Returns the settings of the host that break the networks, or connections of other members to `member` and to the

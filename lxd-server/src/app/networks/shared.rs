@@ -1,6 +1,6 @@
 //! The state in memory for networks.
 
-use super::floating::{Held, Lease};
+use super::floating::{Held, Lease, Rejections};
 use super::ovn::host_side::Attempt;
 use super::ovn::northbound::Writer;
 use super::probe::steps::Probes;
@@ -26,6 +26,8 @@ pub(super) struct State {
     pub floating_lease: Mutex<Lease>,
     /// Whether a kept address waits for a lease.
     pub wants_lease: AtomicBool,
+    /// The floating addresses that the kernel has rejected.
+    pub rejections: Rejections,
     /// On the leader, the reasons why floating addresses have no member.
     pub unassigned: Mutex<BTreeMap<IpAddr, String>>,
     /// The open probes of measurements.

@@ -59,6 +59,11 @@ pub(in crate::network) fn input_chain(traffic: &Traffic) -> Option<Script> {
     })
 }
 
+/// Returns whether these rules include those for a floating address.
+pub(in crate::network) fn include(traffic: &Traffic, address: IpAddr) -> bool {
+    listeners(traffic).any(|listener| listener.address == address)
+}
+
 fn listeners(traffic: &Traffic) -> impl Iterator<Item = Listener> {
     let forwards = traffic.forwards.iter().map(|one| (&one.listen_address, &one.config));
     let balancers = traffic.load_balancers.iter().map(|one| (&one.listen_address, &one.config));

@@ -3,6 +3,7 @@
 use super::{Floating, targets};
 use crate::app::model::errors::host_error;
 use crate::app::model::{member, problems};
+use crate::app::networks::shared;
 use crate::context::Context;
 use crate::db::tables::floating_addresses::{self, Assignment};
 use crate::db::tables::members::{self, State};
@@ -33,7 +34,7 @@ pub struct Question {
 #[serde(rename_all = "kebab-case")]
 pub enum Finding {
     Suitable,
-    /// The member is evacuated, or its part of the network has a problem.
+    /// The member is evacuated, its part of the network has a problem, or its kernel has rejected the address before.
     LastResort,
     Unsuitable(String),
     /// No member may have the address, because it has another user.
@@ -173,8 +174,14 @@ async fn examine(ctx: &Context, floating: &Floating, probes: bool) -> Result<Fin
     }
 
     let is_active = member::own(ctx).await?.state == State::Member;
-    let has_network = problems::of(ctx).of_object(&floating.network_url()).is_none();
-    Ok(if is_active && has_network { Finding::Suitable } else { Finding::LastResort })
+    let finding = match problems::of(ctx).of_object(&floating.network_url()) {
+        Some(problem) if !floating.has_rules(ctx).await => {
+            Finding::Unsuitable(format!("The firewall rules are missing: {problem}"))
+        }
+        None if is_active => Finding::Suitable,
+        _ => Finding::LastResort,
+    };
+    Ok(finding.max(shared::state(ctx).rejections.finding(floating)))
 }
 
 /// Finds the interface for an address, and checks that this host can serve the address there.
@@ -202,17 +209,10 @@ async fn locate(ctx: &Context, addresses: &Addresses, floating: &Floating) -> Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use shared_api::config::floating::Settings;
 
     /// Returns the name of the chosen member, or the error. Only the last member has the target.
     fn choose<const N: usize>(findings: [Finding; N]) -> String {
-        let floating = Floating {
-            address: "192.0.2.50".parse().unwrap(),
-            network: String::new(),
-            url: String::new(),
-            settings: Settings::default(),
-            targets: BTreeSet::new(),
-        };
+        let floating = Floating::example();
         let candidates = findings.into_iter().zip(1..).map(|(finding, number)| Candidate {
             finding,
             lacks_target: number < N,

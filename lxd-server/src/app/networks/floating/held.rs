@@ -154,7 +154,16 @@ impl Held {
 
         for entry in self.entries.values_mut() {
             let expiry = if entry.terms.is_kept { Expiry::Never } else { leased };
-            result = result.and(entry.apply(&addresses, expiry).await);
+            let applied = entry.apply(&addresses, expiry).await;
+
+            // After a failed renewal, the address still serves for the rest of its lifetime.
+            let floating = &entry.terms.floating;
+            if let Err(error) = &applied
+                && !addresses.floating().contains(&floating.address)
+            {
+                shared::state(ctx).rejections.record(floating, host_error(error).chain());
+            }
+            result = result.and(applied);
         }
         result
     }

@@ -6,6 +6,7 @@
 
 mod choice;
 mod held;
+mod rejections;
 mod requests;
 mod status;
 mod targets;
@@ -14,6 +15,7 @@ mod task;
 pub use choice::{Finding, Question, answer};
 pub(super) use held::Held;
 pub use held::{Lease, follow_lease, needs_lease};
+pub(super) use rejections::Rejections;
 pub(super) use requests::{admit, check, wait_for_members};
 pub use status::{conditions, fragile_forwards};
 pub use task::{FloatingAddresses, Otherwise, leave};
@@ -74,6 +76,10 @@ impl Floating {
     fn network_url(&self) -> String {
         scoped::url(&self.network)
     }
+
+    async fn has_rules(&self, ctx: &Context) -> bool {
+        ctx.networks.has_rules_for(&self.network, self.address).await
+    }
 }
 
 /// Reassigns the addresses of a member whose lease has ended. If an operator vouches that its host `is_off`, this
@@ -125,4 +131,17 @@ async fn cached(ctx: &Context) -> Result<Arc<Vec<Floating>>> {
 
 fn find(tx: &mut Tx<'_>, address: IpAddr) -> Result<Option<Floating>> {
     Ok(all(tx)?.into_iter().find(|one| one.address == address))
+}
+
+#[cfg(test)]
+impl Floating {
+    fn example() -> Self {
+        Self {
+            address: "192.0.2.50".parse().unwrap(),
+            network: String::new(),
+            url: String::new(),
+            settings: Settings::default(),
+            targets: BTreeSet::new(),
+        }
+    }
 }

@@ -179,16 +179,11 @@ async fn follow(ctx: &Context, old: Assignment, floating: &Floating) -> Result<(
 /// Adds an address to this host. The database calls it kept for as long as it may outlast the lease.
 async fn take(ctx: &Context, old: Assignment, terms: Terms) -> Result<()> {
     let is_kept = terms.is_kept;
+    update_rules(ctx, &terms.floating).await?;
 
     // After this write, an earlier handover whose answer was lost can no longer take effect.
     let taken = old.renewed(old.is_kept || is_kept);
     replace(ctx, old, Some(taken)).await?;
-
-    // The rules depend on the members of the targets. The task for networks reports and repeats a failure.
-    let network = ctx.db.read_local(|tx| NETWORKS.by_name(tx, &terms.floating.network)).await?;
-    if let Some(network) = network.filter(|_| !ctx.stop.is_cancelled()) {
-        let _ = start::<Networks>(ctx, &network).boxed().await;
-    }
 
     held::want_lease(ctx, !is_kept);
     let added = async {
@@ -207,13 +202,31 @@ async fn take(ctx: &Context, old: Assignment, terms: Terms) -> Result<()> {
     added
 }
 
+/// Applies the rules of an address, which depend on the members of its targets.
+///
+/// # Errors
+/// The host has no rules for the address, so its own services would answer there. The task for networks reports and
+/// repeats other failures.
+async fn update_rules(ctx: &Context, floating: &Floating) -> Result<()> {
+    let network = ctx.db.read_local(|tx| NETWORKS.by_name(tx, &floating.network)).await?;
+    let Some(network) = network.filter(|_| !ctx.stop.is_cancelled()) else { return Ok(()) };
+
+    match start::<Networks>(ctx, &network).boxed().await {
+        Err(error) if !floating.has_rules(ctx).await => Err(error),
+        _ => Ok(()),
+    }
+}
+
 /// Adds an address without a quorum, if the operator has vouched that the other hosts are off.
 async fn take_if_forced(ctx: &Context, old: Assignment, floating: &Floating) -> Result<()> {
     let terms = terms(ctx, floating, old.is_kept);
     let is_forced = held::lease(ctx).is_forced;
-    let mut held = held::lock(ctx).await;
+    if !is_forced || held::lock(ctx).await.has(&terms) {
+        return Ok(());
+    }
 
-    if is_forced && !held.has(&terms) { held.insert(ctx, terms).await } else { Ok(()) }
+    update_rules(ctx, floating).await?;
+    held::lock(ctx).await.insert(ctx, terms).await
 }
 
 /// Removes an address from this host, and only then gives it to a successor or to no member.
