@@ -68,8 +68,8 @@ pub async fn download(
     match file.kind {
         FileKind::File => {}
         FileKind::Directory => {
-            // The tarball starts again after the directories were read, because restic can end it silently at an
-            // unreadable one.
+            // The tarball starts again once the directories are in restic's cache, because restic can end it silently
+            // at an unreadable one.
             drop(data);
             let loaded = access.repository.load_directories(&backup.id, stored).await;
             let loaded = check::observe(ctx, access, backup, loaded).await;

@@ -1,7 +1,7 @@
 //! Keeps the guard of this host and the reports in the database in step with the protected instances.
 //!
-//! An instance is under the guard before a report says so, and until a report says otherwise. The leader can therefore
-//! rely on the reports.
+//! A *mark* on the host makes the guard end an instance with the lease, and a *report* tells the leader about it. An
+//! instance is marked before a report says so, and until a report says otherwise, so the leader can rely on the reports.
 
 use super::takeover::Proof;
 use crate::app::instances::{self as app_instances, state};
