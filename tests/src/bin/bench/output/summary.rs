@@ -47,6 +47,8 @@ const TOPICS: &[Topic] = &[
             entry(Row::Cut).bar("Leader cut off"),
             entry(Row::ProtectedOutage).at(1),
             entry(Row::ProtectedOutage).at(50),
+            entry(Row::FloatingOutage),
+            entry(Row::FloatingHandover),
         ],
     },
     Topic {
