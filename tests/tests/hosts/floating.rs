@@ -119,7 +119,8 @@ fn an_address_that_the_kernel_rejects_is_handed_over() -> Result<()> {
 
 #[test]
 fn a_host_does_not_answer_for_an_address_without_its_firewall_rules() -> Result<()> {
-    let site = site("floating-unfiltered", 2)?;
+    let mut site = site("floating-unfiltered", 2)?;
+    site.rack.expect_error("Failed to run: nft -f -");
     let answers = Answers::watch(&site.rack, FLOATING)?;
     let first = site.host(0);
     first.sh(&format!("lxc network forward create {BRIDGE} {FLOATING} floating=true"))?;
