@@ -37,6 +37,7 @@ pub const SCHEMA: &[&str] = &[
     include_str!("../migrations/0026_floating_addresses.sql"),
     include_str!("../migrations/0027_placement_groups.sql"),
     include_str!("../migrations/0028_notifications.sql"),
+    include_str!("../migrations/0029_machines.sql"),
 ];
 
 /// The version of LXD whose API the daemon provides. Terraform's provider requires 5.0, and from 5.19 on, lxd-ui expects

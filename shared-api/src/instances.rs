@@ -2,6 +2,7 @@
 
 pub mod identity;
 mod instance_type;
+mod kind;
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,7 @@ use crate::null;
 use crate::operations::StatusCode;
 
 pub use instance_type::InvalidType;
+pub use kind::{InstanceKind, InvalidKind};
 
 /// The time of events that have never happened: `0001-01-01T00:00:00Z`.
 pub const NEVER: Timestamp = Timestamp::constant(-62_135_596_800, 0);
@@ -109,7 +111,7 @@ pub struct InstancesPost {
     pub name: String,
     pub source: InstanceSource,
     pub instance_type: String,
-    /// `container` or nothing.
+    /// The name of an [`InstanceKind`]. If it is empty, the source decides.
     #[serde(rename = "type")]
     pub kind: String,
     /// Whether to start the instance when it has been created.

@@ -7,6 +7,7 @@ use crate::app::owned::memory_report;
 use crate::db::tables::warnings::{self, Condition};
 use crate::db::tables::{instances, projects};
 use base::id::InstanceId;
+use shared_api::instances::InstanceKind;
 
 /// Makes `g` the only group of a member.
 fn assign(client: &Client, member: &str) -> Outcome {
@@ -210,6 +211,7 @@ fn an_instance_counts_once_while_it_is_created() -> Outcome {
             name: "slow",
             node: ctx.node.id(),
             architecture: 2,
+            kind: InstanceKind::Container,
             ephemeral: false,
             description: "",
             created: "",

@@ -3,6 +3,7 @@
 use shared_api::config::{
     Devices, Map, device, effect, instance, member, network, pool, project, server, volume, zone,
 };
+use shared_api::instances::InstanceKind;
 
 use crate::differences::{self, Item};
 
@@ -70,7 +71,10 @@ fn errors(scope: &str, config: &Map) -> Vec<String> {
         let mut device = config.clone();
         device.extend(pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
         let devices = Devices::from([("d".to_owned(), device)]);
-        vec![device::validate(&devices), effect::check(&Map::new(), &devices)]
+        vec![
+            device::validate(&devices),
+            effect::check(InstanceKind::Container, &Map::new(), &devices),
+        ]
     };
     let results = match scope.split_once(' ').unwrap_or((scope, "")) {
         ("Server", _) => {
@@ -79,7 +83,10 @@ fn errors(scope: &str, config: &Map) -> Vec<String> {
         }
         ("Device", kind) => of_device(&[("type", kind)]),
         ("GPU", kind) => of_device(&[("type", "gpu"), ("gputype", kind)]),
-        ("Instance", _) => vec![instance::validate(config), effect::check(config, &Devices::new())],
+        ("Instance", _) => vec![
+            instance::validate(config),
+            effect::check(InstanceKind::Container, config, &Devices::new()),
+        ],
         ("Member", _) => vec![member::validate(config)],
         ("NIC", "ovn") => {
             let mut nic = config.clone();

@@ -203,11 +203,11 @@ const COMMON: &[Key] =
     &[key("type", Text(any), "", "Type of the device"), key("user.*", Text(any), "", "Free text")];
 
 pub(super) const DISK: &[Key] = &[
-    key("boot.priority", Text(uint32), "", "Boot order of VMs, highest first").ignored(),
+    key("boot.priority", Text(uint32), "", "Boot order of VMs, highest first"),
     key("ceph.cluster_name", Text(any), "ceph", "Name of the Ceph cluster"),
     key("ceph.user_name", Text(any), "admin", "Name of the Ceph user"),
     key("initial.*", Text(any), "", "Initial key of the root volume").ignored(),
-    key("io.bus", Text(any), "", "Bus of the disk in VMs").ignored(),
+    key("io.bus", Text(any), "", "Bus in VMs: virtio-scsi, virtio-blk, nvme or usb"),
     key("io.cache", Text(any), "", "Caching of the disk in VMs").ignored(),
     key("io.threads", Text(uint32), "", "Threads for the disk in VMs").ignored(),
     key("limits.max", Text(any), "", "I/O limit in bytes/s or IOPS, for reads and writes"),
@@ -287,8 +287,8 @@ const MIG: &[Key] = &[
 const PCI: &[Key] = &[key("address", Text(pci_address), "", "PCI address").required()];
 
 const TPM: &[Key] = &[
-    key("path", Text(any), "", "Path in the instance"),
-    key("pathrm", Text(any), "", "Path of the resource manager in the instance"),
+    key("path", Text(any), "", "Path in a container").ignored(),
+    key("pathrm", Text(any), "", "Path of the resource manager in a container").ignored(),
 ];
 
 /// Accepts every configuration, for types whose keys are independent.
@@ -305,7 +305,7 @@ fn check_disk(config: &Map) -> Result<(), String> {
     let root = path == Some("/");
     let pool = value("pool").is_some();
     let remote = ["ceph:", "cephfs:"].iter().any(|start| source.starts_with(start));
-    let special = remote || source == "cloud-init:config";
+    let special = remote || source == super::machine::CLOUD_INIT_DISK;
     let ceph = value("ceph.cluster_name").or(value("ceph.user_name")).is_some();
     let rules: [(bool, &str); 11] = [
         (

@@ -3,8 +3,10 @@
 
 use super::device::{self, get};
 use super::keys::{Key, Type, Usage, matches};
+use super::machine;
 use super::proxy::{self, Endpoint};
 use super::{Devices, Effective, Invalid, Map, instance, is_true, nic, setting};
+use crate::instances::InstanceKind;
 
 /// Keys for the user IDs of unprivileged containers.
 const MAPPING: [&str; 4] =
@@ -16,6 +18,8 @@ const DEVICES: &[(&str, &[&str])] = &[
     (
         "disk",
         &[
+            "boot.priority",
+            "io.bus",
             "limits.max",
             "limits.read",
             "limits.write",
@@ -51,6 +55,7 @@ const DEVICES: &[(&str, &[&str])] = &[
         "usb",
         &["busnum", "devnum", "gid", "mode", "productid", "required", "serial", "uid", "vendorid"],
     ),
+    ("tpm", &[]),
     ("unix-char", UNIX),
     ("unix-block", UNIX),
     (
@@ -224,7 +229,13 @@ fn ignored_options(device: &Map) -> impl Iterator<Item = &str> {
 
 /// Rejects the first key or device that has no effect. The configuration includes that of the instance's profiles, and
 /// must be valid.
-pub fn check(config: &Map, devices: &Devices) -> Result<(), Invalid> {
+pub fn check(kind: InstanceKind, config: &Map, devices: &Devices) -> Result<(), Invalid> {
+    let config = &machine::applicable(kind, config);
+    match kind {
+        InstanceKind::Container => reject_tpm(devices)?,
+        InstanceKind::VirtualMachine => machine::check(config, devices)?,
+    }
+
     config.iter().try_for_each(|(key, value)| check_key(key, value))?;
     if get(config, "cluster.evacuate") == Some("live-migrate") {
         let text = "The value \"live-migrate\" of \"cluster.evacuate\" is not supported by this server yet";
@@ -273,6 +284,12 @@ fn check_key(name: &str, value: &str) -> Result<(), Invalid> {
     Err(Invalid::new(format_args!(
         "The configuration key \"{name}\" is not supported by this server yet"
     )))
+}
+
+fn reject_tpm(devices: &Devices) -> Result<(), Invalid> {
+    let reason = "Devices of type \"tpm\" are not supported in containers";
+    let found = devices.iter().find(|(_, device)| get(device, "type") == Some("tpm"));
+    found.map_or(Ok(()), |(name, _)| Err(invalid_device(name, reason)))
 }
 
 fn invalid_device(name: &str, reason: &str) -> Invalid {
@@ -410,7 +427,9 @@ mod tests {
         };
         let problem = |config: &[(&str, &str)], device: &[(&str, &str)]| {
             let devices = Devices::from([("d".to_owned(), map(device))]);
-            check(&map(config), &devices).err().map_or(String::new(), |error| error.to_string())
+            check(InstanceKind::Container, &map(config), &devices)
+                .err()
+                .map_or(String::new(), |error| error.to_string())
         };
         let nic = [("type", "nic"), ("network", "br0")];
         assert_eq!(problem(&[("limits.cpu", "1"), ("user.a", "b")], &nic), "");

@@ -6,6 +6,7 @@ use super::check::{any, ensure, expiry, hwaddr, interface, ipv4, ipv6, priority,
 use super::keys::Type::{Boolean, Integer, OneOf, Size, Text};
 use super::keys::{Key, Problem, key, row, validate as check_keys};
 use super::limits::{Allowance, Cpus, Memory};
+use super::machine;
 use super::{
     Effective, Invalid, Map, idmap, placement, protect, replicas, schedule, setting, snapshot_names,
 };
@@ -59,6 +60,12 @@ pub const KEYS: &[Key] = &[
         Integer,
         "Seconds to wait for it when the host stops",
     ),
+    key(
+        machine::BOOT_MODE,
+        OneOf(&["uefi-secureboot", "uefi-nosecureboot", "bios"]),
+        "uefi-secureboot",
+        "Firmware (VM)",
+    ),
     row(setting::instance::BOOT_STOP_PRIORITY, Integer, "Shutdown order, highest first"),
     key("cloud-init.network-config", Text(network_config), "", "Network configuration, in YAML"),
     key("cloud-init.ssh-keys.*", Text(ssh_key), "", "SSH key as USER:KEY, or none"),
@@ -99,8 +106,7 @@ pub const KEYS: &[Key] = &[
         OneOf(&["soft", "hard"]),
         "Strictness of limits.memory",
     ),
-    key("limits.memory.hugepages", Boolean, "false", "Whether to use huge pages (VM)")
-        .profile_only(),
+    key("limits.memory.hugepages", Boolean, "false", "Whether to use huge pages (VM)").ignored(),
     row(setting::instance::LIMITS_MEMORY_SWAP, Boolean, "Whether memory may be swapped out"),
     key("limits.memory.swap.priority", Text(priority), "10", "Resistance to swapping from 0 to 10")
         .ignored(),
@@ -136,7 +142,7 @@ pub const KEYS: &[Key] = &[
         "Host users and groups to map, such as both 1000 1000",
     ),
     key("raw.lxc", Text(raw_lxc), "", "Lines to add to the LXC configuration"),
-    key("raw.qemu", Text(any), "", "Arguments to add for QEMU (VM)").profile_only(),
+    key(machine::RAW_QEMU, Text(any), "", "Arguments to add for QEMU (VM)"),
     key("raw.qemu.conf", Text(any), "", "Changes to the QEMU configuration (VM)").profile_only(),
     key("raw.seccomp", Text(any), "", "Seccomp configuration that replaces the generated one")
         .profile_only(),
@@ -153,7 +159,8 @@ pub const KEYS: &[Key] = &[
     ),
     key(replicas::INTERVAL, Text(replicas::check_interval), "60s", "Time between two rounds"),
     key("security.agent.metrics", Boolean, "true", "Whether the agent reports metrics (VM)")
-        .profile_only(),
+        .ignored(),
+    row(setting::instance::SECURITY_CSM, Boolean, "Whether to boot with a BIOS (VM)"),
     row(setting::instance::SECURITY_DEVLXD, Boolean, "Whether /dev/lxd exists in the instance"),
     row(
         setting::instance::SECURITY_DEVLXD_IMAGES,
@@ -171,8 +178,7 @@ pub const KEYS: &[Key] = &[
         Boolean,
         "Whether to never shift file owners",
     ),
-    key("security.secureboot", Boolean, "true", "Whether to enforce secure boot (VM)")
-        .profile_only(),
+    row(setting::instance::SECURITY_SECUREBOOT, Boolean, "Whether to enforce secure boot (VM)"),
     key("security.syscalls.allow", Text(any), "", "System calls to allow, and no others")
         .profile_only(),
     key("security.syscalls.blacklist", Text(any), "", "Old name of security.syscalls.deny"),

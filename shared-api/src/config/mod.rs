@@ -17,6 +17,7 @@ pub mod keep;
 mod keys;
 pub mod limits;
 pub mod load_balancer;
+pub mod machine;
 pub mod member;
 pub mod metadata;
 pub mod network;

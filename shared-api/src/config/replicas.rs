@@ -51,7 +51,7 @@ pub fn tie_to_host(devices: &Devices) -> Option<String> {
         let kind = match (get("type")?, get("nictype")) {
             ("disk", _) if get("pool").is_none() && get("source").is_some() => "a path",
             ("nic", Some("physical" | "sriov")) => "a network interface",
-            ("disk" | "nic" | "none" | "proxy", _) => return None,
+            ("disk" | "nic" | "none" | "proxy" | "tpm", _) => return None,
             _ => "hardware",
         };
         Some(format!("Device \"{name}\" is {kind} of the host"))

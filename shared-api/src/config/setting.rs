@@ -114,6 +114,7 @@ settings! {
         LIMITS_MEMORY_SWAP: bool = ("limits.memory.swap", "true");
         NVIDIA_RUNTIME: bool = ("nvidia.runtime", "false");
         REPLICAS_COUNT: usize = ("replicas.count", "0");
+        SECURITY_CSM: bool = ("security.csm", "false");
         SECURITY_DEVLXD: bool = ("security.devlxd", "true");
         SECURITY_DEVLXD_IMAGES: bool = ("security.devlxd.images", "false");
         SECURITY_IDMAP_ISOLATED: bool = ("security.idmap.isolated", "false");
@@ -121,6 +122,7 @@ settings! {
         SECURITY_PRIVILEGED: bool = ("security.privileged", "false");
         SECURITY_PROTECTION_DELETE: bool = ("security.protection.delete", "false");
         SECURITY_PROTECTION_SHIFT: bool = ("security.protection.shift", "false");
+        SECURITY_SECUREBOOT: bool = ("security.secureboot", "true");
         SECURITY_SYSCALLS_INTERCEPT_MKNOD: bool = ("security.syscalls.intercept.mknod", "false");
         SECURITY_SYSCALLS_INTERCEPT_SETXATTR: bool = ("security.syscalls.intercept.setxattr", "false");
         SNAPSHOTS_SCHEDULE_STOPPED: bool = ("snapshots.schedule.stopped", "false");

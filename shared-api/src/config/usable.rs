@@ -18,6 +18,7 @@ use super::{
     Devices, Effective, Invalid, Map, Schedule, effect, idmap, interface_names, protect, setting,
     snapshot_names, syscalls,
 };
+use crate::instances::InstanceKind;
 
 /// The memory in which liblxc and a minimal init can start, in MiB.
 const MEMORY_MIN: u64 = 6;
@@ -117,9 +118,14 @@ pub fn check_devices(changed: &Devices) -> Result<(), Invalid> {
 
 /// Checks that the changed devices of an instance can be attached together with its others. The configuration and `all`
 /// include those of its profiles.
-pub fn check_together(config: &Map, all: &Devices, changed: &Devices) -> Result<(), Invalid> {
+pub fn check_together(
+    kind: InstanceKind,
+    config: &Map,
+    all: &Devices,
+    changed: &Devices,
+) -> Result<(), Invalid> {
     for (name, device) in all.iter().filter(|(name, _)| changed.contains_key(*name)) {
-        check_complete(config, name, device).map_err(|reason| failed(name, &reason))?;
+        check_complete(kind, config, name, device).map_err(|reason| failed(name, &reason))?;
         let own: HashSet<String> = claims(config, name, device).into_iter().collect();
         for (other, device) in all.iter().filter(|(other, _)| *other != name && !own.is_empty()) {
             if let Some(claim) =
@@ -132,10 +138,10 @@ pub fn check_together(config: &Map, all: &Devices, changed: &Devices) -> Result<
     Ok(())
 }
 
-/// Checks the options that a device only needs in a container.
-fn check_complete(config: &Map, name: &str, device: &Map) -> Checked {
+/// Checks the options that a device only needs in an instance.
+fn check_complete(kind: InstanceKind, config: &Map, name: &str, device: &Map) -> Checked {
     match get(device, "type") {
-        Some("disk") => ensure(get(device, "path").is_some(), || {
+        Some("disk") => ensure(kind.has_block_disks() || get(device, "path").is_some(), || {
             "Disks of containers require a \"path\"".to_owned()
         }),
         Some("nic") => {

@@ -101,7 +101,8 @@ fn devices_that_cannot_be_attached_are_rejected() {
         let mut all = old.clone();
         all.insert(name.to_owned(), device(words));
         let new = changed(&old, &all);
-        let checked = check_devices(&new).and_then(|()| check_together(&Map::new(), &all, &new));
+        let checked = check_devices(&new)
+            .and_then(|()| check_together(InstanceKind::Container, &Map::new(), &all, &new));
         assert_problem(checked, problem, words);
     }
 }

@@ -13,9 +13,11 @@ use crate::db::tables::snapshots::{Saved, Snapshot};
 use crate::error::{Error, Result};
 use base::id::InstanceId;
 use shared_api::config::instance::EVACUATED_FROM;
+use shared_api::config::machine;
 use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::{self, Changes, changed};
 use shared_api::config::{Devices, Map, interface_names};
+use shared_api::instances::InstanceKind;
 
 /// The keys and devices of an instance that is not stored yet.
 #[derive(Clone)]
@@ -29,24 +31,29 @@ pub(super) fn check_update(policy: &Policy, old: &Expanded, new: &Expanded) -> R
     let keys = changed(&old.config, &new.config);
     let mut devices = changed(&old.devices, &new.devices);
     check_values(&keys, &devices)?;
+    machine::check_own_keys(new.row.kind, &changed(&old.row.config, &new.row.config))
+        .map_err(Error::invalid)?;
 
     for name in keys.keys().filter_map(|key| interface_names::device_of(key)) {
         devices.extend(new.devices.get(name).map(|nic| (name.to_owned(), nic.clone())));
     }
-    usable::check_together(&new.config, &new.devices, &devices).map_err(Error::invalid)?;
+    usable::check_together(new.row.kind, &new.config, &new.devices, &devices)
+        .map_err(Error::invalid)?;
     policy.check(|rules| rules.check_schedule(Subject::Container(&new.row.name), &keys))
 }
 
 /// Checks a new instance: its own keys and devices, and all together with those of its profiles.
 pub(super) fn check_new(
     policy: &Policy,
+    kind: InstanceKind,
     name: &str,
     own: &Settings,
     expanded: &Settings,
 ) -> Result<()> {
     let Settings { config, devices } = expanded;
     check_values(&own.config, &own.devices)?;
-    usable::check_together(config, devices, devices).map_err(Error::invalid)?;
+    machine::check_own_keys(kind, &own.config).map_err(Error::invalid)?;
+    usable::check_together(kind, config, devices, devices).map_err(Error::invalid)?;
     policy.check(|rules| rules.check_schedule(Subject::Container(name), &own.config))
 }
 

@@ -33,6 +33,7 @@ use host::storage::volumes;
 use shared_api::architecture::Architecture;
 use shared_api::config::restrictions::Subject;
 use shared_api::config::{Devices, Map, device, effect, instance};
+use shared_api::instances::InstanceKind;
 use shared_api::instances::InstancesPost;
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
@@ -202,6 +203,11 @@ impl Draft {
         Ok(())
     }
 
+    /// Returns the type of the instance.
+    pub(super) fn kind(&self) -> Result<InstanceKind> {
+        self.request.kind.parse().map_err(Error::invalid)
+    }
+
     /// Returns the number of the architecture, which is this member's unless the request names another one.
     pub(super) fn architecture(&self) -> Result<i64> {
         match self.request.instance.architecture.as_str() {
@@ -273,11 +279,12 @@ pub(super) fn check_devices(
 /// Checks that the expanded configuration and devices of an instance have an effect, and that its project allows them.
 pub(super) fn check_rules(
     policy: &Policy,
+    kind: InstanceKind,
     name: &str,
     config: &Map,
     devices: &Devices,
 ) -> Result<()> {
-    effect::check(config, devices).map_err(Error::invalid)?;
+    effect::check(kind, config, devices).map_err(Error::invalid)?;
     policy.check(|rules| rules.check(Subject::Container(name), config, devices))
 }
 
@@ -303,7 +310,7 @@ pub(super) fn check_settings(
     let expand::Expanded { row, config, devices, .. } = changed;
     grants::check(tx, who, &row.project, Some(row.id), devices)?;
     let stored = check_devices(tx, &row.project, row.id, devices)?;
-    check_rules(&Policy::of(tx, who, &row.project)?, &row.name, config, devices)?;
+    check_rules(&Policy::of(tx, who, &row.project)?, row.kind, &row.name, config, devices)?;
 
     let holder = addresses::Holder::of(changed);
     addresses::check_fixed(tx, &holder, devices)?;

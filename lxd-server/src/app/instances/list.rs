@@ -179,7 +179,7 @@ pub(super) fn show(found: Expanded, states: &HashMap<InstanceId, HostState>) -> 
             status_code: status,
             last_used_at: last_used.unwrap_or(Timestamp::UNIX_EPOCH),
             location: row.member,
-            kind: "container".to_owned(),
+            kind: row.kind.to_string(),
             project: row.project,
         },
         backups: known.map(|known| known.backups.clone()).filter(|backups| !backups.is_empty()),

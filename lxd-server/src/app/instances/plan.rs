@@ -194,7 +194,7 @@ impl Planner<'_> {
         check_attached(tx, self.node, project, devices)?;
 
         let stored = create::check_devices(tx, project, *id, devices)?;
-        create::check_rules(&policy, name, config, devices)?;
+        create::check_rules(&policy, self.draft.kind()?, name, config, devices)?;
         Ok(stored)
     }
 
@@ -225,7 +225,8 @@ impl Planner<'_> {
         own.config.retain(|key, _| {
             !key.starts_with("image.") || request.instance.config.contains_key(key)
         });
-        admission::check_new(&Policy::of(tx, who, project)?, name, &own, &plan.expanded)?;
+        let policy = Policy::of(tx, who, project)?;
+        admission::check_new(&policy, self.draft.kind()?, name, &own, &plan.expanded)?;
         placement::check_name(tx, project, &plan.expanded.config)?;
         protect::check_names(tx, &own.config)
     }
@@ -246,6 +247,7 @@ impl Planner<'_> {
             project: basis.project.id,
             name,
             node: self.node,
+            kind: self.draft.kind()?,
             architecture: self.draft.architecture()?,
             ephemeral: request.instance.ephemeral,
             description: &request.instance.description,

@@ -224,8 +224,8 @@ fn check_devices<'a>(
 /// Checks the keys of an instance together with its devices. `changed` has the new devices of the profile.
 fn check_config(policy: &Policy, one: &Expanded, changed: &Devices) -> Result<()> {
     let Expanded { row, config, devices, .. } = one;
-    create::check_rules(policy, &row.name, config, devices)?;
-    usable::check_together(config, devices, changed).map_err(Error::invalid)
+    create::check_rules(policy, row.kind, &row.name, config, devices)?;
+    usable::check_together(row.kind, config, devices, changed).map_err(Error::invalid)
 }
 
 /// Stores the addresses that an instance lacks, and replaces those that are no longer valid.

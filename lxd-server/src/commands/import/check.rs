@@ -10,6 +10,7 @@ use crate::error::{Error, Result};
 use serde_json::Value;
 use shared_api::config::{acl, device, effect, instance, network, pool};
 use shared_api::config::{ovn, peer, project, server, volume, zone};
+use shared_api::instances::InstanceKind;
 use shared_api::instances::identity;
 use shared_api::networks::NetworkPeer;
 use shared_api::paths;
@@ -212,7 +213,7 @@ fn first_error(object: &Object, future: &Objects) -> Option<String> {
             .and_then(|()| effect::check_syscalls(config)),
         Kind::Instance => instance::validate(config)
             .and_then(|()| device::validate(devices))
-            .and_then(|()| effect::check(config, devices))
+            .and_then(|()| effect::check(InstanceKind::Container, config, devices))
             .and_then(|()| {
                 device::networks(devices).try_for_each(|(nic, network)| {
                     let id = objects::scoped_id(Kind::Network, &object.project, network, future);

@@ -6,6 +6,7 @@ use crate::error::{Error, ErrorContext, Result};
 use base::id::{InstanceId, MemberId, ProjectId};
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::{Devices, Map};
+use shared_api::instances::InstanceKind;
 use sqlx::{AssertSqlSafe, Row};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,6 +44,7 @@ pub struct Instance {
     pub node: MemberId,
     /// The name of its owner.
     pub member: String,
+    pub kind: InstanceKind,
     /// LXD's id of the architecture.
     pub architecture: i64,
     /// Whether it is deleted when it stops.
@@ -69,6 +71,7 @@ pub struct New<'a> {
     pub project: ProjectId,
     pub name: &'a str,
     pub node: MemberId,
+    pub kind: InstanceKind,
     pub architecture: i64,
     pub ephemeral: bool,
     pub description: &'a str,
@@ -91,7 +94,7 @@ fn select(condition: &str) -> String {
             {columns},
             (SELECT storage_pools.name FROM storage_volumes
                 JOIN storage_pools ON storage_pools.id = storage_pool_id
-            WHERE storage_volumes.id = instances.id)
+            WHERE storage_volumes.id = instances.id), instances.type
         FROM instances JOIN projects ON projects.id = project_id JOIN nodes ON nodes.id = node_id
         WHERE {condition} ORDER BY projects.name, instances.name"
     )
@@ -258,14 +261,19 @@ pub fn counts(tx: &mut Tx<'_>) -> Result<Vec<(MemberId, i64)>> {
 /// # Errors
 /// The name is in use.
 pub fn insert(tx: &mut Tx<'_>, new: &New<'_>) -> Result<()> {
+    if new.kind.needs_hypervisor() {
+        super::new_keys::require_machines(tx)?;
+    }
+
     let insert = "INSERT INTO instances (id, project_id, name, node_id, type, architecture, ephemeral, description,
             creation_date, state)
-        VALUES (?, ?, ?, ?, 0, ?, ?, ?, ?, 0) ON CONFLICT (project_id, name) DO NOTHING";
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, 0) ON CONFLICT (project_id, name) DO NOTHING";
     let insert = sqlx::query(insert)
         .bind(new.id)
         .bind(new.project)
         .bind(new.name)
         .bind(new.node)
+        .bind(new.kind as i64)
         .bind(new.architecture)
         .bind(new.ephemeral)
         .bind(new.description)
@@ -410,6 +418,7 @@ fn instance(row: &SqliteRow) -> Result<Instance> {
         name: row.get(2),
         node: row.get(3),
         member: row.get(4),
+        kind: InstanceKind::from_number(row.get(14)),
         architecture: row.get(5),
         ephemeral: row.get(6),
         description: row.get(7),

@@ -14,7 +14,10 @@ struct Step {
     probe: &'static str,
 }
 
-const STEPS: [Step; 5] = [
+/// The probe of the step for virtual machines.
+const MACHINES: &str = "INSERT INTO images (type) SELECT 0 WHERE 0";
+
+const STEPS: [Step; 6] = [
     Step {
         keys: &["replicas.", HEALING_THRESHOLD, REPLICAS_BANDWIDTH],
         probe: "INSERT INTO fences (node_id, number) SELECT 0, 0 WHERE 0",
@@ -34,6 +37,7 @@ const STEPS: [Step; 5] = [
     Step { keys: &["network.ovn."], probe: "INSERT INTO nodes_chassis (name) SELECT '' WHERE 0" },
     Step { keys: &["boot.autorestart"], probe: "INSERT INTO leases (node_id) SELECT 0 WHERE 0" },
     Step { keys: &[placement::GROUP], probe: "INSERT INTO placement_groups (id) SELECT 0 WHERE 0" },
+    Step { keys: &["boot.mode", "security.csm"], probe: MACHINES },
 ];
 
 /// Returns an error if a configuration has keys that not all members know yet. The others would reject every later change
@@ -46,6 +50,11 @@ pub(super) fn require_support(tx: &mut Tx<'_>, config: &Map) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns an error unless all members know virtual machines. The others would take one for a container.
+pub(super) fn require_machines(tx: &mut Tx<'_>) -> Result<()> {
+    tx.execute(MACHINES).map(drop).context("store the type")
 }
 
 /// Returns an error if interfaces have keys that not all members know yet. The others would start the instance without

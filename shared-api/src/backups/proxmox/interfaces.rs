@@ -6,6 +6,7 @@ use super::syntax::{Settings, scale};
 use super::{Container, Destination, Network, map};
 use crate::config::device::{self, get};
 use crate::config::{Devices, Map, effect, nic, usable};
+use crate::instances::InstanceKind;
 
 /// The names for a family of addresses, here and in the options of Proxmox.
 struct Family {
@@ -185,7 +186,7 @@ impl<'a> Interface<'a> {
 
         let single = Devices::from([(self.name.to_owned(), changed.clone())]);
         device::validate(&single).ok()?;
-        effect::check(&Map::new(), &single).ok()?;
+        effect::check(InstanceKind::Container, &Map::new(), &single).ok()?;
         usable::check_devices(&single).ok()?;
         if let Some(Network { kind, config }) = self.network {
             device::validate_on_network(self.name, &changed, kind, config).ok()?;

@@ -3,6 +3,7 @@
 use crate::db::tables::snapshots::Snapshot;
 use crate::error::{Error, Result};
 use shared_api::config::{Devices, Map, device, effect, instance};
+use shared_api::instances::InstanceKind;
 use shared_api::instances::InstancePut;
 use std::collections::BTreeSet;
 
@@ -89,7 +90,9 @@ fn remove_unsupported(config: &mut Map, devices: &mut Devices) -> Vec<Setting> {
 
     for (name, options) in devices {
         let single = Devices::from([(name.clone(), options.clone())]);
-        if device::validate(&single).is_ok() && effect::check(&Map::new(), &single).is_ok() {
+        if device::validate(&single).is_ok()
+            && effect::check(InstanceKind::Container, &Map::new(), &single).is_ok()
+        {
             continue;
         }
 
@@ -108,7 +111,8 @@ fn remove_unsupported(config: &mut Map, devices: &mut Devices) -> Vec<Setting> {
 
 fn is_supported(key: &str, value: &str) -> bool {
     let single = Map::from([(key.to_owned(), value.to_owned())]);
-    instance::validate(&single).is_ok() && effect::check(&single, &Devices::new()).is_ok()
+    instance::validate(&single).is_ok()
+        && effect::check(InstanceKind::Container, &single, &Devices::new()).is_ok()
 }
 
 /// Returns whether one of the patterns, which can end with `*`, matches an option.

@@ -17,6 +17,7 @@ use host::facts;
 use shared_api::config::instance::{self as keys, EVACUATED_FROM};
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances as api;
+use shared_api::instances::InstanceKind;
 use shared_api::instances::identity::BASE_IMAGE;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -123,6 +124,7 @@ fn insert_instance(
         node: chosen.node,
         architecture: described
             .map_or_else(facts::architecture_id, |it| facts::architecture_of(&it.architecture)),
+        kind: InstanceKind::Container,
         ephemeral: described.is_some_and(|it| it.ephemeral) && one.own_description().is_some(),
         description: described.map_or("", |it| it.description.as_str()),
         created: &described.map_or(chosen.now.clone(), |it| it.created_at.to_string()),
