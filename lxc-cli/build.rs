@@ -1,6 +1,7 @@
-//! Packs the relocations of `lxc` and `lxd`, which makes the programs smaller and their start faster.
+//! Packs the relocations of `lxc` and `lxd`, which makes the programs smaller and their start faster, and links
+//! `lxd-agent` statically.
 //!
-//! The option is not in `.cargo/config.toml`, because `cargo install` does not read that file.
+//! The options are not in `.cargo/config.toml`, because `cargo install` does not read that file.
 
 #![allow(clippy::disallowed_methods, reason = "the build depends on its host")]
 
@@ -15,6 +16,24 @@ fn main() {
     if env::var("HOST") == env::var("TARGET") && glibc() >= Some(GLIBC_MIN) {
         // Linkers that do not know the option ignore it.
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
+    }
+    if env::var("CARGO_PKG_NAME").is_ok_and(|name| name == "lxd-server") {
+        link_agent();
+    }
+}
+
+/// Makes `lxd-agent` independent of the guest's C library. Cargo cannot set `crt-static` for one program, so linker
+/// scripts that name the static archives take the place of the shared libraries.
+fn link_agent() {
+    let directory = env::var("OUT_DIR").expect("cargo sets the directory");
+    let script = "GROUP(-l:libc.a -l:libm.a -l:libgcc_eh.a -l:libgcc.a)";
+    for library in ["c", "dl", "gcc_s", "m", "pthread", "rt", "util"] {
+        std::fs::write(format!("{directory}/lib{library}.so"), script)
+            .expect("the directory is writable");
+    }
+
+    for argument in [&format!("-L{directory}"), "-static", "-no-pie", "-s"] {
+        println!("cargo::rustc-link-arg-bin=lxd-agent={argument}");
     }
 }
 

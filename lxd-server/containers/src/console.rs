@@ -8,7 +8,7 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-use rustix::fs::{Mode, OFlags, ResolveFlags, fstatfs, openat2};
+use rustix::fs::{Mode, OFlags, fstatfs};
 use rustix::stdio::stdin;
 
 use crate::container::Container;
@@ -77,12 +77,8 @@ pub(crate) fn send(id: &str, directory: &Path) -> Result<()> {
 
 /// Opens the container's end of the console.
 fn open_far(running: &Running) -> Result<OwnedFd> {
-    let _init = running.open_init()?;
-    let root = File::open(format!("/proc/{}/root", running.init))?;
     // The container can replace the file. Opening other devices could have an effect.
-    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-    let flags = OFlags::PATH | OFlags::CLOEXEC;
-    let far = openat2(&root, "dev/console", flags, Mode::empty(), resolve)?;
+    let far = running.open_file("dev/console", OFlags::PATH)?;
     if fstatfs(&far)?.f_type != DEVPTS {
         return Err(Error::other("/dev/console of the container is not a terminal"));
     }

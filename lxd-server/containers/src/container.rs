@@ -8,6 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::FileSystem;
 use crate::cgroup::{self, Cgroups};
 use crate::config::{self, Config};
 use crate::crash::Crash;
@@ -214,7 +215,11 @@ impl Container {
     pub fn statistics(&self) -> Result<Statistics> {
         let running = self.find()?;
         let statistics = Cgroups::of(running.monitor)?.statistics();
-        Ok(Statistics { cpus: running.cpus(), root: running.root()?, ..statistics })
+        Ok(Statistics {
+            cpus: running.cpus(),
+            root: FileSystem::root_of(running.init)?,
+            ..statistics
+        })
     }
 
     /// Kills the container because it has no lease. Fails if it has ended.

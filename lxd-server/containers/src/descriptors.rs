@@ -11,16 +11,21 @@ use rustix::net::{
 };
 
 /// Sends one or two files.
-pub(crate) fn send(socket: impl AsFd, files: &[BorrowedFd<'_>]) -> Result<()> {
+pub fn send(socket: impl AsFd, files: &[BorrowedFd<'_>]) -> Result<()> {
+    send_with(socket, 0, files)
+}
+
+/// Sends one or two files together with this byte.
+pub fn send_with(socket: impl AsFd, byte: u8, files: &[BorrowedFd<'_>]) -> Result<()> {
     let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(2))];
     let mut buffer = SendAncillaryBuffer::new(&mut space);
     buffer.push(SendAncillaryMessage::ScmRights(files));
-    sendmsg(socket, &[IoSlice::new(&[0])], &mut buffer, SendFlags::NOSIGNAL)?;
+    sendmsg(socket, &[IoSlice::new(&[byte])], &mut buffer, SendFlags::NOSIGNAL)?;
     Ok(())
 }
 
 /// Receives the files of [`send`]. Fails if the other end was closed without them.
-pub(crate) fn receive<const N: usize>(socket: impl AsFd) -> Result<[OwnedFd; N]> {
+pub fn receive<const N: usize>(socket: impl AsFd) -> Result<[OwnedFd; N]> {
     let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(2))];
     let mut buffer = RecvAncillaryBuffer::new(&mut space);
     let mut byte = [0];

@@ -78,7 +78,7 @@ fn run_program(arguments: &[&str]) -> Result<i32> {
     // Only children enter a process namespace.
     move_into_thread_name_spaces(container.init.as_fd(), Namespaces::PROCESS_ID)?;
     match container.cgroups.fork()? {
-        None => container.enter(&exec).map(|()| become_program(&exec)),
+        None => container.enter(&exec).map(|()| become_program(&exec, &[("container", "lxc")])),
         Some(pid) => {
             // The daemon notices when the program closes its streams.
             process::release_streams()?;
@@ -170,16 +170,7 @@ impl Target {
         if let Some((listener, supervisor)) = self.filter.load()?.zip(self.supervisor.as_ref()) {
             descriptors::send(supervisor, &[listener.as_fd()])?;
         }
-        setsid()?;
-        if exec.terminal {
-            ioctl_tiocsctty(stdin())?;
-        }
-        let [user, group] = [exec.user, exec.group];
-        let uid = Uid::from_raw(user);
-        let gid = Gid::from_raw(group);
-        set_thread_groups(&[])?;
-        set_thread_res_gid(gid, gid, gid)?;
-        set_thread_res_uid(uid, uid, uid)?;
+        adopt_identity(exec)?;
         // A change of the user resets this.
         set_parent_process_death_signal(Some(Signal::KILL))?;
         // The helper is outside the process namespace, so this process has no visible parent until the helper ends.
@@ -187,14 +178,29 @@ impl Target {
     }
 }
 
+/// Gives this process a session, and the terminal, user and group of a program.
+pub(crate) fn adopt_identity(exec: &Exec) -> Result<()> {
+    setsid()?;
+    if exec.terminal {
+        ioctl_tiocsctty(stdin())?;
+    }
+    let [user, group] = [exec.user, exec.group];
+    let uid = Uid::from_raw(user);
+    let gid = Gid::from_raw(group);
+    set_thread_groups(&[])?;
+    set_thread_res_gid(gid, gid, gid)?;
+    set_thread_res_uid(uid, uid, uid)?;
+    Ok(())
+}
+
 /// Replaces this process by the program. Returns an exit code if that fails.
-fn become_program(exec: &Exec) -> i32 {
+pub(crate) fn become_program(exec: &Exec, defaults: &[(&str, &str)]) -> i32 {
     let Some((program, arguments)) = exec.command.split_first() else { return NOT_FOUND };
     let present = OPTIONAL_PATHS.into_iter().filter(|(file, _)| Path::new(file).exists());
     let path = present.fold(PATH.to_owned(), |path, (_, addition)| path + addition);
 
-    let mut environment =
-        BTreeMap::from([("PATH", path.as_str()), ("LANG", "C.UTF-8"), ("container", "lxc")]);
+    let mut environment = BTreeMap::from([("PATH", path.as_str()), ("LANG", "C.UTF-8")]);
+    environment.extend(defaults.iter().copied());
     if exec.user == 0 {
         environment.extend([("HOME", "/root"), ("USER", "root")]);
     }

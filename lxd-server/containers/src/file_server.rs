@@ -121,6 +121,8 @@ pub(crate) struct Files {
     /// The `/proc` of the host, which the container's mounts hide.
     pub(crate) proc: OwnedFd,
     shift: u32,
+    /// Whether `root` is that of the whole system, which no path can leave.
+    is_local: bool,
 }
 
 impl Files {
@@ -134,8 +136,9 @@ impl Files {
                 (open("/".as_ref())?, 0)
             }
             FileTree::Stopped { root, shift, .. } => (open(root)?, *shift),
+            FileTree::Local => (open("/".as_ref())?, 0),
         };
-        Ok(Self { root, proc, shift })
+        Ok(Self { root, proc, shift, is_local: *tree == FileTree::Local })
     }
 
     /// Answers a request. Fails if the daemon has gone.
@@ -276,6 +279,11 @@ impl Files {
         let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
         let mode =
             if flags.contains(OFlags::CREATE) { Mode::RUSR | Mode::WUSR } else { Mode::empty() };
+        if self.is_local {
+            // Guests can be older than openat2, which came with Linux 5.6.
+            return Ok(openat(&self.root, path, flags | OFlags::CLOEXEC, mode)?);
+        }
+
         for _ in 0..ATTEMPTS {
             // The kernel gives up if a directory of the path is moved at the same time.
             match openat2(&self.root, path, flags | OFlags::CLOEXEC, mode, resolve) {

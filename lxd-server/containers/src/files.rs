@@ -23,6 +23,8 @@ pub enum FileTree {
     /// The root file system of a stopped container. Files have the container's ids plus `shift` on disk. Device and inode
     /// of the root directory distinguish it from another one that replaces it later.
     Stopped { root: PathBuf, shift: u32, identity: (u64, u64) },
+    /// The files of the system on which the helper runs.
+    Local,
 }
 
 impl FileTree {

@@ -22,6 +22,10 @@ pub struct Inspection {
     /// The process id of its init on the host.
     pub init: i32,
     pub is_frozen: bool,
+    /// Whether the number of processes is unknown, as in a virtual machine without an agent.
+    pub hides_processes: bool,
+    /// The error of a disk because of which a virtual machine is paused.
+    pub disk_error: Option<String>,
     /// Only in detailed inspections.
     pub usage: Usage,
     /// Only in detailed inspections.

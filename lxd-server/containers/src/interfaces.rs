@@ -6,11 +6,12 @@ use std::net::IpAddr;
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::address::{AddressAttribute, AddressMessage};
 use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
+use serde::{Deserialize, Serialize};
 
 use crate::netlink::Netlink;
 
 /// A network interface in a container.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interface {
     pub name: String,
     /// The name of the host's end. Only inspections report it, and only for devices that have such an end.
@@ -26,7 +27,7 @@ pub struct Interface {
 }
 
 /// Traffic of a network interface since its creation, from the container's point of view.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
     pub bytes_received: u64,
     pub bytes_sent: u64,
@@ -39,7 +40,7 @@ pub struct Counters {
 }
 
 /// Returns the interfaces of this thread's network namespace.
-pub(crate) fn interfaces() -> Result<Vec<Interface>> {
+pub fn interfaces() -> Result<Vec<Interface>> {
     let netlink = Netlink::open()?;
     let mut found = Vec::new();
     netlink.dump(RouteNetlinkMessage::GetLink(LinkMessage::default()), |message| {

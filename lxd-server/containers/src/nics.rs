@@ -286,7 +286,7 @@ fn host_end(nic: &Nic, hwaddr: Option<Vec<u8>>) -> LinkMessage {
 }
 
 /// Returns the description of an interface that is up.
-fn up() -> LinkMessage {
+pub(crate) fn up() -> LinkMessage {
     let mut link = LinkMessage::default();
     link.header.flags = LinkFlags::Up;
     link.header.change_mask = LinkFlags::Up;

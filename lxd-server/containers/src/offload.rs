@@ -31,13 +31,7 @@ pub fn disable_checksum_offload(name: &str) -> Result<()> {
 
 /// Makes the kernel compute the checksums of packets that an interface in the socket's network namespace sends.
 pub(crate) fn disable(netlink: &Netlink, name: &str) -> Result<()> {
-    let mut ifr_name = [0; libc::IFNAMSIZ];
-    if name.len() >= ifr_name.len() {
-        return Err(ErrorKind::InvalidInput.into());
-    }
-    for (target, byte) in ifr_name.iter_mut().zip(name.bytes()) {
-        *target = libc::c_char::from_ne_bytes([byte]);
-    }
+    let ifr_name = c_name(name)?;
     let mut setting = Setting { command: SET_TRANSMIT_CHECKSUM, value: 0 };
     let ifr_ifru = libc::__c_anonymous_ifr_ifru { ifru_data: (&raw mut setting).cast() };
     let mut request = libc::ifreq { ifr_name, ifr_ifru };
@@ -46,4 +40,16 @@ pub(crate) fn disable(netlink: &Netlink, name: &str) -> Result<()> {
         0 => Ok(()),
         _ => Err(Error::last_os_error()),
     }
+}
+
+/// Returns the name of an interface for an ioctl.
+pub(crate) fn c_name(name: &str) -> Result<[libc::c_char; libc::IFNAMSIZ]> {
+    let mut ifr_name = [0; libc::IFNAMSIZ];
+    if name.len() >= ifr_name.len() {
+        return Err(ErrorKind::InvalidInput.into());
+    }
+    for (target, byte) in ifr_name.iter_mut().zip(name.bytes()) {
+        *target = libc::c_char::from_ne_bytes([byte]);
+    }
+    Ok(ifr_name)
 }

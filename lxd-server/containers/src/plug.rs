@@ -189,6 +189,13 @@ fn rerouted<'a>(device: &'a Device, other: Option<&Device>) -> Option<&'a Nic> {
     (matches!(nic.link, Link::Bridge { .. }) && *nic == with_same_routes).then_some(nic)
 }
 
+impl Device {
+    /// Returns whether a running container keeps this device when it is changed to another one.
+    pub fn stays_attached_as(&self, new: &Self) -> bool {
+        self == new || rerouted(self, Some(new)).is_some()
+    }
+}
+
 impl Step<'_> {
     fn reversed(self) -> Self {
         match self {

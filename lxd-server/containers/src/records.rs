@@ -8,6 +8,7 @@ use std::io::{Error, ErrorKind, Result};
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
+use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +68,14 @@ impl Running {
     pub fn has_ended(&self) -> bool {
         // An exiting init leaves its namespaces before the monitor reaps it.
         self.open_init().is_err() || fs::read_link(format!("/proc/{}/ns/mnt", self.init)).is_err()
+    }
+
+    /// Opens a file of the container. No link leads to the files of the host.
+    pub fn open_file(&self, path: &str, flags: OFlags) -> Result<OwnedFd> {
+        let _init = self.open_init()?;
+        let root = fs::File::open(format!("/proc/{}/root", self.init))?;
+        let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
+        Ok(openat2(&root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve)?)
     }
 
     /// Opens init. Fails if it has ended, even if another process has its id now.

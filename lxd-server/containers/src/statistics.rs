@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustix::fs::statvfs;
 use rustix::process::Pid;
 use rustix::thread::sched_getaffinity;
+use serde::{Deserialize, Serialize};
 
 use crate::cgroup::{Cgroups, Version};
 use crate::records::Running;
@@ -44,7 +45,7 @@ pub struct DiskStatistics {
 }
 
 /// A mounted file system, with sizes in bytes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSystem {
     pub device: String,
     pub kind: String,
@@ -97,10 +98,12 @@ impl Running {
         let init = Pid::from_raw(self.init);
         init.and_then(|init| sched_getaffinity(Some(init)).ok()).map_or(0, |cpus| cpus.count())
     }
+}
 
-    /// Returns the root file system.
-    pub(crate) fn root(&self) -> Result<FileSystem> {
-        let mounts = fs::read_to_string(format!("/proc/{}/mountinfo", self.init))?;
+impl FileSystem {
+    /// Returns the root file system of a process.
+    pub fn root_of(pid: i32) -> Result<Self> {
+        let mounts = fs::read_to_string(format!("/proc/{pid}/mountinfo"))?;
         // Later mounts cover earlier ones. The fields after " - " are the type and the device.
         let root = mounts.lines().rfind(|line| line.split(' ').nth(4) == Some("/"));
         let mut fields =
@@ -108,8 +111,8 @@ impl Running {
         let mut next = || fields.next().unwrap_or_default().to_owned();
         let kind = next();
         let device = next();
-        let found = statvfs(format!("/proc/{}/root", self.init))?;
-        Ok(FileSystem {
+        let found = statvfs(format!("/proc/{pid}/root"))?;
+        Ok(Self {
             device,
             kind,
             size: found.f_blocks.saturating_mul(found.f_frsize),

@@ -8,10 +8,10 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use rustix::fs::{Mode, OFlags, ResolveFlags, fcntl_getfl, fcntl_setfl, fstatfs, openat2};
+use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl, fstatfs};
 use rustix::io::Errno;
 use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, unlockpt};
-use rustix::termios::{Winsize, tcsetwinsize};
+use rustix::termios::{self, Winsize, tcsetwinsize};
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -23,15 +23,22 @@ pub(crate) const DEVPTS: i64 = 0x1cd1;
 /// Opens a terminal of the container, so that programs in it find its name. Returns the near end, for [`Terminal`], and
 /// the far end, which becomes stdin, stdout and stderr of a program.
 pub fn open_terminal(running: &Running, columns: u16, rows: u16) -> Result<(OwnedFd, OwnedFd)> {
-    let _init = running.open_init()?;
-    let root = File::open(format!("/proc/{}/root", running.init))?;
-    let flags = OFlags::RDWR | OFlags::CLOEXEC | OFlags::NOCTTY;
-    // The container's links must not lead to files of the host.
-    let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS;
-    let near = openat2(&root, "dev/pts/ptmx", flags, Mode::empty(), resolve)?;
+    let near = running.open_file("dev/pts/ptmx", OFlags::RDWR | OFlags::NOCTTY)?;
     if fstatfs(&near)?.f_type != DEVPTS {
         return Err(Error::other("/dev/pts of the container is not a devpts file system"));
     }
+    complete(near, columns, rows)
+}
+
+/// Makes a terminal pass all bytes unchanged.
+pub fn make_raw(terminal: impl AsFd) -> Result<()> {
+    let mut settings = termios::tcgetattr(&terminal)?;
+    settings.make_raw();
+    Ok(termios::tcsetattr(&terminal, termios::OptionalActions::Now, &settings)?)
+}
+
+/// Returns both ends of a new terminal with this size.
+pub(crate) fn complete(near: OwnedFd, columns: u16, rows: u16) -> Result<(OwnedFd, OwnedFd)> {
     unlockpt(&near)?;
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let far = ioctl_tiocgptpeer(&near, flags)?;

@@ -34,6 +34,7 @@ const HOUSES: &[House] = &[
         sources: "lxd-server/src/",
         folder: "",
         floors: &[
+            "bin",
             "daemon",
             "commands",
             "api",

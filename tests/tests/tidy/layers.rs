@@ -52,6 +52,7 @@ const CRATES: &[(&str, &[&str])] = &[
         &[
             "lxd-server/containers/",
             "lxd-server/host/",
+            "lxd-server/machines/",
             "lxd-server/src/main.rs",
             "lxd-server/src/daemon.rs",
         ],
@@ -76,13 +77,14 @@ const CALLS: &[(&str, &[&str], &str)] = &[
             "lxd-server/containers/src/apparmor.rs",
             "lxd-server/containers/src/enter.rs",
             "lxd-server/containers/src/proxies.rs",
+            "lxd-server/machines/src/process.rs",
             "lxc-cli/build.rs",
             "lxc-cli/src/editor.rs",
             "lxc-cli/src/commands/cluster/maintain.rs",
             "lxc-cli/src/commands/file/mount.rs",
             "lxc-cli/src/commands/image/import.rs",
         ],
-        "programs are started in host/programs.rs, in containers by enter.rs, proxies by proxies.rs, AppArmor's parser by apparmor.rs, a user's editor in editor.rs, tar for a user's directory in import.rs, commands for members in maintain.rs, and sshfs in mount.rs",
+        "programs are started in host/programs.rs, in containers by enter.rs, in machines by process.rs, proxies by proxies.rs, AppArmor's parser by apparmor.rs, a user's editor in editor.rs, tar for a user's directory in import.rs, commands for members in maintain.rs, and sshfs in mount.rs",
     ),
     ("volumes::delete_volume(", &["app/data/delete.rs"], "a rollback deletes data with its Claim"),
     (

@@ -31,6 +31,8 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
             "lxd-server/host/src/gzip.rs",
             "lxd-server/host/src/instance/render.rs",
             "lxd-server/containers/",
+            "lxd-server/machines/src/process.rs",
+            "lxd-server/machines/src/relay.rs",
         ],
         "text is printed by ui.rs and commands/mod.rs, which escape control characters",
     ),

@@ -135,7 +135,7 @@ impl Sftp {
             streams.ok_or_else(|| io::Error::other("the helper has no streams"))?;
         let ended = match &self.tree {
             FileTree::Running(running) => containers::end_of(running)?.boxed(),
-            FileTree::Stopped { .. } => pending().boxed(),
+            FileTree::Stopped { .. } | FileTree::Local => pending().boxed(),
         };
         let closed = async { while self.closed.recv().await.is_ok_and(|id| id != self.id) {} };
         let (mut requests, mut answers) = split(client);

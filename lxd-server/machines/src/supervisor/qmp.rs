@@ -1,0 +1,79 @@
+//! QEMU's monitor protocol.
+
+use std::collections::VecDeque;
+use std::io::{Error, ErrorKind, Result};
+use std::os::fd::AsFd;
+
+use containers::descriptors;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::net::UnixStream;
+
+pub(super) struct Qmp {
+    lines: Lines<BufReader<UnixStream>>,
+    /// The events that have arrived during commands.
+    events: VecDeque<Event>,
+}
+
+pub(super) struct Event {
+    pub name: String,
+    pub data: Value,
+}
+
+impl Qmp {
+    /// Waits until QEMU has built the machine and accepts commands.
+    pub(super) async fn open(socket: std::os::unix::net::UnixStream) -> Result<Self> {
+        socket.set_nonblocking(true)?;
+        let lines = BufReader::new(UnixStream::from_std(socket)?).lines();
+        let mut qmp = Self { lines, events: VecDeque::new() };
+
+        let _greeting = qmp.receive().await?;
+        qmp.run("qmp_capabilities").await?;
+        Ok(qmp)
+    }
+
+    /// Executes a command without arguments.
+    pub(super) async fn run(&mut self, command: &str) -> Result<Value> {
+        self.call(command, json!({})).await
+    }
+
+    /// Executes a command, and returns its result.
+    pub(super) async fn call(&mut self, command: &str, arguments: Value) -> Result<Value> {
+        let request = json!({"execute": command, "arguments": arguments});
+        self.lines.get_mut().write_all(request.to_string().as_bytes()).await?;
+
+        loop {
+            let Some(answer) = self.receive().await? else { continue };
+            return match answer["error"]["desc"].as_str() {
+                Some(reason) => Err(Error::other(reason)),
+                None => Ok(answer["return"].clone()),
+            };
+        }
+    }
+
+    /// Passes an open file to the next command.
+    pub(super) fn pass(&mut self, file: impl AsFd) -> Result<()> {
+        descriptors::send_with(self.lines.get_mut().get_ref(), b' ', &[file.as_fd()])
+    }
+
+    /// Waits for the next event. Cancelling the call loses none.
+    pub(super) async fn event(&mut self) -> Result<Event> {
+        loop {
+            if let Some(event) = self.events.pop_front() {
+                return Ok(event);
+            }
+            self.receive().await?;
+        }
+    }
+
+    /// Returns the next message, or queues it if it is an event.
+    async fn receive(&mut self) -> Result<Option<Value>> {
+        let ended = || Error::new(ErrorKind::UnexpectedEof, "QEMU has ended");
+        let message: Value =
+            serde_json::from_str(&self.lines.next_line().await?.ok_or_else(ended)?)?;
+        let Some(name) = message["event"].as_str() else { return Ok(Some(message)) };
+
+        self.events.push_back(Event { name: name.to_owned(), data: message["data"].clone() });
+        Ok(None)
+    }
+}
