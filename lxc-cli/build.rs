@@ -32,7 +32,7 @@ fn link_agent() {
             .expect("the directory is writable");
     }
 
-    for argument in [&format!("-L{directory}"), "-static", "-no-pie", "-s"] {
+    for argument in [&format!("-L{directory}"), "-static", "-no-pie", "-Wl,--strip-all"] {
         println!("cargo::rustc-link-arg-bin=lxd-agent={argument}");
     }
 }

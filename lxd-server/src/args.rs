@@ -346,6 +346,12 @@ pub fn is_unprivileged_only() -> bool {
     std::env::var("LXD_UNPRIVILEGED_ONLY").is_ok_and(|value| shared_api::config::is_true(&value))
 }
 
+/// Returns whether virtual machines are emulated instead of using KVM: `LXD_VM_EMULATION`.
+#[allow(clippy::disallowed_methods, reason = "only this file reads the environment")]
+pub fn emulates_machines() -> bool {
+    std::env::var("LXD_VM_EMULATION").is_ok_and(|value| shared_api::config::is_true(&value))
+}
+
 /// Returns the proxies of `HTTPS_PROXY` and the related variables.
 #[allow(clippy::disallowed_methods, reason = "only this file reads the environment")]
 pub fn proxies() -> shared_api::download::Proxies {

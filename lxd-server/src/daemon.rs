@@ -30,9 +30,10 @@ use crate::operations::Operations;
 use crate::peers::{self, Node, Replica};
 use crate::tasks::{self, Stage, Task, Tasks};
 use crate::tls;
-#[cfg(debug_assertions)]
 use base::failpoint;
 use base::limits;
+#[cfg(debug_assertions)]
+use host::instance::Hypervisor;
 use host::instance::{GUEST_API, Liblxc, Runtime};
 use host::{dns, facts, network};
 use replicated_sqlite::Options;
@@ -77,7 +78,9 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
         let dir = args::directory();
         let _reserved = data_directory::reserve(&dir)?;
         let group = global.group.as_deref();
-        let runtime = Arc::new(Liblxc::new(&dir));
+        let hypervisor =
+            if crate::args::emulates_machines() { Hypervisor::Emulator } else { Hypervisor::Kvm };
+        let runtime = Arc::new(Liblxc::new(&dir, hypervisor));
         let life = Box::pin(async {
             let ctx = match witness {
                 Some(witness) => start_witness(&dir, group, events, witness).await?,
@@ -116,7 +119,7 @@ async fn start_witness(
     events: Events,
     arguments: &Witness,
 ) -> Result<Context> {
-    let ctx = open(dir, events, Arc::new(Liblxc::new(dir))).await?;
+    let ctx = open(dir, events, Arc::new(Liblxc::new(dir, Hypervisor::Kvm))).await?;
     let started = async {
         cluster::check_witness(&ctx).await?;
         commands::join_at_first_start(&serve(ctx.clone(), group).await?, arguments).await

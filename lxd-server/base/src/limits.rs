@@ -171,6 +171,8 @@ pub const DNS_RETRY: Duration = Duration::from_secs(1);
 pub const STATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for which a helper that accesses the files of an instance is kept for further requests, as in LXD.
 pub const FILES_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Size in bytes of an answer from a virtual machine about a file, including the names in a directory.
+pub const AGENT_ANSWER_BYTES_MAX: u32 = 4 << 20;
 /// Size in bytes at which a member deletes the older half of its history.
 pub const HISTORY_BYTES_MAX: usize = 4 << 20;
 /// Number of changes that may wait to be written to the history. Further ones are not recorded.

@@ -10,6 +10,7 @@ use rand::{Rng, SeedableRng};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use shared_api::config::{self, Devices, Map, usable};
+use shared_api::instances::InstanceKind;
 use shared_api::name::{InstanceName, NetworkName, PoolName, ProjectName, VolumeName};
 
 use super::instance::{self, Instance, metadata};
@@ -114,6 +115,7 @@ fn filtered(config: Map) -> Instance {
         id: InstanceId::new(1),
         name: "web".to_owned(),
         architecture: "x86_64",
+        kind: InstanceKind::Container,
         ephemeral: false,
         volume: "/".into(),
         config: [hwaddr].into_iter().chain(config).collect(),

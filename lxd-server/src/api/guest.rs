@@ -54,10 +54,10 @@ async fn show(
     Extension(guest): Extension<Guest>,
     State(ctx): State<Context>,
 ) -> Result<Json<Value>> {
-    guest.config(&ctx).await?;
+    let kind = guest.kind(&ctx).await?;
     let location = ctx.events.location();
     Ok(Json(json!({
-        "state": "", "api_version": "1.0", "instance_type": "container", "location": location,
+        "state": "", "api_version": "1.0", "instance_type": kind, "location": location,
     })))
 }
 

@@ -13,6 +13,7 @@ use axum::extract::{FromRequest, Request, State};
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use base::id::{InstanceId, VolumeId};
+use shared_api::instances::InstanceKind;
 use shared_api::instances::{
     InstanceExecPost, InstanceFull, InstancePost, InstancePut, InstanceState, InstanceStatePut,
     InstancesPost, InstancesPut,
@@ -76,14 +77,12 @@ pub(super) fn routes() -> Router {
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
-    match query.get("instance-type") {
-        None | Some("container") => {}
-        Some("virtual-machine") => return Ok(Sync(Vec::<String>::new()).into_response()),
-        Some(_) => return Err(Error::invalid("Invalid instance type")),
-    }
+    let kind = query.get("instance-type").map(str::parse::<InstanceKind>);
+    let kind = kind.transpose().map_err(Error::invalid)?;
     let depth = query.get("recursion").and_then(|depth| depth.parse().ok()).unwrap_or(0u8);
     let mut found = instances::list(&ctx, query.listed_project(), depth > 1).await?;
     found.retain(|one| who.sees(&one.instance.project));
+    found.retain(|one| kind.is_none_or(|kind| one.instance.kind == kind.name()));
     let found = filter::apply(found, query.get("filter"))?;
     Ok(match depth {
         0 => {
@@ -105,6 +104,7 @@ fn choose_member(request: &mut Arrival) -> Choice<'_> {
         };
         let Arrival { ctx, who, query, reservation, .. } = request;
         let place = place(who, query);
+        add_kind(query, &mut new);
         instances::inherit(ctx, &place, &mut new).await?;
         let needs = instances::needs(ctx, query.project(), &new).await;
         let placement = owned::place_request(ctx, place, query.target(), &new, &needs).await?;
@@ -125,11 +125,19 @@ async fn create(
     if kind.is_some_and(|kind| kind == "application/octet-stream") {
         return backups::restore(&ctx, place, request).await.map(Accepted);
     }
-    let Body(request) = Body::<InstancesPost>::from_request(request, &()).await?;
+    let Body(mut request) = Body::<InstancesPost>::from_request(request, &()).await?;
+    add_kind(&query, &mut request);
     if request.source.kind == migration::KIND {
         return instances::receive_migration(&ctx, place, request).map(Accepted);
     }
     instances::create(&ctx, place, request).await.map(Accepted)
+}
+
+/// Gives a request without a type that of its path, such as `/1.0/virtual-machines`.
+fn add_kind(query: &Query, request: &mut InstancesPost) {
+    if request.kind.is_empty() {
+        query.get("instance-type").unwrap_or_default().clone_into(&mut request.kind);
+    }
 }
 
 async fn change_all(

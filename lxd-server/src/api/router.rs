@@ -8,6 +8,7 @@ use axum::http::Method;
 use axum::http::uri::PathAndQuery;
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
+use shared_api::instances::InstanceKind;
 use shared_api::paths;
 
 use super::{
@@ -45,13 +46,26 @@ pub fn only_metrics(api: Router) -> Router {
     api.layer(middleware::from_fn(filter))
 }
 
-/// Replaces `/1.0/containers`, the path of instances for clients that are older than virtual machines.
+/// Replaces `/1.0/containers` and `/1.0/virtual-machines`, the older paths for the instances of one type.
 async fn replace_old_path(mut request: Request) -> Request {
+    let old_paths = [
+        ("/1.0/containers", InstanceKind::Container),
+        ("/1.0/virtual-machines", InstanceKind::VirtualMachine),
+    ];
     let path = request.uri().path_and_query().map_or("", PathAndQuery::as_str);
-    if let Some(rest) = path.strip_prefix("/1.0/containers")
-        && (rest.is_empty() || rest.starts_with(['/', '?']))
-        && let Ok(new) = format!("{}{rest}", paths::INSTANCES).parse()
-    {
+
+    let new = old_paths.into_iter().find_map(|(old, kind)| {
+        let rest = path.strip_prefix(old)?;
+        let selection = match rest.chars().next() {
+            None => format!("?instance-type={kind}"),
+            Some('?') => format!("&instance-type={kind}"),
+            Some('/') => String::new(),
+            Some(_) => return None,
+        };
+        format!("{}{rest}{selection}", paths::INSTANCES).parse().ok()
+    });
+
+    if let Some(new) = new {
         *request.uri_mut() = new;
     }
     request

@@ -11,6 +11,7 @@ use host::instance::Runtime;
 use host::{facts, network, resources, storage};
 use shared_api::architecture::Architecture;
 use shared_api::extensions;
+use shared_api::instances::InstanceKind;
 use shared_api::resources::Resources;
 use shared_api::server::{Environment, StorageDriver};
 use std::collections::BTreeMap;
@@ -46,7 +47,7 @@ pub async fn resources() -> Result<Resources> {
 /// wait for them.
 pub async fn examine_host_during<T>(runtime: &dyn Runtime, work: impl Future<Output = T>) -> T {
     let examination = async {
-        tokio::join!(storage::supported(), runtime.library());
+        let _ = tokio::join!(storage::supported(), runtime.library(), runtime.hypervisor());
         std::future::pending().await
     };
     tokio::select! {
@@ -68,14 +69,14 @@ pub async fn environment(ctx: &Context, project: &str) -> Result<Environment> {
         version: driver.version.clone(),
         remote: driver.remote,
     };
-    Ok(Environment {
+    let mut environment = Environment {
         addresses: addresses(ctx).await,
         architectures: architectures(),
         certificate: certificate.certificate.clone(),
         certificate_fingerprint: certificate.fingerprint.clone(),
         driver: "lxc".to_owned(),
         driver_version: library.version,
-        instance_types: vec!["container".to_owned()],
+        instance_types: vec![InstanceKind::Container.to_string()],
         firewall: "nftables".to_owned(),
         kernel: uname.sysname().to_string_lossy().into_owned(),
         kernel_architecture: uname.machine().to_string_lossy().into_owned(),
@@ -95,7 +96,14 @@ pub async fn environment(ctx: &Context, project: &str) -> Result<Environment> {
         storage,
         storage_version,
         storage_supported_drivers: drivers.iter().map(driver).collect(),
-    })
+    };
+
+    if let Ok(version) = ctx.runtime.hypervisor().await {
+        environment.driver += " | qemu";
+        environment.driver_version += &format!(" | {version}");
+        environment.instance_types.push(InstanceKind::VirtualMachine.to_string());
+    }
+    Ok(environment)
 }
 
 fn as_text(features: BTreeMap<String, bool>) -> BTreeMap<String, String> {

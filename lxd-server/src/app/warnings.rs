@@ -2,6 +2,7 @@
 
 mod fixed_addresses;
 mod ignored_keys;
+mod machines;
 mod notification_targets;
 mod obstacles;
 mod placement;
@@ -183,6 +184,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
     all.extend(ignored_patches(ctx));
     all.extend(full_pools(ctx).await);
     all.extend(sizes::conditions(ctx).await);
+    all.extend(machines::conditions(ctx).await);
     all.extend(super::instances::outages::conditions(ctx).await.unwrap_or_default());
     all.extend(super::instances::autorestart::conditions(ctx).await.unwrap_or_default());
     all.extend(super::protection::conditions(ctx).await.unwrap_or_default());

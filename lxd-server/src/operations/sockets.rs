@@ -1,14 +1,14 @@
 //! WebSockets of operations. A client of `exec` connects one for each stream of the program. Each has a secret, which
-//! can be used once.
+//! can be used once, unless the operation repeats it.
 
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::Sink;
 use futures::stream::BoxStream;
-use tokio::sync::oneshot;
+use futures::{Sink, StreamExt};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::error::{Error, Result};
@@ -30,10 +30,22 @@ pub struct Socket {
 
 /// The sockets that a client of an operation has not connected yet, by secret.
 #[derive(Clone, Default)]
-pub(super) struct Expected(Arc<Mutex<HashMap<String, oneshot::Sender<Socket>>>>);
+pub(super) struct Expected(Arc<Mutex<HashMap<String, Slot>>>);
+
+enum Slot {
+    Once(oneshot::Sender<Socket>),
+    Repeated(mpsc::Sender<oneshot::Receiver<Socket>>),
+}
+
+/// The connections with a repeated secret that may wait for the operation.
+const WAITING_MAX: usize = 16;
 
 /// The sockets of an operation, for its work.
-pub struct Sockets(Vec<oneshot::Receiver<Socket>>);
+pub struct Sockets {
+    waiting: Vec<oneshot::Receiver<Socket>>,
+    secrets: Vec<String>,
+    expected: Expected,
+}
 
 impl Expected {
     /// Expects `count` sockets and returns their secrets.
@@ -45,11 +57,17 @@ impl Expected {
             let secret: String =
                 rand::random::<[u8; 32]>().iter().map(|byte| format!("{byte:02x}")).collect();
             let (connected, socket) = oneshot::channel();
-            expected.insert(secret.clone(), connected);
+            expected.insert(secret.clone(), Slot::Once(connected));
             sockets.push(socket);
             secrets.push(secret);
         }
-        (Self(Arc::new(Mutex::new(expected))), Sockets(sockets), secrets)
+
+        let expected = Self(Arc::new(Mutex::new(expected)));
+        (
+            expected.clone(),
+            Sockets { waiting: sockets, secrets: secrets.clone(), expected },
+            secrets,
+        )
     }
 
     /// Returns the sender for the socket with this secret.
@@ -57,7 +75,18 @@ impl Expected {
     /// # Errors
     /// Forbidden if the secret is wrong or has already been used, or if the operation no longer waits.
     pub(super) fn take(&self, secret: &str) -> Result<oneshot::Sender<Socket>> {
-        let taken = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(secret);
+        let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let taken = slots.remove(secret).map(|slot| match slot {
+            Slot::Once(sender) => sender,
+            Slot::Repeated(queue) => {
+                let (sender, socket) = oneshot::channel();
+                // A failure closes the sender.
+                let _ = queue.try_send(socket);
+                slots.insert(secret.to_owned(), Slot::Repeated(queue));
+                sender
+            }
+        });
+
         taken
             .filter(|sender| !sender.is_closed())
             .ok_or_else(|| Error::forbidden("permission denied"))
@@ -65,6 +94,17 @@ impl Expected {
 }
 
 impl Sockets {
+    /// Takes the first socket out, and lets clients connect it any number of times. Call it before they know its secret.
+    pub fn repeat_first(&mut self) -> BoxStream<'static, Socket> {
+        let (queue, mut queued) = mpsc::channel(WAITING_MAX);
+        drop(self.waiting.remove(0));
+        let mut slots = self.expected.0.lock().unwrap_or_else(PoisonError::into_inner);
+        slots.insert(self.secrets.remove(0), Slot::Repeated(queue));
+
+        let upgrades = futures::stream::poll_fn(move |context| queued.poll_recv(context));
+        upgrades.filter_map(async |socket| socket.await.ok()).boxed()
+    }
+
     /// Waits until the client has connected all sockets but the last one, which is optional and may follow later.
     ///
     /// # Errors
@@ -72,7 +112,7 @@ impl Sockets {
     pub async fn connected_without_last(
         mut self,
     ) -> Result<(Vec<Socket>, impl Future<Output = Option<Socket>> + Send + 'static)> {
-        let last = self.0.pop();
+        let last = self.waiting.pop();
 
         // A short program can end while its client still connects. The task accepts the socket as long as the operation
         // is known, and closes it if the work has ended.
@@ -92,7 +132,7 @@ impl Sockets {
 
     /// Like [`Self::connected`], with another time limit.
     pub async fn connected_within(self, limit: Duration) -> Result<Vec<Socket>> {
-        let all = timeout(limit, futures::future::try_join_all(self.0)).await;
+        let all = timeout(limit, futures::future::try_join_all(self.waiting)).await;
         let late = || Error::invalid("Timed out waiting for websockets to connect");
         all.ok().and_then(Result::ok).ok_or_else(late)
     }

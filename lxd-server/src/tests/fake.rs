@@ -16,9 +16,10 @@ use base::id::InstanceId;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use host::instance::{Access, Control, Error, Inspection, Instance, RunningContainer, Runtime};
-use host::instance::{Crash, Inspections, LibraryInfo, Mark, Statistics, Target, records};
+use host::instance::{Crash, Guard, Inspections, LibraryInfo, Mark, Statistics, Target, records};
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
+use shared_api::instances::InstanceKind;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The record of a container that has ended while its host was up.
@@ -82,6 +83,9 @@ pub(super) enum Fault {
     Halt,
     /// Containers shut down, but the request fails, as if they had ended at its time limit.
     LateHalt,
+    NoHypervisor,
+    /// Virtual machines are paused by their disks.
+    FullDisk,
 }
 
 impl Hosts {
@@ -186,7 +190,9 @@ impl Fake {
         if self.local().fault == Some(Fault::Halt) {
             return Ok(());
         }
-        fs::write(instance.volume.join("rootfs/halted"), "yes")?;
+        if !instance.kind.has_block_disks() {
+            fs::write(instance.volume.join("rootfs/halted"), "yes")?;
+        }
         self.finish(instance.id, Target::Stop)?;
         if self.local().fault == Some(Fault::LateHalt) { Err(not_running()) } else { Ok(()) }
     }
@@ -204,6 +210,13 @@ impl Container {
 
 #[async_trait]
 impl Runtime for Fake {
+    async fn hypervisor(&self) -> Result<String, String> {
+        match self.local().fault {
+            Some(Fault::NoHypervisor) => Err("KVM support is missing".to_owned()),
+            _ => Ok("7.2".to_owned()),
+        }
+    }
+
     async fn library(&self) -> LibraryInfo {
         LibraryInfo::default()
     }
@@ -236,7 +249,13 @@ impl Runtime for Fake {
     fn inspect(&self, ids: &[InstanceId], _: bool) -> io::Result<Inspections> {
         self.local().inspected = ids.len();
 
-        let inspection = |is_frozen| Inspection { init: INIT, is_frozen, ..Inspection::default() };
+        let is_full = self.local().fault == Some(Fault::FullDisk);
+        let inspection = |is_frozen| Inspection {
+            init: INIT,
+            is_frozen,
+            disk_error: is_full.then(|| "No space left on device".to_owned()),
+            ..Inspection::default()
+        };
         let running = |&id: &InstanceId| self.with(id, |one| (id, inspection(one.is_frozen)));
         Ok(ids.iter().filter_map(running).collect())
     }
@@ -277,7 +296,11 @@ impl Runtime for Fake {
 
     async fn start(&self, instance: &Instance) -> Result<(), Error> {
         let id = instance.id;
-        let rootfs = instance.volume.join("rootfs");
+        let rootfs = instance.volume.join(if instance.kind.has_block_disks() {
+            "root.img"
+        } else {
+            "rootfs/."
+        });
         let is_prepared = self.local().prepared.remove(&id);
         if !is_prepared || !self.local().reserved.contains(&id) {
             return Err(self.violation(instance, "starts without preparation"));
@@ -289,7 +312,7 @@ impl Runtime for Fake {
             return Err(self.violation(instance, "starts although it runs on a member"));
         }
         let volumes = self.open_volumes(instance)?;
-        if !rootfs.is_dir() {
+        if !rootfs.exists() {
             return Err(Error::NoRoot(rootfs));
         }
         fs::create_dir_all(records(&self.root, id)).unwrap();
@@ -341,7 +364,7 @@ impl Runtime for Fake {
                 self.local().killed.insert(id);
                 self.finish(id, Target::Stop)
             }
-            (_, None) => Ok(()),
+            (Control::HaltAgain, _) | (_, None) => Ok(()),
             (Control::Halt, Some((instance, false))) => self.halt(&instance),
             (Control::Halt | Control::Freeze, Some((instance, true))) => {
                 Err(io::Error::other(self.violation(&instance, "is frozen and cannot react")))
@@ -362,7 +385,10 @@ impl Runtime for Fake {
     }
 
     async fn close_files(&self, _: InstanceId) {}
+}
 
+#[async_trait]
+impl Guard for Fake {
     fn mark(&self, id: InstanceId) -> Option<Mark> {
         self.marks().get(&id).copied()
     }
@@ -398,6 +424,7 @@ async fn prepared(host: &Fake) -> Instance {
         id: "7".parse().unwrap(),
         name: "web".to_owned(),
         architecture: "x86_64",
+        kind: InstanceKind::Container,
         ephemeral: false,
         volume: host.root.join("web"),
         config: Map::new(),

@@ -100,7 +100,7 @@ fn instances_and_volumes_stay_in_the_groups_of_their_project() -> Outcome {
 fn survey(members: &[&Member]) {
     let known = |member: &&Member| {
         member.block_on(member.ctx().tasks.run_once("free-memory")).unwrap();
-        json!(memory_report(member.ctx()))["members"].as_object().unwrap().len()
+        json!(member.block_on(memory_report(member.ctx())))["members"].as_object().unwrap().len()
     };
     wait_until_eq(|| Vec::from_iter(members.iter().map(known)), vec![members.len(); members.len()]);
 }

@@ -14,7 +14,7 @@ pub const RAW_QEMU: &str = "raw.qemu";
 pub const CLOUD_INIT_DISK: &str = "cloud-init:config";
 
 /// The keys that only change while a machine is stopped.
-pub const FIXED_KEYS: [&str; 6] = [
+const FIXED_KEYS: [&str; 6] = [
     BOOT_MODE,
     "limits.cpu",
     "limits.memory",
@@ -137,6 +137,27 @@ pub fn check_own_keys(kind: InstanceKind, config: &Map) -> Result<(), Invalid> {
         }
     }
     Ok(())
+}
+
+/// Rejects the changed keys and devices that a running instance cannot apply.
+pub fn check_live<'a>(
+    kind: InstanceKind,
+    keys: impl IntoIterator<Item = &'a String>,
+    mut devices: impl Iterator<Item = &'a Map>,
+) -> Result<(), Invalid> {
+    if kind == InstanceKind::Container {
+        return Ok(());
+    }
+
+    if let Some(key) = keys.into_iter().find(|key| FIXED_KEYS.contains(&key.as_str())) {
+        return Err(Invalid::new(format_args!(
+            "Key \"{key}\" cannot be updated when VM is running"
+        )));
+    }
+    match devices.any(|device| get(device, "type") == Some("tpm")) {
+        true => Err(Invalid::new("The TPM cannot be changed when VM is running")),
+        false => Ok(()),
+    }
 }
 
 /// Checks the valid keys and devices of a machine, which include those of its profiles.

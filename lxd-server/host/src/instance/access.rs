@@ -1,4 +1,6 @@
-//! The ways into a container: programs, the console and files.
+//! The ways into an instance: programs, consoles and files.
+//!
+//! A machine without a connected agent gives an error of the kind `NotConnected` for programs and files.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,10 +9,12 @@ use std::path::Path;
 
 use base::id::InstanceId;
 use containers::{Container, Exec, FileTree, Running};
+use machines::Work;
+use tokio::net::UnixStream;
 
 use super::console::{Consoles, OpenConsole};
-use super::files::{Files, Session, Sftp};
-use super::{Command, Streams, ids};
+use super::files::{Files, Session, Sftp, Tree};
+use super::{Command, Streams, ids, machine};
 
 /// The programs, console and files of an instance. It refers to the container that ran when it was created.
 pub struct Access {
@@ -33,12 +37,34 @@ impl Access {
 
     /// Starts a program without input. Its output and errors are written to `files`, or discarded.
     pub fn run(&self, exec: &Exec, files: Option<[File; 2]>) -> io::Result<Command> {
-        Command::start(self.running()?, exec, files)
+        match self.agent()? {
+            Some(sandbox) => Command::start(sandbox, &Work::Exec(exec.clone()).relayed(), files),
+            None => Command::start(self.running()?, exec, files),
+        }
     }
 
     /// Starts a program and returns its streams. `size` has the columns and rows of its terminal, if it gets one.
     pub fn connect(&self, exec: &Exec, size: (u16, u16)) -> io::Result<(Command, Streams)> {
-        Command::connect(self.running()?, exec, size)
+        let Some(sandbox) = self.agent()? else {
+            return Command::connect(self.running()?, exec, size);
+        };
+        let (command, streams) =
+            Command::connect(sandbox, &Work::Exec(exec.clone()).relayed(), size)?;
+        command.make_raw()?;
+        Ok((command, streams))
+    }
+
+    /// Returns an error if programs cannot run yet.
+    pub fn require_ready(&self) -> io::Result<()> {
+        self.agent().map(drop)
+    }
+
+    /// Opens a connection of the SPICE protocol to a machine.
+    pub async fn open_screen(&self) -> io::Result<UnixStream> {
+        let sandbox = self.running()?.clone();
+        let socket = tokio::task::spawn_blocking(move || machines::open_screen(&sandbox)).await??;
+        socket.set_nonblocking(true)?;
+        UnixStream::from_std(socket)
     }
 
     /// Ends the present session on the console and begins another one. Returns `None` if the container has stopped.
@@ -69,19 +95,34 @@ impl Access {
         Ok(self.files.open_sftp(self.id, self.tree(volume)?))
     }
 
+    /// Returns the sandbox if the instance is a running machine, whose agent must then be connected.
+    fn agent(&self) -> io::Result<Option<&Running>> {
+        match machine::state::of(&self.container) {
+            None if !machine::is_sandbox(&self.container) => Ok(None),
+            Some(state) if state.report.is_some() => self.running().map(Some),
+            _ => Err(io::Error::new(
+                io::ErrorKind::NotConnected,
+                "LXD VM agent is not currently running",
+            )),
+        }
+    }
+
     fn running(&self) -> io::Result<&Running> {
         let stopped = || io::Error::new(io::ErrorKind::NotFound, "the container is not running");
         self.running.as_ref().ok_or_else(stopped)
     }
 
     /// Returns the files that the container sees, or else those of its volume.
-    fn tree(&self, volume: &Path) -> io::Result<FileTree> {
+    fn tree(&self, volume: &Path) -> io::Result<Tree> {
+        if let Some(sandbox) = self.agent()? {
+            return Ok(Tree::Guest(sandbox.clone()));
+        }
         if let Some(running) = &self.running {
-            return Ok(FileTree::Running(running.clone()));
+            return Ok(Tree::Host(FileTree::Running(running.clone())));
         }
         let root = volume.join("rootfs");
         let shift = ids::shift(&root)?;
         let found = fs::metadata(&root)?;
-        Ok(FileTree::Stopped { root, shift, identity: (found.dev(), found.ino()) })
+        Ok(Tree::Host(FileTree::Stopped { root, shift, identity: (found.dev(), found.ino()) }))
     }
 }

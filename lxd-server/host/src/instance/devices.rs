@@ -41,7 +41,7 @@ pub(super) fn require_hardware(
 }
 
 /// Returns a disk, unless it is the root disk, or is optional and missing on this host.
-async fn disk(name: &str, device: &Map) -> Result<Option<Disk>, Error> {
+pub(super) async fn disk(name: &str, device: &Map) -> Result<Option<Disk>, Error> {
     let Some((source, path)) = get(device, "source").zip(get(device, "path")) else {
         return Ok(None);
     };

@@ -7,14 +7,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use base::id::InstanceId;
-use containers::{FILE_FRAME_BYTES, FileAnswer, FileError, FileInfo, FileRequest, FileTree};
+use containers::{
+    FILE_FRAME_BYTES, FileAnswer, FileError, FileInfo, FileRequest, FileTree, Running,
+};
 use futures::future::pending;
 use futures::stream::try_unfold;
 use futures::{FutureExt, Stream};
+use machines::Work;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, split};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::sync::broadcast;
 
+use super::program;
 use crate::programs::Program;
 use base::limits;
 
@@ -29,6 +33,14 @@ pub(super) struct Files {
 /// Ids of closed instances that a session may not have seen yet. If there are more, it ends.
 const SESSIONS_CLOSED_MAX: usize = 64;
 
+/// The files of an instance.
+#[derive(PartialEq, Eq)]
+pub(super) enum Tree {
+    Host(FileTree),
+    /// The files of the guest in this sandbox, whose agent runs the helper.
+    Guest(Running),
+}
+
 struct Idle {
     helper: Helper,
     since: Instant,
@@ -36,7 +48,7 @@ struct Idle {
 
 /// A running helper. It is killed when this is dropped.
 struct Helper {
-    tree: FileTree,
+    tree: Tree,
     child: Child,
     input: ChildStdin,
     output: ChildStdout,
@@ -52,13 +64,32 @@ pub struct Session {
 /// An SFTP session.
 pub struct Sftp {
     id: InstanceId,
-    tree: FileTree,
+    tree: Tree,
     closed: broadcast::Receiver<InstanceId>,
+}
+
+impl Tree {
+    /// Starts the helper for [`Work::Files`] or [`Work::Sftp`].
+    fn start(&self, work: Work) -> io::Result<Child> {
+        let streams = |errors| [Stdio::piped(), Stdio::piped(), errors];
+        let arguments = match (self, work) {
+            // A guest must not write to the daemon's log.
+            (Self::Guest(sandbox), work) => {
+                return program::spawn(sandbox, &work.relayed(), streams(Stdio::null()));
+            }
+            (Self::Host(tree), Work::Sftp) => tree.sftp_arguments(),
+            (Self::Host(tree), _) => tree.arguments(),
+        };
+        Program::helper()?
+            .args(arguments)
+            .attach(streams(Stdio::inherit()))
+            .map_err(io::Error::other)
+    }
 }
 
 impl Files {
     /// Returns a helper for the files of an instance.
-    pub(super) fn open(&self, id: InstanceId, tree: FileTree) -> io::Result<Session> {
+    pub(super) fn open(&self, id: InstanceId, tree: Tree) -> io::Result<Session> {
         let helper = match self.take(id, &tree) {
             Some(helper) => helper,
             None => Helper::start(tree)?,
@@ -67,7 +98,7 @@ impl Files {
     }
 
     /// Returns an SFTP session for the files of an instance.
-    pub(super) fn open_sftp(&self, id: InstanceId, tree: FileTree) -> Sftp {
+    pub(super) fn open_sftp(&self, id: InstanceId, tree: Tree) -> Sftp {
         Sftp { id, tree, closed: self.closed.subscribe() }
     }
 
@@ -82,11 +113,13 @@ impl Files {
         }
     }
 
-    fn take(&self, id: InstanceId, tree: &FileTree) -> Option<Helper> {
+    fn take(&self, id: InstanceId, tree: &Tree) -> Option<Helper> {
         let mut all = self.lock();
         let idle = all.get_mut(&id)?;
         // The container may have been started or stopped since then.
         idle.retain(|one| one.helper.tree == *tree);
+        // A relay ends when the agent restarts.
+        idle.retain_mut(|one| matches!(one.helper.child.try_wait(), Ok(None)));
         idle.pop().map(|one| one.helper)
     }
 
@@ -127,15 +160,15 @@ impl Default for Files {
 impl Sftp {
     /// Serves the files until the client disconnects or the files are closed.
     pub async fn serve(mut self, client: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
-        let program = Program::helper()?.args(self.tree.sftp_arguments());
-        let child = program.attach([Stdio::piped(), Stdio::piped(), Stdio::inherit()]);
-        let mut child = child.map_err(io::Error::other)?;
+        let mut child = self.tree.start(Work::Sftp)?;
         let streams = child.stdout.take().zip(child.stdin.take());
         let (mut output, mut input) =
             streams.ok_or_else(|| io::Error::other("the helper has no streams"))?;
         let ended = match &self.tree {
-            FileTree::Running(running) => containers::end_of(running)?.boxed(),
-            FileTree::Stopped { .. } | FileTree::Local => pending().boxed(),
+            Tree::Host(FileTree::Running(running)) | Tree::Guest(running) => {
+                containers::end_of(running)?.boxed()
+            }
+            Tree::Host(_) => pending().boxed(),
         };
         let closed = async { while self.closed.recv().await.is_ok_and(|id| id != self.id) {} };
         let (mut requests, mut answers) = split(client);
@@ -219,10 +252,8 @@ impl Session {
 }
 
 impl Helper {
-    fn start(tree: FileTree) -> io::Result<Self> {
-        let program = Program::helper()?.args(tree.arguments());
-        let child = program.attach([Stdio::piped(), Stdio::piped(), Stdio::inherit()]);
-        let mut child = child.map_err(io::Error::other)?;
+    fn start(tree: Tree) -> io::Result<Self> {
+        let mut child = tree.start(Work::Files)?;
         let lost = || io::Error::other("the streams of the helper are missing");
         let input = child.stdin.take().ok_or_else(lost)?;
         let output = child.stdout.take().ok_or_else(lost)?;
@@ -245,6 +276,13 @@ impl Helper {
 
     async fn receive(&mut self) -> io::Result<Vec<u8>> {
         let length = self.output.read_u32_le().await?;
+        if matches!(self.tree, Tree::Guest(_)) && length > limits::AGENT_ANSWER_BYTES_MAX {
+            return Err(io::Error::new(
+                ErrorKind::InvalidData,
+                "the answer of the agent is too long",
+            ));
+        }
+
         let mut frame = vec![0; usize::try_from(length).map_err(io::Error::other)?];
         self.output.read_exact(&mut frame).await?;
         Ok(frame)

@@ -16,7 +16,7 @@ const DEFAULT: (u32, u32) = (1_000_000, 1_000_000_000);
 const IDS_OF_HOST: u32 = 65536;
 
 /// The number of ids of a container whose ids are exclusive.
-const ISOLATED_IDS: u32 = 65536;
+pub(super) const ISOLATED_IDS: u32 = 65536;
 const NOT_ENOUGH: &str = "Not enough uid/gid available for the container.";
 /// The file in a container's directory that reserves its ids.
 const RESERVED: &str = "ids";
@@ -87,6 +87,17 @@ pub(super) fn check(config: &Map) -> Result<u32, String> {
         )),
         None => Ok(count),
     }
+}
+
+/// Reserves [`ISOLATED_IDS`] ids for a container, and returns the first one.
+pub(super) fn isolate(container: &Container) -> io::Result<u32> {
+    reserve(container, ISOLATED_IDS, range()).map(|(base, _)| base)
+}
+
+/// Returns whether the host has any ids for [`isolate`].
+pub(super) fn can_isolate() -> bool {
+    let (_, count) = range();
+    count >= 2 * ISOLATED_IDS
 }
 
 /// Returns the first host id and the number of ids of a container.

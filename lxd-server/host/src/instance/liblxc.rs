@@ -11,14 +11,18 @@ use base::id::InstanceId;
 use containers::{Container, Crash, Guard, LibraryInfo, Mark, RetiredGuard, Statistics, Target};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ok};
+use machines::Request;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
+use shared_api::config::{Effective, setting};
+use shared_api::instances::InstanceKind;
 use tokio::sync::{Mutex, OnceCell};
 use tokio::task::spawn_blocking;
 
 use super::console::Consoles;
 use super::files::Files;
 use super::host_names::HostNames;
+use super::machine::{self, Hypervisor};
 use super::{Access, Control, Error, Inspections, Instance, RunningContainer, Runtime};
 use super::{GUEST_API, reason, records, rehearsal, start, templates, trial};
 use crate::programs::Program;
@@ -27,6 +31,7 @@ use crate::programs::Program;
 pub struct Liblxc {
     /// The daemon's directory.
     root: PathBuf,
+    hypervisor: Hypervisor,
     files: Files,
     consoles: Consoles,
     host_names: HostNames,
@@ -36,9 +41,16 @@ pub struct Liblxc {
 
 impl Liblxc {
     /// Returns the containers of the daemon with this directory.
-    pub fn new(root: &Path) -> Self {
+    pub fn new(root: &Path, hypervisor: Hypervisor) -> Self {
         let (files, consoles, host_names) = Default::default();
-        Self { root: root.to_owned(), files, consoles, host_names, retired: Mutex::default() }
+        Self {
+            root: root.to_owned(),
+            hypervisor,
+            files,
+            consoles,
+            host_names,
+            retired: Mutex::default(),
+        }
     }
 
     fn container(&self, id: InstanceId) -> Container {
@@ -56,6 +68,10 @@ impl Liblxc {
 
 #[async_trait]
 impl Runtime for Liblxc {
+    async fn hypervisor(&self) -> Result<String, String> {
+        self.hypervisor.version().await
+    }
+
     async fn library(&self) -> LibraryInfo {
         static LIBRARY: OnceCell<LibraryInfo> = OnceCell::const_new();
         let describe = async || {
@@ -70,7 +86,9 @@ impl Runtime for Liblxc {
     }
 
     fn is_frozen(&self, id: InstanceId) -> bool {
-        self.container(id).is_frozen()
+        let container = self.container(id);
+        machine::state::of(&container)
+            .map_or_else(|| container.is_frozen(), |state| state.is_paused)
     }
 
     fn ended(&self, id: InstanceId) -> Option<Target> {
@@ -87,7 +105,7 @@ impl Runtime for Liblxc {
         let running = ids.filter(|id| is_wanted(*id)).filter_map(|id| {
             let container = self.container(id);
             let init = container.running()?.init;
-            let volume = volume(container.directory()).unwrap_or_default();
+            let volume = volume(&container).unwrap_or_default();
             Some(RunningContainer { id, init, volume })
         });
         let mut running = Vec::from_iter(running);
@@ -97,12 +115,14 @@ impl Runtime for Liblxc {
 
     fn inspect(&self, ids: &[InstanceId], is_detailed: bool) -> io::Result<Inspections> {
         let containers = Vec::from_iter(ids.iter().map(|id| self.container(*id)));
-        let found = ids.iter().zip(containers::inspect(&containers, is_detailed)?);
-        Ok(found.filter_map(|(id, inspection)| Some((*id, inspection?))).collect())
+        let found = containers.iter().zip(containers::inspect(&containers, is_detailed)?);
+        let found = found.map(|(container, one)| Some(machine::state::inspection(container, one?)));
+        Ok(ids.iter().zip(found).filter_map(|(id, inspection)| Some((*id, inspection?))).collect())
     }
 
     fn statistics(&self, id: InstanceId) -> io::Result<Statistics> {
-        self.container(id).statistics()
+        let container = self.container(id);
+        Ok(machine::state::statistics(&container, container.statistics()?))
     }
 
     async fn check(
@@ -115,6 +135,9 @@ impl Runtime for Liblxc {
     }
 
     fn rehearse(&self, instance: &Instance) -> Result<(), Error> {
+        if instance.kind == InstanceKind::VirtualMachine {
+            machine::rehearse(instance, self.hypervisor)?;
+        }
         rehearsal::check(&self.container(instance.id), instance)
     }
 
@@ -124,7 +147,10 @@ impl Runtime for Liblxc {
         let ended = spawn_blocking(move || container.end_orphan()).await;
         let ended = ended.expect("the work does not panic and is not cancelled");
         ended.map_err(Error::host("end the previous run of the container"))?;
-        templates::apply(instance, &self.open(instance.id)).await?;
+        // The agent writes the files of a machine.
+        if instance.kind == InstanceKind::Container {
+            templates::apply(instance, &self.open(instance.id)).await?;
+        }
         self.host_names.wait_for_removal(&self.container(instance.id), instance.id).await;
         Ok(())
     }
@@ -146,18 +172,37 @@ impl Runtime for Liblxc {
     }
 
     async fn start(&self, instance: &Instance) -> Result<(), Error> {
-        start::start(&self.container(instance.id), instance, self.root.join(GUEST_API)).await
+        let container = &self.container(instance.id);
+        let has_guest_api =
+            Effective::instance(&instance.config).is_on(setting::instance::SECURITY_DEVLXD);
+        let guest_api = has_guest_api.then(|| self.root.join(GUEST_API));
+
+        match instance.kind {
+            InstanceKind::Container => start::start(container, instance, guest_api).await,
+            InstanceKind::VirtualMachine => {
+                machine::start(container, instance, self.hypervisor, guest_api).await
+            }
+        }
     }
 
     async fn change(&self, instance: &Instance) -> Result<(), Error> {
-        start::change(&self.container(instance.id), instance).await
+        let container = &self.container(instance.id);
+        match instance.kind {
+            InstanceKind::Container => start::change(container, instance).await,
+            InstanceKind::VirtualMachine => machine::change(container, instance).await,
+        }
     }
 
     async fn control(&self, id: InstanceId, action: Control) -> io::Result<()> {
         let container = self.container(id);
+        let is_sandbox = machine::is_sandbox(&container);
         let act = move || {
             container.unless_ended(match action {
-                Control::Halt => container.halt(),
+                // The freezer would not stop the clock of a guest, and can wait for ever for the threads of KVM.
+                Control::Freeze if is_sandbox => Request::Pause.send(&container),
+                Control::Unfreeze if is_sandbox => Request::Resume.send(&container),
+                Control::HaltAgain if !is_sandbox => Ok(()),
+                Control::HaltAgain | Control::Halt => container.halt(),
                 Control::Kill => container.kill(),
                 Control::Freeze => container.freeze(),
                 Control::Unfreeze => container.unfreeze(),
@@ -181,7 +226,10 @@ impl Runtime for Liblxc {
     async fn close_files(&self, id: InstanceId) {
         self.files.close(id).await;
     }
+}
 
+#[async_trait]
+impl super::Guard for Liblxc {
     fn mark(&self, id: InstanceId) -> Option<Mark> {
         self.guard().mark(&id.to_string())
     }
@@ -239,8 +287,12 @@ impl Runtime for Liblxc {
 }
 
 /// Reads the volume of a container from the configuration with which it was started.
-fn volume(records: &Path) -> Option<PathBuf> {
-    let config = fs::read_to_string(records.join("lxc.conf")).ok()?;
+fn volume(container: &Container) -> Option<PathBuf> {
+    if let Some(record) = machine::Record::of(container) {
+        return Some(record.volume);
+    }
+
+    let config = fs::read_to_string(container.directory().join("lxc.conf")).ok()?;
     let root = config.lines().find_map(|line| line.strip_prefix("lxc.rootfs.path = dir:"))?;
     Path::new(root).parent().map(Path::to_owned)
 }

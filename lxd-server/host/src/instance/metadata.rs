@@ -101,7 +101,7 @@ pub fn is_template_name(name: &str) -> bool {
     !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0'])
 }
 
-fn folder(volume: &Path) -> Result<OwnedFd> {
+pub(super) fn folder(volume: &Path) -> Result<OwnedFd> {
     // In some pools, the path of a volume is a link to its mount point.
     Ok(open(volume, FOLDER.difference(OFlags::NOFOLLOW), Mode::empty())?)
 }
@@ -113,7 +113,7 @@ fn templates_folder(volume: &Path) -> Result<OwnedFd> {
 const FOLDER: OFlags =
     OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
-fn read_file(folder: &OwnedFd, name: &str) -> Result<Option<Vec<u8>>> {
+pub(super) fn read_file(folder: &OwnedFd, name: &str) -> Result<Option<Vec<u8>>> {
     // An image can contain links, pipes and files for devices of the host. Containers cannot change these folders.
     let found = match statat(folder, name, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => return Ok(None),
@@ -134,7 +134,7 @@ fn read_file(folder: &OwnedFd, name: &str) -> Result<Option<Vec<u8>>> {
 const SIZE_MAX: u64 = 4 << 20;
 
 /// Replaces a file at once. A power failure does not undo it.
-async fn write_file(folder: OwnedFd, name: &str, text: &[u8]) -> Result<()> {
+pub(super) async fn write_file(folder: OwnedFd, name: &str, text: &[u8]) -> Result<()> {
     let name = name.to_owned();
     let text = text.to_owned();
 

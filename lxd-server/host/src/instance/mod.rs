@@ -10,6 +10,7 @@ mod host_names;
 mod ids;
 mod liblxc;
 mod limits;
+mod machine;
 pub mod metadata;
 mod nics;
 mod program;
@@ -36,15 +37,17 @@ pub use files::{Session, Sftp};
 pub use host_names::is_generated_host_name;
 pub(super) use ids::unshift;
 pub use liblxc::Liblxc;
+pub use machine::Hypervisor;
 pub use metadata::{defer_templates, pending as pending_templates};
 pub use program::{Exit, Program as Command, Remote, Streams};
 pub use proxies::{Listener, listeners};
-pub use runtime::{Control, Inspections, RunningContainer, Runtime};
+pub use runtime::{Control, Guard, Inspections, RunningContainer, Runtime};
 pub use ssh_keys::with_ssh_keys;
 
 use base::id::InstanceId;
 use containers::Setting;
 use shared_api::config::{Devices, Map};
+use shared_api::instances::InstanceKind;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -61,9 +64,10 @@ pub const GUEST_API: &str = "devlxd";
 pub struct Instance {
     pub id: InstanceId,
     pub name: String,
+    pub kind: InstanceKind,
     pub architecture: &'static str,
     pub ephemeral: bool,
-    /// The directory of its volume, which contains `rootfs`.
+    /// The directory of its volume, which contains `rootfs` or the disk of a machine.
     pub volume: PathBuf,
     pub config: Map,
     pub devices: Devices,
@@ -110,6 +114,9 @@ pub enum Error {
     /// liblxc did not start the container.
     #[error("Failed to start the container: {0}")]
     Start(String),
+    /// QEMU is missing, or has rejected the machine.
+    #[error("Failed to start the virtual machine: {0}")]
+    Machine(String),
     /// The host refused.
     #[error("Failed to {action}")]
     Host {

@@ -211,6 +211,7 @@ fn host_name(id: InstanceId, device: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use shared_api::instances::InstanceKind;
 
     fn instance(words: &str) -> Instance {
         let pairs = words.split(' ').chain(["type=nic"]).map(|word| word.split_once('=').unwrap());
@@ -219,6 +220,7 @@ mod tests {
             id: InstanceId::new(1),
             name: "web".to_owned(),
             architecture: "x86_64",
+            kind: InstanceKind::Container,
             ephemeral: false,
             volume: "/".into(),
             config: [("volatile.d.hwaddr".to_owned(), "00:16:3e:00:00:01".to_owned())].into(),

@@ -87,6 +87,11 @@ impl Program {
         Ok((Self { child, terminal: Some(Arc::new(near)) }, streams))
     }
 
+    /// Makes the terminal pass all bytes, because the program relays them to another terminal.
+    pub(super) fn make_raw(&self) -> io::Result<()> {
+        self.terminal.as_ref().map_or(Ok(()), containers::make_raw)
+    }
+
     /// Returns a handle that controls the program while another task waits for its end.
     pub fn remote(&self) -> Remote {
         Remote { helper: self.child.id(), terminal: self.terminal.clone() }
@@ -127,7 +132,7 @@ impl Exit {
     }
 }
 
-fn spawn(running: &Running, exec: &Exec, files: [Stdio; 3]) -> io::Result<Child> {
+pub(super) fn spawn(running: &Running, exec: &Exec, files: [Stdio; 3]) -> io::Result<Child> {
     let (name, value) = exec.variable();
     let helper = programs::Program::helper()?.args(exec.arguments(running)).env(name, value);
     helper.yielding().attach(files).map_err(Error::other)

@@ -10,6 +10,7 @@ use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 use shared_api::config::{Devices, Effective, Map, setting};
+use shared_api::instances::InstanceKind;
 
 use super::{Instance, django};
 use crate::programs::{Program, Status};
@@ -28,6 +29,7 @@ pub(super) struct Job {
     path: String,
     properties: Map,
     name: String,
+    kind: InstanceKind,
     architecture: String,
     ephemeral: bool,
     config: Map,
@@ -49,6 +51,7 @@ impl Job {
             properties: properties.clone(),
             name: instance.name.clone(),
             architecture: instance.architecture.to_owned(),
+            kind: instance.kind,
             ephemeral: instance.ephemeral,
             config: instance.config.clone(),
             devices: instance.devices.clone(),
@@ -86,7 +89,7 @@ impl Job {
             Effective::instance(&self.config).is_on(setting::instance::SECURITY_PRIVILEGED);
         let subject = context! {
             name => self.name.clone(),
-            type => "container",
+            type => self.kind.name(),
             architecture => self.architecture.clone(),
             ephemeral => self.ephemeral.to_string(),
             privileged => privileged.to_string(),
@@ -160,6 +163,7 @@ mod tests {
             id: InstanceId::new(1),
             name: "web".to_owned(),
             architecture: "x86_64",
+            kind: InstanceKind::Container,
             ephemeral: false,
             volume: "/".into(),
             config: Map::new(),

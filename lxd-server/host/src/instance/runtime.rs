@@ -14,9 +14,14 @@ use shared_api::config::{Devices, Map};
 
 use super::{Access, Error, Instance};
 
-/// The containers of one host. They outlive the daemon. Callers lock an instance before they start or change it.
+/// The containers of one host, including those around virtual machines. They outlive the daemon.
+///
+/// Callers lock an instance before they start or change it.
 #[async_trait]
-pub trait Runtime: Send + Sync {
+pub trait Runtime: Guard {
+    /// Returns the version of QEMU, or the reason why this host cannot run virtual machines.
+    async fn hypervisor(&self) -> Result<String, String>;
+
     /// Describes the library that starts the containers. The description is empty if the library is missing.
     async fn library(&self) -> LibraryInfo;
 
@@ -79,7 +84,11 @@ pub trait Runtime: Send + Sync {
 
     /// Ends the idle accesses to the files of an instance and its SFTP sessions, which keep its volume in use.
     async fn close_files(&self, id: InstanceId);
+}
 
+/// The lease of one host, which ends its guarded instances.
+#[async_trait]
+pub trait Guard: Send + Sync {
     /// Returns how an instance depends on the lease of this host. An unreadable mark counts as revoked.
     fn mark(&self, id: InstanceId) -> Option<Mark>;
 
@@ -110,6 +119,8 @@ pub type Inspections = HashMap<InstanceId, Inspection>;
 pub enum Control {
     /// Asks init to shut down.
     Halt,
+    /// Repeats [`Self::Halt`] for a guest that can have missed it. A machine ignores its power button while it boots.
+    HaltAgain,
     /// Kills all processes. A container that has ended in the meantime is no error.
     Kill,
     Freeze,

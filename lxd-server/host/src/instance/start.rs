@@ -16,7 +16,7 @@ use base::limits::START_TIMEOUT;
 pub(super) async fn start(
     container: &Container,
     instance: &Instance,
-    guest_api: PathBuf,
+    guest_api: Option<PathBuf>,
 ) -> Result<(), Error> {
     if let Some(reason) = requirements::unmet(&instance.config) {
         return Err(Error::Start(reason.to_owned()));
@@ -27,10 +27,23 @@ pub(super) async fn start(
         loaded.map_err(|failed| Error::Module(module.to_owned(), failed))?;
     }
     devices::require_hardware(instance, &containers::Devices::new())?;
-    let prepared = container.clone();
     let found = instance.clone();
+    launch(container, move |container| prepare(container, &found, guest_api)).await
+}
+
+/// Starts the container that `describe` returns, which may block.
+pub(super) async fn launch(
+    container: &Container,
+    describe: impl FnOnce(&Container) -> Result<Spec, Error> + Send + 'static,
+) -> Result<(), Error> {
+    let program = programs::own_path().map_err(Error::host("find the daemon's program"))?;
+    let prepared = container.clone();
     // Changing the owners of files can take long.
-    let work = tokio::task::spawn_blocking(move || prepare(&prepared, &found, guest_api));
+    let work = tokio::task::spawn_blocking(move || {
+        prepared
+            .prepare(&describe(&prepared)?, &program)
+            .map_err(Error::host("configure the container"))
+    });
     work.await.expect("the work does not panic and is not cancelled")?;
     let helper = Program::helper().map_err(Error::host("open the daemon's program"))?;
     let helper = helper.args(container.start_arguments()).limit(START_TIMEOUT);
@@ -41,9 +54,7 @@ pub(super) async fn start(
 /// Applies the limits and devices of an instance to its running container. If a device fails, the container keeps its
 /// former ones.
 pub(super) async fn change(container: &Container, instance: &Instance) -> Result<(), Error> {
-    let limits = limits::all(instance)?;
-    container.set_limits(&limits).map_err(Error::host("change the limits"))?;
-    container.reconnect().map_err(Error::host("connect the network interfaces"))?;
+    refresh(container, &limits::all(instance)?)?;
     devices::require_hardware(instance, &container.devices())?;
     let mut devices = devices::all(instance).await?;
     let attached = container.devices();
@@ -51,29 +62,43 @@ pub(super) async fn change(container: &Container, instance: &Instance) -> Result
     if devices == attached {
         return Ok(());
     }
-    let devices = serde_json::to_vec(&devices).expect("plain data is valid JSON");
+    replace_devices(container, &devices).await
+}
+
+/// Applies limits to a running container, and connects it to bridges that were created again.
+pub(super) fn refresh(container: &Container, limits: &containers::Limits) -> Result<(), Error> {
+    container.set_limits(limits).map_err(Error::host("change the limits"))?;
+    container.reconnect().map_err(Error::host("connect the network interfaces"))
+}
+
+/// Replaces the devices of a running container, or none of them.
+pub(super) async fn replace_devices(
+    container: &Container,
+    devices: &containers::Devices,
+) -> Result<(), Error> {
+    let devices = serde_json::to_vec(devices).expect("plain data is valid JSON");
     let helper = Program::helper().map_err(Error::host("open the daemon's program"))?;
     let changed = helper.args(container.change_arguments()).stdin(devices).run().await;
     changed.map(drop).map_err(|failed| Error::Change(reason(failed)))
 }
 
-/// Writes the configuration for the next start.
-fn prepare(container: &Container, instance: &Instance, guest_api: PathBuf) -> Result<(), Error> {
+/// Prepares the volume of an instance, and describes its container.
+fn prepare(
+    container: &Container,
+    instance: &Instance,
+    guest_api: Option<PathBuf>,
+) -> Result<Spec, Error> {
     let rootfs = instance.volume.join("rootfs");
     if !rootfs.is_dir() {
         return Err(Error::NoRoot(rootfs));
     }
-    let has_guest_api =
-        Effective::instance(&instance.config).is_on(setting::instance::SECURITY_DEVLXD);
-    let guest_api = Some(guest_api).filter(|_| has_guest_api);
     let spec = Spec { guest_api, ..spec(container, instance, rootfs)? };
     // Only the container's root may enter the volume.
     let owner = spec.host_id(IdKind::User, 0);
     chown(&instance.volume, Some(owner), None)
         .map_err(Error::host("set the owner of the volume"))?;
     open_to_instance(&instance.volume).map_err(Error::host("open the volume"))?;
-    let program = programs::own_path().map_err(Error::host("find the daemon's program"))?;
-    container.prepare(&spec, &program).map_err(Error::host("configure the container"))
+    Ok(spec)
 }
 
 /// Returns the setting with which the kernel presents itself as a 32-bit one to such an instance.

@@ -2,6 +2,7 @@
 //! is that of Django, of which images use the part that Jinja has in common.
 
 use containers::{FileError, FileRequest, Modify, NewFile};
+use machines::spec::TemplateFile;
 
 use super::render::Job;
 use super::{Access, Error, Instance, metadata};
@@ -11,8 +12,25 @@ const FILE: NewFile = NewFile { uid: 0, gid: 0, mode: 0o644 };
 /// The owner and mode of missing directories above the files.
 const FOLDER: NewFile = NewFile { uid: 0, gid: 0, mode: 0o755 };
 
+/// The size of the files of one start, which are in memory together.
+const ALL_FILES_BYTES_MAX: usize = 64 << 20;
+
 /// Writes the files of the templates for the next start of a stopped instance.
 pub(super) async fn apply(instance: &Instance, access: &Access) -> Result<(), Error> {
+    let target = Target { instance, access };
+    for TemplateFile { path, text, create_only } in render(instance).await? {
+        let written = target.write(&path, &text, create_only).await;
+        written.map_err(|reason| Error::Template { path, reason })?;
+    }
+
+    complete(instance).await;
+    Ok(())
+}
+
+/// Returns the files of the templates for the next start.
+pub(super) async fn render(instance: &Instance) -> Result<Vec<TemplateFile>, Error> {
+    let mut files = Vec::new();
+    let mut bytes = 0;
     let volume = &instance.volume;
     let read = || Ok((metadata::read(volume)?, metadata::pending(volume)?));
     let (metadata, pending) = read().map_err(Error::host("read the metadata of the instance"))?;
@@ -31,17 +49,32 @@ pub(super) async fn apply(instance: &Instance, access: &Access) -> Result<(), Er
             let text = text.ok_or_else(|| failed(format!("Template {name:?} not found")))?;
             let job = Job::new(instance, &text, event, path, &template.properties);
             let text = job.run().await.map_err(failed)?;
-            let target = Target { instance, access };
-            target.write(path, &text, template.create_only).await.map_err(failed)?;
+            bytes += text.len();
+            if bytes > ALL_FILES_BYTES_MAX {
+                return Err(failed(format!(
+                    "The files are larger than {} MiB together",
+                    ALL_FILES_BYTES_MAX >> 20
+                )));
+            }
+            files.push(TemplateFile {
+                path: path.clone(),
+                text,
+                create_only: template.create_only,
+            });
         }
     }
-    if pending.is_some()
+    Ok(files)
+}
+
+/// Records that the files of [`render`] have been delivered.
+pub(super) async fn complete(instance: &Instance) {
+    let volume = &instance.volume;
+    if metadata::pending(volume).is_ok_and(|event| event.is_some())
         && let Err(error) = metadata::complete(volume).await
     {
         // The templates are applied again at the next start. An instance whose disk is full must start nevertheless.
         tracing::warn!(instance = instance.name, %error, "Applied templates could not be recorded");
     }
-    Ok(())
 }
 
 /// The files of an instance. Their helper keeps all paths below the root file system.

@@ -5,6 +5,7 @@ use containers::{Device, Trial};
 use shared_api::config::device::get;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Effective, Map, setting};
+use shared_api::instances::InstanceKind;
 use std::path::{Path, PathBuf};
 
 use super::{Instance, devices, ids, limits, no_apparmor, reason, syscalls};
@@ -86,6 +87,7 @@ async fn check_devices(config: &Map, all: &Devices, names: &[String]) -> Result<
         id: InstanceId::new(0),
         name: String::new(),
         architecture: facts::architecture_name(facts::architecture_id()),
+        kind: InstanceKind::Container,
         ephemeral: false,
         volume: PathBuf::new(),
         config: config.clone(),

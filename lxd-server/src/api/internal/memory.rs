@@ -7,5 +7,5 @@ use crate::context::Context;
 use crate::http::respond::Sync;
 
 pub(super) async fn get(State(ctx): State<Context>) -> Sync<MemoryReport> {
-    Sync(owned::memory_report(&ctx))
+    Sync(owned::memory_report(&ctx).await)
 }

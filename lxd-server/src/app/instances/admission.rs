@@ -57,13 +57,36 @@ pub(super) fn check_new(
     policy.check(|rules| rules.check_schedule(Subject::Container(name), &own.config))
 }
 
+/// Returns an error unless this member can run instances of a type.
+pub(super) async fn require_support(ctx: &Context, kind: InstanceKind) -> Result<()> {
+    if kind.needs_hypervisor()
+        && let Err(reason) = ctx.runtime.hypervisor().await
+    {
+        return Err(Error::invalid(format_args!(
+            "Instance type \"{kind}\" is not supported on this server: {reason}"
+        )));
+    }
+    Ok(())
+}
+
+/// Rejects the additions and removals that an instance only accepts while it is stopped.
+pub(super) fn check_running(old: &Expanded, new: &Expanded) -> Result<()> {
+    [[old, new], [new, old]].into_iter().try_for_each(|[from, to]| {
+        let keys = changed(&from.config, &to.config);
+        let devices = changed(&from.devices, &to.devices);
+        machine::check_live(new.row.kind, keys.keys(), devices.values()).map_err(Error::invalid)
+    })
+}
+
 /// Checks that this member can start an instance with changed keys and devices.
 pub(super) async fn check_on_host(
     ctx: &Context,
+    kind: InstanceKind,
     config: &Map,
     devices: &Devices,
     changes: &Changes,
 ) -> Result<()> {
+    let config = &machine::applicable(kind, config);
     let mut keys = config.clone();
     keys.retain(|key, _| changes.keys.contains(key));
     // The member that changed a profile may allow privileged containers.
@@ -85,7 +108,11 @@ pub(super) async fn check_inherited(
     let mut changes = changes.clone();
     changes.keys.retain(|key| !row.config.contains_key(key));
     changes.devices.retain(|name| !row.devices.contains_key(name));
-    check_on_host(ctx, &config, &devices, &changes).await
+    if ctx.runtime.is_running(id) {
+        let changed = changes.devices.iter().filter_map(|name| devices.get(name));
+        machine::check_live(row.kind, &changes.keys, changed).map_err(Error::invalid)?;
+    }
+    check_on_host(ctx, row.kind, &config, &devices, &changes).await
 }
 
 /// Checks the snapshots that an instance receives from a backup or another instance. An administrator who restores one

@@ -110,12 +110,17 @@ async fn change(
 /// Checks the stored changes of an instance on this host, and applies them.
 async fn apply_change(ctx: &Context, former: &Expanded) -> Result<()> {
     let id = former.row.id;
-    let Expanded { config, devices, .. } = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    let new = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    if ctx.runtime.is_running(id) {
+        admission::check_running(former, &new)?;
+    }
+
+    let Expanded { row, config, devices, .. } = new;
     let changes = Changes::of(
         &usable::changed(&former.config, &config),
         &usable::changed(&former.devices, &devices),
     );
-    admission::check_on_host(ctx, &config, &devices, &changes).await?;
+    admission::check_on_host(ctx, row.kind, &config, &devices, &changes).await?;
     apply::apply(ctx, id, Some(former)).await
 }
 

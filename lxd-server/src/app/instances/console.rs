@@ -23,20 +23,13 @@ pub async fn open_console(
 ) -> Result<Operation> {
     match request.kind.as_str() {
         "" | "console" => {}
-        "vga" => {
-            return Err(Error::invalid("VGA console is only supported by virtual machines"));
-        }
+        "vga" => return super::screen::open(ctx, project, name).await,
         other => return Err(Error::invalid(format_args!("Unknown console type \"{other}\""))),
     }
     let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;
     if !ctx.runtime.is_running(id) {
         return Err(Error::invalid("Instance is not running"));
     }
-    let metadata = |secrets: Vec<String>| {
-        let fds = ["0", "control"].map(str::to_owned).into_iter();
-        let fds = fds.zip(secrets.into_iter().map(Value::from)).collect();
-        Metadata::from_iter([("fds".to_owned(), Value::Object(fds))])
-    };
     let size = streams::size(request.width, request.height);
     let ctx = ctx.clone();
     let task = task("Showing console", project, name);
@@ -72,6 +65,13 @@ pub async fn read_console_log(ctx: &Context, project: &str, name: &str) -> Resul
 /// Empties the log of the console of an instance of this member.
 pub async fn clear_console_log(ctx: &Context, project: &str, name: &str) -> Result<()> {
     log(ctx, project, name, Access::clear_console_log).await
+}
+
+/// Returns the metadata of an operation with the secrets of a data socket and a control socket.
+pub(super) fn metadata(secrets: Vec<String>) -> Metadata {
+    let fds = ["0", "control"].map(str::to_owned).into_iter();
+    let fds = fds.zip(secrets.into_iter().map(Value::from)).collect();
+    Metadata::from_iter([("fds".to_owned(), Value::Object(fds))])
 }
 
 async fn log<T: Send + 'static>(

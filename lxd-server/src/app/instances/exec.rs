@@ -35,6 +35,7 @@ pub async fn exec(
         return Err(Error::invalid("Instance is frozen"));
     }
     let access = ctx.runtime.access(found.row.id).map_err(host_error)?;
+    access.require_ready().map_err(Error::invalid)?;
     let program = program(&found.config, &request);
     let task = task("Executing command", project, name);
     let context = Metadata::from_iter([("command".to_owned(), json!(request.command))]);

@@ -2,6 +2,7 @@
 
 use super::on_host;
 use crate::access::Caller;
+use crate::app::data::pause;
 use crate::app::model::expand;
 use crate::app::model::locks::place_lock;
 use crate::app::model::names::instance_url;
@@ -81,9 +82,18 @@ async fn find(ctx: &Context, project: &str, name: &str) -> Result<(Access, PathB
         return Err(Error::conflict("The instance is being moved"));
     }
     if !ctx.runtime.is_running(id) {
+        if found.row.kind.has_block_disks() {
+            return Err(Error::invalid("Instance is not running"));
+        }
         super::require_root_disk(ctx, &found).await?;
     }
-    Ok((ctx.runtime.access(id).map_err(lost)?, volume))
+    if found.row.kind.has_block_disks() && pause::is_indefinite(ctx, id) {
+        return Err(Error::invalid("Instance is frozen"));
+    }
+
+    let access = ctx.runtime.access(id).map_err(lost)?;
+    access.require_ready().map_err(Error::invalid)?;
+    Ok((access, volume))
 }
 
 fn publish(ctx: &Context, who: &Caller, event: &str, project: &str, name: &str, path: &str) {

@@ -15,6 +15,7 @@ use shared_api::config::device::get;
 use shared_api::config::{Devices, Effective, Map, setting};
 use shared_api::events::Kind;
 use shared_api::images::Image;
+use shared_api::instances::InstanceKind;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -55,6 +56,11 @@ impl Guest {
             true => Ok(found),
             false => Err(not_authorized()),
         }
+    }
+
+    /// Returns the type of the instance.
+    pub async fn kind(&self, ctx: &Context) -> Result<InstanceKind> {
+        Ok(self.instance(ctx).await?.row.kind)
     }
 
     /// Returns the keys that are meant for programs in the instance.

@@ -220,6 +220,7 @@ fn status(ctx: &Context, id: InstanceId, running: Option<&instance::Inspection>)
 fn state(status: StatusCode, running: Option<instance::Inspection>) -> InstanceState {
     let (pid, usage) = running.as_ref().map(|one| (one.init.into(), one.usage)).unwrap_or_default();
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+    let hides_processes = running.as_ref().is_some_and(|one| one.hides_processes);
     InstanceState {
         status: status.text().to_owned(),
         status_code: status,
@@ -232,7 +233,7 @@ fn state(status: StatusCode, running: Option<instance::Inspection>) -> InstanceS
         },
         network: running.map(|running| networks(running.interfaces)),
         pid,
-        processes: signed(usage.processes),
+        processes: if hides_processes { -1 } else { signed(usage.processes) },
         cpu: InstanceStateCpu { usage: signed(usage.cpu) },
     }
 }

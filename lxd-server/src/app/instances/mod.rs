@@ -38,6 +38,7 @@ mod rehearsal;
 pub mod relocate;
 mod rename;
 mod resume;
+mod screen;
 mod shared;
 pub(in crate::app) mod snapshots;
 pub mod state;
@@ -172,6 +173,7 @@ fn on_host(ctx: &Context, instance: &Expanded) -> Result<host::instance::Instanc
         id: *id,
         name: name.clone(),
         architecture: facts::architecture_name(instance.row.architecture),
+        kind: instance.row.kind,
         ephemeral: instance.row.ephemeral,
         volume: volume_path(ctx, &instance.row.pool, &instance_volume(project, name)),
         config: host::instance::with_ssh_keys(instance.config.clone()),

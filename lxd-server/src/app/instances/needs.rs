@@ -44,7 +44,12 @@ fn read(tx: &mut Tx<'_>, project: &str, request: &InstancesPost) -> Result<Needs
         used.extend(profiles::by_name(tx, home, &name)?);
     }
     let (config, devices) = expand::apply(used.iter(), &instance.config, &instance.devices);
-    let mut needs = Needs::of(&Scope::of(tx, project)?, &config, &devices);
+    let mut needs = Needs::of(
+        request.kind.parse().unwrap_or_default(),
+        &Scope::of(tx, project)?,
+        &config,
+        &devices,
+    );
     needs.group = device::get(&config, placement::GROUP).filter(|_| !is_upload).map(str::to_owned);
     let named = instance.architecture.parse().ok().map(Architecture::id);
     let image = image.and_then(|selector| images::find(tx, project, &selector).ok());

@@ -62,6 +62,8 @@ impl Planner<'_> {
     /// Plans the instance, and checks it against the database and this host. Changes nothing.
     pub(super) async fn admit(&self, ctx: &Context) -> Result<Plan> {
         self.draft.architecture().map_err(failed)?;
+        let kind = self.draft.kind()?;
+        admission::require_support(ctx, kind).await.map_err(failed)?;
 
         let planned = ctx.db.read(|tx| {
             let basis = self.basis(tx).map_err(failed)?;
@@ -77,7 +79,7 @@ impl Planner<'_> {
         let Settings { config, devices } = &plan.expanded;
         let changes =
             if self.is_backup() { Changes::default() } else { Changes::of(config, devices) };
-        admission::check_on_host(ctx, config, devices, &changes).await.map_err(failed)?;
+        admission::check_on_host(ctx, kind, config, devices, &changes).await.map_err(failed)?;
         Ok(plan)
     }
 

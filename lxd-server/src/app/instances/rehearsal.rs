@@ -11,6 +11,7 @@ use crate::error::{Error, Result};
 use host::instance::{Listener, listeners};
 use host::storage::Pool;
 use shared_api::config::device;
+use shared_api::config::machine;
 use shared_api::config::usable::Changes;
 use std::collections::HashMap;
 
@@ -42,7 +43,8 @@ impl<'a> Rehearsal<'a> {
         }
 
         let all = Changes::of(&found.config, &found.devices);
-        ctx.runtime.check(&found.config, &found.devices, &all).await.map_err(Error::invalid)?;
+        let config = machine::applicable(found.row.kind, &found.config);
+        ctx.runtime.check(&config, &found.devices, &all).await.map_err(Error::invalid)?;
 
         let resolved = parents::resolve(ctx, found.clone(), &all.devices).await?;
         ctx.runtime.rehearse(&on_host(ctx, &resolved)?).map_err(|error| host_error(&error))

@@ -335,10 +335,13 @@ pub(super) async fn halt_in_time(ctx: &Context, id: InstanceId, limit: Duration)
     }
 }
 
+/// Time after which the request to shut down is repeated.
+const HALT_INTERVAL: Duration = Duration::from_secs(3);
+
 /// Ends a container.
 pub(super) async fn halt(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
-    let ended = ctx.runtime.end(id).map_err(control_error)?;
-    if ctx.runtime.is_frozen(id) {
+    let mut ended = ctx.runtime.end(id).map_err(control_error)?;
+    if how != Stop::Forced && ctx.runtime.is_frozen(id) {
         control(ctx, id, Control::Unfreeze).await?;
     }
     let (action, limit) = match how {
@@ -346,6 +349,15 @@ pub(super) async fn halt(ctx: &Context, id: InstanceId, how: Stop) -> Result<()>
         Stop::Clean(limit) => (Control::Halt, limit),
     };
     control(ctx, id, action).await?;
+
+    let ended = async {
+        loop {
+            match timeout(HALT_INTERVAL, &mut ended).await {
+                Ok(ended) => return ended,
+                Err(_) => ctx.runtime.control(id, Control::HaltAgain).await?,
+            }
+        }
+    };
     let ended = match limit {
         Some(limit) => timeout(limit, ended).await.map_err(|_| {
             let text = "Failed shutting down instance, status is \"Running\": shutting down the container failed";

@@ -43,8 +43,11 @@ struct Usage {
 impl Usage {
     /// Returns the labels of all samples of the instance, after those of a single sample.
     fn labels<'a>(&'a self, own: &[Label<'a>]) -> Vec<Label<'a>> {
-        let instance =
-            [("name", &*self.row.name), ("project", &*self.row.project), ("type", "container")];
+        let instance = [
+            ("name", &*self.row.name),
+            ("project", &*self.row.project),
+            ("type", self.row.kind.name()),
+        ];
         own.iter().copied().chain(instance).collect()
     }
 }

@@ -18,7 +18,9 @@ use crate::error::{Error, Result};
 use crate::peers::lookup;
 use base::id::MemberId;
 use shared_api::config::limits::Memory;
+use shared_api::config::machine;
 use shared_api::config::{Devices, Effective, Map, device, setting};
+use shared_api::instances::InstanceKind;
 use shared_api::size::Size;
 use shared_api::{architecture, paths};
 
@@ -30,6 +32,7 @@ const NAMED_MAX: usize = 3;
 /// The requirements of an instance for its member.
 #[derive(Clone, Debug, Default)]
 pub struct Needs {
+    pub kind: InstanceKind,
     /// LXD's ids of the architectures in which the instance is available. The member has to run one, if there are any.
     pub architectures: Vec<i64>,
     /// The volumes of the cluster that have the name in each disk of a new instance.
@@ -73,6 +76,7 @@ pub struct Candidate {
     memory: Option<u64>,
     /// Whether its release ignores the field `start` of new instances.
     is_outdated: bool,
+    lacks_hypervisor: bool,
     /// The pools of the cluster that the member has not created or cannot start.
     missing_pools: Vec<String>,
     missing_networks: Vec<String>,
@@ -80,14 +84,17 @@ pub struct Candidate {
 
 impl Needs {
     /// Returns the pools, networks and memory for a configuration and devices, which include those of the profiles.
-    pub fn of(scope: &Scope, config: &Map, devices: &Devices) -> Self {
-        let config = Effective::instance(config);
-        let is_hard = config.text(setting::instance::LIMITS_MEMORY_ENFORCE) == "hard";
+    pub fn of(kind: InstanceKind, scope: &Scope, config: &Map, devices: &Devices) -> Self {
+        let effective = Effective::instance(config);
+        let is_hard = effective.text(setting::instance::LIMITS_MEMORY_ENFORCE) == "hard";
+        let memory = match kind.needs_hypervisor() {
+            true => Some(machine::memory(config)),
+            false => effective.get("limits.memory").parse().ok().filter(|_| is_hard),
+        };
+
         Self {
-            memory: match config.get("limits.memory").parse() {
-                Ok(Memory::Bytes(bytes)) if is_hard => Some(bytes),
-                _ => None,
-            },
+            kind,
+            memory: if let Some(Memory::Bytes(bytes)) = memory { Some(bytes) } else { None },
             pools: device::pools(devices).map(|(_, pool)| pool.to_owned()).collect(),
             networks: devices.values().filter_map(|nic| scope.network_of(nic)).collect(),
             ..Self::default()
@@ -96,7 +103,7 @@ impl Needs {
 
     /// Returns the pools, networks, memory and architecture of an existing instance.
     pub(in crate::app) fn of_instance(instance: &Expanded) -> Self {
-        Self::of(&instance.scope, &instance.config, &instance.devices)
+        Self::of(instance.row.kind, &instance.scope, &instance.config, &instance.devices)
             .with_architecture(instance.row.architecture)
     }
 
@@ -129,6 +136,9 @@ impl Candidate {
         let runs = |guest: &i64| architecture::runs(self.architecture, *guest);
         if !needs.architectures.is_empty() && !needs.architectures.iter().any(runs) {
             return Some("has another architecture".to_owned());
+        }
+        if needs.kind.needs_hypervisor() && self.lacks_hypervisor {
+            return Some("cannot run virtual machines".to_owned());
         }
         if let Some(pool) = needs.pools.iter().find(|pool| self.missing_pools.contains(pool)) {
             return Some(format!("lacks the storage pool \"{pool}\""));
@@ -163,6 +173,7 @@ impl Candidates {
         };
 
         let outdated = outdated(ctx).await?;
+        let without_hypervisor = memory::without_hypervisor(ctx).await;
         let pools = cache::list(ctx, |tx, _| POOLS.absences(tx)).await?;
         let networks = cache::list(ctx, |tx, _| NETWORKS.absences(tx)).await?;
 
@@ -181,6 +192,7 @@ impl Candidates {
                     is_other: id != own,
                     memory: memory::of(ctx, id),
                     is_outdated: outdated.contains(&id),
+                    lacks_hypervisor: without_hypervisor.contains(&id),
                     missing_pools: missing(tx, id, paths::STORAGE_POOLS, &pools)?,
                     missing_networks: missing(tx, id, paths::NETWORKS, &networks)?,
                 });
@@ -335,8 +347,13 @@ mod tests {
             ("root".to_owned(), map("type=disk path=/ pool=p")),
             ("eth0".to_owned(), map("type=nic network=br")),
         ]);
-        let needs =
-            Needs::of(&Scope::default(), &map("limits.memory=2GiB"), &devices).with_architecture(1);
+        let needs = Needs::of(
+            InstanceKind::Container,
+            &Scope::default(),
+            &map("limits.memory=2GiB"),
+            &devices,
+        )
+        .with_architecture(1);
         let needs = Needs { starts: true, ..needs };
         type Case = (fn(&mut Candidate), &'static str);
         let cases: [Case; 5] = [
@@ -357,7 +374,10 @@ mod tests {
         for config in ["limits.memory=2GiB limits.memory.enforce=soft", "limits.memory=90%"] {
             let mut small = members(&[(0, Some(GIB))]);
             assert_eq!(
-                choose(&mut small, &Needs::of(&Scope::default(), &map(config), &devices)),
+                choose(
+                    &mut small,
+                    &Needs::of(InstanceKind::Container, &Scope::default(), &map(config), &devices)
+                ),
                 "n1"
             );
         }

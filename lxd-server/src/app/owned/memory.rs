@@ -1,5 +1,5 @@
-//! The free memory of the members. It is collected in the background, so that placement asks nobody. The leader asks all
-//! members, and the others ask the leader.
+//! The free memory and the hypervisors of the members. They are collected in the background, so that placement asks
+//! nobody. The leader asks all members, and the others ask the leader.
 
 use super::shared;
 use crate::context::Context;
@@ -11,7 +11,7 @@ use base::limits;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
@@ -24,6 +24,9 @@ pub struct MemoryReport {
     own: u64,
     /// The last known values of all members, by node id.
     members: BTreeMap<MemberId, u64>,
+    /// The members that cannot run virtual machines, as far as the member knows. It always knows about itself.
+    #[serde(default)]
+    without_hypervisor: BTreeSet<MemberId>,
 }
 
 /// The task that collects the free memory.
@@ -37,14 +40,18 @@ impl Task<Context> for MemorySurvey {
             && let Some(report) = ask(&leader).await
         {
             *known(ctx) = report.members;
+            *known_without_hypervisor(ctx) = report.without_hypervisor;
             return Ok(());
         }
         let others = lookup::answering(ctx).await?;
-        let answers = join_all(others.iter().map(ask)).await.into_iter();
-        let all = others
-            .iter()
-            .zip(answers)
-            .filter_map(|(member, report)| Some((member.id, report?.own)));
+        let answers = others.iter().zip(join_all(others.iter().map(ask)).await);
+        let answers =
+            BTreeMap::from_iter(answers.filter_map(|(member, report)| Some((member.id, report?))));
+
+        let unable = answers.iter().filter(|(id, report)| report.without_hypervisor.contains(id));
+        *known_without_hypervisor(ctx) = unable.map(|(id, _)| *id).collect();
+
+        let all = answers.iter().map(|(id, report)| (*id, report.own));
         let all = all.chain([(ctx.node.id(), measure())]).collect();
         *known(ctx) = all;
         Ok(())
@@ -52,8 +59,18 @@ impl Task<Context> for MemorySurvey {
 }
 
 /// Returns the free memory of this member, and its knowledge of the others.
-pub fn memory_report(ctx: &Context) -> MemoryReport {
-    MemoryReport { own: measure(), members: known(ctx).clone() }
+pub async fn memory_report(ctx: &Context) -> MemoryReport {
+    let without_hypervisor = without_hypervisor(ctx).await;
+    MemoryReport { own: measure(), members: known(ctx).clone(), without_hypervisor }
+}
+
+/// Returns the members that are known to be unable to run virtual machines.
+pub(super) async fn without_hypervisor(ctx: &Context) -> BTreeSet<MemberId> {
+    let own = ctx.node.id();
+    let mut all = known_without_hypervisor(ctx).clone();
+    all.remove(&own);
+    all.extend(ctx.runtime.hypervisor().await.is_err().then_some(own));
+    all
 }
 
 /// Returns the last known free memory of a member in bytes. Members of earlier releases report none.
@@ -74,6 +91,10 @@ async fn ask(member: &OtherMember) -> Option<MemoryReport> {
 pub fn measure() -> u64 {
     let memory = host::resources::memory(Path::new("/"));
     memory.total.saturating_sub(memory.used)
+}
+
+fn known_without_hypervisor(ctx: &Context) -> MutexGuard<'_, BTreeSet<MemberId>> {
+    shared::state(ctx).without_hypervisor.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn known(ctx: &Context) -> MutexGuard<'_, BTreeMap<MemberId, u64>> {

@@ -3,7 +3,7 @@
 use super::reservations::Expected;
 use crate::context::{Context, FeatureState};
 use base::id::MemberId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, Weak};
 
 /// The values that the requests and tasks of this feature share.
@@ -11,6 +11,8 @@ use std::sync::{Mutex, Weak};
 pub(super) struct State {
     /// The free memory of each member in bytes.
     pub memory: Mutex<BTreeMap<MemberId, u64>>,
+    /// The members that cannot run virtual machines.
+    pub without_hypervisor: Mutex<BTreeSet<MemberId>>,
     /// The instances that members are expected to receive.
     pub reservations: tokio::sync::Mutex<Vec<Weak<Expected>>>,
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use base::clock::since_boot;
 use base::id::InstanceId;
+use host::instance::Guard as _;
 use host::instance::{Error, Mark};
 
 use super::{Container, Fake, Hosts, State};

@@ -111,7 +111,8 @@ pub async fn relocate(
     let devices = expand::with_pool(&devices, &devices, &new.pool).unwrap_or(devices);
     let project = new.overrides.project.clone().unwrap_or_else(|| row.project.clone());
     let scope = ctx.db.read(|tx| Scope::of(tx, &project)).await?;
-    let mut needs = owned::Needs::of(&scope, &config, &devices).with_architecture(row.architecture);
+    let mut needs =
+        owned::Needs::of(row.kind, &scope, &config, &devices).with_architecture(row.architecture);
     needs.preferred = ctx.db.read_local(|tx| replicas::holders(tx, row.id)).await?;
     needs.leaves = Some(row.node);
     authorize(place.who, Action::Change, Entity::Project(&project))?;

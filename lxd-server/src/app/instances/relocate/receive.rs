@@ -140,6 +140,7 @@ async fn admit(ctx: &Context, new: &Move, present: &Expanded, arrived: &Expanded
     let Expanded { config, devices, .. } = arrived;
     if new.owner != ctx.node.id() {
         check_privileges(config)?;
+        admission::require_support(ctx, arrived.row.kind).await?;
     }
     if new.overrides.is_empty() {
         return Ok(());
@@ -147,7 +148,7 @@ async fn admit(ctx: &Context, new: &Move, present: &Expanded, arrived: &Expanded
 
     let changes =
         Changes::of(&changed(&present.config, config), &changed(&present.devices, devices));
-    admission::check_on_host(ctx, config, devices, &changes).await
+    admission::check_on_host(ctx, arrived.row.kind, config, devices, &changes).await
 }
 
 /// An instance whose data has arrived on the member `node`.

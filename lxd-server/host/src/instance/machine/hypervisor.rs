@@ -1,0 +1,71 @@
+//! The programs and devices that a host needs for virtual machines. They are optional, and can appear at any time.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use machines::spec::QEMU;
+use tokio::sync::OnceCell;
+
+use crate::instance::ids;
+use crate::programs::{self, Program};
+
+pub(super) const KVM: &str = "/dev/kvm";
+
+/// The directories of QEMU's modules in the common distributions.
+const MODULES: [&str; 3] = ["/usr/lib/x86_64-linux-gnu/qemu", "/usr/lib64/qemu", "/usr/lib/qemu"];
+
+/// The way in which QEMU runs guests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hypervisor {
+    Kvm,
+    /// Emulation is slow, and QEMU does not treat it as a security boundary.
+    Emulator,
+}
+
+impl Hypervisor {
+    /// Returns the reason why this host cannot run virtual machines.
+    pub(in crate::instance) fn check(self) -> Result<(), String> {
+        if !cfg!(target_arch = "x86_64") {
+            return Err("Virtual machines need an x86_64 host".to_owned());
+        }
+
+        require_program(QEMU, "qemu-system-x86")?;
+        if self == Self::Kvm {
+            let opened = File::options().read(true).write(true).open(KVM);
+            opened.map_err(|error| format!("KVM support is missing ({KVM}: {error})"))?;
+        }
+        if !agent().exists() {
+            return Err(format!("The program {} is missing", agent().display()));
+        }
+        if !ids::can_isolate() {
+            return Err("The range of root in /etc/subuid has no IDs for QEMU".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns the version of QEMU, or the error of [`Self::check`].
+    pub(in crate::instance) async fn version(self) -> Result<String, String> {
+        static BANNER: OnceCell<String> = OnceCell::const_new();
+        self.check()?;
+
+        let banner = BANNER.get_or_try_init(|| Program::new(QEMU).arg("--version").run()).await;
+        let mut words = banner.map_err(|failed| failed.to_string())?.split_whitespace();
+        Ok(words.find(|word| word.starts_with(char::is_numeric)).unwrap_or_default().to_owned())
+    }
+}
+
+/// Returns the path of `lxd-agent`, which is installed beside the daemon.
+pub(super) fn agent() -> PathBuf {
+    programs::own_path().unwrap_or_default().with_file_name("lxd-agent")
+}
+
+pub(super) fn has_spice() -> bool {
+    MODULES.iter().any(|directory| Path::new(directory).join("ui-spice-core.so").exists())
+}
+
+pub(super) fn require_program(path: &str, package: &str) -> Result<(), String> {
+    match Path::new(path).exists() {
+        true => Ok(()),
+        false => Err(format!("The program {path} is missing; install the package {package}")),
+    }
+}

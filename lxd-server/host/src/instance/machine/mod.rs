@@ -1,0 +1,135 @@
+//! Virtual machines. Each runs in a container, its sandbox, in which the crate `machines` supervises QEMU.
+
+mod devices;
+mod firmware;
+mod hypervisor;
+mod media;
+mod sandbox;
+pub(super) mod state;
+mod volume;
+
+use std::io;
+
+use containers::Container;
+use machines::Request;
+use machines::spec::Hardware;
+use shared_api::config::device::get;
+use shared_api::config::machine::{self, BootMode};
+use tokio::task::spawn_blocking;
+
+use super::{Error, Instance, start, templates};
+use crate::facts;
+use devices::Attachments;
+use firmware::Firmware;
+use sandbox::Sandbox;
+
+pub use hypervisor::Hypervisor;
+pub(super) use state::{Record, is_sandbox};
+
+/// Starts a machine, and returns once its firmware runs.
+pub(super) async fn start(
+    container: &Container,
+    instance: &Instance,
+    hypervisor: Hypervisor,
+    guest_api: Option<std::path::PathBuf>,
+) -> Result<(), Error> {
+    let (hardware, firmware) = hardware(instance, hypervisor)?;
+    let sandbox = Sandbox::create(container).map_err(Error::host("create the sandbox"))?;
+    volume::prepare(instance, firmware.as_ref(), sandbox.qemu_user()).await?;
+
+    let files = templates::render(instance).await?;
+    media::create(&sandbox, machines::spec::Setup { files, has_guest_api: guest_api.is_some() })
+        .await?;
+
+    let mut attachments = Attachments::of(instance, &sandbox).await?;
+    attachments.sandbox.extend(sandbox::mounts(instance, &hardware));
+    let record =
+        Record { volume: instance.volume.clone(), cpus: hardware.cpus, memory: hardware.memory };
+    record.write(container).map_err(Error::host("record the virtual machine"))?;
+
+    let spec = sandbox.spec(instance, hardware, attachments.sandbox, guest_api)?;
+    start::launch(container, move |_| Ok(spec)).await?;
+    if let Err(error) = send(container, Request::Devices(attachments.guest)).await {
+        end(container).await.map_err(Error::host("stop the sandbox"))?;
+        return Err(Error::Machine(error.to_string()));
+    }
+
+    templates::complete(instance).await;
+    Ok(())
+}
+
+/// Applies the limits and devices of a running machine. After an error, the caller applies the former ones.
+pub(super) async fn change(container: &Container, instance: &Instance) -> Result<(), Error> {
+    start::refresh(container, &sandbox::limits(instance)?)?;
+
+    let sandbox = Sandbox::of(container).map_err(Error::host("open the sandbox"))?;
+    let attached = container.devices();
+    let mut wanted = Attachments::of(instance, &sandbox).await?;
+    super::nics::keep_mtus(&mut wanted.sandbox, &attached);
+    wanted.sandbox.extend(attached.clone().into_iter().filter(|(name, _)| sandbox::is_own(name)));
+
+    let apply = async |devices| {
+        let sent = send(container, Request::Devices(devices)).await;
+        container.unless_ended(sent).map_err(|error| Error::Change(error.to_string()))
+    };
+    if wanted.sandbox != attached {
+        // The guest releases an interface or a directory before the sandbox loses it.
+        apply(wanted.usable_with(&attached)).await?;
+        start::replace_devices(container, &wanted.sandbox).await?;
+    }
+    apply(wanted.guest).await
+}
+
+/// Returns the error of a start for which this host lacks a program, a firmware or a file.
+pub(super) fn rehearse(instance: &Instance, hypervisor: Hypervisor) -> Result<(), Error> {
+    hardware(instance, hypervisor)?;
+    devices::require_sources(instance)
+}
+
+/// Sends a request to the supervisor of a machine.
+async fn send(container: &Container, request: Request) -> io::Result<()> {
+    let container = container.clone();
+    spawn_blocking(move || request.send(&container)).await?
+}
+
+async fn end(container: &Container) -> io::Result<()> {
+    let Some(running) = container.running() else { return Ok(()) };
+    let ended = containers::end_of(&running)?;
+    container.unless_ended(container.kill())?;
+    ended.await
+}
+
+fn hardware(
+    instance: &Instance,
+    hypervisor: Hypervisor,
+) -> Result<(Hardware, Option<Firmware>), Error> {
+    let config = &instance.config;
+    let has_tpm = volume::tpm_directory(instance).is_some();
+    hypervisor.check().map_err(Error::Machine)?;
+    if has_tpm {
+        hypervisor::require_program(machines::spec::SWTPM, "swtpm").map_err(Error::Machine)?;
+    }
+
+    let total = facts::system().total_ram;
+    let memory = machine::memory(config).bytes(total);
+    if memory > total {
+        return Err(Error::Machine("The host has less memory than \"limits.memory\"".to_owned()));
+    }
+
+    let firmware = Firmware::find(BootMode::of(config))?;
+    let raw = shlex::split(get(config, machine::RAW_QEMU).unwrap_or_default());
+    let unclosed =
+        || Error::Key { key: machine::RAW_QEMU.to_owned(), reason: "A quotation is not closed" };
+    let uuid = get(config, "volatile.uuid").and_then(|text| uuid::Uuid::try_parse(text).ok());
+    let hardware = Hardware {
+        uuid: uuid.map(|uuid| uuid.to_string()),
+        is_emulated: hypervisor == Hypervisor::Emulator,
+        cpus: machine::cpus(config).try_into().unwrap_or(u32::MAX),
+        memory,
+        uefi: firmware.as_ref().map(|firmware| firmware.uefi.clone()),
+        has_tpm,
+        has_spice: hypervisor::has_spice(),
+        raw: raw.ok_or_else(unclosed)?,
+    };
+    Ok((hardware, firmware))
+}

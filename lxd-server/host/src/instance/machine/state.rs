@@ -1,0 +1,80 @@
+//! The state and the usage of machines: those of their sandboxes, corrected by the reports of their agents.
+
+use std::path::PathBuf;
+use std::{fs, io};
+
+use containers::{Container, Device, Inspection, Interface, Statistics};
+use machines::State;
+use serde::{Deserialize, Serialize};
+
+/// The name of the [`Record`] among those of the container.
+const RECORD: &str = "machine";
+
+/// The values with which a machine was last started.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::instance) struct Record {
+    pub volume: PathBuf,
+    pub cpus: u32,
+    /// Bytes.
+    pub memory: u64,
+}
+
+impl Record {
+    /// Returns the record, or `None` if the container is no sandbox.
+    pub(in crate::instance) fn of(container: &Container) -> Option<Self> {
+        serde_json::from_slice(&fs::read(container.directory().join(RECORD)).ok()?).ok()
+    }
+
+    pub(super) fn write(&self, container: &Container) -> io::Result<()> {
+        fs::write(container.directory().join(RECORD), serde_json::to_vec(self)?)
+    }
+}
+
+/// Returns whether a container is the sandbox of a machine.
+pub(in crate::instance) fn is_sandbox(container: &Container) -> bool {
+    container.directory().join(RECORD).exists()
+}
+
+/// Returns the state of the machine in a container, if one runs there.
+pub(in crate::instance) fn of(container: &Container) -> Option<State> {
+    let running = is_sandbox(container).then(|| container.running())??;
+    Some(State::of(&running))
+}
+
+/// Replaces the values of a sandbox by those of its guest. Those of other containers stay.
+pub(in crate::instance) fn inspection(container: &Container, mut found: Inspection) -> Inspection {
+    let Some(state) = of(container) else { return found };
+    found.is_frozen = state.is_paused || state.disk_error.is_some();
+    found.disk_error = state.disk_error;
+
+    let devices = container.devices();
+    let is_device = |one: &Interface| {
+        devices.values().any(|device| matches!(device, Device::Nic(nic) if nic.name == one.name))
+    };
+    found.interfaces.retain(is_device);
+
+    let Some(mut report) = state.report else {
+        found.hides_processes = true;
+        found.usage.processes = 0;
+        return found;
+    };
+    for interface in &mut report.interfaces {
+        let outer = found.interfaces.iter().find(|outer| outer.hwaddr == interface.hwaddr);
+        interface.host_name = outer.map(|outer| outer.host_name.clone()).unwrap_or_default();
+    }
+    found.interfaces = report.interfaces;
+    found.usage.processes = report.processes;
+    found.usage.memory = report.memory;
+    found
+}
+
+/// Like [`inspection`], for statistics.
+pub(in crate::instance) fn statistics(container: &Container, found: Statistics) -> Statistics {
+    let Some(Record { cpus, memory, .. }) = Record::of(container) else { return found };
+    let root = of(container).and_then(|state| state.report).unwrap_or_default().root;
+
+    // The host's cache of the disks is not memory of the guest.
+    let mut kinds = found.memory.clone();
+    kinds.retain(|kind, _| ["anon", "rss", "shmem"].contains(&kind.as_str()));
+    Statistics { cpus, memory: kinds, memory_limit: Some(memory), root, ..found }
+}
