@@ -4,7 +4,9 @@
 # cached NAME SCRIPT [ARGUMENT]: prints the folder that a script has filled. The script only runs again if it or its
 # argument has changed. Each release of Debian has its own folders.
 cached() {
-    local folder=$target/vm/$1$DEBIAN-$({ cat "$here/scripts/$2"; echo "${3-}"; } | sha256sum | cut -c 1-12)
+    local sources=("$here/scripts/$2")
+    [[ $2 != *machine.sh ]] || sources+=("$here/scripts/machine/common.sh")
+    local folder=$target/vm/$1$DEBIAN-$({ cat "${sources[@]}"; echo "${3-}"; } | sha256sum | cut -c 1-12)
     if [ ! -d "$folder" ]; then
         rm -rf "$target/vm/$1$DEBIAN"-*
         mkdir -p "$folder.new"

@@ -1,4 +1,5 @@
 //! System images that are created when they are first needed: a tiny one with busybox, and Debian with systemd.
+//! Both exist for containers and for virtual machines.
 
 use std::{
     fs,
@@ -14,6 +15,14 @@ use crate::{flavour, host::Host, keep, program};
 
 const BUSYBOX: &str = include_str!("../scripts/image.sh");
 const DEBIAN: &str = include_str!("../scripts/debian.sh");
+const MACHINE: &str =
+    concat!(include_str!("../scripts/machine/common.sh"), include_str!("../scripts/machine.sh"));
+const DEBIAN_MACHINE: &str = concat!(
+    include_str!("../scripts/machine/common.sh"),
+    include_str!("../scripts/debian-machine.sh")
+);
+/// The file that the image of a virtual machine has instead of a root file system.
+const DISK: &str = "disk.qcow2";
 /// The folder of images that take long to create. It outlives checkouts of the repository.
 const CACHE: &str = "/var/cache/lxd-demo";
 
@@ -46,10 +55,16 @@ impl Image {
         self.folder.join("lxd.tar.xz")
     }
 
-    /// Returns the path of the root file system.
+    /// Returns the path of the root file system, or of the disk of a virtual machine.
     #[must_use]
     pub fn rootfs(&self) -> PathBuf {
-        self.folder.join("rootfs.squashfs")
+        self.folder.join(if self.is_machine() { DISK } else { "rootfs.squashfs" })
+    }
+
+    /// Returns whether the image is for virtual machines.
+    #[must_use]
+    pub fn is_machine(&self) -> bool {
+        self.folder.join(DISK).exists()
     }
 }
 
@@ -72,10 +87,33 @@ pub fn debian() -> Result<Image> {
     Ok(image)
 }
 
-/// Returns the image of Debian if it exists.
+/// Returns an image of a virtual machine with busybox. The first call creates it, which takes 15 seconds.
+pub fn machine() -> Result<Image> {
+    let image = machine_files();
+    create(CACHE.as_ref(), &image, MACHINE)?;
+    Ok(image)
+}
+
+/// Returns an image of a virtual machine with Debian and cloud-init. The first call creates it, which takes a minute.
+pub fn debian_machine() -> Result<Image> {
+    let image = debian_machine_files();
+    create(CACHE.as_ref(), &image, DEBIAN_MACHINE)?;
+    Ok(image)
+}
+
+/// Returns the images other than [`busybox`] that have already been created.
 #[must_use]
-pub fn existing_debian() -> Option<Image> {
-    Some(debian_files()).filter(|image| image.folder.exists())
+pub fn existing() -> Vec<Image> {
+    let images = [debian_files(), machine_files(), debian_machine_files()];
+    images.into_iter().filter(|image| image.folder.exists()).collect()
+}
+
+fn machine_files() -> Image {
+    Image { name: "vm", release: "1", folder: versioned(CACHE.as_ref(), &MACHINE) }
+}
+
+fn debian_machine_files() -> Image {
+    Image { name: "debian-vm", release: "12", folder: versioned(CACHE.as_ref(), &DEBIAN_MACHINE) }
 }
 
 fn debian_files() -> Image {

@@ -141,10 +141,14 @@ pub fn offer(folder: &Path, image: &Image) -> Result<()> {
         Ok(json!({"ftype": kind, "path": path, "size": data.len(), "sha256": hash(&[data])}))
     };
     let mut first = item("lxd.tar.xz", "lxd.tar.xz", &metadata)?;
-    first["combined_squashfs_sha256"] = json!(hash(&[&metadata, &rootfs]));
-    let items = json!({
-        "lxd.tar.xz": first, "root.squashfs": item("squashfs", "rootfs.squashfs", &rootfs)?,
-    });
+    let fingerprint = json!(hash(&[&metadata, &rootfs]));
+    let items = if image.is_machine() {
+        first["combined_disk-kvm-img_sha256"] = fingerprint;
+        json!({"lxd.tar.xz": first, "disk.qcow2": item("disk-kvm.img", "disk.qcow2", &rootfs)?})
+    } else {
+        first["combined_squashfs_sha256"] = fingerprint;
+        json!({"lxd.tar.xz": first, "root.squashfs": item("squashfs", "rootfs.squashfs", &rootfs)?})
+    };
     let architecture = match ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",

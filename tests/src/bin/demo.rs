@@ -74,6 +74,10 @@ enum Action {
 enum Extra {
     /// Debian with systemd, which takes up to a minute
     Debian,
+    /// A small virtual machine with busybox
+    Vm,
+    /// A virtual machine with Debian, systemd and cloud-init, which takes about a minute
+    DebianVm,
 }
 
 fn main() -> Result<ExitCode> {
@@ -97,16 +101,21 @@ fn main() -> Result<ExitCode> {
             print!("{}", demo::mail(&folder)?.join("\n"));
             Ok(ExitCode::SUCCESS)
         }
-        Action::Image { name: Extra::Debian } => {
-            demo::add_image(&folder, &image::debian()?)?;
-            println!("./tests/demo exec node1 lxc launch demo:debian web");
+        Action::Image { name } => {
+            let (image, instance) = match name {
+                Extra::Debian => (image::debian()?, "web"),
+                Extra::Vm => (image::machine()?, "v --vm"),
+                Extra::DebianVm => (image::debian_machine()?, "server --vm"),
+            };
+            demo::add_image(&folder, &image)?;
+            println!("./tests/demo exec node1 lxc launch demo:{} {instance}", image.name);
             Ok(ExitCode::SUCCESS)
         }
         Action::Ovn => add_ovn(&folder).map(|()| ExitCode::SUCCESS),
         Action::ServeImages => {
             let folder = folder.join("images");
-            if let Some(debian) = image::existing_debian() {
-                image_server::offer(&folder, &debian)?;
+            for image in image::existing() {
+                image_server::offer(&folder, &image)?;
             }
             image_server::run(&folder).map(|()| ExitCode::SUCCESS)
         }
@@ -132,6 +141,7 @@ fn up(folder: &Path, flavour: Flavour) -> Result<()> {
          ./tests/demo power-off node1    # power-on boots it again\n\
          ./tests/demo mail    # prints the notifications\n\
          ./tests/demo image debian    # adds the image demo:debian\n\
+         ./tests/demo image vm    # adds the image demo:vm, for virtual machines\n\
          ./tests/demo ovn    # adds an OVN network\n\
          ./tests/demo exec node1 lxc backup target add offsite {backups}\n\
          ./tests/demo down\n\n\
