@@ -7,6 +7,7 @@ pub mod backups;
 pub mod certificates;
 pub mod cluster;
 pub mod config;
+pub mod disks;
 pub mod download;
 pub mod encoding;
 pub mod events;

@@ -51,7 +51,7 @@ impl ImageServer {
         })
     }
 
-    /// Returns all container images.
+    /// Returns all images.
     pub(crate) async fn catalog(&self) -> anyhow::Result<Catalog> {
         let index: Index = self.json(INDEX).await?;
         let mut lists = Vec::new();

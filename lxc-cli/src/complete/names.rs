@@ -256,7 +256,7 @@ impl Names<'_> {
     fn image_properties(&self) -> anyhow::Result<Candidates> {
         let remote = self.line.first_remote().unwrap_or_default();
         let argument = format!("{remote}:{}", self.argument("image")?);
-        let image = self.wait(REPOSITORY_TIMEOUT, catalog::find(self.ctx, &argument))?;
+        let image = self.wait(REPOSITORY_TIMEOUT, catalog::find(self.ctx, &argument, None))?;
         Ok(plain(image.properties.into_keys()))
     }
 

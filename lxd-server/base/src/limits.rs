@@ -100,6 +100,16 @@ pub const TEMPLATE_OUTPUT_BYTES: usize = 8 << 20;
 pub const VOLUME_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Bytes of the files of an unpacked image. The space in its pool and the size of the new instance also limit them.
 pub const IMAGE_UNPACKED_BYTES_MAX: u64 = 1 << 40;
+/// Size of the disk in an image of a virtual machine, including its holes, in bytes.
+pub const IMAGE_DISK_BYTES_MAX: u64 = 8 << 40;
+/// Address space for checking or converting the disk of an image, in bytes.
+pub const DISK_CONVERSION_MEMORY_BYTES: u64 = 2 << 30;
+/// Timeout for checking or converting the disk of an image.
+pub const DISK_CONVERSION_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
+/// Files in the tarball of an image of a virtual machine.
+pub const MACHINE_IMAGE_FILES_MAX: u64 = 1000;
+/// Bytes of the metadata and all templates in an image of a virtual machine.
+pub const MACHINE_TEMPLATES_BYTES_MAX: u64 = 16 << 20;
 /// Files of an image.
 pub const IMAGE_FILES_MAX: u64 = 10_000_000;
 /// Files of a volume or of one of its snapshots in a backup.

@@ -2,6 +2,10 @@
 
 #![allow(unsafe_code, reason = "code between fork and exec must be async-signal-safe")]
 
+mod confinement;
+
+pub use confinement::Confinement;
+
 use std::ffi::CString;
 use std::io::Result;
 use std::os::unix::ffi::OsStrExt;
@@ -18,6 +22,7 @@ pub struct Isolation {
     directory: CString,
     hostname: Option<String>,
     binds: Vec<Bind>,
+    confinement: Option<Confinement>,
 }
 
 /// The changes that a program can make to a mounted directory.
@@ -37,7 +42,19 @@ struct Bind {
 impl Isolation {
     /// Creates the surroundings with this working directory, which is entered after the mounts.
     pub fn new(directory: &Path) -> Result<Self> {
-        Ok(Self { directory: c_path(directory)?, hostname: None, binds: Vec::new() })
+        Ok(Self {
+            directory: c_path(directory)?,
+            hostname: None,
+            binds: Vec::new(),
+            confinement: None,
+        })
+    }
+
+    /// Creates surroundings without a network or privileges. Their root only has the host's programs and libraries,
+    /// `/dev/null`, and the regular files that [`Self::bind`] adds to its top directory.
+    pub fn confined(confinement: Confinement) -> Self {
+        let directory = c"/".to_owned();
+        Self { directory, hostname: None, binds: Vec::new(), confinement: Some(confinement) }
     }
 
     /// Sets the host name, which has at most 64 bytes.
@@ -50,7 +67,11 @@ impl Isolation {
     /// Its devices cannot be opened. Since Linux 5.10, its symbolic links are not followed either, so a container that replaces
     /// a directory by a link cannot lead the program to the files of the host.
     pub fn bind(&mut self, source: &Path, target: &Path, access: Access) -> Result<()> {
-        self.binds.push(Bind { source: c_path(source)?, target: c_path(target)?, access });
+        let target = match self.confinement {
+            Some(_) => confinement::path_in_root(target)?,
+            None => c_path(target)?,
+        };
+        self.binds.push(Bind { source: c_path(source)?, target, access });
         Ok(())
     }
 
@@ -67,11 +88,14 @@ impl Isolation {
             unsafe { unshare_unsafe(UnshareFlags::NEWUTS) }?;
             rustix::system::sethostname(name.as_bytes())?;
         }
-        if !self.binds.is_empty() {
+        if !self.binds.is_empty() || self.confinement.is_some() {
             // SAFETY: the file descriptors stay shared.
             unsafe { unshare_unsafe(UnshareFlags::NEWNS) }?;
             // The host sees none of the following mounts, but can still unmount its own.
             mount_change(c"/", MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC)?;
+        }
+        if self.confinement.is_some() {
+            confinement::create_root(self.binds.iter().map(|bind| &*bind.target))?;
         }
         for Bind { source, target, access } in &self.binds {
             let mut flags = MountFlags::BIND | MountFlags::NOSYMFOLLOW;
@@ -79,6 +103,9 @@ impl Isolation {
             flags.set(MountFlags::RDONLY, *access == Access::ReadOnly);
             mount_bind(&**source, &**target)?;
             mount_remount(&**target, flags, c"")?;
+        }
+        if let Some(confinement) = &self.confinement {
+            confinement.enter()?;
         }
         Ok(rustix::process::chdir(&*self.directory)?)
     }

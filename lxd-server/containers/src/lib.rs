@@ -85,7 +85,7 @@ pub use flush::start_writeback;
 pub use guard::{Guard, Mark, RetiredGuard};
 pub use inspection::{Inspection, inspect};
 pub use interfaces::{Counters, Interface};
-pub use isolation::{Access, Isolation};
+pub use isolation::{Access, Confinement, Isolation};
 pub use library::LibraryInfo;
 pub use mounts::{Program, supports_idmap};
 pub use nics::{has_interface, interface_index, wait_for_removal};

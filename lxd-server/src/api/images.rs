@@ -5,11 +5,14 @@ use axum::extract::{FromRequest, Multipart, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt, TryStreamExt};
+use sha2::{Digest, Sha256};
 use shared_api::config::Map;
+use shared_api::disks::IMAGE_FILE;
 use shared_api::images::{
     Image, ImageAliasesEntry, ImageAliasesEntryPost, ImageAliasesEntryPut, ImageAliasesPost,
     ImagePut, ImagesPost,
 };
+use shared_api::instances::InstanceKind;
 use shared_api::paths;
 use std::path::Path as FilePath;
 use tokio::io::AsyncWriteExt;
@@ -194,9 +197,7 @@ async fn upload(
     request: Request,
 ) -> Result<Accepted> {
     let project = changeable(&ctx, &who, &query).await?;
-    let headers = request.headers().clone();
-    let kind = header(&headers, "content-type");
-    if kind.starts_with("application/json") {
+    if header(request.headers(), "content-type").starts_with("application/json") {
         let Body(request) = Body::<ImagesPost>::from_request(request, &()).await?;
         let place = Place { project, who: &who };
         return match INSTANCE_SOURCES.contains(&request.source.kind.as_str()) {
@@ -206,15 +207,20 @@ async fn upload(
         .map(Accepted);
     }
     let new = images::new_files(&ctx)?;
-    let files = if kind.starts_with("multipart/form-data") {
-        let form = Multipart::from_request(request, &()).await;
-        save_form(form.map_err(|error| Error::invalid(error.body_text()))?, new).await?
-    } else {
-        save(request.into_body().into_data_stream(), &new.metadata).await?;
-        Files { rootfs: None, ..new }
-    };
-    let upload = describe(&headers, files)?;
+    let upload = receive(request, new.clone()).await.inspect_err(|_| images::discard(&new))?;
     images::upload(&ctx, &who, project, upload).await.map(Accepted)
+}
+
+/// Stores the files in the body of a request.
+async fn receive(request: Request, new: Files) -> Result<Upload> {
+    let mut upload = describe(request.headers(), new)?;
+    if header(request.headers(), "content-type").starts_with("multipart/form-data") {
+        let form = Multipart::from_request(request, &()).await;
+        return save_form(form.map_err(|error| Error::invalid(error.body_text()))?, upload).await;
+    }
+
+    upload.files.rootfs = None;
+    save(request.into_body().into_data_stream(), &upload.files.metadata).await.map(|()| upload)
 }
 
 /// Reads the description of an image from the headers of its upload.
@@ -229,6 +235,7 @@ fn describe(headers: &HeaderMap, files: Files) -> Result<Upload> {
     Ok(Upload {
         profiles: Some(profiles).filter(|names| !names.is_empty()),
         files,
+        hashed: None,
         filename: header(headers, "x-lxd-filename").to_owned(),
         public: matches!(header(headers, "x-lxd-public"), "1" | "true"),
         properties: Map::from_iter(pairs("x-lxd-properties")?),
@@ -237,19 +244,28 @@ fn describe(headers: &HeaderMap, files: Files) -> Result<Upload> {
     })
 }
 
-async fn save_form(mut form: Multipart, new: Files) -> Result<Files> {
-    let mut rootfs = None;
+/// Stores the files of a split image, and hashes them in the same pass if they arrive in the usual order.
+async fn save_form(mut form: Multipart, mut upload: Upload) -> Result<Upload> {
+    let metadata = upload.files.metadata.clone();
+    let rootfs = upload.files.rootfs.take().context("name the file")?;
     let invalid =
         |error: axum::extract::multipart::MultipartError| Error::invalid(error.body_text());
+
+    let mut hash = Sha256::new();
+    let mut saved = Vec::new();
     while let Some(field) = form.next_field().await.map_err(invalid)? {
         let path = match field.name() {
-            Some("metadata") => &new.metadata,
-            Some("rootfs") => rootfs.insert(new.rootfs.clone().context("name the file")?),
+            Some("metadata") if !saved.contains(&&metadata) => &metadata,
+            Some("rootfs" | IMAGE_FILE) if !saved.contains(&&rootfs) => &rootfs,
             _ => return Err(Error::invalid("Invalid multipart image")),
         };
-        save(field, path).await?;
+        save(field.inspect_ok(|chunk| hash.update(chunk)), path).await?;
+        saved.push(path);
     }
-    Ok(Files { metadata: new.metadata, rootfs })
+
+    upload.hashed = (saved.first() == Some(&&metadata)).then(|| format!("{:x}", hash.finalize()));
+    upload.files.rootfs = saved.contains(&&rootfs).then_some(rootfs);
+    Ok(upload)
 }
 
 /// Streams data into a file.
@@ -296,6 +312,8 @@ pub(super) async fn send(ctx: &Context, image: &Image) -> Result<Response> {
         ];
         return Ok((headers, file(&files.metadata).await?).into_response());
     };
+    let has_disk = image.kind.parse().is_ok_and(InstanceKind::has_block_disks);
+    let field = if has_disk { IMAGE_FILE } else { "rootfs" };
     let boundary = uuid::Uuid::new_v4().simple().to_string();
     let part = |name: &str, filename: String| {
         format!(
@@ -306,7 +324,7 @@ pub(super) async fn send(ctx: &Context, image: &Image) -> Result<Response> {
     let text = |text: String| futures::stream::iter([std::io::Result::Ok(text.into())]);
     let body = text(part("metadata", format!("meta-{}", name(&files.metadata)?)))
         .chain(read(&files.metadata).await?)
-        .chain(text(format!("\r\n{}", part("rootfs", name(&rootfs)?))))
+        .chain(text(format!("\r\n{}", part(field, name(&rootfs)?))))
         .chain(read(&rootfs).await?)
         .chain(text(format!("\r\n--{boundary}--\r\n")));
     let kind = format!("multipart/form-data; boundary={boundary}");

@@ -21,6 +21,7 @@ mod instances;
 mod interface_names;
 mod last_copies;
 mod links;
+mod machine_images;
 mod many_instances;
 mod member;
 mod moves;

@@ -15,12 +15,12 @@ use crate::architecture::Architecture;
 use crate::config::Map;
 use crate::fingerprint::Fingerprint;
 use crate::images;
-use crate::instances::NEVER;
+use crate::instances::{InstanceKind, NEVER};
 
 /// The path of an [`Index`] at a server.
 pub const INDEX: &str = "streams/v1/index.json";
 
-/// The container images of a server, the newest first.
+/// The images of a server, the newest first.
 #[derive(Clone, Debug)]
 pub struct Catalog(Vec<Image>);
 
@@ -29,7 +29,8 @@ pub struct Catalog(Vec<Image>);
 pub struct Image {
     /// The SHA-256 of its files in a row.
     pub fingerprint: Fingerprint,
-    /// Names such as `debian/12`, which each architecture has once.
+    pub kind: InstanceKind,
+    /// Names such as `debian/12`, which each architecture and type has once.
     pub plain_aliases: Vec<String>,
     /// Names such as `debian/12/amd64`.
     pub full_aliases: Vec<String>,
@@ -42,7 +43,7 @@ pub struct Image {
     pub properties: Map,
     /// The tarball with the metadata. That of a unified image also contains the root file system.
     pub metadata: File,
-    /// The root file system of a split image.
+    /// The root file system or disk of a split image.
     pub rootfs: Option<File>,
 }
 
@@ -69,8 +70,9 @@ impl Catalog {
         let mut taken = BTreeSet::new();
         for image in &mut images {
             let architecture = image.architecture.id();
-            image.plain_aliases.retain(|alias| taken.insert((architecture, alias.clone())));
-            image.full_aliases.retain(|alias| taken.insert((architecture, alias.clone())));
+            for aliases in [&mut image.plain_aliases, &mut image.full_aliases] {
+                aliases.retain(|alias| taken.insert((architecture, image.kind, alias.clone())));
+            }
         }
         Self(images)
     }
@@ -80,15 +82,21 @@ impl Catalog {
         &self.0
     }
 
-    /// Returns the image with this alias, or the only one whose fingerprint begins with `name`. An alias without an
-    /// architecture stands for the first of `architectures` that has it.
-    pub fn find(&self, name: &str, architectures: &[Architecture]) -> Option<&Image> {
+    /// Returns the image with this alias and type, or the only one of any type whose fingerprint begins with `name`. An
+    /// alias without an architecture stands for the first of `architectures` that has it.
+    pub fn find(
+        &self,
+        name: &str,
+        kind: InstanceKind,
+        architectures: &[Architecture],
+    ) -> Option<&Image> {
+        let images = || self.0.iter().filter(|image| image.kind == kind);
         let has = |aliases: &[String]| aliases.iter().any(|alias| alias == name);
         let of = |wanted: &Architecture| {
-            self.0.iter().find(|image| image.architecture == *wanted && has(&image.plain_aliases))
+            images().find(|image| image.architecture == *wanted && has(&image.plain_aliases))
         };
         let by_alias = architectures.iter().find_map(of);
-        let by_alias = by_alias.or_else(|| self.0.iter().find(|image| has(&image.full_aliases)));
+        let by_alias = by_alias.or_else(|| images().find(|image| has(&image.full_aliases)));
         by_alias.or_else(|| self.by_fingerprint(name))
     }
 
@@ -129,7 +137,7 @@ impl Image {
             fingerprint: self.fingerprint.to_string(),
             size: self.size(),
             update_source: None,
-            kind: "container".to_owned(),
+            kind: self.kind.to_string(),
             created_at: self.created_at,
             last_used_at: NEVER,
             uploaded_at: self.created_at,

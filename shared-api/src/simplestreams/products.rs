@@ -12,6 +12,7 @@ use super::{File, Image};
 use crate::architecture::Architecture;
 use crate::config::Map;
 use crate::fingerprint::Fingerprint;
+use crate::instances::InstanceKind;
 use crate::null;
 
 /// Ubuntu's builds for recent processors. Their aliases only apply if they name this architecture.
@@ -68,13 +69,20 @@ struct Item {
     combined_squashfs_sha256: Option<String>,
     combined_rootxz_sha256: Option<String>,
     combined_sha256: Option<String>,
+    #[serde(rename = "combined_disk-kvm-img_sha256")]
+    combined_disk_kvm_sha256: Option<String>,
+    #[serde(rename = "combined_uefi1-img_sha256")]
+    combined_uefi1_sha256: Option<String>,
+    #[serde(rename = "combined_disk1-img_sha256")]
+    combined_disk1_sha256: Option<String>,
     combined_type: Option<String>,
 }
 
 /// The files of a version that form an image.
 struct Format<'a> {
     /// The property `type`.
-    kind: &'static str,
+    name: &'static str,
+    kind: InstanceKind,
     fingerprint: Fingerprint,
     metadata: &'a Item,
     rootfs: Option<&'a Item>,
@@ -92,7 +100,7 @@ impl Index {
 }
 
 impl Products {
-    /// Returns all container images, each with all aliases of its product.
+    /// Returns all images, each with all aliases of its product.
     pub(super) fn images(&self, server: &str) -> Vec<Image> {
         let mut images = Vec::new();
         for product in self.products.values() {
@@ -117,12 +125,13 @@ impl Product {
         let names = text(&self.aliases).split(',').map(str::trim).filter(|name| !name.is_empty());
         let image = |format: Format<'_>| Image {
             fingerprint: format.fingerprint,
+            kind: format.kind,
             plain_aliases: names.clone().filter(|_| arch != OPTIMISED).map(String::from).collect(),
             full_aliases: names.clone().map(|name| format!("{name}/{arch}")).collect(),
             architecture,
             created_at: day("%Y%m%d", serial.get(..8).unwrap_or_default()),
             expires_at: day("%Y-%m-%d", text(&self.support_eol)),
-            properties: self.properties(serial, text(&version.label), format.kind),
+            properties: self.properties(serial, text(&version.label), format.name),
             metadata: format.metadata.file(server),
             rootfs: format.rootfs.map(|item| item.file(server)),
         };
@@ -155,24 +164,36 @@ impl Product {
 impl Version {
     /// Returns the formats with a valid fingerprint, in the order of preference.
     fn formats(&self) -> impl Iterator<Item = Format<'_>> {
-        [self.split("squashfs"), self.unified(), self.split("root.tar.xz")].into_iter().flatten()
+        let disks = ["disk-kvm.img", "uefi1.img", "disk1.img"].map(|name| self.split(name));
+        let preferred = disks.into_iter().chain([self.split("squashfs")]).flatten();
+        preferred.chain(self.unified()).chain(self.split("root.tar.xz"))
     }
 
-    fn split(&self, kind: &'static str) -> Option<Format<'_>> {
+    fn split(&self, name: &'static str) -> Option<Format<'_>> {
+        use InstanceKind::{Container, VirtualMachine};
+
         let metadata = self.item("lxd.tar.xz")?;
-        let rootfs = self.item(kind)?;
-        let hash = match kind {
-            "squashfs" => metadata.combined_squashfs_sha256.as_ref(),
-            _ => metadata.combined_rootxz_sha256.as_ref().or(metadata.combined_sha256.as_ref()),
+        let rootfs = Some(self.item(name)?);
+        let (kind, hash) = match name {
+            "disk-kvm.img" => (VirtualMachine, &metadata.combined_disk_kvm_sha256),
+            "uefi1.img" => (VirtualMachine, &metadata.combined_uefi1_sha256),
+            "disk1.img" => (VirtualMachine, &metadata.combined_disk1_sha256),
+            "squashfs" => (Container, &metadata.combined_squashfs_sha256),
+            _ if metadata.combined_rootxz_sha256.is_none() => {
+                (Container, &metadata.combined_sha256)
+            }
+            _ => (Container, &metadata.combined_rootxz_sha256),
         };
-        Some(Format { kind, fingerprint: hash?.parse().ok()?, metadata, rootfs: Some(rootfs) })
+        Some(Format { name, kind, fingerprint: text(hash).parse().ok()?, metadata, rootfs })
     }
 
-    fn unified(&self) -> Option<Format<'_>> {
-        let is_container = |item: &&Item| text(&item.combined_type) != "virtual-machine";
-        let metadata = self.item("lxd_combined.tar.gz").filter(is_container)?;
-        let fingerprint = text(&metadata.sha256).parse().ok()?;
-        Some(Format { kind: "tar.gz", fingerprint, metadata, rootfs: None })
+    fn unified(&self) -> impl Iterator<Item = Format<'_>> {
+        let items = self.items.iter().flat_map(BTreeMap::values);
+        items.filter(|item| text(&item.ftype) == "lxd_combined.tar.gz").filter_map(|metadata| {
+            let kind = text(&metadata.combined_type).parse().unwrap_or_default();
+            let fingerprint = text(&metadata.sha256).parse().ok()?;
+            Some(Format { name: "tar.gz", kind, fingerprint, metadata, rootfs: None })
+        })
     }
 
     fn item(&self, kind: &str) -> Option<&Item> {

@@ -1,6 +1,7 @@
 //! Tests with a catalogue in the shapes of the public servers.
 
 use super::*;
+use InstanceKind::{Container, VirtualMachine};
 
 /// Products in the shapes of lxd-imagebuilder's maintainer and of Ubuntu's cloud images.
 const PRODUCTS: &str = include_str!("../../tests/catalog.json");
@@ -11,7 +12,7 @@ fn catalog(text: &str) -> Catalog {
 
 fn find(name: &str, host: &str) -> Option<Image> {
     let guests = Vec::from_iter(host.parse::<Architecture>().unwrap().guests());
-    catalog(PRODUCTS).find(name, &guests).cloned()
+    catalog(PRODUCTS).find(name, Container, &guests).cloned()
 }
 
 #[test]
@@ -43,6 +44,18 @@ fn images_have_the_properties_of_their_product_and_version() {
 }
 
 #[test]
+fn an_alias_depends_on_the_type_and_a_fingerprint_implies_it() {
+    let catalog = catalog(PRODUCTS);
+    let machine = catalog.find("debian/12/amd64", VirtualMachine, &[]).unwrap();
+    assert_eq!(machine.rootfs.as_ref().unwrap().name(), "disk.qcow2");
+    assert_eq!(machine.describe(None).kind, "virtual-machine");
+
+    assert_eq!(catalog.find("debian/12/amd64", Container, &[]).unwrap().kind, Container);
+    assert_eq!(catalog.find(&machine.fingerprint.to_string(), Container, &[]), Some(machine));
+    assert_eq!(catalog.find("centos/7/amd64", VirtualMachine, &[]), None);
+}
+
+#[test]
 fn unified_images_have_one_file() {
     let image = find("appliance", "x86_64").unwrap();
     assert_eq!(image.metadata.url, "https://server/images/appliance/image.tar.gz");
@@ -56,14 +69,14 @@ fn the_beginning_of_a_fingerprint_must_be_unique() {
     let [first, second] = [&one, &other].map(|image| image.fingerprint.to_string());
     assert_eq!(find(&first[..12], "x86_64"), Some(one));
     let similar = PRODUCTS.replace(&second[..12], &first[..12]);
-    assert_eq!(catalog(&similar).find(&first[..12], &[]), None);
+    assert_eq!(catalog(&similar).find(&first[..12], Container, &[]), None);
 }
 
 #[test]
 fn images_without_a_valid_fingerprint_are_ignored() {
     let fingerprint = find("appliance", "x86_64").unwrap().fingerprint.to_string();
     let damaged = catalog(&PRODUCTS.replace(&fingerprint, "../../a"));
-    assert_eq!(damaged.find("appliance/amd64", &[]), None);
+    assert_eq!(damaged.find("appliance/amd64", Container, &[]), None);
 }
 
 #[test]

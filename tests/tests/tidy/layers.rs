@@ -83,8 +83,9 @@ const CALLS: &[(&str, &[&str], &str)] = &[
             "lxc-cli/src/commands/cluster/maintain.rs",
             "lxc-cli/src/commands/file/mount.rs",
             "lxc-cli/src/commands/image/import.rs",
+            "lxc-cli/src/commands/instance/viewer.rs",
         ],
-        "programs are started in host/programs.rs, in containers by enter.rs, in machines by process.rs, proxies by proxies.rs, AppArmor's parser by apparmor.rs, a user's editor in editor.rs, tar for a user's directory in import.rs, commands for members in maintain.rs, and sshfs in mount.rs",
+        "programs are started in host/programs.rs, in containers by enter.rs, in machines by process.rs, proxies by proxies.rs, AppArmor's parser by apparmor.rs, a user's editor in editor.rs, tar for a user's directory in import.rs, commands for members in maintain.rs, a SPICE viewer in viewer.rs, and sshfs in mount.rs",
     ),
     ("volumes::delete_volume(", &["app/data/delete.rs"], "a rollback deletes data with its Claim"),
     (

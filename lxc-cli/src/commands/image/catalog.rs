@@ -1,7 +1,9 @@
 //! The images of a remote, which is an LXD server, or an image server with the simplestreams protocol.
 
+use anyhow::ensure;
 use shared_api::architecture::Architecture;
 use shared_api::images::{Image, ImageAliasesEntry};
+use shared_api::instances::InstanceKind;
 use shared_api::reason::Reason;
 use shared_api::{paths, simplestreams};
 
@@ -46,12 +48,18 @@ impl Catalog {
 }
 
 /// Returns the image that an argument `[remote:]image` names by an alias or the beginning of its fingerprint.
-pub(crate) async fn find(ctx: &Context, argument: &str) -> anyhow::Result<Image> {
+pub(crate) async fn find(
+    ctx: &Context,
+    argument: &str,
+    kind: Option<InstanceKind>,
+) -> anyhow::Result<Image> {
     let resource = ctx.resource(argument)?;
     let name = resource.name_of("image")?;
     match Catalog::open(ctx, &resource.remote)? {
-        Catalog::Server(client) => Ok(look_up(&client, name).await?.1),
-        Catalog::Streams(server) => Ok(look_up_stream(&server, &resource).await?.describe(own())),
+        Catalog::Server(client) => look_up_kind(&client, name, kind).await,
+        Catalog::Streams(server) => {
+            Ok(look_up_stream(&server, &resource, kind).await?.describe(own()))
+        }
     }
 }
 
@@ -59,10 +67,12 @@ pub(crate) async fn find(ctx: &Context, argument: &str) -> anyhow::Result<Image>
 pub(super) async fn look_up_stream(
     server: &ImageServer,
     resource: &Resource,
+    kind: Option<InstanceKind>,
 ) -> anyhow::Result<simplestreams::Image> {
     let Resource { remote, name } = resource;
     let guests = Vec::from_iter(own().into_iter().flat_map(Architecture::guests));
-    let found = server.catalog().await?.find(name, &guests).cloned();
+    let found = server.catalog().await?.find(name, kind.unwrap_or_default(), &guests).cloned();
+    let found = found.filter(|image| kind.is_none_or(|kind| kind == image.kind));
     found.ok_or_else(|| missing(format!("Failed getting image: {}", Reason::MissingImage), remote))
 }
 
@@ -94,6 +104,23 @@ pub(crate) async fn look_up(
         }
         Err(error) => Err(error),
     }
+}
+
+/// Like [`look_up`], but rejects an image of another type than the requested one.
+pub(super) async fn look_up_kind(
+    client: &Client,
+    name: &str,
+    kind: Option<InstanceKind>,
+) -> anyhow::Result<Image> {
+    let (_, image) = look_up(client, name).await?;
+    if let Some(kind) = kind {
+        ensure!(
+            image.kind == kind.name(),
+            "Image \"{name}\" has the type {}, not {kind}",
+            image.kind
+        );
+    }
+    Ok(image)
 }
 
 /// Returns the architecture of this client.

@@ -3,7 +3,7 @@
 use anyhow::{bail, ensure};
 use reqwest::Method;
 use shared_api::images::{Image, ImagePut, ImageSource, ImagesPost, ImagesPostSource};
-use shared_api::instances::InstanceSource;
+use shared_api::instances::{InstanceKind, InstanceSource};
 use shared_api::paths;
 
 use super::catalog::{self, Catalog};
@@ -60,7 +60,7 @@ enum Mode {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    arguments.kind.require_container()?;
+    let kind = arguments.kind.requested();
     let image = ctx.resource(&arguments.image)?;
     let target = ctx.resource(&arguments.target)?;
     let is_same = image.remote == target.remote;
@@ -72,10 +72,12 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         profiles: Some(arguments.profile).filter(|names| !names.is_empty()),
         ..ImagePut::default()
     };
-    let found = catalog::find(ctx, &arguments.image).await?;
+    let found = catalog::find(ctx, &arguments.image, kind).await?;
     let fingerprint = match arguments.mode {
         Mode::Push => bail!("The mode push is not supported for images; use --mode relay"),
-        Mode::Pull if !is_same => pull(ctx, &image, &client, &target.remote, settings).await?,
+        Mode::Pull if !is_same => {
+            pull(ctx, &image, kind, &client, &target.remote, settings).await?
+        }
         Mode::Pull | Mode::Relay => {
             Some(relay(ctx, &image.remote, &found, &client, settings).await?)
         }
@@ -105,7 +107,7 @@ pub(crate) async fn relay(
     ensure!(!settings.auto_update, "Only images that the server downloads can be updated");
     let folder = tempfile::tempdir()?;
     let source = Resource { remote: remote.to_owned(), name: image.fingerprint.clone() };
-    let files = export::export(ctx, &source, folder.path().to_owned()).await?;
+    let files = export::export(ctx, &source, None, folder.path().to_owned()).await?;
     upload(client, &files, &ImagePut { properties: image.properties.clone(), ..settings }).await
 }
 
@@ -113,17 +115,19 @@ pub(crate) async fn relay(
 async fn pull(
     ctx: &Context,
     image: &Resource,
+    kind: Option<InstanceKind>,
     client: &Client,
     target: &str,
     settings: ImagePut,
 ) -> anyhow::Result<Option<String>> {
-    let from = source::find(ctx, image, client, target).await?;
+    let from = source::find(ctx, image, client, target).await?.source;
     let InstanceSource {
         alias, fingerprint, server, certificate, protocol, secret, project, ..
     } = from;
+    let image_type = kind.map(|kind| kind.to_string()).unwrap_or_default();
     let kind = "image".to_owned();
     let mode = "pull".to_owned();
-    let server = ImageSource { alias, certificate, protocol, server, ..ImageSource::default() };
+    let server = ImageSource { alias, certificate, protocol, server, image_type };
     let source =
         ImagesPostSource { server, mode, kind, fingerprint, secret, project, ..Default::default() };
     let request = ImagesPost { image: settings, source, ..ImagesPost::default() };

@@ -7,6 +7,7 @@ use anyhow::{Context as _, ensure};
 use multer::Multipart;
 use reqwest::Response;
 use reqwest::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName};
+use shared_api::instances::InstanceKind;
 use shared_api::paths;
 
 use super::ImageType;
@@ -38,11 +39,10 @@ const MODE: u32 = 0o644;
 const SUFFIXES: [&str; 2] = ["", ".root"];
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    arguments.kind.require_container()?;
     let target = arguments.target.unwrap_or_else(|| PathBuf::from("."));
     let is_missing = target.to_string_lossy().ends_with('/') && !target.is_dir();
     ensure!(!is_missing, "The directory {} does not exist", target.display());
-    export(ctx, &ctx.resource(&arguments.image)?, target).await?;
+    export(ctx, &ctx.resource(&arguments.image)?, arguments.kind.requested(), target).await?;
     Ok(ctx.ui.note("Image exported successfully!")?)
 }
 
@@ -50,16 +50,19 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 pub(super) async fn export(
     ctx: &Context,
     resource: &Resource,
+    kind: Option<InstanceKind>,
     target: PathBuf,
 ) -> anyhow::Result<Vec<PathBuf>> {
     let name = resource.name_of("image")?;
     let target = Target(target);
     let progress = ctx.ui.progress("Exporting the image");
     let server = match Catalog::open(ctx, &resource.remote)? {
-        Catalog::Server(client) => return from_server(&client, name, &target, &progress).await,
+        Catalog::Server(client) => {
+            return from_server(&client, name, kind, &target, &progress).await;
+        }
         Catalog::Streams(server) => server,
     };
-    let image = catalog::look_up_stream(&server, resource).await?;
+    let image = catalog::look_up_stream(&server, resource, kind).await?;
     let mut written = Vec::new();
     for (file, suffix) in image.files().zip(SUFFIXES) {
         let suffix = if image.rootfs.is_some() { suffix } else { ".tar.gz" };
@@ -74,10 +77,11 @@ pub(super) async fn export(
 async fn from_server(
     client: &Client,
     name: &str,
+    kind: Option<InstanceKind>,
     target: &Target,
     progress: &Progress,
 ) -> anyhow::Result<Vec<PathBuf>> {
-    let (_, image) = catalog::look_up(client, name).await?;
+    let image = catalog::look_up_kind(client, name, kind).await?;
     let path = client.in_project(&paths::image_export(&image.fingerprint), &[]);
     let response = client.download(&path).await?;
     let size = u64::try_from(image.size).unwrap_or_default();

@@ -17,7 +17,7 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    let image = catalog::find(ctx, &arguments.image).await?;
+    let image = catalog::find(ctx, &arguments.image, None).await?;
     let value = image.properties.get(&arguments.property).context("Property not found")?;
     Ok(ctx.ui.data(format_args!("{value}\n"))?)
 }

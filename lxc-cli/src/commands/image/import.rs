@@ -5,12 +5,14 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail, ensure};
 use reqwest::Method;
 use serde_json::Value;
+use shared_api::disks::IMAGE_FILE;
 use shared_api::images::{
     ImageAliasesEntryPut, ImageAliasesPost, ImagePut, ImageSource, ImagesPost, ImagesPostSource,
 };
 use shared_api::operations::Operation;
 use shared_api::paths;
 
+use super::disk;
 use crate::client::{Client, Upload, is_missing};
 use crate::context::Context;
 use crate::pairs;
@@ -19,9 +21,11 @@ use crate::pairs;
 ///
 /// An image is a tarball, a directory with its contents, or a tarball with its metadata and the tarball or squashfs of
 /// its root file system. The server downloads images that are given by their URL.
+///
+/// An image of a virtual machine has a qcow2, VMDK, VHDX or raw disk instead. A disk can also be imported without metadata.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  lxc image import image.tar.xz --alias web\n\n  \
-    lxc image import lxd.tar.xz rootfs.squashfs demo: os=Debian")]
+    lxc image import lxd.tar.xz rootfs.squashfs demo: os=Debian\n\n  lxc image import disk.qcow2 --alias appliance")]
 pub(crate) struct Arguments {
     /// Files, directory or URL of the image, the remote that stores it, and its properties (key=value)
     #[arg(value_name = "file", required = true)]
@@ -56,6 +60,9 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
             pack(Path::new(directory), &file).await?;
             upload(&client, &[file], &image).await?
         }
+        [file] if disk::is_disk(Path::new(file)) => {
+            disk::upload(&client, Path::new(file), &image, "").await?
+        }
         files => upload(&client, &Vec::from_iter(files.iter().map(PathBuf::from)), &image).await?,
     };
     for alias in arguments.alias {
@@ -80,7 +87,8 @@ pub(super) async fn upload(
     let upload = match files {
         [file] => Upload::file(file)?,
         [metadata, rootfs] => {
-            Upload::form(&[("metadata", metadata.as_path()), ("rootfs", rootfs.as_path())])?
+            let field = if disk::is_disk(rootfs) { IMAGE_FILE } else { "rootfs" };
+            Upload::form(&[("metadata", metadata.as_path()), (field, rootfs.as_path())])?
         }
         _ => bail!("An image consists of one or two files"),
     };
@@ -116,7 +124,8 @@ fn by_url(url: &str, image: ImagePut) -> ImagesPost {
 /// Writes the contents of a directory to a tarball.
 #[expect(clippy::disallowed_methods, reason = "GNU tar keeps all attributes of files")]
 async fn pack(directory: &Path, file: &Path) -> anyhow::Result<()> {
-    let required = ["metadata.yaml", "rootfs"];
+    let root = if directory.join(IMAGE_FILE).exists() { IMAGE_FILE } else { "rootfs" };
+    let required = ["metadata.yaml", root];
     let shown = directory.display();
     for name in required {
         ensure!(directory.join(name).exists(), "{shown} is not an image, because it has no {name}");

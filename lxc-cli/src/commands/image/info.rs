@@ -20,8 +20,7 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    arguments.kind.require_container()?;
-    let image = catalog::find(ctx, &arguments.image).await?;
+    let image = catalog::find(ctx, &arguments.image, arguments.kind.requested()).await?;
     let mut text = String::new();
     describe(&mut text, &image)?;
     Ok(ctx.ui.text(text)?)

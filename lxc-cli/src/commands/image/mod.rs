@@ -4,6 +4,7 @@ mod alias;
 pub(crate) mod catalog;
 pub(crate) mod copy;
 mod delete;
+pub(crate) mod disk;
 mod edit;
 mod export;
 mod get_property;
@@ -15,10 +16,10 @@ mod set_property;
 mod show;
 mod unset_property;
 
-use anyhow::ensure;
 use clap::{Args, Subcommand};
 use shared_api::config::Map;
 use shared_api::images::{Image, ImagePut};
+use shared_api::instances::InstanceKind;
 use shared_api::paths;
 
 use crate::client::{Client, Tagged};
@@ -52,15 +53,14 @@ enum Verb {
 /// The type of the image that an alias stands for.
 #[derive(Args)]
 struct ImageType {
-    /// Use the image for virtual machines (not supported)
+    /// Use the image for virtual machines
     #[arg(long)]
     vm: bool,
 }
 
 impl ImageType {
-    fn require_container(&self) -> anyhow::Result<()> {
-        ensure!(!self.vm, "Virtual machines are not supported");
-        Ok(())
+    fn requested(&self) -> Option<InstanceKind> {
+        self.vm.then_some(InstanceKind::VirtualMachine)
     }
 }
 

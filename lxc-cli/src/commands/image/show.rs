@@ -17,7 +17,6 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
-    arguments.kind.require_container()?;
-    let image = catalog::find(ctx, &arguments.image).await?;
+    let image = catalog::find(ctx, &arguments.image, arguments.kind.requested()).await?;
     Ok(ctx.ui.data(yaml::to_string(&ImagePut::from(image)))?)
 }

@@ -11,6 +11,7 @@ use tokio::io::AsyncReadExt;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::exec::streams::{self, Sink};
+use super::viewer;
 use crate::client::Client;
 use crate::context::Context;
 
@@ -30,7 +31,7 @@ pub(crate) struct Arguments {
     /// Show the last output of the console instead
     #[arg(long)]
     show_log: bool,
-    /// Type of the console; containers have only one
+    /// Type of the console: console for text, or vga for the screen of a virtual machine
     #[arg(short = 't', long = "type", value_name = "type", default_value = "console")]
     kind: String,
 }
@@ -40,6 +41,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     ensure!(!name.contains('/'), "Invalid instance name");
     let path = client.in_project(&paths::instance_console(name), &[]);
     if arguments.show_log {
+        ensure!(arguments.kind != viewer::KIND, "Only the text console has a log");
         ctx.ui.data("\nConsole log:\n\n")?;
         ctx.ui.bytes(&client.download(&path).await?.bytes().await?)?;
         return Ok(ctx.ui.data("\n")?);
@@ -101,6 +103,10 @@ async fn attach(
     let request = InstanceConsolePost { width: width.into(), height: height.into(), kind };
     let operation: Option<Operation> = client.post(path, &request).await?;
     let operation = operation.context("The response contains no operation")?;
+    if request.kind == viewer::KIND {
+        return Box::pin(viewer::attach(ctx, client, &operation, action)).await;
+    }
+
     let (data, control) = tokio::try_join!(
         streams::open(client, &operation, "0"),
         streams::open(client, &operation, "control"),

@@ -154,6 +154,7 @@ async fn read(client: &Client, name: &str) -> anyhow::Result<(InstancePut, Strin
     };
     let path = client.in_project(&paths::instance_snapshot(instance, snapshot), &[]);
     let snapshot: InstanceSnapshot = client.get(&path).await?;
+    let parent: Instance = client.get(&client.in_project(&paths::instance(instance), &[])).await?;
     let instance = InstancePut {
         architecture: snapshot.architecture,
         config: snapshot.config,
@@ -162,5 +163,5 @@ async fn read(client: &Client, name: &str) -> anyhow::Result<(InstancePut, Strin
         profiles: Some(snapshot.profiles),
         ..InstancePut::default()
     };
-    Ok((instance, String::new(), false))
+    Ok((instance, parent.kind, false))
 }

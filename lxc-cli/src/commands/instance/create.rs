@@ -3,12 +3,12 @@
 use anyhow::{Context as _, bail};
 use reqwest::Method;
 use shared_api::config::Map;
-use shared_api::instances::{Instance, InstancePut, InstanceSource, InstancesPost};
+use shared_api::instances::{Instance, InstanceKind, InstancePut, InstanceSource, InstancesPost};
 use shared_api::operations::Operation;
 use shared_api::paths;
 
 use super::overrides::Overrides;
-use super::source;
+use super::source::{self, Found};
 use crate::client::Client;
 use crate::commands::protect::notice::{self, Changed};
 use crate::context::{self, Context};
@@ -73,18 +73,21 @@ pub(super) async fn create(ctx: &Context, arguments: &NewInstance) -> anyhow::Re
         "" => ctx.ui.note("Creating the instance")?,
         name => ctx.ui.note(format_args!("Creating {name}"))?,
     }
-    let request = InstancesPost {
-        instance: arguments
-            .overrides
-            .apply(&client, arguments.network.as_deref(), instance)
-            .await?,
-        name: name.clone(),
-        source: match &image {
-            Some(image) => source::find(ctx, image, &client, &remote).await?,
-            None => InstanceSource { kind: "none".to_owned(), ..InstanceSource::default() },
+    let instance =
+        arguments.overrides.apply(&client, arguments.network.as_deref(), instance).await?;
+    let Found { source, kind } = match &image {
+        Some(image) => source::find(ctx, image, &client, &remote).await?,
+        None => Found {
+            source: InstanceSource { kind: "none".to_owned(), ..InstanceSource::default() },
+            kind: InstanceKind::Container.to_string(),
         },
+    };
+    let request = InstancesPost {
+        instance,
+        name: name.clone(),
+        source,
         instance_type: arguments.instance_type.clone().unwrap_or_default(),
-        kind: if arguments.vm { "virtual-machine" } else { "container" }.to_owned(),
+        kind: if arguments.vm { InstanceKind::VirtualMachine.to_string() } else { kind },
         start: false,
     };
     let target = context::target(arguments.target.as_deref());

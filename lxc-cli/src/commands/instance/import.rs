@@ -6,13 +6,16 @@ use anyhow::{Context as _, bail, ensure};
 use shared_api::backups::Overrides;
 use shared_api::{extensions, paths};
 
+use super::{import_disk, overrides};
 use crate::client::Upload;
+use crate::commands::image::disk::is_disk;
 use crate::context::{self, Context};
 use crate::pairs;
 
 /// Import backups of instances including their snapshots
 ///
-/// The file can also be an export of LXD or Incus, or a container backup of Proxmox VE.
+/// The file can also be an export of LXD or Incus, or a container backup of Proxmox VE. A qcow2, VMDK, VHDX or raw disk
+/// becomes a stopped virtual machine, which needs a name.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// The remote, the file of the backup or - for standard input, and the name of the new instance
@@ -49,6 +52,23 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         _ => bail!("Name a file, and optionally a new instance"),
     };
     let client = ctx.server(remote)?;
+    let target = context::target(arguments.target.as_deref());
+    let path = client.in_project(paths::INSTANCES, &target);
+
+    if is_disk(Path::new(file)) {
+        let name = name.context("The file is a disk; add a name for the new virtual machine")?;
+        let Arguments { config, device, no_profiles, profile, storage, .. } = arguments;
+        let overrides = overrides::Overrides {
+            config,
+            device,
+            ephemeral: false,
+            no_profiles,
+            profile,
+            storage,
+        };
+        return import_disk::run(ctx, &client, &path, Path::new(file), name, &overrides).await;
+    }
+
     let overrides = arguments.overrides()?;
     let mut upload = Upload::input(Path::new(file))?;
     if let Some(name) = name {
@@ -64,8 +84,6 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         );
         upload = upload.header(Overrides::HEADER, overrides.encode());
     }
-    let target = context::target(arguments.target.as_deref());
-    let path = client.in_project(paths::INSTANCES, &target);
     let answer = client.upload(&path, &upload, "Importing instance").await?;
     client.finish(&answer).await.map(drop)
 }

@@ -130,7 +130,11 @@ fn protection(text: &mut String, protection: &Protection) -> std::fmt::Result {
 }
 
 fn resources(text: &mut String, state: &InstanceState) -> std::fmt::Result {
-    writeln!(text, "\nResources:\n  Processes: {}", state.processes)?;
+    writeln!(text, "\nResources:")?;
+    match state.processes {
+        ..0 => writeln!(text, "  Processes: unknown (the agent does not answer)")?,
+        count => writeln!(text, "  Processes: {count}")?,
+    }
     let disks = state.disk.iter().flatten().filter(|(_, disk)| disk.usage > 0);
     let disks: Vec<_> = disks.collect();
     if !disks.is_empty() {

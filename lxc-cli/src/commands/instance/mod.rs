@@ -7,6 +7,7 @@ pub(crate) mod delete;
 pub(crate) mod exec;
 pub(crate) mod export;
 pub(crate) mod import;
+mod import_disk;
 pub(crate) mod info;
 pub(crate) mod init;
 pub(crate) mod launch;
@@ -25,6 +26,7 @@ pub(crate) mod start;
 mod state;
 pub(crate) mod stop;
 mod transfer;
+mod viewer;
 
 use std::fmt::Display;
 use std::io;

@@ -100,7 +100,7 @@ async fn transfer(
     target: &Client,
     public: bool,
 ) -> anyhow::Result<()> {
-    let image = catalog::find(ctx, &format!("{origin}:{fingerprint}")).await?;
+    let image = catalog::find(ctx, &format!("{origin}:{fingerprint}"), None).await?;
     let settings = ImagePut { public, ..ImagePut::default() };
     let copied = copy::relay(ctx, origin, &image, target, settings).await;
     let client = ctx.server(Some(&format!("{origin}:")))?;

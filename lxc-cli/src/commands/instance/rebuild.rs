@@ -45,7 +45,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let mut client = ctx.client(&resource)?;
     let name = resource.name_of("instance")?;
     let source = match &image {
-        Some(image) => source::find(ctx, image, &client, &resource.remote).await?,
+        Some(image) => source::find(ctx, image, &client, &resource.remote).await?.source,
         None => InstanceSource { kind: "none".to_owned(), ..InstanceSource::default() },
     };
     if arguments.target_project.is_some() {

@@ -17,18 +17,26 @@ use crate::settings::Remote;
 /// The alias of the image that a remote offers if none is named.
 const DEFAULT_ALIAS: &str = "default";
 
+/// An image for a new instance.
+pub(crate) struct Found {
+    pub(crate) source: InstanceSource,
+    /// The type of the image, or an empty text if only the daemon looks it up.
+    pub(super) kind: String,
+}
+
 /// Finds an image for a new instance of `client`, which is a client of the remote `target`.
 pub(crate) async fn find(
     ctx: &Context,
     image: &Resource,
     client: &Client,
     target: &str,
-) -> anyhow::Result<InstanceSource> {
+) -> anyhow::Result<Found> {
     let name = if image.name.is_empty() { DEFAULT_ALIAS } else { &image.name };
     let source = InstanceSource { kind: "image".to_owned(), ..InstanceSource::default() };
     if image.remote == target {
         let (_, image) = look_up(client, name).await?;
-        return Ok(InstanceSource { fingerprint: image.fingerprint, ..source });
+        let source = InstanceSource { fingerprint: image.fingerprint, ..source };
+        return Ok(Found { source, kind: image.kind });
     }
     let remote = ctx.remote(&image.remote)?;
     let source = InstanceSource { mode: "pull".to_owned(), ..source };
@@ -39,13 +47,14 @@ pub(crate) async fn find(
         "simplestreams" => ("simplestreams", None),
         _ => ("lxd", ctx.settings()?.server_certificate(&image.remote)?),
     };
-    Ok(InstanceSource {
+    let source = InstanceSource {
         alias: name.to_owned(),
         server: remote.address,
         protocol: protocol.to_owned(),
         certificate: certificate.unwrap_or_default(),
         ..source
-    })
+    };
+    Ok(Found { source, kind: String::new() })
 }
 
 /// Finds an image on another LXD server that trusts this client. The daemon reads a private image with a secret.
@@ -55,7 +64,7 @@ async fn on_server(
     name: &str,
     remote: &Remote,
     source: InstanceSource,
-) -> anyhow::Result<InstanceSource> {
+) -> anyhow::Result<Found> {
     let client = ctx.client(resource)?;
     let (alias, image) = look_up(&client, name).await?;
     let (server, certificate) = match ctx.settings()?.server_certificate(&resource.remote)? {
@@ -72,16 +81,18 @@ async fn on_server(
     let project = project.unwrap_or_default().to_owned();
     let source = InstanceSource { server, certificate, protocol, project, ..source };
     if image.public {
-        return Ok(match alias {
+        let source = match alias {
             Some(alias) => InstanceSource { alias, ..source },
             None => InstanceSource { fingerprint: image.fingerprint, ..source },
-        });
+        };
+        return Ok(Found { source, kind: image.kind });
     }
     let path = client.in_project(&format!("{}/secret", paths::image(&image.fingerprint)), &[]);
     let token: Option<Operation> = client.post(&path, &serde_json::json!({})).await?;
     let secret = token.and_then(|token| Some(token.metadata?.get("secret")?.as_str()?.to_owned()));
     let secret = secret.ok_or_else(|| anyhow!("The response contains no secret"))?;
-    Ok(InstanceSource { fingerprint: image.fingerprint, secret, ..source })
+    let source = InstanceSource { fingerprint: image.fingerprint, secret, ..source };
+    Ok(Found { source, kind: image.kind })
 }
 
 /// Describes why the daemon could not create an instance from an image of another server.

@@ -1,16 +1,19 @@
 //! Images: the formats of their files, and the servers that offer them. Takes and returns plain values.
 
+mod disk;
 pub mod download;
+mod layout;
 pub mod lxd;
+mod machine;
 mod pack;
 pub mod simplestreams;
 mod unpack;
 
 pub use super::tar::Room;
+pub use layout::{check, check_types};
 pub use pack::{metadata, pack};
-pub(super) use unpack::compressor_of;
-pub use unpack::{check, check_types};
-pub use unpack::{extension, unpack};
+pub(super) use unpack::{Unpacker, compressor_of};
+pub use unpack::{extension, kind, unpack};
 
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -18,9 +21,13 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 use shared_api::images::ImageMetadata;
+use shared_api::instances::InstanceKind;
 
 use crate::programs::Failed;
 use base::limits;
+
+/// The directory of unfinished files, below that of the images. Each start of the daemon deletes it.
+pub const NEW: &str = ".new";
 
 /// The bytes of an image's file that are hashed at once.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -28,9 +35,9 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// The files of an image in `LXD_DIR/images`: `FINGERPRINT` and, for split images, `FINGERPRINT.rootfs` (mode 0600).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
-    /// A tarball with `metadata.yaml` and `templates/`. That of a unified image also contains `rootfs/`.
+    /// A tarball with `metadata.yaml` and `templates/`. That of a unified image also contains `rootfs/` or `rootfs.img`.
     pub metadata: PathBuf,
-    /// The root file system of a split image: a tarball or squashfs.
+    /// The root of a split image: a tarball, a squashfs or a disk.
     pub rootfs: Option<PathBuf>,
 }
 
@@ -39,6 +46,7 @@ pub struct Files {
 pub struct Inspected {
     /// The contents of `metadata.yaml`.
     pub metadata: ImageMetadata,
+    pub kind: InstanceKind,
     /// Bytes of all files.
     pub size: u64,
     /// The SHA-256 of all files in a row, in hex.
@@ -72,6 +80,33 @@ pub enum Error {
     /// A part of the image is missing or has the wrong type. A link could lead to files of the host.
     #[error("Invalid image: {0:?} is missing or has the wrong type")]
     InvalidPart(PathBuf),
+    /// The tarball of a machine's image contains a file that only instances have.
+    #[error("Invalid image: the tarball of a virtual machine must not contain {0:?}")]
+    ReservedPart(PathBuf),
+    /// The host has no `qemu-img`.
+    #[error("Images of virtual machines need qemu-img; install qemu-utils on the member")]
+    NoConverter,
+    /// The disk of an image has another format.
+    #[error("Unsupported disk format; use qcow2, VMDK, VHDX, or a raw disk with a partition table")]
+    UnknownDisk,
+    /// The disk is only a list of other files.
+    #[error(
+        "The disk is a VMDK descriptor, whose extents are other files; import its \"-flat.vmdk\" file, \
+         or combine the files with \"qemu-img convert\""
+    )]
+    DiskDescriptor,
+    /// The disk depends on another file.
+    #[error("The disk names the {role} {name:?}; combine the files with \"qemu-img convert\"")]
+    DiskReference { role: &'static str, name: String },
+    /// The disk is empty or too large.
+    #[error("The disk has {0} bytes, but must have between 1 and {max}", max = limits::IMAGE_DISK_BYTES_MAX)]
+    DiskSize(u64),
+    /// The disk has failed a check for this reason.
+    #[error("The disk is damaged or unsupported: {0}")]
+    InvalidDisk(String),
+    /// The data of a disk could not be read or written for this reason.
+    #[error("Failed to convert the disk: {0}")]
+    Conversion(String),
     /// A tarball ends too early, or has an invalid header.
     #[error("The archive is damaged or incomplete")]
     Damaged,
@@ -144,26 +179,34 @@ impl Error {
     }
 }
 
-/// Reads and checks files that were uploaded or downloaded to temporary names.
-pub async fn inspect(files: &Files) -> Result<Inspected, Error> {
+/// Reads and checks files that were uploaded or downloaded to temporary names. `hashed` is their fingerprint, if it was
+/// computed while they arrived.
+pub async fn inspect(files: &Files, hashed: Option<String>) -> Result<Inspected, Error> {
     let metadata = unpack::read_metadata(&files.metadata).await?;
-    if let Some(rootfs) = &files.rootfs {
-        unpack::Format::of(rootfs)?;
+    let kind = kind(files).await?;
+    // The disk of a unified image is only checked when it is unpacked, because that needs a pass over its data.
+    if files.rootfs.is_some() {
+        Unpacker::open(files, &[]).await?;
     }
+
+    let mut size = 0;
+    for path in std::iter::once(&files.metadata).chain(&files.rootfs) {
+        size += path.metadata().map_err(Error::file("read", path))?.len();
+    }
+
     let files = files.clone();
-    let hashed = tokio::task::spawn_blocking(move || hash(&files)).await;
-    let (size, fingerprint) = hashed.expect("hashing does not panic and is not cancelled")?;
-    Ok(Inspected { metadata, size, fingerprint })
+    let hashed = tokio::task::spawn_blocking(move || hashed.map_or_else(|| hash(&files), Ok)).await;
+    let fingerprint = hashed.expect("hashing does not panic and is not cancelled")?;
+    Ok(Inspected { metadata, kind, size, fingerprint })
 }
 
-/// Returns the size and fingerprint of an image.
-fn hash(files: &Files) -> Result<(u64, String), Error> {
-    let mut size = 0;
+/// Returns the fingerprint of an image.
+fn hash(files: &Files) -> Result<String, Error> {
     let mut hash = Sha256::new();
     for path in std::iter::once(&files.metadata).chain(&files.rootfs) {
         let file = File::open(path).map(|file| BufReader::with_capacity(CHUNK_BYTES, file));
         let read = file.and_then(|mut file| io::copy(&mut file, &mut hash));
-        size += read.map_err(Error::file("read", path))?;
+        read.map_err(Error::file("read", path))?;
     }
-    Ok((size, format!("{:x}", hash.finalize())))
+    Ok(format!("{:x}", hash.finalize()))
 }

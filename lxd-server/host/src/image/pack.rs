@@ -4,14 +4,21 @@ use std::fs;
 use std::path::Path;
 
 use shared_api::backups::Compression;
+use shared_api::disks::IMAGE_FILE;
 use shared_api::images::ImageMetadata;
 
-use super::Error;
+use super::layout::{METADATA, ROOTFS, TEMPLATES, has_disk};
+use super::{Error, disk, machine};
+use crate::storage::volumes::block;
 use crate::tar::Archive;
 
-/// Reads the metadata of an instance, which is that of its image.
+/// Reads the metadata of an instance, which is that of its image. A machine may have none.
 pub fn metadata(volume: &Path) -> Result<ImageMetadata, Error> {
-    let path = volume.join("metadata.yaml");
+    let path = volume.join(METADATA);
+    if has_disk(volume) && !path.exists() {
+        return Ok(ImageMetadata::default());
+    }
+
     let text = fs::read_to_string(&path).map_err(Error::file("read", &path))?;
     shared_api::yaml::from_str(&text).map_err(Error::InvalidMetadata)
 }
@@ -23,16 +30,22 @@ pub async fn pack(
     compression: &Compression,
     file: &Path,
 ) -> Result<(), Error> {
-    let described = file.with_extension("yaml");
+    let temporary = machine::temporary_directory(file)?;
+    let described = temporary.path().join(METADATA);
     let text = serde_yaml::to_string(metadata).map_err(Error::InvalidMetadata)?;
     fs::write(&described, text).map_err(Error::file("write", &described))?;
-    let mut archive = Archive::new().add(&described, "metadata.yaml");
-    for name in ["rootfs", "templates"] {
+
+    let mut archive = Archive::new().add(&described, METADATA);
+    if has_disk(volume) {
+        let converted = temporary.path().join(IMAGE_FILE);
+        disk::write_qcow2(&volume.join(block::FILE), &converted).await?;
+        archive = archive.add(&converted, IMAGE_FILE);
+    }
+    for name in [ROOTFS, TEMPLATES] {
         if volume.join(name).exists() {
             archive = archive.add(&volume.join(name), name);
         }
     }
-    let written = archive.write(file, compression).await;
-    let _ = fs::remove_file(&described);
-    written
+
+    archive.write(file, compression).await
 }

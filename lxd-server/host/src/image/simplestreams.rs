@@ -7,7 +7,7 @@ pub use shared_api::simplestreams::{Catalog, File, Image};
 use super::Error;
 use super::download::Client;
 
-/// Returns the container images of a server.
+/// Returns the images of a server.
 pub async fn catalog(client: &Client, server: &str) -> Result<Catalog, Error> {
     let server = server.trim_end_matches('/');
     let index: Index = client.json(&format!("{server}/{INDEX}")).await?;

@@ -8,16 +8,20 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
 
+use shared_api::disks::{DiskFormat, IMAGE_FILE, SECTOR_BYTES};
 use shared_api::images::ImageMetadata;
+use shared_api::instances::InstanceKind;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
+use super::layout::{self, ROOTFS};
+use super::machine::Machine;
 use super::{Error, Files};
 use crate::programs::Program;
 use crate::tar::{self, Reader, Room};
 use base::limits;
 
-/// The pause between two measurements of a squashfs file that is being unpacked and may be too large.
-const MEASURE_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause between two measurements of a squashfs file or disk that is being unpacked and may be too large.
+pub(super) const MEASURE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A kind of tarball: the offset and the bytes by which it is recognised, the extension of its name, and its compressor.
 type Tarball = (usize, &'static [u8], &'static str, Option<&'static str>);
@@ -38,6 +42,7 @@ pub(super) enum Format {
     /// A tarball, which may be compressed.
     Tar,
     Squashfs,
+    Disk(DiskFormat),
 }
 
 impl Format {
@@ -47,16 +52,24 @@ impl Format {
         if head.starts_with(b"hsqs") {
             return Ok(Self::Squashfs);
         }
-        tarball(&head).map(|_| Self::Tar).ok_or(Error::UnknownFormat)
+        if tarball(&head).is_some() {
+            return Ok(Self::Tar);
+        }
+
+        let length = path.metadata().map_err(Error::file("read", path))?.len();
+        DiskFormat::of(&head, length).map(Self::Disk).ok_or(Error::UnknownFormat)
     }
 }
 
-/// Returns the usual extension for the name of a tarball or squashfs file.
+/// Returns the usual extension for the name of a tarball, squashfs file or disk.
 pub fn extension(path: &Path) -> Result<&'static str, Error> {
-    if Format::of(path)? == Format::Squashfs {
-        return Ok("squashfs");
+    match Format::of(path)? {
+        Format::Squashfs => Ok("squashfs"),
+        Format::Disk(format) => Ok(format.name()),
+        Format::Tar => {
+            tarball(&head(path)?).map(|(_, _, extension, _)| extension).ok_or(Error::UnknownFormat)
+        }
     }
-    tarball(&head(path)?).map(|(_, _, extension, _)| extension).ok_or(Error::UnknownFormat)
 }
 
 /// Returns the name of the program that has compressed a tarball with these first bytes, if it is compressed.
@@ -66,7 +79,7 @@ pub(crate) fn compressor_of(head: &[u8]) -> Result<Option<&'static str>, Error> 
 
 fn head(path: &Path) -> Result<Vec<u8>, Error> {
     let mut head = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(512).read_to_end(&mut head));
+    let read = File::open(path).and_then(|file| file.take(SECTOR_BYTES).read_to_end(&mut head));
     read.map_err(Error::file("read", path))?;
     Ok(head)
 }
@@ -89,63 +102,79 @@ pub(super) async fn read_metadata(tarball: &Path) -> Result<ImageMetadata, Error
     shared_api::yaml::from_str(&text).map_err(Error::InvalidMetadata)
 }
 
-/// Unpacks an image into an empty directory: `rootfs/`, `metadata.yaml` and `templates/`.
+/// Returns the type of an image. A unified one is only read up to the beginning of its root.
+pub async fn kind(image: &Files) -> Result<InstanceKind, Error> {
+    let has_disk = match &image.rootfs {
+        Some(rootfs) => matches!(Format::of(rootfs)?, Format::Disk(_)),
+        None => {
+            Format::of(&image.metadata)? == Format::Tar && contains_disk(&image.metadata).await?
+        }
+    };
+    Ok(if has_disk { InstanceKind::VirtualMachine } else { InstanceKind::Container })
+}
+
+/// Unpacks an image into an empty directory: `rootfs/` or `root.img`, `metadata.yaml` and `templates/`.
 ///
-/// Keeps numeric owners, modes, extended attributes, capabilities, devices and links.
+/// Keeps the numeric owners, modes, extended attributes, capabilities, devices and links of a container.
 /// The image must fit into each of the `rooms`.
 pub async fn unpack(image: &Files, into: &Path, rooms: &[Room]) -> Result<(), Error> {
-    let mut rooms = [rooms, &[Room::IMAGE]].concat();
-    extract(&image.metadata, into, &mut rooms).await?;
-    let root = into.join("rootfs");
-    if let Some(rootfs) = &image.rootfs {
-        // Fails if the first archive contains it, maybe as a link to a directory of the host.
-        fs::create_dir(&root).map_err(Error::file("create", &root))?;
-        extract(rootfs, &root, &mut rooms).await?;
-    }
-    check(into)
+    Unpacker::open(image, rooms).await?.unpack(into, rooms).await
 }
 
-/// Rejects images that lack a part, or that fail [`check_types`].
-pub fn check(image: &Path) -> Result<(), Error> {
-    let is_missing = |name: &&str| fs::symlink_metadata(image.join(name)).is_err();
-    match ["rootfs", "metadata.yaml"].into_iter().find(is_missing) {
-        Some(name) => Err(Error::InvalidPart(name.into())),
-        None => check_types(image),
-    }
+/// The two steps of [`unpack`], between which a volume of the right size can be created.
+pub(crate) struct Unpacker<'a> {
+    image: &'a Files,
+    machine: Option<Machine>,
 }
 
-/// Rejects links in places where the daemon reads or writes files later.
-pub fn check_types(image: &Path) -> Result<(), Error> {
-    let is = |path: &Path, expected: fn(&fs::FileType) -> bool| match fs::symlink_metadata(path) {
-        Ok(found) => expected(&found.file_type()),
-        Err(error) => error.kind() == io::ErrorKind::NotFound,
-    };
-    let invalid =
-        |path: &Path| Err(Error::InvalidPart(path.strip_prefix(image).unwrap_or(path).to_owned()));
-    let [root, metadata, templates] =
-        ["rootfs", "metadata.yaml", "templates"].map(|name| image.join(name));
-    if !is(&root, fs::FileType::is_dir) {
-        return invalid(&root);
+impl<'a> Unpacker<'a> {
+    /// Opens an image. The `rooms` limit its temporary files.
+    pub(crate) async fn open(image: &'a Files, rooms: &[Room]) -> Result<Self, Error> {
+        let machine = match kind(image).await?.has_block_disks() {
+            true => Some(Box::pin(Machine::open(image, rooms)).await?),
+            false => None,
+        };
+        Ok(Self { image, machine })
     }
-    if !is(&metadata, fs::FileType::is_file) {
-        return invalid(&metadata);
+
+    /// Returns the size of the disk, if the image has one.
+    pub(crate) fn disk_bytes(&self) -> Option<u64> {
+        self.machine.as_ref().map(|machine| machine.disk.bytes)
     }
-    if fs::symlink_metadata(&templates).is_err() {
-        return Ok(());
-    }
-    if !is(&templates, fs::FileType::is_dir) {
-        return invalid(&templates);
-    }
-    for entry in fs::read_dir(&templates).map_err(Error::file("read", &templates))? {
-        let path = entry.map_err(Error::file("read", &templates))?.path();
-        if !is(&path, fs::FileType::is_file) {
-            return invalid(&path);
+
+    pub(crate) async fn unpack(self, into: &Path, rooms: &[Room]) -> Result<(), Error> {
+        let mut rooms = [rooms, &[Room::IMAGE]].concat();
+        if let Some(machine) = &self.machine {
+            return machine.unpack(into, &rooms).await;
         }
+
+        extract(&self.image.metadata, into, &mut rooms).await?;
+        let root = into.join(ROOTFS);
+        if let Some(rootfs) = &self.image.rootfs {
+            // Fails if the first archive contains it, maybe as a link to a directory of the host.
+            fs::create_dir(&root).map_err(Error::file("create", &root))?;
+            extract(rootfs, &root, &mut rooms).await?;
+        }
+        layout::check_container(into)
     }
-    Ok(())
 }
 
-async fn extract(archive: &Path, into: &Path, rooms: &mut [Room]) -> Result<(), Error> {
+/// Returns whether the first root in a tarball is a disk.
+async fn contains_disk(tarball: &Path) -> Result<bool, Error> {
+    let mut reader = Reader::open(tarball).await?;
+    let mut rooms = [Room::IMAGE];
+    while let Some(name) = reader.name() {
+        match String::from_utf8_lossy(name).trim_start_matches("./").split('/').next() {
+            Some(IMAGE_FILE) => return Ok(true),
+            Some(ROOTFS) => break,
+            _ => {}
+        }
+        reader.skip(&mut rooms).await?;
+    }
+    Ok(false)
+}
+
+pub(super) async fn extract(archive: &Path, into: &Path, rooms: &mut [Room]) -> Result<(), Error> {
     if Format::of(archive)? == Format::Squashfs {
         return unsquash(archive, into, rooms).await;
     }

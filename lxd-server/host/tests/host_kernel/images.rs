@@ -46,7 +46,7 @@ pub(crate) fn describe(tree: &Path) -> String {
     run("sh", &["-euc", list, "sh", &tree])
 }
 
-fn target(sandbox: &Sandbox) -> PathBuf {
+pub(crate) fn target(sandbox: &Sandbox) -> PathBuf {
     let target = sandbox.scratch().join("target");
     let _ = fs::remove_dir_all(&target);
     fs::create_dir(&target).unwrap();
@@ -82,7 +82,7 @@ fn images_of_all_formats_keep_their_contents() {
             unpack(&files, &into, &[]).await.unwrap();
             assert_eq!(describe(&into.join("rootfs")), original, "{name}");
 
-            let found = inspect(&files).await.unwrap();
+            let found = inspect(&files, None).await.unwrap();
             let sum = script(&sandbox, &format!("cat meta.tar.xz {name} | sha256sum"));
             assert_eq!(Some(&*found.fingerprint.to_string()), sum.split_whitespace().next());
             assert_eq!(found.metadata.properties["os"], "Tiny");
@@ -115,7 +115,7 @@ fn images_are_found_and_downloaded() {
 
         let client = Client::new(None, Default::default()).unwrap();
         let catalog = simplestreams::catalog(&client, &server).await.unwrap();
-        let mut found = catalog.find("tiny/amd64", &[]).unwrap().clone();
+        let mut found = catalog.find("tiny/amd64", Default::default(), &[]).unwrap().clone();
 
         let [metadata, rootfs] = ["new", "new.rootfs"].map(|name| sandbox.scratch().join(name));
         let files = Files { metadata: metadata.clone(), rootfs: Some(rootfs.clone()) };
@@ -152,7 +152,7 @@ fn invalid_images_are_rejected_with_lxds_texts() {
             ("malformed.tar.gz", "Could not parse metadata.yaml: "),
         ] {
             let files = Files { metadata: sandbox.scratch().join(name), rootfs: None };
-            let error = inspect(&files).await.unwrap_err().to_string();
+            let error = inspect(&files, None).await.unwrap_err().to_string();
             assert!(error.starts_with(text), "{error}");
         }
     });

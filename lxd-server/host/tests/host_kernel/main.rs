@@ -7,6 +7,7 @@
 
 mod archives;
 mod contents;
+mod disks;
 mod images;
 mod lease;
 mod mapper;

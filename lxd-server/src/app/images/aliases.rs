@@ -37,6 +37,7 @@ pub async fn create_alias(db: &Database, project: &str, request: &ImageAliasesPo
             name: request.name.clone(),
             description: request.description.clone(),
             fingerprint: request.target.clone(),
+            ..Alias::default()
         };
         insert(tx, project, id, &alias)
     })
@@ -61,6 +62,7 @@ pub async fn update_alias(
             name: name.to_owned(),
             description: request.description.clone(),
             fingerprint: request.target.clone(),
+            ..Alias::default()
         };
         insert(tx, project, id, &alias)
     })
@@ -100,7 +102,7 @@ fn show(alias: Alias) -> ImageAliasesEntry {
         description: alias.description,
         target: alias.fingerprint,
         name: alias.name,
-        kind: "container".to_owned(),
+        kind: alias.kind.to_string(),
     }
 }
 

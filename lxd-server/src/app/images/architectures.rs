@@ -8,6 +8,7 @@ use crate::db::tables::{config, members};
 use crate::error::{Error, Result};
 use host::facts;
 use shared_api::architecture::{self, Architecture};
+use shared_api::instances::InstanceKind;
 use shared_api::simplestreams::Catalog;
 use std::collections::BTreeSet;
 
@@ -44,7 +45,7 @@ pub async fn offered_architectures(
         return Ok(Vec::new());
     }
     let (_, catalog) = remote::open(ctx, server).await?;
-    Ok(offered(&catalog, &server.name, &hosts, default))
+    Ok(offered(&catalog, &server.name, server.kind.unwrap_or_default(), &hosts, default))
 }
 
 /// Returns the architectures that this member runs, in the order in which it looks for an alias.
@@ -69,12 +70,13 @@ fn default(tx: &mut Tx<'_>, project: &str) -> Result<Option<Architecture>> {
 fn offered(
     catalog: &Catalog,
     name: &str,
+    kind: InstanceKind,
     hosts: &BTreeSet<i64>,
     default: Option<Architecture>,
 ) -> Vec<i64> {
     let guests =
         hosts.iter().filter_map(|id| Architecture::from_id(*id)).flat_map(Architecture::guests);
-    let found = guests.filter_map(|guest| catalog.find(name, &[guest]));
+    let found = guests.filter_map(|guest| catalog.find(name, kind, &[guest]));
     let found = BTreeSet::from_iter(found.map(|image| image.architecture.id()));
     match default.map(Architecture::id).filter(|default| found.contains(default)) {
         Some(default) => vec![default],
@@ -108,7 +110,8 @@ mod tests {
             ("debian/11", "aarch64", "i686"),
             ("missing", "", ""),
         ] {
-            let found = offered(&catalog, name, &hosts, default.parse().ok());
+            let found =
+                offered(&catalog, name, InstanceKind::Container, &hosts, default.parse().ok());
             let names = Vec::from_iter(found.into_iter().map(facts::architecture_name));
             assert_eq!(names.join(" "), expected, "{name} with the default {default:?}");
         }

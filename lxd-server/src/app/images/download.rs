@@ -77,6 +77,7 @@ async fn by_url(
         aliases: request.aliases.into_iter().map(alias).collect(),
         profiles: request.image.profiles,
         fingerprint: offer.fingerprint,
+        hashed: None,
     };
     import(ctx, who, project, upload, progress).await
 }
@@ -102,6 +103,7 @@ async fn by_name(
         protocol: source.server.protocol.clone(),
         certificate: source.server.certificate.clone(),
         name: name.to_owned(),
+        kind: super::requested_kind(&source.server.image_type)?,
         secret: source.secret.clone(),
         project: source.project.clone(),
     };

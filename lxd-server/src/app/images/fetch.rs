@@ -14,7 +14,7 @@ use crate::peers::Method;
 use crate::peers::lookup::{self, OtherMember};
 use base::id::MemberId;
 use host::image::download::{self, Client, Progress};
-use host::image::{Files, simplestreams};
+use host::image::{self, Files, NEW, simplestreams};
 use host::path::Directory;
 use sha2::{Digest, Sha256};
 use shared_api::paths;
@@ -113,9 +113,6 @@ pub async fn forget_downloads(ctx: &Context) -> Result<()> {
     ctx.db.write_idempotent(|tx| images::forget_downloads(tx, node, None)).await
 }
 
-/// The directory of unfinished files, below that of the images.
-const NEW: &str = ".new";
-
 /// Returns whether the cluster has the files of an image, but not for this project.
 fn is_foreign(tx: &mut Tx<'_>, fingerprint: &str, project: &str) -> Result<bool> {
     let home = home(tx, project)?.id;
@@ -177,10 +174,24 @@ async fn download(
 ) -> Result<()> {
     let mut new = new_files(ctx)?;
     new.rootfs = new.rootfs.filter(|_| offer.image.rootfs.is_some());
-    let done = offer.client.download(offer.image, &new, progress).await;
-    let done = done.map_err(|error| host_error(&error)).and_then(|()| store(&new));
+    let done = match offer.client.download(offer.image, &new, progress).await {
+        Ok(()) => Box::pin(check_offer(offer.row, &new)).await.and_then(|()| store(&new)),
+        Err(error) => Err(host_error(&error)),
+    };
     discard(&new);
     done
+}
+
+/// Rejects files that have another type than their catalogue says, and invalid disks.
+async fn check_offer(offered: &Image, new: &Files) -> Result<()> {
+    let kind = if offered.kind.has_block_disks() {
+        let found = image::inspect(new, Some(offered.fingerprint.clone())).await;
+        found.map_err(|error| host_error(&error))?.kind
+    } else {
+        // Damaged archives are reported when they are unpacked.
+        image::kind(new).await.unwrap_or(offered.kind)
+    };
+    super::require_kind(kind, Some(offered.kind))
 }
 
 /// Copies the files of an image from another member.
@@ -228,7 +239,7 @@ pub fn new_files(ctx: &Context) -> Result<Files> {
 }
 
 /// Deletes the files from [`new_files`] that have not been moved into place.
-pub(super) fn discard(new: &Files) {
+pub fn discard(new: &Files) {
     for path in std::iter::once(&new.metadata).chain(&new.rootfs) {
         // The next daemon deletes what is left.
         let _ = fs::remove_file(path);

@@ -1,6 +1,6 @@
 //! Images that clients upload.
 
-use super::{fetch, home, lock, profiles, task, url};
+use super::{fetch, home, kinds, lock, profiles, task, url};
 use crate::access::Caller;
 use crate::app::model::errors::host_error;
 use crate::app::model::project_limits;
@@ -30,6 +30,8 @@ pub struct Upload {
     pub profiles: Option<Vec<String>>,
     /// The fingerprint that the client expects, or nothing.
     pub fingerprint: String,
+    /// The fingerprint of the files, if it was computed while they arrived.
+    pub hashed: Option<String>,
 }
 
 /// Adds an uploaded image to a project.
@@ -69,8 +71,9 @@ pub async fn import(
 
 /// Returns the fingerprint and the size.
 pub(super) async fn add(ctx: &Context, project: &str, new: Upload) -> Result<(String, u64)> {
-    let found = image::inspect(&new.files).await.map_err(|error| host_error(&error))?;
-    let image::Inspected { metadata, size, fingerprint } = found;
+    let found = Box::pin(image::inspect(&new.files, new.hashed)).await;
+    let found = found.map_err(|error| host_error(&error))?;
+    let image::Inspected { metadata, kind, size, fingerprint } = found;
     if !new.fingerprint.is_empty() && new.fingerprint != fingerprint {
         let text = format_args!(
             "fingerprints don't match, got {fingerprint} expected {}",
@@ -78,12 +81,15 @@ pub(super) async fn add(ctx: &Context, project: &str, new: Upload) -> Result<(St
         );
         return Err(Error::invalid(text));
     }
+    kinds::require_support(ctx, kind).await?;
+
     let _locked = ctx.jobs.lock([lock(&fingerprint)]).await;
     let mut properties = metadata.properties;
     properties.extend(new.properties);
     let image = &Image {
         id: new_id(),
         fingerprint: fingerprint.clone(),
+        kind,
         filename: new.filename,
         size: i64::try_from(size).unwrap_or(i64::MAX),
         public: new.public,

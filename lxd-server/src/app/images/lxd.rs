@@ -37,9 +37,7 @@ pub(super) async fn newest(
     let source = Source { server: &server.url, secret: &server.secret, project: &server.project };
     let found = source.find(&client, &server.name).await;
     let found = found.map_err(|error| host_error(&error).prefix(LOOK_UP_FAILED))?;
-    if found.kind == "virtual-machine" {
-        return Err(Error::invalid("Virtual machines are not supported"));
-    }
+    super::require_kind(found.kind.parse().map_err(Error::invalid)?, server.kind)?;
     let fingerprint = found.fingerprint.parse::<Fingerprint>().map_err(|_| {
         Error::invalid(format_args!("Invalid image fingerprint {:?}", found.fingerprint))
     })?;
@@ -60,6 +58,7 @@ pub(super) async fn newest(
             aliases: Vec::new(),
             profiles: None,
             fingerprint: found.fingerprint.clone(),
+            hashed: None,
         };
         add(ctx, project, upload).await
     };

@@ -172,6 +172,7 @@ async fn update(
         protocol: source.protocol,
         certificate: source.certificate,
         name: source.alias,
+        kind: Some(image.kind),
         ..Server::default()
     };
     // The member that updates an image may have another architecture.

@@ -2,7 +2,7 @@
 
 use super::fetch::Offer;
 use super::proxies::proxies;
-use super::{architectures, fetch, home};
+use super::{architectures, fetch, home, kinds};
 use crate::app::model::errors::host_error;
 use crate::app::model::project_limits;
 use crate::app::model::projects::DEFAULT;
@@ -15,10 +15,13 @@ use host::image::download::{Client, Progress};
 use host::image::simplestreams::{self, Catalog};
 use jiff::Timestamp;
 use shared_api::architecture::Architecture;
-use shared_api::instances::InstanceSource;
+use shared_api::instances::{InstanceKind, InstanceSource};
 
 /// The start of the errors of look-ups, as in LXD.
 pub(super) const LOOK_UP_FAILED: &str = "Failed getting remote image info: Failed getting image";
+
+/// The length of a fingerprint in lists. A shorter name may be an alias, even if a fingerprint begins with it.
+const SHORT_FINGERPRINT: usize = 12;
 
 /// An image of a server.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +33,8 @@ pub struct Server {
     pub certificate: String,
     /// An alias or a fingerprint.
     pub name: String,
+    /// The requested type. Without one, an alias of a catalogue stands for the image for containers.
+    pub kind: Option<InstanceKind>,
     /// The secret of a private image of an LXD server, or an empty text.
     pub secret: String,
     /// The project of the image at an LXD server, or an empty text.
@@ -38,13 +43,14 @@ pub struct Server {
 
 impl Server {
     /// Returns the image that the source of a new instance names.
-    pub fn of(source: &InstanceSource) -> Self {
+    pub fn of(source: &InstanceSource, kind: Option<InstanceKind>) -> Self {
         let InstanceSource { alias, fingerprint, .. } = source;
         Self {
             url: source.server.clone(),
             protocol: source.protocol.clone(),
             certificate: source.certificate.clone(),
             name: if alias.is_empty() { fingerprint } else { alias }.clone(),
+            kind,
             secret: source.secret.clone(),
             project: source.project.clone(),
         }
@@ -62,8 +68,15 @@ impl Server {
     }
 
     /// Returns whether an image that was downloaded by this name is also the one for a member that prefers an
-    /// architecture. An alias of a catalogue has an image for each architecture, unless it ends with one.
+    /// architecture. An alias of a catalogue has an image for each type, and for each architecture unless it ends with one.
     fn means(&self, image: &Image, preferred: Option<&Architecture>) -> bool {
+        let is_fingerprint =
+            self.name.len() >= SHORT_FINGERPRINT && image.fingerprint.starts_with(&self.name);
+        let implied = (self.protocol == "lxd" || is_fingerprint).then_some(image.kind);
+        if image.kind != self.kind.or(implied).unwrap_or_default() {
+            return false;
+        }
+
         let suffix = self.name.rsplit_once('/').map_or("", |(_, suffix)| suffix);
         self.protocol == "lxd"
             || image.fingerprint.starts_with(&self.name)
@@ -109,14 +122,18 @@ pub(super) async fn newest(
         return super::lxd::newest(ctx, project, server, progress).await;
     }
     let (client, catalog) = open(ctx, server).await?;
-    let found = catalog.find(&server.name, architectures).cloned();
+    let found = catalog.find(&server.name, server.kind.unwrap_or_default(), architectures).cloned();
     drop(catalog);
     let found =
         found.ok_or_else(|| host_error(&host::image::Error::NotFound).prefix(LOOK_UP_FAILED))?;
+    kinds::require_kind(found.kind, server.kind)?;
+    kinds::require_support(ctx, found.kind).await?;
+
     let fingerprint = found.fingerprint.to_string();
     let expires = Some(found.expires_at).filter(|time| *time != Timestamp::UNIX_EPOCH);
     let row = &Image {
         id: new_id(),
+        kind: found.kind,
         size: found.size(),
         cached: true,
         auto_update: true,
@@ -160,6 +177,24 @@ pub(super) async fn open(ctx: &Context, server: &Server) -> Result<(Client, Cata
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cached_alias_is_only_used_for_its_type() {
+        use InstanceKind::{Container, VirtualMachine};
+
+        for (name, kind, cached, is_used) in [
+            ("debian/12/amd64", None, Container, true),
+            ("debian/12/amd64", None, VirtualMachine, false),
+            ("debian/12/amd64", Some(VirtualMachine), Container, false),
+            ("debian/12/amd64", Some(VirtualMachine), VirtualMachine, true),
+            ("f", None, VirtualMachine, false),
+            ("ffffffffffff", None, VirtualMachine, true),
+        ] {
+            let image = Image { fingerprint: "f".repeat(64), kind: cached, ..Image::default() };
+            let server = Server { name: name.to_owned(), kind, ..Server::default() };
+            assert_eq!(server.means(&image, None), is_used, "{name} as {kind:?} with {cached}");
+        }
+    }
 
     #[test]
     fn a_cached_alias_is_only_used_for_its_architecture() {

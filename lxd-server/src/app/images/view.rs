@@ -78,7 +78,7 @@ pub(super) fn show(image: Image, lists: &Lists) -> View {
             server: without_credentials(&source.server),
             image_type: String::new(),
         }),
-        kind: "container".to_owned(),
+        kind: image.kind.to_string(),
         created_at: time(&image.created),
         last_used_at: time(&image.last_used),
         uploaded_at: time(&image.uploaded),

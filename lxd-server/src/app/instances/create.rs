@@ -177,7 +177,7 @@ impl Draft {
         }
     }
 
-    /// Takes the architecture from the image or the original, and the profiles of the image if the request has no list.
+    /// Takes the architecture from the image or the original, and the type and profiles of the image if the request has none.
     async fn inherit(&mut self, ctx: &Context, origin: &Origin) -> Result<()> {
         let project = &self.project;
         let instance = &mut self.request.instance;
@@ -186,11 +186,13 @@ impl Draft {
                 let selector = &Selector::Fingerprint(fingerprint.clone());
                 let read = ctx.db.read(|tx| {
                     let image = images::find(tx, project, selector)?;
-                    Ok((image.architecture, images::profiles_of(tx, project, selector)?))
+                    Ok((image, images::profiles_of(tx, project, selector)?))
                 });
-                let (architecture, profiles) = read.await?;
+                let (image, profiles) = read.await?;
+                images::require_kind(image.kind, images::requested_kind(&self.request.kind)?)?;
+                self.request.kind = image.kind.to_string();
                 instance.profiles.get_or_insert(profiles);
-                architecture
+                image.architecture
             }
             Origin::Copy(original) => {
                 let row = ctx.db.read(|tx| table::by_id(tx, original.row.id.instance())).await?;

@@ -22,7 +22,8 @@ pub async fn needs(ctx: &Context, project: &str, request: &InstancesPost) -> Nee
     let mut needs = ctx.db.read_local(|tx| read(tx, project, request)).await.unwrap_or_default();
     needs.starts = request.start;
     if request.source.kind == "image" && !request.source.server.is_empty() {
-        let server = Server::of(&request.source);
+        let kind = images::requested_kind(&request.kind).unwrap_or_default();
+        let server = Server::of(&request.source, kind);
         let offered = Box::pin(images::offered_architectures(ctx, project, &server)).await;
         needs.architectures = offered.unwrap_or_default();
     }
@@ -32,6 +33,7 @@ pub async fn needs(ctx: &Context, project: &str, request: &InstancesPost) -> Nee
 fn read(tx: &mut Tx<'_>, project: &str, request: &InstancesPost) -> Result<Needs> {
     let mut request = request.clone();
     let _ = request.apply_type();
+    let requested = images::requested_kind(&request.kind).unwrap_or_default();
     let InstancesPost { instance, source, .. } = request;
     let home = projects::home(tx, project)?.id;
     let mut used = Vec::new();
@@ -44,15 +46,12 @@ fn read(tx: &mut Tx<'_>, project: &str, request: &InstancesPost) -> Result<Needs
         used.extend(profiles::by_name(tx, home, &name)?);
     }
     let (config, devices) = expand::apply(used.iter(), &instance.config, &instance.devices);
-    let mut needs = Needs::of(
-        request.kind.parse().unwrap_or_default(),
-        &Scope::of(tx, project)?,
-        &config,
-        &devices,
-    );
+    let image = image.and_then(|selector| images::find(tx, project, &selector).ok());
+    let kind = requested.or(image.as_ref().map(|image| image.kind)).unwrap_or_default();
+
+    let mut needs = Needs::of(kind, &Scope::of(tx, project)?, &config, &devices);
     needs.group = device::get(&config, placement::GROUP).filter(|_| !is_upload).map(str::to_owned);
     let named = instance.architecture.parse().ok().map(Architecture::id);
-    let image = image.and_then(|selector| images::find(tx, project, &selector).ok());
     needs.architectures.extend(image.map(|image| image.architecture).or(named));
     let owner = projects::owner(tx, project, VOLUMES)?.name;
     for (_, pool, name) in device::volumes(&devices) {

@@ -17,7 +17,7 @@ use base::id::TemporaryId;
 use host::image::download;
 use host::storage::volumes::{self, Claim, Part, Quota};
 use host::storage::{self, Pool};
-use shared_api::instances::InstanceSource;
+use shared_api::instances::{InstanceKind, InstanceSource};
 
 /// The origin of the root file system, as a client describes it.
 #[derive(Clone, Debug)]
@@ -96,7 +96,7 @@ impl RequestedOrigin {
         if server.is_empty() {
             return Ok(Self::Image(selector));
         }
-        Ok(Self::Server(Server::of(source)))
+        Ok(Self::Server(Server::of(source, None)))
     }
 
     /// Finds the origin. The files of an image are on this member afterwards.
@@ -109,21 +109,25 @@ impl RequestedOrigin {
         if let Self::Copy(wanted) = self {
             return Ok(Origin::Copy(Box::new(wanted.find(ctx, draft.id, progress).await?)));
         }
-        let image = self.fetch_image(ctx, &draft.project, progress).await?;
+        let kind = images::requested_kind(&draft.request.kind)?;
+        let image = self.fetch_image(ctx, &draft.project, kind, progress).await?;
         Ok(image.map_or(Origin::Empty, Origin::Image))
     }
 
-    /// Brings the files of the image to this member and returns its fingerprint, if the origin is an image.
+    /// Brings the files of the image to this member and returns its fingerprint, if the origin is an image. `kind`
+    /// chooses between the images that a server has under one alias.
     pub(super) async fn fetch_image(
         &self,
         ctx: &Context,
         project: &str,
+        kind: Option<InstanceKind>,
         progress: &Progress,
     ) -> Result<Option<String>> {
         let report = |done: download::Progress| images::report(progress, done);
         match self {
             Self::Empty | Self::Copy(_) => Ok(None),
             Self::Server(server) => {
+                let server = &Server { kind, ..server.clone() };
                 images::from_server(ctx, project, server, report).await.map(Some)
             }
             Self::Image(selector) => {

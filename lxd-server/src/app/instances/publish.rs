@@ -79,6 +79,7 @@ pub async fn publish(ctx: &Context, place: Place<'_>, request: ImagesPost) -> Re
             aliases: request.aliases.iter().map(alias).collect(),
             profiles: request.image.profiles,
             fingerprint: String::new(),
+            hashed: None,
         };
         images::import(&ctx, &who, &project, upload, &progress).await
     })
@@ -100,8 +101,8 @@ async fn pack(
         super::backups::offsite::read_complete(ctx, found.row.id).await?;
     }
 
-    let owners = instance::owners(&on_host(ctx, found)?).map_err(|error| host_error(&error))?;
-    if owners != "[]" {
+    let owners = || instance::owners(&on_host(ctx, found)?).map_err(|error| host_error(&error));
+    if !found.row.kind.has_block_disks() && owners()? != "[]" {
         let text = "Instances on this file system cannot be published, because it does not support \
                     idmapped mounts";
         return Err(Error::invalid(text));

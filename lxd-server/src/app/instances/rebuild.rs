@@ -56,7 +56,8 @@ pub async fn rebuild(
     let operations = ctx.operations.clone();
     let ctx = ctx.clone();
     operations.spawn(task, move |progress| async move {
-        let image = origin.fetch_image(&ctx, &found.row.project, &progress).await?;
+        let image =
+            origin.fetch_image(&ctx, &found.row.project, Some(found.row.kind), &progress).await?;
         replace(&ctx, &who, &found.row, image.as_deref()).await
     })
 }
@@ -100,6 +101,7 @@ async fn prepare(
     let mut keys = Map::new();
     let mut architecture = row.architecture;
     if let Some(image) = image {
+        images::require_kind(image.kind, Some(row.kind))?;
         architecture = images::require_runnable(image.architecture)?;
         keys.extend(
             image.properties.into_iter().map(|(key, value)| (format!("image.{key}"), value)),

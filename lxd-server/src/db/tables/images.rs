@@ -1,12 +1,13 @@
 //! Images (`images`), their aliases (`images_aliases`) and the members that have their files (`images_nodes`).
 
 use crate::db::Tx;
-use crate::db::tables::{insert_keys, json};
+use crate::db::tables::{insert_keys, json, new_keys};
 use crate::error::{Error, ErrorContext, Result};
 use base::id::{MemberId, ProjectId};
 use replicated_sqlite::SqliteRow;
 use serde::Deserialize;
 use shared_api::config::Map;
+use shared_api::instances::InstanceKind;
 use sqlx::{AssertSqlSafe, Row};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +17,7 @@ pub struct Image {
     pub id: i64,
     /// SHA-256 over its files, in hex.
     pub fingerprint: String,
+    pub kind: InstanceKind,
     pub filename: String,
     /// Bytes of all files.
     pub size: i64,
@@ -43,6 +45,8 @@ pub struct Alias {
     pub description: String,
     /// Fingerprint of the image.
     pub fingerprint: String,
+    /// Type of the image.
+    pub kind: InstanceKind,
 }
 
 /// The server that an image was downloaded from.
@@ -58,11 +62,12 @@ const SELECT: &str = "
 SELECT id, fingerprint, filename, size, public, cached, auto_update, architecture, creation_date, expiry_date,
     upload_date, last_use_date,
     (SELECT json_group_object(key, value) FROM images_properties WHERE image_id = images.id),
-    (SELECT json_group_array(json_object('name', name, 'description', description, 'fingerprint', fingerprint)
-        ORDER BY name)
+    (SELECT json_group_array(json_object('name', name, 'description', description, 'fingerprint', fingerprint,
+        'kind', iif(images.type = 1, 'virtual-machine', 'container')) ORDER BY name)
     FROM images_aliases WHERE image_id = images.id),
     (SELECT json_object('server', server, 'protocol', protocol, 'certificate', certificate, 'alias', alias)
-    FROM images_source WHERE image_id = images.id)
+    FROM images_source WHERE image_id = images.id),
+    type
 FROM images";
 
 /// Returns the images of a project, sorted by fingerprint.
@@ -93,11 +98,18 @@ pub fn by_source(tx: &mut Tx<'_>, project: ProjectId, source: &Source) -> Result
     rows.context("find the image of a server")?.iter().map(image).collect()
 }
 
+/// Returns an error unless all members know images of this type. Needs a transaction that may write.
+pub fn require_support(tx: &mut Tx<'_>, kind: InstanceKind) -> Result<()> {
+    if kind.needs_hypervisor() { new_keys::require_machines(tx) } else { Ok(()) }
+}
+
 /// Stores a new image with its properties, aliases and source.
 ///
 /// # Errors
 /// The project has the image, or one of the aliases.
 pub fn insert(tx: &mut Tx<'_>, project: ProjectId, new: &Image) -> Result<()> {
+    require_support(tx, new.kind)?;
+
     let insert = "INSERT INTO images (id, project_id, fingerprint, filename, size, public, cached, auto_update,
             architecture, creation_date, expiry_date, upload_date, last_use_date)
         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (project_id, fingerprint) DO NOTHING";
@@ -118,6 +130,13 @@ pub fn insert(tx: &mut Tx<'_>, project: ProjectId, new: &Image) -> Result<()> {
     if tx.execute(insert).context("insert the image")?.rows_affected() == 0 {
         return Err(Error::conflict("Image with same fingerprint already exists"));
     }
+
+    // The former schema lacks the column.
+    if new.kind != InstanceKind::default() {
+        let update = sqlx::query("UPDATE images SET type = ? WHERE id = ?");
+        tx.execute(update.bind(new.kind as i64).bind(new.id)).context("store the type")?;
+    }
+
     insert_properties(tx, new.id, &new.properties)?;
     for (position, alias) in (0i64..).zip(&new.aliases) {
         insert_alias(tx, project, new.id + position, new.id, alias)?;
@@ -252,12 +271,17 @@ pub fn forget_downloads(tx: &mut Tx<'_>, node: MemberId, fingerprint: Option<&st
 
 /// Returns the aliases of a project, sorted by name.
 pub fn aliases(tx: &mut Tx<'_>, project: ProjectId) -> Result<Vec<Alias>> {
-    let query = "SELECT images_aliases.name, images_aliases.description, fingerprint
+    let query = "SELECT images_aliases.name, images_aliases.description, fingerprint, images.type
         FROM images_aliases JOIN images ON images.id = image_id
         WHERE images_aliases.project_id = ? ORDER BY images_aliases.name";
-    let rows: Vec<(String, String, String)> =
+    let rows: Vec<(String, String, String, i64)> =
         tx.fetch_all(sqlx::query_as(query).bind(project)).context("read the aliases")?;
-    let alias = |(name, description, fingerprint)| Alias { name, description, fingerprint };
+    let alias = |(name, description, fingerprint, kind)| Alias {
+        name,
+        description,
+        fingerprint,
+        kind: InstanceKind::from_number(kind),
+    };
     Ok(rows.into_iter().map(alias).collect())
 }
 
@@ -311,6 +335,7 @@ fn image(row: &SqliteRow) -> Result<Image> {
     Ok(Image {
         id: row.get(0),
         fingerprint: row.get(1),
+        kind: InstanceKind::from_number(row.get(15)),
         filename: row.get(2),
         size: row.get(3),
         public: row.get(4),

@@ -51,7 +51,12 @@ const STATES: [Shorthand; 9] = [
     ('D', "DISK USAGE", disk_usage),
     ('m', "MEMORY USAGE", |full| running(full, |state| human(state.memory.usage))),
     ('M', "MEMORY USAGE%", memory_share),
-    ('N', "PROCESSES", |full| running(full, |state| state.processes.to_string())),
+    ('N', "PROCESSES", |full| {
+        running(
+            full,
+            |state| if state.processes < 0 { String::new() } else { state.processes.to_string() },
+        )
+    }),
     ('p', "PID", |full| running(full, |state| state.pid.to_string())),
     ('S', "SNAPSHOTS", |full| full.snapshots.as_ref().map_or(0, Vec::len).to_string()),
     ('u', "CPU USAGE", |full| {

@@ -21,6 +21,7 @@ pub mod replica;
 mod subvolume;
 mod transfer;
 mod tree;
+mod unpack;
 
 pub use archive::backup::{HostIds, Part, restore_backup};
 pub(crate) use archive::extras;
@@ -39,6 +40,7 @@ pub use transfer::rounds::{Round, Sent};
 pub use transfer::send::{Outgoing, prepare};
 pub use transfer::{Base, Format};
 pub use tree::version::Horizon;
+pub use unpack::unpack_image;
 
 use std::fmt::Display;
 use std::fs::{self, Permissions};
@@ -54,7 +56,6 @@ use serde::{Deserialize, Serialize};
 use self::cache::Cache;
 use super::driver;
 use super::{Error, Pool, blocking, ceph};
-use crate::image;
 use crate::path::Directory;
 
 /// The directory of unfinished and deleted volumes in a pool.
@@ -119,40 +120,6 @@ impl Origin<'_> {
             Self::Snapshot(volume, snapshot) => Some(snapshot_path(pool, volume, snapshot)),
         }
     }
-}
-
-/// Unpacks an image into the pool, unless that was already done. `quota` is that of the instance that needs it.
-pub async fn unpack_image(
-    pool: &Pool,
-    image: &image::Files,
-    fingerprint: &str,
-    quota: Quota,
-    id: TemporaryId,
-) -> Result<(), Error> {
-    let target = image_path(pool, fingerprint);
-    if target.exists() {
-        return Ok(());
-    }
-
-    let driver = driver::of(pool)?;
-    let new = unfinished(pool, &id);
-    driver.delete_volume(&new).await?;
-    driver.create_volume(&new).await?;
-
-    let unpacked = async {
-        image::unpack(image, &new, &[quota.for_volume(pool), quota::of_pool(pool).await?]).await?;
-        let unpacked = new.clone();
-        blocking(move || close(&unpacked)).await?;
-        flush_and_rename(&driver, &new, &target).await
-    };
-    if let Err(error) = unpacked.await {
-        driver.delete_volume(&new).await?;
-        // Another instance may have needed the same image at the same time.
-        return if target.exists() { Ok(()) } else { Err(error) };
-    }
-
-    // A read-only volume could not be moved.
-    driver.protect_volume(&target, true).await
 }
 
 /// Deletes an unpacked image, if it exists. Instances that were created from it are independent of it.

@@ -1,0 +1,48 @@
+//! Unpacks images into the volumes that instances are created from.
+
+use base::id::TemporaryId;
+
+use super::{Quota, block, close, flush_and_rename, image_path, quota, unfinished};
+use crate::image::{self, Room, Unpacker};
+use crate::storage::{Error, Pool, blocking, driver, ext4};
+
+/// Unpacks an image into the pool, unless that was already done. `quota` is that of the instance that needs it.
+pub async fn unpack_image(
+    pool: &Pool,
+    image: &image::Files,
+    fingerprint: &str,
+    quota: Quota,
+    id: TemporaryId,
+) -> Result<(), Error> {
+    let target = image_path(pool, fingerprint);
+    if target.exists() {
+        return Ok(());
+    }
+
+    // Even the holes of a disk count towards the limit of a project.
+    let of_project = quota.for_snapshot(pool);
+    let unpacker = Unpacker::open(image, &[of_project]).await?;
+    Room::take(&mut [of_project], 0, unpacker.disk_bytes().unwrap_or(0))?;
+
+    let size = unpacker.disk_bytes().map(block::capacity);
+    let pool = &pool.clone().with_volume_size(size.filter(|size| *size > ext4::volume_bytes(pool)));
+    let driver = driver::of(pool)?;
+    let new = unfinished(pool, &id);
+    driver.delete_volume(&new).await?;
+    driver.create_volume(&new).await?;
+
+    let unpacked = async {
+        unpacker.unpack(&new, &[quota.for_volume(pool), quota::of_pool(pool).await?]).await?;
+        let unpacked = new.clone();
+        blocking(move || close(&unpacked)).await?;
+        flush_and_rename(&driver, &new, &target).await
+    };
+    if let Err(error) = unpacked.await {
+        driver.delete_volume(&new).await?;
+        // Another instance may have needed the same image at the same time.
+        return if target.exists() { Ok(()) } else { Err(error) };
+    }
+
+    // A read-only volume could not be moved.
+    driver.protect_volume(&target, true).await
+}
