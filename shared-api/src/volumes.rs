@@ -12,11 +12,18 @@ use crate::null;
 pub const CUSTOM: &str = "custom";
 /// The content type of volumes that are disks. Containers cannot use them.
 pub const BLOCK: &str = "block";
+/// The content type of read-only disks, which virtual machines get as CD-ROMs.
+pub const ISO: &str = "iso";
 /// The content type of volumes with files.
 pub const FILESYSTEM: &str = "filesystem";
 /// The key with the member of the original, in a copy that `lxc cluster replace` has created. It distinguishes the copy
 /// from another volume with the same name.
 pub const REPLACES: &str = "user.replaces";
+
+/// Returns whether volumes of a content type contain a disk instead of files.
+pub fn is_disk(content_type: &str) -> bool {
+    [BLOCK, ISO].contains(&content_type)
+}
 
 /// A storage volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use std::{fs, io};
 
 use futures::Stream;
 use shared_api::backups::{Compression, Config, Index};
-use shared_api::volumes::BLOCK;
+use shared_api::volumes::is_disk;
 use tokio::process::ChildStdout;
 use tokio_util::bytes::Bytes;
 
@@ -232,7 +232,7 @@ fn archive(contents: &Contents, directory: &Path) -> Result<Archive, Error> {
     let snapshots = contents.index.snapshots.iter().map(Some).chain([None]);
     let is_custom = contents.index.kind == CUSTOM;
     let described = contents.index.config.as_ref().and_then(|config| config.volume.as_ref());
-    let is_block = described.is_some_and(|volume| volume.content_type == BLOCK);
+    let is_block = described.is_some_and(|volume| is_disk(&volume.content_type));
     for (number, (volume, snapshot)) in contents.volumes.iter().zip(snapshots).enumerate() {
         if is_custom {
             let snapshot = snapshot.map(String::as_str);

@@ -105,13 +105,13 @@ fn stored_values_block_neither_other_changes_nor_their_repair() -> Outcome {
 #[test]
 fn keys_without_effect_cause_warnings() -> Outcome {
     let [one] = cluster()?;
-    let machines = "limits.virtual-machines";
+    let buckets = "features.storage.buckets";
     one.patch("/1.0", config("core.shutdown_timeout", "9"))?;
-    one.patch("/1.0/projects/default", config(machines, "1"))?;
+    one.create_project("p", json!({buckets: "true"}))?;
     one.post(LOCAL, json!({"name": "v", "config": {"security.shifted": "true"}}))?;
     let named = || {
         let listed = one.get("/1.0/warnings?recursion=1").unwrap().to_string();
-        ["core.shutdown_timeout", "security.shifted", machines].map(|key| listed.contains(key))
+        ["core.shutdown_timeout", "security.shifted", buckets].map(|key| listed.contains(key))
     };
     wait_until_eq(named, [true; 3]);
     Ok(())

@@ -22,6 +22,7 @@ mod interface_names;
 mod last_copies;
 mod links;
 mod machine_images;
+mod machine_sizes;
 mod many_instances;
 mod member;
 mod moves;

@@ -251,6 +251,7 @@ pub(super) const OWN_KEYS: &[Key] = &[
     key("volatile.*.name", Text(interface), "", "Name of a network interface in the instance"),
     key("volatile.base_image", Text(any), "", "Fingerprint of the image"),
     key("volatile.cloud-init.instance-id", Text(any), "", "Instance ID for cloud-init"),
+    key("volatile.disk_size", Size, "", "Present size of the root disk (VM)"),
     key(EVACUATED_FROM, Text(any), "", "Evacuated member to which the instance returns"),
     row(
         setting::instance::VOLATILE_RESTORE_INCOMPLETE,

@@ -49,6 +49,7 @@ pub fn tie_to_host(devices: &Devices) -> Option<String> {
     devices.iter().find_map(|(name, config)| {
         let get = |key| device::get(config, key);
         let kind = match (get("type")?, get("nictype")) {
+            ("disk", _) if get("source") == Some(super::machine::CLOUD_INIT_DISK) => return None,
             ("disk", _) if get("pool").is_none() && get("source").is_some() => "a path",
             ("nic", Some("physical" | "sriov")) => "a network interface",
             ("disk" | "nic" | "none" | "proxy" | "tpm", _) => return None,

@@ -3,6 +3,10 @@
 //! They keep users of a project from becoming root on the host. Every key of instances that is not
 //! known to be harmless is forbidden by default.
 
+mod subject;
+
+pub use subject::Subject;
+
 use std::fmt;
 
 use super::check::{Checked, any, ensure, is_true, list, parse_bool};
@@ -12,7 +16,7 @@ use super::keys::{Key, key, matches};
 use super::nic::has_vlans;
 use super::project::is_restricted;
 use super::project_networks::{SUBNETS, UPLINKS, ZONES, subnets};
-use super::{Devices, Effective, Map, Schedule, idmap, placement, protect};
+use super::{Devices, Effective, Map, Schedule, idmap, machine, placement, protect};
 
 /// The key that applies the restrictions to all clients.
 pub const RESTRICTED: &str = "restricted";
@@ -160,17 +164,6 @@ pub struct Restrictions<'a> {
     pub logical_networks: &'a [String],
 }
 
-/// The owner of the checked configuration and devices.
-#[derive(Clone, Copy, Debug)]
-pub enum Subject<'a> {
-    /// A profile with this name.
-    Profile(&'a str),
-    /// A container with this name, whose configuration and devices include those of its profiles.
-    Container(&'a str),
-    /// A custom volume with this name.
-    Volume(&'a str),
-}
-
 /// The error for a forbidden key or device, in LXD's words.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
@@ -211,11 +204,12 @@ impl Restrictions<'_> {
         devices: &Devices,
     ) -> Vec<Violation> {
         let location = format!("{subject} of project \"{}\"", self.project);
-        let keys = config.iter().map(|(key, value)| self.check_key(&location, key, value));
+        let keys = config.iter().filter(|(key, _)| subject.uses(key));
+        let keys = keys.map(|(key, value)| self.check_key(subject, key, value));
         let mut all = Vec::from_iter(keys.filter_map(Result::err));
         let is_container = matches!(subject, Subject::Container(_));
         if is_container && !config.contains_key(ISOLATED) {
-            all.extend(self.check_key(&location, ISOLATED, "").err());
+            all.extend(self.check_key(subject, ISOLATED, "").err());
         }
         for (name, device) in devices {
             all.extend(self.check_device(device).err().map(|(restriction, reason)| Violation {
@@ -226,7 +220,8 @@ impl Restrictions<'_> {
         // A container could replace a directory in an allowed path by a link to any other path before it is mounted.
         let is_path =
             |device: &Map| get(device, "source").is_some_and(|path| path.starts_with('/'));
-        if is_container && !self.get(DISK_PATHS).is_empty() && devices.values().any(is_path) {
+        let is_instance = is_container || matches!(subject, Subject::Machine(_));
+        if is_instance && !self.get(DISK_PATHS).is_empty() && devices.values().any(is_path) {
             let message = format!("Host paths are not supported in projects with {DISK_PATHS} yet");
             all.push(Violation { restriction: DISK_PATHS, message });
         }
@@ -265,22 +260,26 @@ impl Restrictions<'_> {
 
     /// Rejects a `volatile.*` key that a client sets or changes in an existing instance. They belong to the server, except
     /// for MAC addresses, the names of interfaces in the instance, and the image.
-    pub fn check_volatile(&self, instance: &str, old: &Map, new: &Map) -> Result<(), Violation> {
+    pub fn check_volatile(
+        &self,
+        subject: Subject<'_>,
+        old: &Map,
+        new: &Map,
+    ) -> Result<(), Violation> {
         let is_forbidden = |(key, value): &(&String, &String)| {
             let is_free =
                 *key == "volatile.base_image" || key.ends_with(".hwaddr") || key.ends_with(".name");
             key.starts_with("volatile.") && !is_free && old.get(*key) != Some(*value)
         };
-        let Some((key, _)) = new.iter().find(is_forbidden).filter(|_| !self.allows_low_level())
+        let restriction = subject.low_level();
+        let Some((key, _)) = new.iter().find(is_forbidden).filter(|_| !self.allows(restriction))
         else {
             return Ok(());
         };
         let verb = if old.contains_key(key) { "Changing" } else { "Setting" };
-        let message = format!(
-            "{verb} \"{key}\" on container \"{instance}\" in project \"{}\" is forbidden",
-            self.project
-        );
-        Err(Violation { restriction: LOW_LEVEL, message })
+        let message =
+            format!("{verb} \"{key}\" on {subject} in project \"{}\" is forbidden", self.project);
+        Err(Violation { restriction, message })
     }
 
     /// Rejects a member with these groups as the place of an instance or a volume.
@@ -314,13 +313,14 @@ impl Restrictions<'_> {
         self.allows(LOW_LEVEL)
     }
 
-    fn check_key(&self, location: &str, key: &str, value: &str) -> Result<(), Violation> {
+    fn check_key(&self, subject: Subject<'_>, key: &str, value: &str) -> Result<(), Violation> {
+        let location = format_args!("{subject} of project \"{}\"", self.project);
         if let Some((restriction, reason)) = self.forbidden_value(key, value) {
             let message =
                 format!("Invalid value \"{value}\" for config \"{key}\" on {location}: {reason}");
             return Err(Violation { restriction, message });
         }
-        if let Some((restriction, usage)) = self.forbidden_usage(key, value) {
+        if let Some((restriction, usage)) = self.forbidden_usage(subject, key, value) {
             let message = format!("Use of low-level {usage} on {location} is forbidden");
             return Err(Violation { restriction, message });
         }
@@ -339,14 +339,19 @@ impl Restrictions<'_> {
     }
 
     /// Returns the restriction and the key if it is a low-level key that may not be used.
-    fn forbidden_usage(&self, key: &str, value: &str) -> Option<(&'static str, String)> {
+    fn forbidden_usage(
+        &self,
+        subject: Subject<'_>,
+        key: &str,
+        value: &str,
+    ) -> Option<(&'static str, String)> {
         let is_harmless = HARMLESS.iter().any(|pattern| matches(pattern, key));
         let is_switch = SWITCHES.iter().any(|(name, ..)| *name == key);
         let intercepts = key.starts_with("security.syscalls.intercept.");
         if is_harmless || is_switch || intercepts && self.get(INTERCEPTION) == "full" {
             return None;
         }
-        let restriction = if VM_KEYS.contains(&key) { VM_LOW_LEVEL } else { LOW_LEVEL };
+        let restriction = if VM_KEYS.contains(&key) { VM_LOW_LEVEL } else { subject.low_level() };
         if self.allows(restriction) {
             return None;
         }
@@ -386,7 +391,7 @@ impl Restrictions<'_> {
         let pool = get(disk, "pool");
         let source = get(disk, "source").unwrap_or_default();
         let is_root = get(disk, "path") == Some("/") && pool.is_some() && source.is_empty();
-        if is_root {
+        if is_root || pool.is_none() && source == machine::CLOUD_INIT_DISK {
             return Ok(());
         }
         let rule = self.get(DISK);
@@ -438,16 +443,6 @@ impl Restrictions<'_> {
 
     fn get(&self, name: &str) -> &str {
         Effective::project(self.config).get(name)
-    }
-}
-
-impl fmt::Display for Subject<'_> {
-    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
-        match self {
-            Self::Profile(name) => write!(formatter, "profile \"{name}\""),
-            Self::Container(name) => write!(formatter, "container \"{name}\""),
-            Self::Volume(name) => write!(formatter, "volume \"{name}\""),
-        }
     }
 }
 

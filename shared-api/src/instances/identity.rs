@@ -11,10 +11,14 @@ pub const UUID: &str = "volatile.uuid";
 pub const CLOUD_INIT_ID: &str = "volatile.cloud-init.instance-id";
 /// The key with the fingerprint of the image from which the files come.
 pub const BASE_IMAGE: &str = "volatile.base_image";
+/// The key with the length of a virtual machine's root disk in bytes, which the server has measured.
+pub const DISK_SIZE: &str = "volatile.disk_size";
 
 /// Returns whether a key belongs to one instance, so that neither a copy nor a restored snapshot brings it along.
 pub fn is_own_key(key: &str) -> bool {
-    key.starts_with("volatile.") && key != BASE_IMAGE && interface_names::device_of(key).is_none()
+    key.starts_with("volatile.")
+        && ![BASE_IMAGE, DISK_SIZE].contains(&key)
+        && interface_names::device_of(key).is_none()
 }
 
 /// Removes the keys that belong to one instance, such as its addresses and UUIDs.

@@ -81,6 +81,7 @@ impl Ext4<'_> {
     }
 }
 
+/// Returns the key `volume.size` or its default.
 pub(super) fn volume_bytes(pool: &Pool) -> u64 {
     let size = pool.get("volume.size").and_then(|size| size.parse::<Size>().ok());
     size.map_or(VOLUME_BYTES, Size::bytes)

@@ -317,14 +317,20 @@ impl Managed {
 
     /// Returns the used bytes of a volume or snapshot.
     pub(super) fn volume_usage(&self, path: &Path) -> Result<u64, Error> {
+        Ok(self.inspect(path, mount::resources)??.space_used)
+    }
+
+    /// Passes the directory of a volume or snapshot to a function, and mounts it for that time if necessary.
+    pub(super) fn inspect<T>(&self, path: &Path, read: fn(&Path) -> T) -> Result<T, Error> {
         let (id, at) = volume(path)?;
         if mount::is_mount_point(&at) {
-            return Ok(mount::resources(&at)?.space_used);
+            return Ok(read(&at));
         }
+
         self.manager.mount_volume(&id, &at)?;
-        let found = mount::resources(&at);
+        let found = read(&at);
         self.unmount_volume(path)?;
-        Ok(found?.space_used)
+        Ok(found)
     }
 
     /// Limits the size of a volume, or removes the limit.

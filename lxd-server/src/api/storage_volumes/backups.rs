@@ -2,10 +2,11 @@
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
+use futures::{StreamExt, TryStreamExt};
 use shared_api::backups::{COMPRESSION, VolumeBackup, VolumeBackupsPost, WITHOUT_SNAPSHOTS};
 use shared_api::operations::Operation;
 use shared_api::paths;
-use shared_api::volumes::VolumePartPost;
+use shared_api::volumes::{ISO, VolumePartPost};
 
 use super::Target;
 use crate::access::Action;
@@ -30,11 +31,16 @@ pub(super) fn routes() -> Router {
         .route(paths::STORAGE_VOLUME_EXPORT, get(stream).needs(Action::Change))
 }
 
-/// Creates a volume from a backup, which is the body of the request.
+/// Creates a volume from a backup or an ISO image, which is the body of the request.
 pub(super) async fn restore(ctx: &Context, target: &Target, request: Request) -> Result<Operation> {
     let (parts, body) = request.into_parts();
     let name = parts.headers.get("x-lxd-name").and_then(|name| name.to_str().ok());
     let subject = Subject { name: name.unwrap_or_default(), ..target.subject() };
+    if parts.headers.get("x-lxd-type").is_some_and(|kind| kind == ISO) {
+        let data = body.into_data_stream().map_err(std::io::Error::other);
+        return volumes::import_iso(ctx, subject, data.boxed()).await;
+    }
+
     let (upload, rest) = upload(ctx, body).await?;
     let started = volumes::restore(ctx, subject, upload).await?;
     rest.wait().await;

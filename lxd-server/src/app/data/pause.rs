@@ -62,7 +62,7 @@ pub(in crate::app) async fn control(ctx: &Context, id: InstanceId, action: Contr
 }
 
 pub(in crate::app) fn control_error(error: io::Error) -> Error {
-    Error::internal("Failed to control the container").caused_by(error)
+    Error::internal("Failed to control the instance").caused_by(error)
 }
 
 fn pauses(ctx: &Context) -> MutexGuard<'_, Vec<InstanceId>> {

@@ -9,14 +9,15 @@ use super::migration;
 use super::original::Original;
 use super::snapshots::Contents;
 use crate::app::model::project_limits;
+use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::pools::{mounted_pool, no_pool};
 use crate::context::Context;
 use crate::db::tables::snapshots::{self as table, Snapshot};
 use crate::error::{ErrorContext, Kind, Result};
 use crate::jobs::{Finish, Job, Outcome};
 use base::failpoint::reached;
-use base::id::{SnapshotId, VolumeId};
-use host::storage::volumes::{self, Claim, Limits, Volume, temporary};
+use base::id::{InstanceId, SnapshotId, VolumeId};
+use host::storage::volumes::{self, Claim, Limits, Quota, Volume, temporary};
 use host::storage::{self, Pool};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,9 @@ pub struct Replacement {
     size: Option<u64>,
     new: Vec<Snapshot<Value>>,
     outdated: Vec<Contents>,
+    /// The instance whose root disk gets its size afterwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    instance: Option<InstanceId>,
 }
 
 /// The original from which a copy is refreshed. Its snapshots have configurations of type `C`.
@@ -115,7 +119,23 @@ impl Replacement {
             size,
             new: new.context("record the snapshots")?,
             outdated: outdated.iter().map(|old| contents(old.id, old.name.clone())).collect(),
+            instance: None,
         })
+    }
+
+    /// Marks the volume as that of an instance which keeps its configuration.
+    pub(in crate::app) fn of_instance(self, id: InstanceId) -> Self {
+        Self { instance: Some(id), ..self }
+    }
+
+    /// Checks the received files as those of a root disk.
+    pub(in crate::app) async fn check_disk(
+        &self,
+        pool: &Pool,
+        disk: RootDisk,
+        quota: Quota,
+    ) -> Result<()> {
+        disk.check_snapshot(pool, &self.files.volume, &self.files.name, quota).await
     }
 
     /// Receives the new snapshots, and then the files, as temporary snapshots that the job claims.
@@ -184,7 +204,7 @@ impl Finish for Replacement {
     const NAME: &'static str = "refresh volume";
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
-        let Self { files, size, new, outdated } = &self;
+        let Self { files, size, new, outdated, instance } = &self;
         let pool = mounted_pool(ctx, &files.pool).await?.ok_or_else(no_pool)?;
         let volume = &files.volume;
 
@@ -230,7 +250,11 @@ impl Finish for Replacement {
 
             volumes::rename_snapshot(&pool, volume, &received, &new.name).await.map_err(error)?;
         }
-        Ok(Outcome::Complete)
+
+        match instance {
+            Some(id) => root_disk::finish(ctx, &pool, *id).await,
+            None => Ok(Outcome::Complete),
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use super::values::{check_privileges, check_values};
 use crate::access::Caller;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::policy::Policy;
+use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::model::{grants, projects};
 use crate::context::Context;
 use crate::db::Tx;
@@ -31,6 +32,7 @@ pub(super) fn check_update(policy: &Policy, old: &Expanded, new: &Expanded) -> R
     let keys = changed(&old.config, &new.config);
     let mut devices = changed(&old.devices, &new.devices);
     check_values(&keys, &devices)?;
+    RootDisk::of(new).check_change(root_disk::size(&old.devices))?;
     machine::check_own_keys(new.row.kind, &changed(&old.row.config, &new.row.config))
         .map_err(Error::invalid)?;
 
@@ -39,7 +41,8 @@ pub(super) fn check_update(policy: &Policy, old: &Expanded, new: &Expanded) -> R
     }
     usable::check_together(new.row.kind, &new.config, &new.devices, &devices)
         .map_err(Error::invalid)?;
-    policy.check(|rules| rules.check_schedule(Subject::Container(&new.row.name), &keys))
+    policy
+        .check(|rules| rules.check_schedule(Subject::instance(new.row.kind, &new.row.name), &keys))
 }
 
 /// Checks a new instance: its own keys and devices, and all together with those of its profiles.
@@ -54,7 +57,7 @@ pub(super) fn check_new(
     check_values(&own.config, &own.devices)?;
     machine::check_own_keys(kind, &own.config).map_err(Error::invalid)?;
     usable::check_together(kind, config, devices, devices).map_err(Error::invalid)?;
-    policy.check(|rules| rules.check_schedule(Subject::Container(name), &own.config))
+    policy.check(|rules| rules.check_schedule(Subject::instance(kind, name), &own.config))
 }
 
 /// Returns an error unless this member can run instances of a type.
@@ -121,6 +124,7 @@ pub(super) fn check_snapshots(
     tx: &mut Tx<'_>,
     who: &Caller,
     project: &str,
+    kind: InstanceKind,
     name: &str,
     snapshots: &[Snapshot],
 ) -> Result<()> {
@@ -138,7 +142,7 @@ pub(super) fn check_snapshots(
         check_privileges(&config)?;
         grants::check(tx, who, project, Some(snapshot.volume.instance()), &devices)?;
         let name = format!("{name}/{}", snapshot.name);
-        policy.check(|rules| rules.check(Subject::Container(&name), &config, &devices))
+        policy.check(|rules| rules.check(Subject::instance(kind, &name), &config, &devices))
     })
 }
 

@@ -5,9 +5,9 @@ use super::shared;
 use super::{addresses, available_pool, create, on_host, parents, ports};
 use crate::access::Caller;
 use crate::app::model::errors::host_error;
-use crate::app::model::expand::{self, Expanded, root_size};
+use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::instance_lock;
-use crate::app::model::names::instance_volume;
+use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::networks::changed;
 use crate::app::volumes::attach;
 use crate::context::Context;
@@ -18,7 +18,6 @@ use crate::error::{Error, Result};
 use crate::tasks::Task;
 use base::id::InstanceId;
 use host::network::{self, InstanceRules};
-use host::storage::volumes;
 use shared_api::config::{nic, usable};
 use std::time::Duration;
 
@@ -40,12 +39,9 @@ pub(super) async fn apply_changed(
         // The instance has moved to another member, which applies the changes.
         return Ok(());
     }
-    let size = root_size(&found.devices);
-    if former.is_none_or(|former| root_size(&former.devices) != size) {
+    if former.is_none_or(|former| RootDisk::of(former) != RootDisk::of(&found)) {
         let pool = available_pool(ctx, &found).await?;
-        let volume = instance_volume(&found.row.project, &found.row.name);
-        let resized = volumes::set_volume_size(&pool, &volume, size).await;
-        resized.map_err(|error| host_error(&error))?;
+        Box::pin(root_disk::apply(ctx, &pool, &found)).await?;
     }
     if !ctx.runtime.is_running(id) {
         return Ok(());
@@ -159,7 +155,7 @@ async fn apply_network(ctx: &Context, name: &str) {
 
 /// Checks a changed instance, whose root disk must stay in its pool.
 pub(super) fn check(tx: &mut Tx<'_>, who: &Caller, changed: &Expanded) -> Result<()> {
-    require_same_pool(&changed.row, &create::check_change(tx, who, changed)?.pool)
+    require_same_pool(&changed.row, &create::check_change(tx, who, changed)?)
 }
 
 /// Returns an error unless an instance is stored in the pool that its root disk names.

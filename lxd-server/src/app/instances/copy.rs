@@ -5,7 +5,7 @@ use crate::app::data::original::Original;
 use crate::app::data::transfer::Purpose;
 use crate::app::model::locks::instance_lock;
 use crate::app::model::projects::Place;
-use crate::app::model::{expand, links};
+use crate::app::model::{expand, links, root_disk};
 use crate::app::volumes::substitutes::{self, Destination, Substitute};
 use crate::context::Context;
 use crate::db::Tx;
@@ -16,7 +16,7 @@ use crate::operations::Progress;
 use base::id::InstanceId;
 use shared_api::config::{Map, device};
 use shared_api::instances::identity::remove_own_keys;
-use shared_api::instances::{InstanceSource, InstancesPost};
+use shared_api::instances::{InstanceKind, InstanceSource, InstancesPost};
 
 /// The instance or snapshot that a client wants to copy.
 #[derive(Clone, Debug)]
@@ -139,7 +139,17 @@ pub(super) fn is_disk_of(disk: &Map, pool: &str, volume: &str) -> bool {
     device::get(disk, "pool") == Some(pool) && device::get(disk, "source") == Some(volume)
 }
 
-/// Completes a request for a copy with the keys, devices and profiles of its original. Those of the request take
+/// Returns an error unless a copy has the type of its original.
+pub(super) fn require_kind(original: InstanceKind, copy: InstanceKind) -> Result<()> {
+    if original != copy {
+        return Err(Error::invalid(format_args!(
+            "An instance of type \"{original}\" cannot be copied to one of type \"{copy}\""
+        )));
+    }
+    Ok(())
+}
+
+/// Completes a request for a copy with the type, keys, devices and profiles of its original. Those of the request take
 /// precedence. Other requests stay as they are.
 pub async fn inherit(ctx: &Context, place: &Place<'_>, request: &mut InstancesPost) -> Result<()> {
     if request.source.kind != "copy" {
@@ -155,7 +165,13 @@ pub async fn inherit(ctx: &Context, place: &Place<'_>, request: &mut InstancesPo
     });
     // The operation reports a missing original.
     let Some(mut original) = original.await? else { return Ok(()) };
+    if request.kind.is_empty() {
+        request.kind = original.kind.to_string();
+    }
+    require_kind(original.kind, request.kind.parse().map_err(Error::invalid)?)?;
+
     let new = &mut request.instance;
+    root_disk::keep_record(&mut new.config, &original.config);
     remove_own_keys(&mut original.config);
     if let (Ok(_), Ok((root, _))) = (device::root(&new.devices), device::root(&original.devices)) {
         let root = root.to_owned();

@@ -8,17 +8,17 @@ use super::{addresses, copy, identities, refresh, state, task, values};
 use crate::access::Caller;
 use crate::app::data::claims::{self, User};
 use crate::app::images::{self, Selector};
-use crate::app::model::errors::host_error;
-use crate::app::model::expand::{self, root_size};
+use crate::app::model::expand;
 use crate::app::model::grants;
 use crate::app::model::locks::{instance_lock, name_lock};
 use crate::app::model::names::{instance_url, instance_volume};
 use crate::app::model::policy::Policy;
 use crate::app::model::project_limits;
 use crate::app::model::projects::{self, Place};
+use crate::app::model::root_disk;
 use crate::app::pools::{self, mounted_pool, no_pool};
-use crate::app::volumes::check_attached;
 use crate::app::volumes::substitutes::{self, Destination, Substitute};
+use crate::app::volumes::{Consumer, check_attached};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self as table, State};
@@ -29,7 +29,6 @@ use base::failpoint::reached;
 use base::id::InstanceId;
 use host::facts;
 use host::instance::defer_templates;
-use host::storage::volumes;
 use shared_api::architecture::Architecture;
 use shared_api::config::restrictions::Subject;
 use shared_api::config::{Devices, Map, device, effect, instance};
@@ -50,13 +49,6 @@ pub(super) struct Draft {
     pub(super) uuid: Uuid,
 }
 
-/// The stored instance: its pool and the keys of its root disk.
-pub(super) struct Stored {
-    pub(super) pool: String,
-    /// Bytes.
-    pub(super) size: Option<u64>,
-}
-
 /// Creates an instance on this member. If it is to start and does not, it remains.
 pub async fn create(
     ctx: &Context,
@@ -64,11 +56,7 @@ pub async fn create(
     mut request: InstancesPost,
 ) -> Result<Operation> {
     let mut source = RequestedOrigin::parse(&request.source, &place)?;
-    match request.kind.as_str() {
-        "" | "container" => {}
-        "virtual-machine" => return Err(Error::invalid("Virtual machines are not supported")),
-        _ => return Err(Error::invalid("Invalid instance type")),
-    }
+    let _: InstanceKind = request.kind.parse().map_err(Error::invalid)?;
     request.apply_type().map_err(Error::invalid)?;
     if request.name.is_empty() {
         request.name = super::names::random();
@@ -127,15 +115,15 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
 
         // The row reserves the name and the addresses while the volume is created.
         job.undo(&ReleaseInstance { id: draft.id }).await?;
-        let Root { pool, size, quota } = Box::pin(planner.store(ctx, &plan)).await?;
+        let Root { pool, disk, quota } = Box::pin(planner.store(ctx, &plan)).await?;
         reached("instance: inserted");
 
         let pool = mounted_pool(ctx, &pool).await?.ok_or_else(no_pool)?;
         // Images are unpacked into volumes of the default size.
-        let pool =
-            if matches!(origin, Origin::Image(_)) { pool } else { pool.with_volume_size(size) };
+        let sized =
+            if matches!(origin, Origin::Image(_)) { pool.clone() } else { disk.pool_for(&pool) };
         let claim = claims::volume(job, &pool, &volume, User::Instance(draft.id)).await?;
-        origin.create_volume(ctx, &pool, &claim, quota, draft.id.volume().temporary()).await?;
+        origin.create_volume(ctx, &sized, &claim, quota, draft.id.volume().temporary()).await?;
         reached("instance: volume created");
 
         let path = pools::volume_path(ctx, pool.name.as_str(), &volume);
@@ -149,14 +137,15 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
             defer_templates(&path, event).await.context("prepare the templates")?;
         }
 
-        if let Some(size) = size {
-            let limited = volumes::set_initial_size(&pool, &volume, Some(size));
-            quota.tolerate(limited.await).map_err(|error| host_error(&error))?;
+        if !matches!(origin, Origin::Empty) {
+            disk.check_volume(&pool, &volume, quota)?;
         }
+        let length = disk.initialize(&pool, &volume, quota).await?;
 
         // Clients only see the instance when its data is complete.
         let complete = ctx.db.write_idempotent(|tx| {
             origin.snapshots().iter().try_for_each(|snapshot| snapshots::insert(tx, snapshot))?;
+            length.map_or(Ok(()), |length| root_disk::record(tx, draft.id, length))?;
             table::set_state(tx, draft.id, State::Ready)
         });
         complete.await
@@ -264,7 +253,7 @@ pub(super) fn check_devices(
     project: &str,
     id: InstanceId,
     devices: &Devices,
-) -> Result<Stored> {
+) -> Result<String> {
     device::validate(devices)
         .map_err(|error| Error::invalid(format_args!("Invalid devices: {error}")))?;
     values::check_networks(tx, project, Some(id), devices)?;
@@ -275,7 +264,7 @@ pub(super) fn check_devices(
     pools::require_instance_support(tx, pool).map_err(initialising)?;
     pools::require_usable(tx, pool)
         .map_err(|error| initialising(error.prefix("Failed loading storage pool")))?;
-    Ok(Stored { pool: pool.to_owned(), size: root_size(devices) })
+    Ok(pool.to_owned())
 }
 
 /// Checks that the expanded configuration and devices of an instance have an effect, and that its project allows them.
@@ -287,17 +276,17 @@ pub(super) fn check_rules(
     devices: &Devices,
 ) -> Result<()> {
     effect::check(kind, config, devices).map_err(Error::invalid)?;
-    policy.check(|rules| rules.check(Subject::Container(name), config, devices))
+    policy.check(|rules| rules.check(Subject::instance(kind, name), config, devices))
 }
 
-/// Checks a changed instance. Returns the pool and the size that its root disk asks for.
+/// Checks a changed instance. Returns the pool that its root disk asks for.
 pub(super) fn check_change(
     tx: &mut Tx<'_>,
     who: &Caller,
     changed: &expand::Expanded,
-) -> Result<Stored> {
-    let stored = check_settings(tx, who, changed)?;
-    check_attached(tx, changed.row.node, &changed.row.project, &changed.devices).map(|()| stored)
+) -> Result<String> {
+    let pool = check_settings(tx, who, changed)?;
+    check_attached(tx, Consumer::of(&changed.row), &changed.devices).map(|()| pool)
 }
 
 /// Like [`check_change`], but the attached volumes may be missing.
@@ -305,13 +294,13 @@ pub(super) fn check_settings(
     tx: &mut Tx<'_>,
     who: &Caller,
     changed: &expand::Expanded,
-) -> Result<Stored> {
+) -> Result<String> {
     instance::validate(&changed.row.config)
         .map_err(|error| Error::invalid(format_args!("Invalid config: {error}")))?;
     check_sums(tx, changed)?;
     let expand::Expanded { row, config, devices, .. } = changed;
     grants::check(tx, who, &row.project, Some(row.id), devices)?;
-    let stored = check_devices(tx, &row.project, row.id, devices)?;
+    let pool = check_devices(tx, &row.project, row.id, devices)?;
     check_rules(&Policy::of(tx, who, &row.project)?, row.kind, &row.name, config, devices)?;
 
     let holder = addresses::Holder::of(changed);
@@ -320,13 +309,13 @@ pub(super) fn check_settings(
     // The same devices can name other networks in another project.
     let former = expand::by_id(tx, row.id)?;
     let kept = if former.row.project == row.project { former.devices } else { Devices::new() };
-    identities::check_foreign(tx, who, &holder, &kept, devices).map(|()| stored)
+    identities::check_foreign(tx, who, &holder, &kept, devices).map(|()| pool)
 }
 
 /// Checks the sums of the limits in the project of a changed instance.
 pub(super) fn check_sums(tx: &mut Tx<'_>, changed: &expand::Expanded) -> Result<()> {
     let expand::Expanded { row, config, devices, .. } = changed;
     let Some(project) = project_table::by_name(tx, &row.project)? else { return Ok(()) };
-    project_limits::check_sums(tx, &project, &row.name, config, devices)
+    project_limits::check_sums(tx, &project, row.kind, &row.name, config, devices)
         .map_err(|error| error.prefix("Failed checking if instance update allowed"))
 }

@@ -9,10 +9,11 @@ use crate::app::data::link::Link;
 use crate::app::data::migration::{self, Offer};
 use crate::app::data::replacement::Supplier;
 use crate::app::data::transfer::no_live_migration;
-use crate::app::model::expand::{self, root_size};
+use crate::app::model::expand;
 use crate::app::model::names::instance_url;
 use crate::app::model::project_limits;
 use crate::app::model::projects::Place;
+use crate::app::model::root_disk::RootDisk;
 use crate::app::volumes::substitutes;
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
@@ -45,7 +46,7 @@ pub async fn send_instance(
 ) -> Result<Operation> {
     let row = ctx.db.read_local(|tx| expand::find(tx, place.project, name)).await?.row;
     if request.live && ctx.runtime.is_running(row.id) {
-        return Err(no_live_migration());
+        return Err(no_live_migration(row.kind));
     }
     let is_alone = request.instance_only || request.container_only;
     let offered = if is_alone { Offered::Alone } else { Offered::WithSnapshots };
@@ -150,7 +151,7 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
 
     if let Some(copy) = copy {
         let (_locked, found) = link.unless_closed(lock_named(ctx, &copy)).await??;
-        let size = root_size(&found.devices);
+        let size = RootDisk::of(&found).room();
         let quota = ctx.db.read(|tx| project_limits::quota(tx, &copy.project, size)).await?;
         let sizes = Limits { quota: quota.of_backup(), block_bytes: None };
         let supplier = Supplier::Server { link: link.clone(), snapshots, sizes };

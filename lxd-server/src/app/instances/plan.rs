@@ -2,13 +2,14 @@
 
 use super::addresses::{self, Holder};
 use super::admission::{self, Settings};
-use super::create::{self, Draft, Origin, Stored};
-use super::{identities, values};
+use super::create::{self, Draft, Origin};
+use super::{copy, identities, values};
 use crate::app::images::{self, Selector};
 use crate::app::model::names::of_restore_test;
 use crate::app::model::policy::Policy;
+use crate::app::model::root_disk::RootDisk;
 use crate::app::model::{expand, grants, placement, project_limits, projects, protect};
-use crate::app::volumes::check_attached;
+use crate::app::volumes::{Consumer, check_attached};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, New};
@@ -21,7 +22,7 @@ use base::id::{MemberId, ProjectId};
 use host::storage::volumes::Quota;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map, instance, interface_names};
-use shared_api::instances::identity::BASE_IMAGE;
+use shared_api::instances::identity::{BASE_IMAGE, DISK_SIZE};
 
 /// A new instance with the source of its data.
 pub(super) struct Planner<'a> {
@@ -44,8 +45,7 @@ pub(super) struct Plan {
 /// The root volume of a stored instance.
 pub(super) struct Root {
     pub pool: String,
-    /// Bytes.
-    pub size: Option<u64>,
+    pub disk: RootDisk,
     pub quota: Quota,
 }
 
@@ -64,6 +64,9 @@ impl Planner<'_> {
         self.draft.architecture().map_err(failed)?;
         let kind = self.draft.kind()?;
         admission::require_support(ctx, kind).await.map_err(failed)?;
+        if let Origin::Copy(original) = self.origin {
+            copy::require_kind(original.row.instance_kind(), kind)?;
+        }
 
         let planned = ctx.db.read(|tx| {
             let basis = self.basis(tx).map_err(failed)?;
@@ -87,14 +90,17 @@ impl Planner<'_> {
     pub(super) async fn store(&self, ctx: &Context, plan: &Plan) -> Result<Root> {
         let stored = ctx.db.write_idempotent(|tx| {
             let plan = self.confirm(tx, plan)?;
-            let Stored { pool, size } = self.check_references(tx, &plan)?;
+            let pool = self.check_references(tx, &plan)?;
             self.check_limits(tx, &plan)?;
 
-            self.insert(tx, plan, &pool)?;
-
-            let quota = project_limits::quota(tx, &self.draft.project, size)?;
+            let Settings { config, devices } = &plan.expanded;
+            let disk = RootDisk::new(self.draft.kind()?, config, devices);
+            let quota = project_limits::quota(tx, &self.draft.project, disk.room())?;
             let quota = if self.is_backup() { quota.of_backup() } else { quota };
-            Ok(Root { pool, size, quota })
+            disk.check_recorded(quota)?;
+
+            self.insert(tx, plan, &pool)?;
+            Ok(Root { pool, disk, quota })
         });
         stored.await.map_err(failed)
     }
@@ -149,6 +155,9 @@ impl Planner<'_> {
         config.retain(|_, value| !value.is_empty());
         instance::remove_state_keys(&mut config);
         admission::drop_host_keys(&Policy::of(tx, who, project)?, &mut config);
+        if matches!(self.origin, Origin::Image(_) | Origin::Empty) {
+            config.remove(DISK_SIZE);
+        }
 
         // An instance from a backup keeps its UUID, unless another instance has that.
         config.entry(identities::UUID.to_owned()).or_insert_with(|| uuid.to_string());
@@ -184,20 +193,21 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Checks that the member, volumes, networks and pool exist, and that the project may use them.
-    fn check_references(&self, tx: &mut Tx<'_>, plan: &Plan) -> Result<Stored> {
+    /// Checks that the member, volumes, networks and pool exist, and that the project may use them. Returns the pool.
+    fn check_references(&self, tx: &mut Tx<'_>, plan: &Plan) -> Result<String> {
         let Draft { id, who, project, name, .. } = self.draft;
         let Settings { config, devices } = &plan.expanded;
         let policy = Policy::of(tx, who, project)?;
+        let kind = self.draft.kind()?;
 
         // The grants come before the volumes, whose errors must not reveal those of another project.
         policy.check_member(tx, self.node)?;
         grants::check(tx, who, project, None, devices)?;
-        check_attached(tx, self.node, project, devices)?;
+        check_attached(tx, Consumer { id: *id, kind, node: self.node, project }, devices)?;
 
-        let stored = create::check_devices(tx, project, *id, devices)?;
-        create::check_rules(&policy, self.draft.kind()?, name, config, devices)?;
-        Ok(stored)
+        let pool = create::check_devices(tx, project, *id, devices)?;
+        create::check_rules(&policy, kind, name, config, devices)?;
+        Ok(pool)
     }
 
     /// Checks the limits of the project, which a restore test may exceed.
@@ -208,15 +218,23 @@ impl Planner<'_> {
         }
 
         let Settings { config, devices } = &plan.expanded;
-        project_limits::check_count(tx, &plan.basis.project)?;
-        project_limits::check_sums(tx, &plan.basis.project, name, config, devices)
+        let kind = self.draft.kind()?;
+        project_limits::check_count(tx, &plan.basis.project, kind)?;
+        project_limits::check_sums(tx, &plan.basis.project, kind, name, config, devices)
             .map_err(|error| error.prefix("Failed checking if instance creation allowed"))
     }
 
     /// Checks the snapshots and the values. Backups may contain values that only need a repair after the import.
     fn check_values(&self, tx: &mut Tx<'_>, plan: &Plan) -> Result<()> {
         let Draft { who, project, name, request, .. } = self.draft;
-        admission::check_snapshots(tx, who, project, name, self.origin.snapshots())?;
+        admission::check_snapshots(
+            tx,
+            who,
+            project,
+            self.draft.kind()?,
+            name,
+            self.origin.snapshots(),
+        )?;
         values::check_privileges(&plan.expanded.config)?;
         if self.is_backup() {
             return Ok(());

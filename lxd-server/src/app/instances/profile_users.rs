@@ -8,7 +8,8 @@ use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::instance_lock;
 use crate::app::model::policy::Policy;
 use crate::app::model::projects;
-use crate::app::volumes::check_attached;
+use crate::app::model::root_disk::{self, RootDisk};
+use crate::app::volumes::{Consumer, check_attached};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::{self, Instance};
@@ -16,8 +17,8 @@ use crate::db::tables::profiles::Profile;
 use crate::error::{Error, Result};
 use crate::peers::notify::{self, Notice};
 use base::id::{MemberId, ProjectId};
-use shared_api::config::Devices;
 use shared_api::config::usable::{self, Changes};
+use shared_api::config::{Devices, device};
 use shared_api::paths;
 use std::collections::HashMap;
 
@@ -100,6 +101,7 @@ pub fn check_profile(
         let mut pools = HashMap::new();
         for one in project {
             if has_other_devices {
+                check_size(former, new, one).map_err(|error| blame(error, one))?;
                 check_devices(tx, &mut pools, one).map_err(|error| blame(error, one))?;
             }
             check_config(&policy, one, &changed).map_err(|error| blame(error, one))?;
@@ -213,12 +215,21 @@ fn check_devices<'a>(
 ) -> Result<()> {
     let Expanded { row, devices, .. } = one;
     if !pools.contains_key(devices) {
-        let pool = create::check_devices(tx, &row.project, row.id, devices)?.pool;
+        let pool = create::check_devices(tx, &row.project, row.id, devices)?;
         addresses::check_fixed(tx, &Holder::of(one), devices)?;
         pools.insert(devices, pool);
     }
-    check_attached(tx, row.node, &row.project, devices)?;
+    check_attached(tx, Consumer::of(row), devices)?;
     apply::require_same_pool(row, &pools[devices])
+}
+
+/// Checks the size of the root disk, if an instance inherits that disk and the profile has changed its size.
+fn check_size(former: &Profile, new: &Profile, one: &Expanded) -> Result<()> {
+    let size = root_disk::size(&former.devices);
+    if size == root_disk::size(&new.devices) || device::root(&one.row.devices).is_ok() {
+        return Ok(());
+    }
+    RootDisk::of(one).check_change(size)
 }
 
 /// Checks the keys of an instance together with its devices. `changed` has the new devices of the profile.

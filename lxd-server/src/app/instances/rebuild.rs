@@ -11,11 +11,12 @@ use crate::app::data::replacement::failed_exchange;
 use crate::app::data::snapshots::Contents;
 use crate::app::images::{self, Selector};
 use crate::app::model::delete_protection;
-use crate::app::model::expand::{self, Expanded, root_size};
+use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{data_lock, files_lock};
 use crate::app::model::names::{instance_url, instance_volume};
 use crate::app::model::project_limits;
 use crate::app::model::projects::Place;
+use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::pools::{mounted_pool, no_pool};
 use crate::context::Context;
 use crate::db::Tx;
@@ -88,14 +89,14 @@ async fn replace(ctx: &Context, who: &Caller, named: &Instance, image: Option<&s
 async fn prepare(
     ctx: &Context,
     job: &mut Job,
-    Expanded { row, devices, .. }: &Expanded,
+    Expanded { row, config, devices, .. }: &Expanded,
     fingerprint: Option<&str>,
 ) -> Result<RebuildInstance> {
-    let size = root_size(devices);
+    let disk = RootDisk::new(row.kind, config, devices);
     let read = ctx.db.read(|tx| {
         let selector = fingerprint.map(|one| Selector::Fingerprint(one.to_owned()));
         let image = selector.map(|one| images::find(tx, &row.project, &one)).transpose()?;
-        Ok((image, project_limits::quota(tx, &row.project, size)?))
+        Ok((image, project_limits::quota(tx, &row.project, disk.room())?))
     });
     let (image, quota) = read.await?;
     let mut keys = Map::new();
@@ -119,9 +120,13 @@ async fn prepare(
     let origin = fingerprint.map_or(Origin::Empty, Origin::Image);
     let copied = async {
         volumes::copy_snapshot(&pool, origin, &claim, &name, id.temporary()).await?;
-        volumes::check_snapshot_size(&pool, &volume, &name, size).await
+        volumes::check_snapshot_size(&pool, &volume, &name, disk.limit()).await
     };
     copied.await.map_err(claims::error)?;
+    if fingerprint.is_some() {
+        disk.check_snapshot(&pool, &volume, &name, quota).await?;
+    }
+
     let files = Contents { id, pool: row.pool.clone(), volume, name };
     Ok(RebuildInstance { instance: row.id, files, keys, architecture })
 }
@@ -155,7 +160,7 @@ impl Finish for RebuildInstance {
                 &pool,
                 volume,
                 name,
-                root_size(&found.devices),
+                RootDisk::of(&found).limit(),
                 id.temporary(),
             )
             .await
@@ -175,7 +180,7 @@ impl Finish for RebuildInstance {
             self.store(tx, &now)
         });
         stored.await?;
-        Ok(Outcome::Complete)
+        root_disk::finish(ctx, &pool, self.instance).await
     }
 }
 

@@ -1,19 +1,21 @@
 //! Bringing a copy of an instance up to date: `lxc copy --refresh`.
 
-use super::copy::{Wanted, is_disk_of};
+use super::copy::{Wanted, is_disk_of, require_kind};
 use super::snapshots::announce_deletion;
 use super::{admission, available_pool, require_name, task};
 use crate::access::Caller;
 use crate::app::data::replacement::{Replacement, Supplier, compare};
 use crate::app::model::delete_protection;
-use crate::app::model::expand::{self, root_size};
+use crate::app::model::expand;
 use crate::app::model::locks::{data_lock, files_lock};
 use crate::app::model::names::instance_volume;
+use crate::app::model::root_disk::RootDisk;
 use crate::app::volumes::substitutes::{self, Destination};
 use crate::context::Context;
 use crate::db::tables::instances::Instance;
 use crate::db::tables::snapshots::{self as table, Saved};
 use crate::error::{Error, Result};
+use host::storage::volumes::Quota;
 use shared_api::config::{Devices, device};
 use shared_api::operations::Operation;
 
@@ -73,13 +75,28 @@ pub(super) async fn replace(
         let project = copy.project.as_str();
         let name = copy.name.as_str();
         ctx.db
-            .read_local(|tx| admission::check_snapshots(tx, who, project, name, &missing))
+            .read_local(|tx| {
+                admission::check_snapshots(tx, who, project, copy.kind, name, &missing)
+            })
             .await?;
-        let pool = available_pool(ctx, &found).await?;
+
+        let mut disk = RootDisk::of(&found);
+        if let Supplier::Member(original) = &original {
+            let source = original.row.id.instance();
+            let source = ctx.db.read_local(|tx| expand::by_id(tx, source)).await?;
+            require_kind(source.row.kind, copy.kind)?;
+            disk = disk.receiving(RootDisk::of(&source));
+        }
+        let quota = Quota { volume: disk.room(), project: None };
+        disk.check_recorded(quota)?;
+
+        let pool = disk.pool_for(&available_pool(ctx, &found).await?);
         let volume = instance_volume(&copy.project, &copy.name);
-        let size = root_size(&found.devices);
-        let new = Replacement::new(&pool, &volume, size, &missing, &outdated)?;
+        let new =
+            Replacement::new(&pool, &volume, disk.limit(), &missing, &outdated)?.of_instance(id);
         new.receive(ctx, job, &pool, &original).await?;
+        new.check_disk(&pool, disk, quota).await?;
+
         // The helpers of the instance would still use the old files.
         ctx.runtime.close_files(id).await;
         new.activate(job, &pool).await?;

@@ -10,6 +10,7 @@ use crate::db::Tx;
 use crate::db::tables::objects::{Object, POOLS};
 use crate::error::{Error, Result};
 use base::id::{MoveId, VolumeId};
+use shared_api::config::machine::CLOUD_INIT_DISK;
 use shared_api::config::pool::capabilities;
 use shared_api::config::{Effective, Map, device, setting};
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,7 +99,10 @@ pub(super) fn obstacle(
 fn is_local(device: &Map, shared: &[Object]) -> bool {
     let is_shared = shared.iter().any(|pool| device.get("pool") == Some(&pool.name));
     match device::get(device, "type") {
-        Some("disk") => device::get(device, "source").is_some() && !is_shared,
+        Some("disk") => {
+            device::get(device, "source").is_some_and(|source| source != CLOUD_INIT_DISK)
+                && !is_shared
+        }
         kind => matches!(kind, Some("gpu" | "unix-block" | "unix-char" | "usb")),
     }
 }

@@ -4,7 +4,6 @@
 use super::mobility::{check_substitutes, gets_volumes, mode_of, obstacle, shared_pools};
 use crate::access::Caller;
 use crate::app::cluster;
-use crate::app::data::transfer;
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::names::instance_volume;
@@ -72,7 +71,9 @@ pub(super) fn check_mode(ctx: &Context, mode: &str) -> Result<()> {
     member::require_clustered(ctx)?;
     match mode {
         "" | "auto" | "migrate" | "stop" => Ok(()),
-        "live-migrate" => Err(transfer::no_live_migration()),
+        "live-migrate" => Err(Error::invalid(
+            "Unable to perform live migration. This server does not support it; use the mode \"migrate\"",
+        )),
         _ => Err(Error::invalid(format_args!("Invalid evacuation mode \"{mode}\""))),
     }
 }

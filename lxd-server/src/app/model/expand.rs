@@ -8,7 +8,6 @@ use crate::db::tables::scope::Scope;
 use crate::error::{Error, Result};
 use base::id::{InstanceId, ProjectId};
 use shared_api::config::{Devices, Map, device};
-use shared_api::size::Size;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// An instance with the configuration and the devices that apply to it.
@@ -147,10 +146,4 @@ pub(in crate::app) fn apply<'a>(
     all.extend(config.clone());
     all_devices.extend(devices.clone());
     (all, all_devices)
-}
-
-/// Returns the size limit of the root disk in bytes.
-pub(in crate::app) fn root_size(devices: &Devices) -> Option<u64> {
-    let (_, root) = device::root(devices).ok()?;
-    device::get(root, "size")?.parse().ok().map(Size::bytes)
 }

@@ -18,6 +18,7 @@ pub mod problems;
 pub mod project_limits;
 pub mod projects;
 pub mod protect;
+pub mod root_disk;
 pub mod schema;
 mod shared;
 pub mod tokens;

@@ -165,7 +165,7 @@ fn violations(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<Violation>> {
     let mut rows = instance_table::in_project(tx, &project.name)?;
     rows.retain(|row| row.state != State::Deleting);
     for mut found in expand::expand_all(tx, rows)? {
-        let subject = Subject::Container(&found.row.name);
+        let subject = Subject::instance(found.row.kind, &found.row.name);
         all.extend(rules.violations(subject, &found.config, &found.devices));
         all.extend(rules.remove_forbidden_schedules(subject, &mut found.config));
         all.extend(misplaced(subject, found.row.node));

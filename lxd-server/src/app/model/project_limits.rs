@@ -1,9 +1,9 @@
 //! Limits of projects: the number of their instances, and the sums of the limits that these instances have. Custom volumes
 //! count towards `limits.disk`.
 
-use super::expand::root_size;
 use super::expand::{self, Expanded};
 use super::names;
+use super::root_disk::RootDisk;
 use crate::db::Tx;
 use crate::db::tables::images::{self, Image};
 use crate::db::tables::instances;
@@ -11,13 +11,17 @@ use crate::db::tables::projects::{self, Project};
 use crate::db::tables::volumes;
 use crate::error::{Error, Result};
 use host::storage::volumes::Quota;
-use shared_api::config::{Devices, Map, device};
+use shared_api::config::{Devices, Map, device, machine};
+use shared_api::instances::InstanceKind;
 use shared_api::size::Size;
 use std::collections::BTreeMap;
 
-/// The limits for the number of instances, and the part of the error that names their kind.
-const COUNTED: [(&str, &str); 2] =
-    [("limits.instances", ""), ("limits.containers", " of type \"container\"")];
+/// The limits for the number of instances, and the type that each one counts.
+const COUNTED: [(&str, Option<InstanceKind>); 3] = [
+    ("limits.instances", None),
+    ("limits.containers", Some(InstanceKind::Container)),
+    ("limits.virtual-machines", Some(InstanceKind::VirtualMachine)),
+];
 const DISK: &str = "limits.disk";
 /// The limits for sums.
 const SUMMED: [&str; 4] = ["limits.cpu", DISK, "limits.memory", "limits.processes"];
@@ -35,10 +39,13 @@ struct Group {
 pub fn resources(tx: &mut Tx<'_>, project: &Project) -> Result<Resources> {
     let all = others(tx, project, "")?;
     let volumes: u64 = volume_sizes(tx, project)?.into_iter().filter_map(|(_, size)| size).sum();
-    let counts = COUNTED.iter().map(|(key, _)| (*key, count(&all)));
+    let counts = COUNTED.iter().map(|(key, kind)| (*key, count(&all, *kind)));
     let sums = SUMMED.iter().map(|key| {
         let own = all.iter().filter_map(|Group { example, count }| {
-            Some(own_limit(key, &example.config, &example.devices)?.saturating_mul(*count))
+            Some(
+                own_limit(example.row.kind, key, &example.config, &example.devices)?
+                    .saturating_mul(*count),
+            )
         });
         let more = if *key == DISK { volumes } else { 0 };
         (*key, own.fold(more, u64::saturating_add))
@@ -46,15 +53,19 @@ pub fn resources(tx: &mut Tx<'_>, project: &Project) -> Result<Resources> {
     let resource = |(key, usage): (&'static str, u64)| {
         (key.trim_start_matches("limits."), (limit(&project.config, key), usage))
     };
-    let machines = ("limits.virtual-machines", 0);
-    Ok(counts.chain(sums).chain([machines]).map(resource).collect())
+    Ok(counts.chain(sums).map(resource).collect())
 }
 
-/// Returns an error if the project has reached a limit for the number of its instances.
-pub(in crate::app) fn check_count(tx: &mut Tx<'_>, project: &Project) -> Result<()> {
+/// Returns an error if the project has reached a limit for the number of its instances that applies to a new one.
+pub(in crate::app) fn check_count(
+    tx: &mut Tx<'_>,
+    project: &Project,
+    new: InstanceKind,
+) -> Result<()> {
     for (key, kind) in COUNTED {
         let Some(limit) = limit(&project.config, key) else { continue };
-        if instances::count(tx, project.id)? >= limit {
+        if kind.is_none_or(|kind| kind == new) && instances::count(tx, project.id, kind)? >= limit {
+            let kind = kind.map(|kind| format!(" of type \"{kind}\"")).unwrap_or_default();
             return Err(Error::forbidden(format_args!(
                 "Reached maximum number of instances{kind} in project \"{}\"",
                 project.name
@@ -76,6 +87,7 @@ pub(in crate::app) fn require_permanent(row: &instances::Instance) -> Result<()>
 pub(in crate::app) fn check_sums(
     tx: &mut Tx<'_>,
     project: &Project,
+    kind: InstanceKind,
     name: &str,
     config: &Map,
     devices: &Devices,
@@ -87,7 +99,7 @@ pub(in crate::app) fn check_sums(
     }
     let others = others(tx, project, name)?;
     for (key, limit) in limits {
-        let own = usage(project, name, key, config, devices);
+        let own = usage(project, kind, name, key, config, devices);
         let sum = own.and_then(|own| Ok(own.saturating_add(sum(tx, project, key, &others)?)));
         check_sum(project, key, limit, sum)?;
     }
@@ -143,17 +155,17 @@ pub fn check_change(tx: &mut Tx<'_>, old: &Map, new: &Project) -> Result<()> {
     }
     let all = others(tx, new, "")?;
     for (key, kind) in COUNTED {
-        if changed(key).is_some_and(|limit| limit < count(&all)) {
+        let present = count(&all, kind);
+        if changed(key).is_some_and(|limit| limit < present) {
             // LXD's texts differ in this way.
             let (quoted, kind) = match kind {
-                "" => (key.to_owned(), "total instances"),
-                _ => (format!("\"{key}\""), "instances of type container"),
+                None => (key.to_owned(), "total instances".to_owned()),
+                Some(kind) => (format!("\"{key}\""), format!("instances of type {kind}")),
             };
             return Err(Error::invalid(format_args!(
                 "Can't change {quoted} in project \"{0}\": \"{key}\" is too low: there currently are {1} {kind} in \
                  project \"{0}\"",
-                new.name,
-                count(&all)
+                new.name, present
             )));
         }
     }
@@ -182,14 +194,22 @@ fn others(tx: &mut Tx<'_>, project: &Project, name: &str) -> Result<Vec<Group>> 
     Ok(examples.map(|example| Group { count: counts[&example.row.id], example }).collect())
 }
 
-fn count(groups: &[Group]) -> u64 {
-    groups.iter().map(|group| group.count).sum()
+fn count(groups: &[Group], kind: Option<InstanceKind>) -> u64 {
+    let is_counted = |group: &&Group| kind.is_none_or(|kind| kind == group.example.row.kind);
+    groups.iter().filter(is_counted).map(|group| group.count).sum()
 }
 
 fn sum(tx: &mut Tx<'_>, project: &Project, key: &str, groups: &[Group]) -> Result<u64> {
     let mut sum = 0_u64;
     for Group { example, count } in groups {
-        let each = usage(project, &example.row.name, key, &example.config, &example.devices)?;
+        let each = usage(
+            project,
+            example.row.kind,
+            &example.row.name,
+            key,
+            &example.config,
+            &example.devices,
+        )?;
         sum = sum.saturating_add(each.saturating_mul(*count));
     }
 
@@ -210,8 +230,15 @@ fn volume_sizes(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<(String, Optio
 }
 
 /// Returns the limit that an instance has. Without one, it could use more than the project may.
-fn usage(project: &Project, name: &str, key: &str, config: &Map, devices: &Devices) -> Result<u64> {
-    let own = own_limit(key, config, devices);
+fn usage(
+    project: &Project,
+    kind: InstanceKind,
+    name: &str,
+    key: &str,
+    config: &Map,
+    devices: &Devices,
+) -> Result<u64> {
+    let own = own_limit(kind, key, config, devices);
     own.ok_or_else(|| {
         let instance = format!("nstance \"{name}\" in project \"{}\"", project.name);
         Error::invalid(match device::get(config, key) {
@@ -224,8 +251,12 @@ fn usage(project: &Project, name: &str, key: &str, config: &Map, devices: &Devic
     })
 }
 
-fn own_limit(key: &str, config: &Map, devices: &Devices) -> Option<u64> {
-    if key == DISK { root_size(devices) } else { limit(config, key) }
+fn own_limit(kind: InstanceKind, key: &str, config: &Map, devices: &Devices) -> Option<u64> {
+    match key {
+        DISK => RootDisk::new(kind, config, devices).reserved(),
+        _ if machine::applies(kind, key) => limit(config, key),
+        _ => Some(0),
+    }
 }
 
 /// Returns a limit, which is a number or a size.

@@ -102,7 +102,7 @@ impl Facts {
             location: row.member.clone(),
             ..Protection::default()
         };
-        self.object(names, Subject::Container(&row.name), row.id.volume(), config)
+        self.object(names, Subject::instance(row.kind, &row.name), row.id.volume(), config)
     }
 
     /// Returns the coverage of those custom volumes that have keys for their protection, or backups.

@@ -6,8 +6,9 @@ use crate::app::data::claims::{self, User};
 use crate::app::data::delete::delete_volumes;
 use crate::app::instances::forget_container;
 use crate::app::model::cache;
-use crate::app::model::expand::{self, root_size};
+use crate::app::model::expand;
 use crate::app::model::locks::{data_lock, instance_lock, name_lock, volume_lock};
+use crate::app::model::root_disk::RootDisk;
 use crate::app::pools;
 use crate::app::replicas::scope::replicated;
 use crate::app::replicas::sender::Sender;
@@ -206,7 +207,9 @@ impl Salvaged<'_> {
         let mut target = replicated(present, Vec::new());
         if present.kind == Kind::Container {
             let read = ctx.db.read_local(|tx| expand::by_id(tx, instance));
-            target.size = root_size(&read.await?.devices);
+            let disk = RootDisk::of(&read.await?);
+            target.size = disk.capacity();
+            target.length = disk.length();
         }
 
         let pool = pool(ctx, &Replicated { pool: volume.pool.clone(), ..target.clone() }).await?;

@@ -8,7 +8,7 @@ use crate::db::tables::snapshots::{self, Snapshot};
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, ErrorContext, Result};
 use base::id::{InstanceId, MemberId, PointId, SnapshotId, VolumeId};
-use host::storage::volumes::{self, Claim};
+use host::storage::volumes::{self, Claim, block};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::ops::RangeFrom;
@@ -38,7 +38,8 @@ impl Activation {
 
         let snapshots = rows.iter().map(|row| row.id).collect();
         let points = rows.into_iter().map(|row| (row.id.point(), Some(row.name)));
-        let volume = Replicated { size: volume.size, snapshots, ..copy.clone() };
+        let volume =
+            Replicated { size: volume.size, length: volume.length, snapshots, ..copy.clone() };
         Ok(Self { instance: id, volume, points: points.chain([(held.point, None)]).collect() })
     }
 
@@ -59,12 +60,18 @@ impl Activation {
         }
 
         let pool = pool(ctx, &self.volume).await?;
-        let size = self.volume.size;
-        if size.is_some()
-            && let Err(error) = volumes::set_initial_size(&pool, claim.volume_name(), size).await
-        {
-            // A service without a limit is better than none.
-            tracing::warn!(volume = ?claim.volume_name(), %error, "The size of a volume is not limited");
+        let volume = claim.volume_name();
+        let sized = match (self.volume.length, self.volume.size) {
+            // The disk may have grown since the last round.
+            (Some(length), _) if block::size(&pool, volume).is_some() => {
+                block::extend(&pool, volume, length).await.map(drop)
+            }
+            (None, Some(size)) => volumes::set_initial_size(&pool, volume, Some(size)).await,
+            _ => Ok(()),
+        };
+        if let Err(error) = sized {
+            // A service with another size is better than none.
+            tracing::warn!(?volume, %error, "The size of a volume was not applied");
         }
         Ok(())
     }

@@ -163,9 +163,10 @@ impl Label {
 impl fmt::Display for Label {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let root = self.contents.volumes.first().ok_or(fmt::Error)?;
+        let noun = if root.length.is_some() { "virtual machine" } else { "container" };
         write!(
             f,
-            "Replica of container \"{}\" on pool \"{}\" in project \"{}\" (sent by \"{}\" at {})",
+            "Replica of {noun} \"{}\" on pool \"{}\" in project \"{}\" (sent by \"{}\" at {})",
             root.name.name,
             root.pool,
             root.name.project,

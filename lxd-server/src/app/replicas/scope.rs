@@ -1,11 +1,12 @@
 //! The instances that are protected, and the volumes that belong to their replicas.
 
 use super::remote::RemotePools;
-use crate::app::model::expand::{self, Expanded, root_size};
+use crate::app::model::expand::{self, Expanded};
+use crate::app::model::root_disk::RootDisk;
 use crate::app::model::volume_users::{self, User};
 use crate::app::model::{cache, protect};
 use crate::app::pools;
-use crate::app::volumes::{attached, capacity};
+use crate::app::volumes::{attached, block_size, capacity};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::failovers::{self, Failover};
@@ -171,11 +172,13 @@ fn read(
     users: &HashMap<VolumeId, Vec<User>>,
 ) -> Result<Scope> {
     let Instance { id, project, name, pool, .. } = &instance.row;
+    let disk = RootDisk::of(&instance);
     let mut volumes = vec![Replicated {
         id: id.volume(),
         pool: pool.clone(),
         name: Name { kind: Kind::Container, project: project.clone(), name: name.clone() },
-        size: root_size(&instance.devices),
+        size: disk.capacity(),
+        length: disk.length(),
         snapshots: snapshots::ids(tx, id.volume())?,
     }];
 
@@ -215,5 +218,12 @@ fn read(
 pub(in crate::app) fn replicated(volume: &Volume, snapshots: Vec<SnapshotId>) -> Replicated {
     let id = volume.id;
     let pool = volume.pool.clone();
-    Replicated { id, pool, name: volume.full_name(), size: capacity(volume), snapshots }
+    Replicated {
+        id,
+        pool,
+        name: volume.full_name(),
+        size: capacity(volume),
+        length: block_size(volume),
+        snapshots,
+    }
 }

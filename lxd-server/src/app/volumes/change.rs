@@ -198,7 +198,7 @@ pub(super) fn publish(
     row: &Volume,
     context: Option<Metadata>,
 ) {
-    let path = paths::storage_volume(&row.pool, type_name(row.kind), &row.name);
+    let path = paths::storage_volume(&row.pool, type_name(row), &row.name);
     let source = located(path, &row.project, &row.member);
     ctx.events.lifecycle_in(&row.project, event, source, subject.who, context);
 }

@@ -6,7 +6,7 @@
 use super::copy::gone;
 use super::create::{Draft, check_size};
 use super::data::{ReleaseVolume, VolumeData, pool_for, resize};
-use super::{CUSTOM, Subject, attached, home, users};
+use super::{CUSTOM, Consumer, Subject, attached, home, users};
 use crate::access::Caller;
 use crate::app::data::claims::{self, User};
 use crate::app::data::moves::cancelled;
@@ -67,13 +67,14 @@ pub(in crate::app) fn find(
     let to = &arrived.row;
     let mut all = Vec::<Companion>::new();
     for (number, (device, pool, name)) in (1..).zip(device::volumes(&arrived.devices)) {
-        let action = format!("Failed add validation for device \"{device}\"");
+        let consumer = Consumer::of(to);
+        let invalid = |error| users::invalid_device(error, device);
         if let Some(there) = attached(tx, to.node, &to.project, pool, name)? {
-            users::usable(Some(there), &action)?;
+            consumer.usable(tx, Some(there), &arrived.devices, device).map_err(invalid)?;
             continue;
         }
         let volume = attached(tx, from.node, &from.project, pool, name)?;
-        let volume = users::usable(volume, &action)?;
+        let volume = consumer.usable(tx, volume, &arrived.devices, device).map_err(invalid)?;
         if !is_exclusive(tx, &volume, from.id)? {
             return Err(Error::invalid(format_args!(
                 "Storage volume \"{name}\" cannot move with the instance, because it is shared; detach it first"

@@ -22,7 +22,7 @@ use crate::error::{Error, Result};
 use crate::operations::Metadata;
 use base::failpoint::reached;
 use base::id::{MemberId, VolumeId};
-use host::storage::volumes::{self, Claim, Origin as HostOrigin, Part};
+use host::storage::volumes::{self, Claim, Origin as HostOrigin, Part, block};
 use host::storage::{self, Pool};
 use serde::{Deserialize, Serialize};
 use shared_api::config::{Map, volume};
@@ -30,7 +30,8 @@ use shared_api::migration::KIND as MIGRATION;
 use shared_api::name::VolumeName;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use shared_api::volumes::{BLOCK, CUSTOM, FILESYSTEM, VolumesPost};
+use shared_api::volumes::{BLOCK, CUSTOM, FILESYSTEM, ISO, VolumesPost};
+use std::path::PathBuf;
 
 /// A volume that is to be created on this member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -43,13 +44,21 @@ pub(super) struct Draft {
     pub(super) config: Map,
     #[serde(default)]
     pub(super) is_block: bool,
+    #[serde(default)]
+    pub(super) is_iso: bool,
 }
 
 /// The initial contents of a volume.
 pub(super) enum Origin {
     Empty,
+    /// A file with the disk.
+    File(PathBuf),
     Copy(Box<Original<SavedVolume>>),
-    Backup { data: Foreign, parts: Vec<Part>, snapshots: Vec<Snapshot<SavedVolume>> },
+    Backup {
+        data: Foreign,
+        parts: Vec<Part>,
+        snapshots: Vec<Snapshot<SavedVolume>>,
+    },
 }
 
 /// Creates a volume on this member. Copying another volume is an operation.
@@ -83,6 +92,9 @@ pub async fn create(
     let draft = Draft::new(ctx, subject, config, description, &request.content_type).await?;
     super::check_values(ctx, subject, &request.config).await?;
     match request.source.kind.as_str() {
+        "" if draft.is_iso => {
+            return Err(Error::invalid("ISO volumes can only be imported or copied"));
+        }
         "" => {}
         "copy" => return copy::copy(ctx, subject, draft, request.source).await.map(Some),
         other => return Err(Error::invalid(format_args!("Unknown source type \"{other}\""))),
@@ -102,6 +114,7 @@ impl Draft {
         content_type: &str,
     ) -> Result<Self> {
         let is_block = is_block(content_type)?;
+        let is_iso = content_type == ISO;
         let pool = pool(ctx, subject.pool).await?;
         let node = ctx.node.id();
         let project = ctx.db.read(|tx| Self::place(tx, subject, node)).await?;
@@ -110,8 +123,16 @@ impl Draft {
         defaults.retain(|key, _| !(is_block && key.starts_with("volume.security.")));
         volume::add_defaults(&mut config, &defaults);
         let [pool, name] = [subject.pool, subject.name].map(str::to_owned);
-        let draft =
-            Self { id: VolumeId::random(), pool, project, name, description, config, is_block };
+        let draft = Self {
+            id: VolumeId::random(),
+            pool,
+            project,
+            name,
+            description,
+            config,
+            is_block,
+            is_iso,
+        };
         check(&draft.row(node)).map(|()| draft)
     }
 
@@ -130,6 +151,10 @@ impl Draft {
     /// Takes the content type and the size from the original of a copy, because clients may omit them.
     pub(super) fn adapt_to(&mut self, original: &Volume) {
         self.is_block = original.is_block;
+        self.is_iso = original.is_iso;
+        if original.is_iso {
+            self.config.remove("size");
+        }
         if original.is_block {
             self.config.retain(|key, _| !key.starts_with("security."));
             if let Some(size) = original.config.get("size") {
@@ -139,7 +164,7 @@ impl Draft {
     }
 
     pub(super) fn row(&self, node: MemberId) -> Volume {
-        let Self { id, pool, project, name, description, config, is_block } = self.clone();
+        let Self { id, pool, project, name, description, config, is_block, is_iso } = self.clone();
         let kind = Kind::Custom;
         let state = State::Creating;
         let member = String::new();
@@ -155,6 +180,7 @@ impl Draft {
             state,
             config,
             is_block,
+            is_iso,
             is_shared: false,
         }
     }
@@ -166,11 +192,11 @@ pub(super) fn check(row: &Volume) -> Result<()> {
     validate(&format!("{}_{}", row.project, row.name), &row.config).map_err(Error::invalid)
 }
 
-/// Returns whether the content type of a request is that of block volumes.
+/// Returns whether the content type of a request is that of block or ISO volumes.
 fn is_block(content_type: &str) -> Result<bool> {
     match content_type {
         "" | FILESYSTEM => Ok(false),
-        BLOCK => Ok(true),
+        BLOCK | ISO => Ok(true),
         _ => Err(Error::invalid("Invalid volume content type name")),
     }
 }
@@ -229,11 +255,14 @@ impl Origin {
     async fn fill(&self, ctx: &Context, pool: &Pool, row: &Volume, claim: &Claim) -> Result<()> {
         let host = |error: storage::Error| host_error(&error);
         match self {
-            Self::Empty => {
+            Self::Empty | Self::File(_) => {
                 let created =
                     volumes::create_volume(pool, claim, HostOrigin::Empty, row.id.temporary())
                         .await;
                 created.map_err(host)?;
+                if let Self::File(source) = self {
+                    block::import(pool, claim.volume_name(), source).await.map_err(host)?;
+                }
                 resize(ctx, row).await
             }
             Self::Copy(original) => {
@@ -257,7 +286,7 @@ impl Origin {
             return Err(Error::conflict("The volume was deleted in the meantime"));
         }
         let snapshots = match self {
-            Self::Empty => &[][..],
+            Self::Empty | Self::File(_) => &[][..],
             Self::Copy(original) => &original.snapshots,
             Self::Backup { snapshots, .. } => snapshots,
         };

@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::State;
 use crate::db::tables::volumes as table;
-use crate::error::{ErrorContext, Kind, Result};
+use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::jobs::{Finish, Job, Outcome, Undo};
 use base::failpoint::reached;
 use base::id::VolumeId;
@@ -129,7 +129,14 @@ impl Undo for GrowVolume {
 
 /// Applies a size that is not in the database yet, as a step of a job.
 pub(super) async fn change_size(ctx: &Context, job: &mut Job, new: &table::Volume) -> Result<()> {
+    if new.is_iso {
+        return Err(Error::invalid("ISO volumes cannot be resized"));
+    }
+
     if new.is_block {
+        // The rollback would cut off data that a guest has written in the meantime.
+        super::users::require_stopped_users(ctx, new.id, "resize").await?;
+
         let former = block::size(&pool(ctx, &new.pool).await?, &new.on_host());
         let former_bytes = former.context("find the file of the block volume")?;
         job.undo(&GrowVolume { id: new.id, former_bytes, new_bytes: size(new) }).await?;
@@ -176,7 +183,7 @@ pub(in crate::app) fn capacity(volume: &table::Volume) -> Option<u64> {
 }
 
 /// Returns the size of a block volume in bytes, or `None` for other volumes.
-pub(super) fn block_size(volume: &table::Volume) -> Option<u64> {
+pub(in crate::app) fn block_size(volume: &table::Volume) -> Option<u64> {
     volume.is_block.then(|| size(volume).unwrap_or(block::DEFAULT_BYTES))
 }
 

@@ -1,6 +1,6 @@
 //! Volumes as clients see them, including those of instances.
 
-use super::{Subject, home, kind, load, pool, type_name};
+use super::{CUSTOM, Subject, home, kind, load, pool, type_name};
 use crate::access::Caller;
 use crate::app::model::errors::host_error;
 use crate::app::model::names::{instance_url, located};
@@ -27,7 +27,7 @@ pub async fn list(
     of_type: Option<&str>,
 ) -> Result<Vec<Volume>> {
     let read = ctx.db.read(|tx| {
-        let wanted = of_type.map(kind).transpose()?;
+        of_type.map(kind).transpose()?;
         if let Some(pool) = pool {
             POOLS.by_name(tx, pool)?.ok_or_else(|| Error::not_found("Storage pool not found"))?;
         }
@@ -37,7 +37,7 @@ pub async fn list(
             let project = if volume.kind == Kind::Custom { home.as_deref() } else { project };
             pool.is_none_or(|pool| pool == volume.pool)
                 && who.sees(&volume.project)
-                && wanted.is_none_or(|wanted| wanted == Some(volume.kind))
+                && of_type.is_none_or(|wanted| wanted == type_name(volume))
                 && project.is_none_or(|project| project == volume.project)
         });
         Ok((users(tx, &found)?, snapshots::of_volumes(tx, &found)?, found))
@@ -101,11 +101,11 @@ pub(super) fn show(volume: table::Volume, users: Vec<User>) -> Volume {
     }
 
     Volume {
+        kind: type_name(&volume).to_owned(),
         content_type: volume.content_type().to_owned(),
         config: volume.config,
         description: volume.description,
         name: volume.name,
-        kind: type_name(volume.kind).to_owned(),
         used_by,
         location: volume.member,
         project: volume.project,
@@ -115,7 +115,7 @@ pub(super) fn show(volume: table::Volume, users: Vec<User>) -> Volume {
 
 fn show_snapshot(volume: &Volume, snapshot: &Snapshot<SavedVolume>) -> Volume {
     let mut used_by = Vec::new();
-    if volume.kind == type_name(Kind::Container) {
+    if volume.kind != CUSTOM {
         let path = paths::instance_snapshot(&volume.name, &snapshot.name);
         used_by.push(projects::url(path, &volume.project));
     }

@@ -23,7 +23,7 @@ use host::backup::CUSTOM;
 use host::storage::volumes::Limits;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use shared_api::volumes::{BLOCK, VolumePost, VolumeSource, VolumesPost};
+use shared_api::volumes::{ISO, VolumePost, VolumeSource, VolumesPost, is_disk};
 
 const DESCRIPTION: &str = "Migrating storage volume";
 
@@ -176,6 +176,7 @@ async fn update(
 fn original(offer: &Offer, copy: Volume) -> Volume {
     let described = offer.index.config.as_ref().and_then(|config| config.volume.clone());
     let described = described.unwrap_or_default();
-    let is_block = described.content_type == BLOCK;
-    Volume { id: offer.id, is_block, config: described.config, ..copy }
+    let is_block = is_disk(&described.content_type);
+    let is_iso = described.content_type == ISO;
+    Volume { id: offer.id, is_block, is_iso, config: described.config, ..copy }
 }

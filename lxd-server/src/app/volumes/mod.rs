@@ -9,6 +9,7 @@ pub(in crate::app) mod companions;
 mod copy;
 mod create;
 mod data;
+mod iso;
 mod list;
 mod migration;
 pub(in crate::app) mod offsite;
@@ -25,8 +26,9 @@ pub use backups::{
 pub use change::{Patch, delete, patch, rename_volume, replace};
 pub use copy::{VolumeCopy, receive};
 pub use create::create;
-pub(in crate::app) use data::capacity;
 pub use data::{GrowVolume, ReleaseVolume, RenameVolume, ResizeVolume, VolumeData, resume};
+pub(in crate::app) use data::{block_size, capacity};
+pub use iso::import_iso;
 pub use list::{get, list, state, url};
 pub use migration::offer;
 pub use relocate::{EndMove, relocate};
@@ -34,8 +36,7 @@ pub use snapshots::{
     create_snapshot, delete_snapshot, follow_schedule, get_snapshot, list_snapshots,
     rename_snapshot, set_snapshot, snapshot_url,
 };
-pub(in crate::app) use users::attach;
-pub use users::check_attached;
+pub(in crate::app) use users::{Consumer, attach, check_attached};
 
 use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::data::daemon_storage;
@@ -80,10 +81,11 @@ impl Subject<'_> {
             Some(Kind::Custom) => home(tx, self.who, self.project)?,
             _ => self.project.to_owned(),
         };
-        match kind {
-            Some(kind) => table::by_name(tx, kind, self.pool, &project, self.name),
-            None => Ok(Vec::new()),
-        }
+        let Some(kind) = kind else { return Ok(Vec::new()) };
+
+        let mut found = table::by_name(tx, kind, self.pool, &project, self.name)?;
+        found.retain(|volume| type_name(volume) == self.kind);
+        Ok(found)
     }
 
     /// Returns the volume of this member.
@@ -104,12 +106,13 @@ impl Subject<'_> {
         Ok(one(self.find_all(tx)?, self.name)?.map(|volume| volume.node))
     }
 
-    /// Returns the custom volume of this member. `otherwise` is the error for volumes of instances.
+    /// Returns the custom volume of this member. `otherwise` is the error for volumes of containers, and is adapted
+    /// to those of machines.
     async fn custom(&self, ctx: &Context, otherwise: &str) -> Result<Volume> {
         let node = ctx.node.id();
         match ctx.db.read(|tx| self.find(tx, node)).await? {
             volume if volume.kind == Kind::Custom => Ok(volume),
-            _ => Err(Error::invalid(otherwise)),
+            _ => Err(Error::invalid(otherwise.replace("container", self.kind))),
         }
     }
 }
@@ -133,17 +136,17 @@ fn one(mut found: Vec<Volume>, name: &str) -> Result<Option<Volume>> {
 fn kind(name: &str) -> Result<Option<Kind>> {
     match name {
         "custom" => Ok(Some(Kind::Custom)),
-        "container" => Ok(Some(Kind::Container)),
-        "image" | "virtual-machine" => Ok(None),
+        "container" | "virtual-machine" => Ok(Some(Kind::Container)),
+        "image" => Ok(None),
         _ => Err(Error::invalid("Invalid storage volume type name")),
     }
 }
 
-/// Returns the name of a type of volumes in paths.
-fn type_name(kind: Kind) -> &'static str {
-    match kind {
+/// Returns the type of a volume in paths.
+fn type_name(volume: &Volume) -> &'static str {
+    match volume.kind {
         Kind::Custom => CUSTOM,
-        Kind::Container => "container",
+        Kind::Container => volume.instance_kind().name(),
     }
 }
 

@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::jobs::Job;
 use base::id::{InstanceId, VolumeId};
 use futures::FutureExt;
-use shared_api::volumes::{self, BLOCK};
+use shared_api::volumes::{self, ISO, is_disk};
 
 /// Returns a volume as a backup describes it.
 pub(in crate::app) fn describe(volume: &Volume) -> volumes::Volume {
@@ -51,9 +51,10 @@ pub(in crate::app) async fn replace(
     files: Download,
 ) -> Result<()> {
     let config = saved.config.clone();
-    let is_block = saved.content_type == BLOCK;
-    let original = Volume { config, is_block, ..present.clone() };
-    if original.is_block != present.is_block {
+    let is_block = is_disk(&saved.content_type);
+    let is_iso = saved.content_type == ISO;
+    let original = Volume { config, is_block, is_iso, ..present.clone() };
+    if original.content_type() != present.content_type() {
         return Err(Error::invalid(
             "The storage volume and its backup have different content types",
         ));

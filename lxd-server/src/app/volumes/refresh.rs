@@ -67,7 +67,7 @@ pub(super) fn check(original: &Volume, copy: &Volume) -> Result<()> {
     if original.id == copy.id {
         return Err(Error::invalid("The storage volume is its own copy"));
     }
-    if original.is_block != copy.is_block {
+    if original.content_type() != copy.content_type() {
         return Err(Error::invalid("The storage volume and its copy have different content types"));
     }
     if block_size(original) > block_size(copy) {

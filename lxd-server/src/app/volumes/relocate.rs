@@ -46,9 +46,17 @@ pub async fn relocate(
     let node = member.as_ref().map_or(ctx.node.id(), |member| member.id);
     let project = ctx.db.read(|tx| Draft::place(tx, new, node)).await?;
     let is_renamed = member.is_none() && pool == row.pool && project == row.project;
-    let Volume { description, config, is_block, .. } = row.clone();
-    let draft =
-        Draft { id: VolumeId::random(), pool, project, name, description, config, is_block };
+    let Volume { description, config, is_block, is_iso, .. } = row.clone();
+    let draft = Draft {
+        id: VolumeId::random(),
+        pool,
+        project,
+        name,
+        description,
+        config,
+        is_block,
+        is_iso,
+    };
     let mut task = task("Moving storage volume", subject.project);
     task.may_cancel = true;
     let who = subject.who.clone();

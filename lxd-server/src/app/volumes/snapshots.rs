@@ -40,7 +40,7 @@ const ONLY_CUSTOM: &str = "Only \"custom\" volumes can be snapshotted";
 
 /// Returns the URL of a snapshot.
 pub fn snapshot_url(volume: &Volume, snapshot: &str) -> String {
-    let kind = type_name(volume.kind);
+    let kind = type_name(volume);
     let path = paths::storage_volume_snapshot(&volume.pool, kind, &volume.name, snapshot);
     located(path, &volume.project, &volume.member)
 }

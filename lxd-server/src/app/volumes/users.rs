@@ -3,18 +3,64 @@
 use crate::app::data::daemon_storage;
 use crate::app::model::expand::Expanded;
 use crate::app::model::locks::volume_lock;
-use crate::app::model::volume_users::{find, users_of};
+use crate::app::model::volume_users::{find, has_other_users, users_of};
 use crate::app::pools;
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::tables::instances::Instance;
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, Result};
 use crate::jobs::Locked;
-use base::id::{MemberId, VolumeId};
-use shared_api::config::{Devices, Effective, device, setting};
+use base::id::{InstanceId, MemberId, VolumeId};
+use host::storage::volumes::block;
+use shared_api::config::{Devices, Effective, Map, device, setting};
+use shared_api::instances::InstanceKind;
+use std::path::PathBuf;
 
 /// Number of users that an error names.
 const NAMED_USERS_MAX: usize = 3;
+
+/// An instance that attaches volumes. A new one is not stored yet.
+#[derive(Clone, Copy)]
+pub(in crate::app) struct Consumer<'a> {
+    pub id: InstanceId,
+    pub kind: InstanceKind,
+    pub node: MemberId,
+    pub project: &'a str,
+}
+
+impl<'a> Consumer<'a> {
+    pub(in crate::app) fn of(row: &'a Instance) -> Self {
+        Self { id: row.id, kind: row.kind, node: row.node, project: &row.project }
+    }
+
+    /// Returns the volume of the device `name`, if the instance can use it.
+    pub(super) fn usable(
+        self,
+        tx: &mut Tx<'_>,
+        found: Option<Volume>,
+        devices: &Devices,
+        name: &str,
+    ) -> Result<Volume> {
+        let missing = || Error::invalid("Failed loading custom volume: Storage volume not found");
+        let volume = found.ok_or_else(missing)?;
+        let has_path = device::get(&devices[name], "path").is_some();
+        let is_repeated = device::volumes(devices).any(|(other, pool, source)| {
+            other != name && pool == volume.pool && source == volume.name
+        });
+
+        let problem = match volume.is_block {
+            false if self.kind.has_block_disks() && !has_path => "require a path to be defined",
+            true if !self.kind.has_block_disks() => "cannot be used on containers",
+            true if has_path => "cannot have a path defined",
+            true if !volume.is_iso && (is_repeated || has_other_users(tx, volume.id, self.id)?) => {
+                "can only be attached once, and this one is already in use"
+            }
+            _ => return Ok(volume),
+        };
+        Err(Error::invalid(format_args!("Custom {} volumes {problem}", volume.content_type())))
+    }
+}
 
 /// Returns an error if a volume has users.
 pub(super) fn require_unused(tx: &mut Tx<'_>, id: VolumeId) -> Result<()> {
@@ -59,16 +105,15 @@ pub(super) async fn require_stopped_users(ctx: &Context, id: VolumeId, action: &
     Ok(())
 }
 
-/// Checks that the volumes of an instance or its copy exist on a member.
-pub fn check_attached(
+/// Checks that the volumes of an instance exist on its member, and that it can use them.
+pub(in crate::app) fn check_attached(
     tx: &mut Tx<'_>,
-    node: MemberId,
-    project: &str,
+    consumer: Consumer<'_>,
     devices: &Devices,
 ) -> Result<()> {
     for (name, pool, source) in device::volumes(devices) {
-        let found = find(tx, node, project, pool, source)?;
-        usable(found, &format!("Failed add validation for device \"{name}\""))?;
+        let found = find(tx, consumer.node, consumer.project, pool, source)?;
+        consumer.usable(tx, found, devices, name).map_err(|error| invalid_device(error, name))?;
     }
     Ok(())
 }
@@ -84,22 +129,19 @@ pub(in crate::app) async fn attach(
         let mut attached = Vec::new();
         for (name, pool, source) in device::volumes(&found.devices) {
             let volume = find(tx, node, &found.row.project, pool, source)?;
+            let volume = Consumer::of(&found.row)
+                .usable(tx, volume, &found.devices, name)
+                .map_err(|error| error.prefix(format_args!("Failed to start device \"{name}\"")))?;
             attached.push((name.to_owned(), volume));
         }
         Ok(attached)
     });
     let mut volumes = Vec::new();
     for (name, volume) in attached.await? {
-        let volume = usable(volume, &format!("Failed to start device \"{name}\""))?;
         let pool = super::pool(ctx, &volume.pool).await?;
         pools::require_data(&pool, &volume.on_host(), &volume.name)?;
-        let is_unmapped =
-            Effective::volume(&volume.config).is_on(setting::volume::SECURITY_UNMAPPED);
-        let path = pools::volume_path(ctx, &volume.pool, &volume.on_host());
-        let disk = found.devices.entry(name).or_default();
-        disk.remove("pool");
-        disk.insert("source".to_owned(), path.to_string_lossy().into_owned());
-        disk.insert("shift".to_owned(), (!is_unmapped).to_string());
+        let directory = pools::volume_path(ctx, &volume.pool, &volume.on_host());
+        resolve(found.devices.entry(name).or_default(), &volume, directory);
         volumes.push(volume);
     }
     let locks = Vec::from_iter(volumes.iter().map(|volume| volume_lock(volume.id)));
@@ -108,12 +150,24 @@ pub(in crate::app) async fn attach(
     Ok((found, locked))
 }
 
-/// Returns the volume of a disk if a container can use it. `action` is the start of the error.
-pub(super) fn usable(found: Option<Volume>, action: &str) -> Result<Volume> {
-    let text = match found {
-        Some(volume) if !volume.is_block => return Ok(volume),
-        Some(_) => "Custom block volumes cannot be used on containers",
-        None => "Failed loading custom volume: Storage volume not found",
-    };
-    Err(Error::invalid(text).prefix(action))
+/// Adds the name of a rejected device to an error.
+pub(super) fn invalid_device(error: Error, name: &str) -> Error {
+    error.prefix(format_args!("Failed add validation for device \"{name}\""))
+}
+
+/// Turns the disk of a volume into one with a path of the host.
+fn resolve(disk: &mut Map, volume: &Volume, directory: PathBuf) {
+    let source = if volume.is_block { directory.join(block::FILE) } else { directory };
+    disk.remove("pool");
+    disk.insert("source".to_owned(), source.to_string_lossy().into_owned());
+
+    if volume.is_iso {
+        disk.insert("readonly".to_owned(), "true".to_owned());
+        disk.insert("media".to_owned(), "cdrom".to_owned());
+    }
+    if !volume.is_block {
+        let is_unmapped =
+            Effective::volume(&volume.config).is_on(setting::volume::SECURITY_UNMAPPED);
+        disk.insert("shift".to_owned(), (!is_unmapped).to_string());
+    }
 }

@@ -1,8 +1,9 @@
 //! Warnings about sizes of volumes that their pools do not enforce.
 
 use crate::app::model::cache;
-use crate::app::model::expand::{self, root_size};
+use crate::app::model::expand;
 use crate::app::model::instance_view::{Selection, Values};
+use crate::app::model::root_disk::RootDisk;
 use crate::app::pools;
 use crate::context::Context;
 use crate::db::Tx;
@@ -51,7 +52,7 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
 
 fn sized_roots(tx: &mut Tx<'_>, rows: Vec<Instance>, _: MemberId) -> Result<Values<SizedRoot>> {
     let mut all = expand::expand_devices(tx, rows)?;
-    all.retain(|one| root_size(&one.devices).is_some());
+    all.retain(|one| RootDisk::of(one).limit().is_some());
     Ok(all.into_iter().map(|one| (one.row.id, SizedRoot { pool: one.row.pool })).collect())
 }
 

@@ -7,6 +7,7 @@ use base::id::{InstanceId, MemberId, ProjectId};
 use replicated_sqlite::{Select, SqliteRow};
 use shared_api::config::{Devices, Map};
 use shared_api::instances::InstanceKind;
+use shared_api::instances::identity::DISK_SIZE;
 use sqlx::{AssertSqlSafe, Row};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -132,11 +133,11 @@ pub fn count_by_limits(
     let devices = devices::INSTANCES.devices_column();
     // SQLite takes the id from the row that has the minimum.
     let query = format!(
-        "SELECT id, count(*), min(name) FROM instances WHERE project_id = ? AND name <> ? GROUP BY
+        "SELECT id, count(*), min(name) FROM instances WHERE project_id = ? AND name <> ? GROUP BY type,
             (SELECT json_group_object(CAST(apply_order AS TEXT), profile_id) FROM instances_profiles
                 WHERE instance_id = instances.id),
             (SELECT json_group_object(key, value) FROM instances_config
-                WHERE instance_id = instances.id AND key GLOB 'limits.*'),
+                WHERE instance_id = instances.id AND (key GLOB 'limits.*' OR key = '{DISK_SIZE}')),
             {devices}"
     );
 
@@ -245,9 +246,10 @@ pub fn has_row(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<bool> {
 }
 
 /// Returns the number of instances of a project, in every state.
-pub fn count(tx: &mut Tx<'_>, project: ProjectId) -> Result<u64> {
-    let query = sqlx::query_scalar("SELECT count(*) FROM instances WHERE project_id = ?");
-    tx.fetch_one(query.bind(project)).map(i64::cast_unsigned).context("count the instances")
+pub fn count(tx: &mut Tx<'_>, project: ProjectId, kind: Option<InstanceKind>) -> Result<u64> {
+    let query = "SELECT count(*) FROM instances WHERE project_id = ? AND type = coalesce(?, type)";
+    let query = sqlx::query_scalar(query).bind(project).bind(kind.map(|kind| kind as i64));
+    tx.fetch_one(query).map(i64::cast_unsigned).context("count the instances")
 }
 
 /// Returns the number of instances of each member that has any, by node id.

@@ -49,6 +49,9 @@ pub struct Replicated {
     pub name: Name,
     /// The limit in bytes.
     pub size: Option<u64>,
+    /// The length in bytes of the disk in a block volume, whose `size` only applies to new file systems.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub length: Option<u64>,
     /// The oldest comes first.
     pub snapshots: Vec<SnapshotId>,
 }

@@ -10,10 +10,11 @@ use replicated_sqlite::{Select, SqliteRow};
 use serde::{Deserialize, Serialize};
 use shared_api::config::Map;
 use shared_api::config::pool::DRIVERS;
-use shared_api::volumes::{BLOCK, FILESYSTEM};
+use shared_api::instances::InstanceKind;
+use shared_api::volumes::{BLOCK, FILESYSTEM, ISO};
 use sqlx::{AssertSqlSafe, Row};
 
-/// The key that marks block volumes in `storage_volumes_config`. Clients neither see nor set it. With a column instead, no
+/// The key that marks block and ISO volumes in `storage_volumes_config`. Clients neither see nor set it. With a column instead, no
 /// volume could be read until all members have been upgraded.
 pub(in crate::db) const CONTENT_TYPE: &str = "volatile.content_type";
 
@@ -53,6 +54,8 @@ pub struct Volume {
     pub config: Map,
     /// Whether it contains a disk instead of files.
     pub is_block: bool,
+    /// Whether that disk is a read-only ISO image.
+    pub is_iso: bool,
     /// Whether the instances of all members can use it. Its member only manages it, and its name is unique in the cluster.
     pub is_shared: bool,
 }
@@ -70,7 +73,15 @@ impl Volume {
 
     /// Returns the content type as clients see it.
     pub fn content_type(&self) -> &'static str {
+        if self.is_iso {
+            return ISO;
+        }
         if self.is_block { BLOCK } else { FILESYSTEM }
+    }
+
+    /// Returns the type of the instance to which a root volume belongs.
+    pub fn instance_kind(&self) -> InstanceKind {
+        if self.is_block { InstanceKind::VirtualMachine } else { InstanceKind::Container }
     }
 }
 
@@ -88,7 +99,8 @@ fn select(condition: &str) -> String {
             nodes.name, storage_volumes.description, storage_volumes.state,
             (SELECT json_group_object(key, value) FROM storage_volumes_config
             WHERE storage_volume_id = storage_volumes.id),
-            {is_shared}
+            {is_shared},
+            (SELECT instances.type FROM instances WHERE instances.id = storage_volumes.id)
         FROM storage_volumes
             JOIN storage_pools ON storage_pools.id = storage_pool_id
             JOIN projects ON projects.id = project_id
@@ -148,6 +160,10 @@ pub fn by_id(tx: &mut Tx<'_>, id: VolumeId) -> Result<Option<Volume>> {
 /// # Errors
 /// The name is in use on this member.
 pub fn insert(tx: &mut Tx<'_>, new: &Volume) -> Result<()> {
+    if new.is_iso {
+        super::new_keys::require_machines(tx)?;
+    }
+
     let insert = "INSERT INTO storage_volumes
             (id, storage_pool_id, node_id, project_id, type, name, description, state)
         SELECT ?, storage_pools.id, ?, projects.id, 2, ?, ?, ?
@@ -161,7 +177,7 @@ pub fn insert(tx: &mut Tx<'_>, new: &Volume) -> Result<()> {
     }
     require_unique(tx, new.id)?;
     let mut config = new.config.clone();
-    config.extend(new.is_block.then(|| (CONTENT_TYPE.to_owned(), BLOCK.to_owned())));
+    config.extend(new.is_block.then(|| (CONTENT_TYPE.to_owned(), new.content_type().to_owned())));
     insert_config(tx, new.id, &config)
 }
 
@@ -249,6 +265,9 @@ fn all<'q>(tx: &mut Tx<'_>, query: impl Select<'q, Output = SqliteRow>) -> Resul
 
 fn volume(row: &SqliteRow) -> Result<Volume> {
     let mut config: Map = json(row, 9)?;
+    let content_type = config.remove(CONTENT_TYPE);
+    let instance = row.get::<Option<i64>, _>(11).map(InstanceKind::from_number);
+
     Ok(Volume {
         id: row.get(0),
         kind: if row.get::<i64, _>(1) == 0 { Kind::Container } else { Kind::Custom },
@@ -259,7 +278,8 @@ fn volume(row: &SqliteRow) -> Result<Volume> {
         member: row.get(6),
         description: row.get(7),
         state: State::of(row.get(8)),
-        is_block: config.remove(CONTENT_TYPE).is_some(),
+        is_block: content_type.is_some() || instance.is_some_and(InstanceKind::has_block_disks),
+        is_iso: content_type.as_deref() == Some(ISO),
         is_shared: row.get(10),
         config,
     })

@@ -26,7 +26,7 @@ pub(crate) struct Arguments<Of: HasDevices> {
     /// Name of the new device; the default is the name of the volume
     #[arg(value_name = "device-name")]
     device: Option<String>,
-    /// Path in the instance, which may also be given without a device name
+    /// Path in the instance, which may also be given without a device name; block and ISO volumes have none
     #[arg(value_name = "path")]
     path: Option<String>,
     #[arg(skip)]
@@ -41,6 +41,7 @@ pub(crate) async fn run<Of: HasDevices>(
     let pool = ctx.resource(&pool)?;
     let (device, path) = match (&device, &path) {
         (Some(device), Some(path)) => (device, Some(path)),
+        (Some(device), None) if !device.contains('/') => (device, None),
         (path, _) => (&volume, path.as_ref()),
     };
     let options = [("type", "disk"), ("pool", pool.name_of("pool")?), ("source", volume.as_str())];

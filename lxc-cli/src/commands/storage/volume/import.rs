@@ -2,38 +2,52 @@
 
 use std::path::PathBuf;
 
+use anyhow::ensure;
 use shared_api::paths;
-use shared_api::volumes::CUSTOM;
+use shared_api::volumes::{CUSTOM, ISO};
 
 use crate::client::Upload;
 use crate::context::{self, Context};
 
-/// Import backups of custom storage volumes including their snapshots
+/// Import backups of custom storage volumes including their snapshots, or ISO images
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     /// Name of the storage pool
     #[arg(value_name = "[remote:]pool")]
     pool: String,
-    /// File of the backup, or - for standard input
+    /// File of the backup or ISO image, or - for standard input
     #[arg(value_name = "file")]
     file: PathBuf,
-    /// Name of the new volume, instead of that in the backup
+    /// Name of the new volume, instead of that in the backup; required for ISO images
     #[arg(value_name = "name")]
     name: Option<String>,
     /// Cluster member to create the volume on
     #[arg(long, value_name = "member")]
     target: Option<String>,
-    /// Type of the file
-    #[arg(long = "type", value_name = "type", value_parser = ["backup"])]
+    /// Type of the file; the default is iso for names that end in .iso, and otherwise backup
+    #[arg(long = "type", value_name = "type", value_parser = ["backup", ISO])]
     kind: Option<String>,
 }
 
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
+    let is_iso = match &arguments.kind {
+        Some(kind) => kind == ISO,
+        None => arguments.file.extension().is_some_and(|suffix| suffix.eq_ignore_ascii_case(ISO)),
+    };
+    ensure!(
+        !is_iso || arguments.name.is_some(),
+        "Importing ISO images requires a volume name to be set"
+    );
+
     let (client, pool) = ctx.object(&arguments.pool, "pool")?;
     let mut upload = Upload::input(&arguments.file)?;
     if let Some(name) = &arguments.name {
         upload = upload.named(name);
     }
+    if is_iso {
+        upload = upload.header("x-lxd-type", ISO).header("x-incus-type", ISO);
+    }
+
     let target = context::target(arguments.target.as_deref());
     let path = format!("{}/{CUSTOM}", paths::storage_volumes(pool));
     let path = client.in_project(&path, &target);

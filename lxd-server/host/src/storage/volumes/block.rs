@@ -5,13 +5,14 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::OFlags;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 
 use super::tree::holes::{CHUNK_BYTES, is_zero};
-use super::{Volume, set_volume_size};
+use super::{Volume, flush, quota, set_volume_size, snapshot_path};
 use crate::backup::Parts;
 use crate::image::Room;
-use crate::storage::{Error, Pool, blocking};
+use crate::storage::{Error, Pool, blocking, driver, ext4};
 
 /// The name of the file, as in LXD.
 pub const FILE: &str = "root.img";
@@ -25,31 +26,73 @@ pub fn capacity(bytes: u64) -> u64 {
     bytes.saturating_add(bytes / 8 + (64 << 20))
 }
 
+/// Returns the length of the file for a volume of this size.
+pub fn rounded(bytes: u64) -> u64 {
+    bytes.next_multiple_of(UNIT_BYTES)
+}
+
+/// Returns the size of a new disk without the key `size`, in bytes.
+pub fn default_size(pool: &Pool) -> u64 {
+    Some(ext4::volume_bytes(pool)).filter(|bytes| *bytes > 0).unwrap_or(DEFAULT_BYTES)
+}
+
 /// Returns the size of a volume in bytes, or `None` if it has no file yet.
 pub fn size(pool: &Pool, volume: &Volume) -> Option<u64> {
-    fs::metadata(path(pool, volume)).ok().map(|found| found.len())
+    length_in(&volume.path(&pool.path()))
+}
+
+/// Like [`size`], for a snapshot.
+pub async fn snapshot_size(
+    pool: &Pool,
+    volume: &Volume,
+    snapshot: &str,
+) -> Result<Option<u64>, Error> {
+    let path = snapshot_path(pool, volume, snapshot);
+    match driver::of(pool)? {
+        driver::Kind::Managed(managed) => blocking(move || managed.inspect(&path, length_in)).await,
+        _ => Ok(length_in(&path)),
+    }
 }
 
 /// Creates or enlarges the file of a volume.
+///
+/// # Errors
+/// The file is already larger.
 pub async fn grow(pool: &Pool, volume: &Volume, bytes: u64) -> Result<(), Error> {
-    let bytes = bytes.next_multiple_of(UNIT_BYTES);
-    if size(pool, volume) > Some(bytes) {
+    if size(pool, volume) > Some(rounded(bytes)) {
         return Err(Error::BlockShrinks);
     }
-    set_volume_size(&pool.clone().with_volume_size(Some(capacity(bytes))), volume, None).await?;
-    set_size(pool, volume, bytes).await
+    extend(pool, volume, bytes).await.map(drop)
+}
+
+/// Gives the file of a volume at least this size, and the space to fill it. Returns its length.
+pub async fn extend(pool: &Pool, volume: &Volume, bytes: u64) -> Result<u64, Error> {
+    let present = size(pool, volume);
+    let length = rounded(bytes).max(present.unwrap_or(0));
+    set_volume_size(&pool.clone().with_volume_size(Some(capacity(length))), volume, None).await?;
+
+    // A new ctime would cause the next transfer to read the whole file.
+    if present != Some(length) {
+        resize(path(pool, volume), move |found| found.max(length)).await?;
+    }
+    if present.is_none() {
+        flush::directory(&volume.path(&pool.path())).await?;
+    }
+    Ok(length)
+}
+
+/// Creates the file of an empty volume with the data of another file.
+pub async fn import(pool: &Pool, volume: &Volume, source: &Path) -> Result<(), Error> {
+    let data = tokio::fs::File::open(source).await.map_err(Error::host("open", source))?;
+    write(&path(pool, volume), data, u64::MAX, &mut [quota::of_pool(pool).await?]).await?;
+
+    resize(path(pool, volume), rounded).await?;
+    flush::directory(&volume.path(&pool.path())).await
 }
 
 /// Sets the size of a volume's file. Data beyond it is lost.
 pub async fn set_size(pool: &Pool, volume: &Volume, bytes: u64) -> Result<(), Error> {
-    let path = path(pool, volume);
-    blocking(move || {
-        match open(&path).and_then(|file| file.set_len(bytes).and_then(|()| file.sync_all())) {
-            Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Err(Error::BlockTooLarge),
-            resized => resized.map_err(Error::host("resize", &path)),
-        }
-    })
-    .await
+    resize(path(pool, volume), move |_| bytes).await
 }
 
 /// Creates the file in the directory of a new volume of this size from the present part of a backup.
@@ -92,8 +135,37 @@ async fn write(
     file.set_len(offset).await.map_err(failed)
 }
 
+/// Gives a file the length that `length` returns for its present one, and writes it to disk.
+async fn resize(
+    path: PathBuf,
+    length: impl FnOnce(u64) -> u64 + Send + 'static,
+) -> Result<(), Error> {
+    let change = |file: File| {
+        file.set_len(length(file.metadata()?.len()))?;
+        file.sync_all()
+    };
+
+    blocking(move || match open(&path).and_then(change) {
+        Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Err(Error::BlockTooLarge),
+        resized => resized.map_err(Error::host("resize", &path)),
+    })
+    .await
+}
+
+fn length_in(directory: &Path) -> Option<u64> {
+    let found = fs::symlink_metadata(directory.join(FILE)).ok()?;
+    found.is_file().then_some(found.len())
+}
+
 fn open(path: &Path) -> io::Result<File> {
-    OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(path)
+    let flags = OFlags::NOFOLLOW.bits().cast_signed();
+    OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .mode(0o600)
+        .custom_flags(flags)
+        .open(path)
 }
 
 fn path(pool: &Pool, volume: &Volume) -> PathBuf {

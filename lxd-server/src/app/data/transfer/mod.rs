@@ -12,6 +12,7 @@ use crate::error::Error;
 use base::id::{MemberId, MoveId, TemporaryId};
 use host::storage::volumes::Format;
 use serde::{Deserialize, Serialize};
+use shared_api::instances::InstanceKind;
 
 /// The formats in which this release sends the changes of a volume.
 pub const CHANGE_FORMATS: [Format; 2] = [Format::Files, Format::Patches];
@@ -61,7 +62,8 @@ pub(in crate::app) fn parts<'a>(
 }
 
 /// Returns the error for a transfer that includes the memory of an instance.
-pub(in crate::app) fn no_live_migration() -> Error {
-    let text = "Unable to perform container live migration. This server does not support it; stop the instance or use --stateless";
-    Error::invalid(text)
+pub(in crate::app) fn no_live_migration(kind: InstanceKind) -> Error {
+    Error::invalid(format_args!(
+        "Unable to perform {kind} live migration. This server does not support it; stop the instance or use --stateless"
+    ))
 }

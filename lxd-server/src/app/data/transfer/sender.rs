@@ -61,6 +61,7 @@ impl LocalVolume {
         let pool = mounted_pool(ctx, &found.pool).await?.ok_or_else(no_pool)?;
         let users = match found.kind {
             Kind::Container => vec![id.instance()],
+            Kind::Custom if found.is_iso => Vec::new(),
             Kind::Custom => users.into_iter().filter_map(|user| user.instance).collect(),
         };
         Ok((Self { id, volume: found.on_host(), users }, pool))
@@ -129,13 +130,14 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
         Purpose::Copy { live } => {
             let locked = ctx.jobs.lock([instance_lock(id.instance()), volume_lock(id)]).await;
             let found = ctx.db.read_local(|tx| table::by_id(tx, id)).await?;
+            let kind = found.as_ref().map(table::Volume::instance_kind).unwrap_or_default();
             // Only instances keep their id in a move to another project.
             if found.zip(request.project.as_ref()).is_some_and(|(row, named)| row.project != *named)
             {
                 return Err(Error::not_found("Instance not found"));
             }
             if live && ctx.runtime.is_running(id.instance()) {
-                return Err(no_live_migration());
+                return Err(no_live_migration(kind));
             }
             Some(locked)
         }

@@ -8,16 +8,19 @@ use crate::app::data::download::Download;
 use crate::app::data::failed_over;
 use crate::app::data::foreign::Foreign;
 use crate::app::data::replacement::{Replaced, Replacement};
+use crate::app::instances::available_pool;
 use crate::app::instances::create::{self, Origin, build};
 use crate::app::instances::relocate::StartMoved;
 use crate::app::instances::state::{self, Stop};
 use crate::app::instances::{addresses, admission, delete, require_named, snapshots, values};
 use crate::app::model::delete_protection;
-use crate::app::model::expand::{self, Expanded, root_size};
+use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{data_lock, files_lock, instance_lock, volume_lock};
 use crate::app::model::names::{instance_url, instance_volume};
 use crate::app::model::policy::Policy;
+use crate::app::model::project_limits;
 use crate::app::model::projects::Place;
+use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::{pools, volumes};
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
@@ -106,14 +109,20 @@ pub(in crate::app) async fn replace(
     let restarted = ctx.jobs.run(ctx, "Restoring instance", [instance_lock(id)], async |outer| {
         let found = require_place(ctx, named).await?;
         check_replaceable(&found)?;
-        let (_, size) = ctx.db.read(check).await?;
+        let (_, disk) = ctx.db.read(check).await?;
         let replaced = ctx.jobs.run(ctx, "Replacing instance", objects, async |job| {
             let volume = &instance_volume(&named.project, &named.name);
             let pool =
                 pools::mounted_pool(ctx, &found.row.pool).await?.ok_or_else(pools::no_pool)?;
             let project = &named.project;
-            let root = Replaced { id: id.volume(), project, pool: &pool, volume, size };
-            let mut volumes = vec![Replacement::download(ctx, job, root, &files).await?];
+            let pool = disk.pool_for(&pool);
+            let root =
+                Replaced { id: id.volume(), project, pool: &pool, volume, size: disk.limit() };
+            let root = Replacement::download(ctx, job, root, &files).await?;
+            let quota = ctx.db.read_local(|tx| project_limits::quota(tx, project, disk.room()));
+            root.check_disk(&pool, disk, quota.await?.of_backup()).await?;
+
+            let mut volumes = vec![root];
             for (volume, files) in &attached {
                 volumes.push(volumes::offsite::download(ctx, job, volume, files).await?);
             }
@@ -188,7 +197,7 @@ fn admit(
     id: InstanceId,
     node: MemberId,
     index: &Index,
-) -> Result<(Saved, Option<u64>)> {
+) -> Result<(Saved, RootDisk)> {
     let present = Instance { node, ..expand::by_id(tx, id)?.row };
     let new = super::configuration(index)?;
     let mut config = new.config;
@@ -210,7 +219,7 @@ fn admit(
     values::check_privileges(&after.config)?;
     create::check_change(tx, who, &after)?;
     addresses::add(tx, &addresses::Holder::of(&after), &mut after.row.config, &after.devices)?;
-    Ok((saved, root_size(&after.devices)))
+    Ok((saved, RootDisk::of(&after)))
 }
 
 /// Replaces the files of a stopped instance and of its volumes, then its configuration.
@@ -261,7 +270,11 @@ impl Finish for ReplaceInstance {
             Err(error) if matches!(error.kind, Kind::Invalid | Kind::Conflict) => {
                 give_up(ctx, id, error.prefix("Only the files were restored")).await
             }
-            stored => stored.map(|()| Outcome::Complete),
+            Err(error) => Err(error),
+            Ok(()) => {
+                let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+                root_disk::finish(ctx, &available_pool(ctx, &found).await?, id).await
+            }
         }
     }
 }

@@ -22,7 +22,7 @@ use host::storage::found;
 use host::storage::volumes::block;
 use serde::Serialize;
 use shared_api::config::project::{VOLUMES, has};
-use shared_api::volumes::BLOCK;
+use shared_api::volumes::{ISO, is_disk};
 
 /// The values of an adoption that its transaction must not choose, because it may run several times.
 pub(super) struct Chosen {
@@ -172,7 +172,7 @@ async fn insert(ctx: &Context, survey: &Survey, one: &Unknown) -> Result<Option<
 async fn custom_row(one: &Unknown, chosen: &Chosen) -> Result<Volume> {
     let described = one.own_description().and_then(|it| it.config.volume.clone());
     let is_block = match &described {
-        Some(described) => described.content_type == BLOCK,
+        Some(described) => is_disk(&described.content_type),
         None if one.owner.is_some() || !one.found.has_files => false,
         None => {
             found::is_block(&one.pool, &one.found.volume).await.map_err(|it| host_error(&it))?
@@ -194,6 +194,7 @@ async fn custom_row(one: &Unknown, chosen: &Chosen) -> Result<Volume> {
         state: State::Ready,
         config: described.config,
         is_block,
+        is_iso: described.content_type == ISO,
         is_shared: false,
     })
 }

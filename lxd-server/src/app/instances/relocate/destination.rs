@@ -5,13 +5,14 @@ use crate::access::Caller;
 use crate::app::instances::{addresses, admission, change, create, identities};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::policy::Policy;
-use crate::app::model::{placement, project_limits, projects};
+use crate::app::model::{placement, project_limits, projects, root_disk};
 use crate::db::Tx;
 use crate::db::tables::instances::Instance;
 use crate::db::tables::{profiles, snapshots};
 use crate::error::{Error, Result};
 use base::id::{InstanceId, MemberId};
 use serde::{Deserialize, Serialize};
+use shared_api::config::restrictions::Subject;
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances::InstancePost;
 
@@ -60,6 +61,7 @@ pub(super) fn arrived(
     row.profiles = profiles.unwrap_or(row.profiles);
     row.config.extend(config);
     row.config.retain(|_, value| !value.is_empty());
+    root_disk::keep_record(&mut row.config, &present.row.config);
     row.devices.extend(devices);
 
     let home = projects::home(tx, &row.project)?.id;
@@ -110,12 +112,13 @@ pub(super) fn check(
         counted.row.name.clone_from(&from.name);
     } else {
         let taken = snapshots::of_instance(tx, from.id)?;
-        admission::check_snapshots(tx, who, &to.project, &to.name, &taken)?;
+        admission::check_snapshots(tx, who, &to.project, to.kind, &to.name, &taken)?;
     }
 
     create::check_settings(tx, who, &counted)?;
     check_limits(tx, present, arrived)?;
-    policy.check(|rules| rules.check_volatile(&to.name, &from.config, &to.config))?;
+    let subject = Subject::instance(to.kind, &to.name);
+    policy.check(|rules| rules.check_volatile(subject, &from.config, &to.config))?;
     identities::check_change(tx, present, arrived)?;
     placement::check_change(tx, present, arrived)?;
     admission::check_update(&policy, present, arrived)
@@ -130,11 +133,18 @@ pub(super) fn check_limits(tx: &mut Tx<'_>, present: &Expanded, arrived: &Expand
 
     let project = projects::find(tx, &row.project)?;
     if row.project == present.row.project {
-        return project_limits::check_sums(tx, &project, &present.row.name, config, devices);
+        return project_limits::check_sums(
+            tx,
+            &project,
+            row.kind,
+            &present.row.name,
+            config,
+            devices,
+        );
     }
 
-    project_limits::check_count(tx, &project)?;
-    project_limits::check_sums(tx, &project, &row.name, config, devices)
+    project_limits::check_count(tx, &project, row.kind)?;
+    project_limits::check_sums(tx, &project, row.kind, &row.name, config, devices)
 }
 
 /// Stores the settings and addresses of an instance whose row has moved. Devices get ids from `device_id` on.

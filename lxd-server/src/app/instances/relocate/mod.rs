@@ -145,7 +145,7 @@ pub async fn relocate(
             return if must_move { Err(Error::invalid(text)) } else { Ok(()) };
         }
         if request.live && ctx.runtime.is_running(row.id) {
-            return Err(no_live_migration());
+            return Err(no_live_migration(row.kind));
         }
         let source = instance_url(&project, &new.name);
         let instance = row.id;

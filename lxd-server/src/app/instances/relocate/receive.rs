@@ -7,14 +7,14 @@ use crate::app::data::original::Original;
 use crate::app::data::transfer::Purpose;
 use crate::app::instances::values::check_privileges;
 use crate::app::instances::{addresses, admission, state};
-use crate::app::model::errors::host_error;
-use crate::app::model::expand::{self, Expanded, root_size};
+use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{data_lock, instance_lock, place_lock};
 use crate::app::model::names::instance_volume;
+use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::pools::{self, mounted_pool, no_pool};
-use crate::app::volumes::check_attached;
 use crate::app::volumes::companions::{self, Arriving, Companion};
 use crate::app::volumes::substitutes::{self, Destination};
+use crate::app::volumes::{Consumer, check_attached};
 use crate::context::Context;
 use crate::db::tables::failovers;
 use crate::db::tables::instances::Instance;
@@ -26,7 +26,7 @@ use crate::jobs::{Job, Undo};
 use crate::operations::{NewOperation, Progress};
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId};
-use host::storage::volumes::{self, Claim};
+use host::storage::volumes::{Claim, Quota};
 use serde::{Deserialize, Serialize};
 use shared_api::config::usable::{Changes, changed};
 use shared_api::operations::Operation;
@@ -96,8 +96,9 @@ pub(super) async fn receive(
         arriving.push(volume.reserve(ctx, job, purpose, progress).await?);
     }
 
-    let size = root_size(&arrived.devices);
-    let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?.with_volume_size(size);
+    let disk = RootDisk::of(&arrived);
+    let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?;
+    let sized = disk.pool_for(&pool);
     let volume = instance_volume(&arrived.row.project, &new.name);
     let claim = Claim::volume(&pool, &volume).map_err(claims::error)?;
     let place = MovingData::new(new, &arrived.row);
@@ -119,15 +120,16 @@ pub(super) async fn receive(
             };
             Box::pin(arrival.activate(ctx, job)).await?;
         }
-        None => original.fetch_with(ctx, &pool, &claim, companions::fetch(ctx, &arriving)).await?,
-    }
-    if size.is_some() {
-        let limited = volumes::set_initial_size(&pool, &volume, size).await;
-        limited.map_err(|error| host_error(&error))?;
+        None => original.fetch_with(ctx, &sized, &claim, companions::fetch(ctx, &arriving)).await?,
     }
 
+    // A block disk keeps its length, even beyond its size.
+    disk.check_volume(&pool, &volume, Quota::default())?;
+    let length =
+        disk.initialize(&pool, &volume, Quota { volume: disk.limit(), project: None }).await?;
+
     reached("move: received");
-    let handover = Handover { id, new, node, volumes: &arriving };
+    let handover = Handover { id, new, node, volumes: &arriving, length };
     let device_id = new_id();
     ctx.db.write_idempotent(|tx| handover.write(tx, device_id)).await?;
     reached("move: completed");
@@ -157,13 +159,15 @@ struct Handover<'a> {
     new: &'a Move,
     node: MemberId,
     volumes: &'a [Arriving],
+    /// The length of a block disk in bytes.
+    length: Option<u64>,
 }
 
 impl Handover<'_> {
     /// Moves the rows of the instance and its volumes, and adapts the root disks of the instance and its snapshots to the
     /// new pool. Devices get ids from `device_id` on.
     fn write(&self, tx: &mut Tx<'_>, device_id: i64) -> Result<()> {
-        let Self { id, new, node, volumes } = *self;
+        let Self { id, new, node, volumes, length } = *self;
         let present = expand::by_id(tx, id)?;
         if failovers::is_pending(tx, id, new.owner)? {
             return Err(cancelled());
@@ -185,9 +189,10 @@ impl Handover<'_> {
         }
 
         destination::store(tx, device_id, &present, &arrived)?;
+        length.map_or(Ok(()), |length| root_disk::record(tx, id, length))?;
         addresses::require_after_move(tx, &present.row)?;
         volumes.iter().try_for_each(|volume| volume.take_over(tx))?;
-        check_attached(tx, node, &arrived.row.project, &arrived.devices)?;
+        check_attached(tx, Consumer::of(&arrived.row), &arrived.devices)?;
 
         for mut snapshot in snapshots::of_instance(tx, id)? {
             if !new.has_snapshots {

@@ -7,11 +7,12 @@ use crate::app::instances::state::{self, Stop};
 use crate::app::instances::{
     addresses, available_pool, change, create, identities, lock_named, task,
 };
-use crate::app::model::expand::{self, Expanded, root_size};
+use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{data_lock, files_lock};
 use crate::app::model::names::{instance_url, instance_volume};
 use crate::app::model::projects::Place;
-use crate::app::model::{delete_protection, links};
+use crate::app::model::root_disk::{self, RootDisk};
+use crate::app::model::{delete_protection, links, project_limits};
 use crate::app::volumes::substitutes::{self, Substitute};
 use crate::context::Context;
 use crate::db::tables::failovers;
@@ -59,9 +60,10 @@ pub(in crate::app::instances) async fn restore(
             let after = expand_saved(tx, vec![taken.saved.applied_to(&found.row)])?.remove(0);
             create::check_change(tx, &who, &after)?;
             let unknown = links::volumes::check_saved(tx, &found, &taken.saved, &after.devices)?;
-            Ok((taken.id, Vec::from_iter(unknown.into_iter().map(Substitute::unknown))))
+            Ok((taken.id, after, Vec::from_iter(unknown.into_iter().map(Substitute::unknown))))
         });
-        let (snapshot, unknown) = check.await?;
+        let (taken, after, unknown) = check.await?;
+        Box::pin(check_disk(&ctx, &after, &snapshot)).await?;
         substitutes::report(&progress, &name, &unknown);
 
         let is_running = ctx.runtime.is_running(id);
@@ -70,7 +72,8 @@ pub(in crate::app::instances) async fn restore(
         }
         let objects = [data_lock(id.volume()), files_lock(id)];
         let restored = ctx.jobs.run(&ctx, "Restoring snapshot", objects, async |job| {
-            job.must_finish(RestoreSnapshot { instance: id, snapshot, device: new_id() }).await
+            job.must_finish(RestoreSnapshot { instance: id, snapshot: taken, device: new_id() })
+                .await
         });
         let restored = restored.await;
         if is_running {
@@ -108,7 +111,7 @@ impl Finish for RestoreSnapshot {
             let found = expand::by_id(tx, self.instance)?;
             let Some(snapshot) = snapshots::by_id(tx, self.snapshot)? else { return Ok(None) };
             let after = expand_saved(tx, vec![snapshot.saved.applied_to(&found.row)])?.remove(0);
-            Ok(Some((found, snapshot, root_size(&after.devices))))
+            Ok(Some((found, snapshot, RootDisk::of(&after).limit())))
         });
         let Some((found, snapshot, size)) = read.await? else {
             return Ok(Outcome::Impossible(Error::not_found("InstanceSnapshot not found")));
@@ -139,7 +142,7 @@ impl Finish for RestoreSnapshot {
             store_restored(tx, self.device, row.clone())
         });
         stored.await?;
-        Ok(Outcome::Complete)
+        root_disk::finish(ctx, &pool, self.instance).await
     }
 }
 
@@ -176,6 +179,18 @@ pub(in crate::app::instances) fn store_restored(
 
     change::store(tx, device, &row)?;
     identities::update_cloud_init_id(tx, row.id, &former.config)
+}
+
+/// Checks the disk in a snapshot against the size that the restored instance has.
+async fn check_disk(ctx: &Context, restored: &Expanded, snapshot: &str) -> Result<()> {
+    let row = &restored.row;
+    let disk = RootDisk::of(restored);
+    let quota =
+        ctx.db.read_local(|tx| project_limits::quota(tx, &row.project, disk.room())).await?;
+
+    let pool = available_pool(ctx, restored).await?;
+    let volume = instance_volume(&row.project, &row.name);
+    disk.check_snapshot(&pool, &volume, snapshot, quota.of_backup()).await
 }
 
 /// Gives a restored instance its present protection. Keys that its restored profiles do not supply become its own.

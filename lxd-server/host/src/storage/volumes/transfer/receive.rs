@@ -199,8 +199,8 @@ impl<'a> Incoming<'a> {
 
         let horizon = Horizon::now();
         self.driver.copy_volume(&volume.path(&self.pool.path()), path).await?;
-        if let Kind::Btrfs = self.driver {
-            // The copy has inherited the limit, but snapshots may be larger.
+        if let Kind::Btrfs | Kind::Managed(_) = self.driver {
+            // The copy has inherited the limit, but the original and its snapshots may be larger.
             self.driver.limit_volume(self.pool, path, None).await?;
         }
         Ok(horizon)
