@@ -60,6 +60,20 @@ pub(super) async fn apply_changed(
     Ok(())
 }
 
+/// Enlarges the disk of a starting machine whose member has missed a change of the size. A failure, as without a quorum,
+/// does not prevent the start.
+pub(super) async fn grow_disk(ctx: &Context, found: &Expanded) {
+    if !RootDisk::of(found).has_to_grow() {
+        return;
+    }
+
+    let grown = async { root_disk::apply(ctx, &available_pool(ctx, found).await?, found).await };
+    if let Err(error) = Box::pin(grown).await {
+        let instance = &found.row.name;
+        tracing::warn!(instance, "Could not apply the size of a root disk: {}", error.chain());
+    }
+}
+
 /// Reserves the names of the interfaces of an instance, announces its names and fixed addresses in its networks, and
 /// sets its firewall rules and logical ports. `changed` has the names of the devices that are new or different.
 pub(super) async fn prepare_networks(

@@ -269,6 +269,7 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     require_root_disk(ctx, &found).await?;
     reconnect::volumes(ctx, &found).await?;
     recovery::require_no_successor(ctx, &found.row).await?;
+    apply::grow_disk(ctx, &found).await;
     let (found, _volumes) = volumes::attach(ctx, found).await?;
     let on_host = on_host(ctx, &found)?;
     ctx.runtime.prepare(&on_host).await.map_err(|error| host_error(&error))?;

@@ -74,6 +74,11 @@ impl RootDisk {
         self.recorded.filter(|length| self.is_below(*length)).or(self.size)
     }
 
+    /// Returns whether a block disk may be shorter than its `size`.
+    pub(in crate::app) fn has_to_grow(self) -> bool {
+        self.is_block && self.size > self.recorded
+    }
+
     /// Returns the pool in which new file systems have room for the volume.
     pub(in crate::app) fn pool_for(self, pool: &Pool) -> Pool {
         let default = || self.is_block.then(|| block::capacity(block::default_size(pool)));

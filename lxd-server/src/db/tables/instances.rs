@@ -245,7 +245,7 @@ pub fn has_row(tx: &mut Tx<'_>, project: &str, name: &str) -> Result<bool> {
     Ok(id.is_some())
 }
 
-/// Returns the number of instances of a project, in every state.
+/// Returns the number of instances of a project, in every state, and of one type or of all.
 pub fn count(tx: &mut Tx<'_>, project: ProjectId, kind: Option<InstanceKind>) -> Result<u64> {
     let query = "SELECT count(*) FROM instances WHERE project_id = ? AND type = coalesce(?, type)";
     let query = sqlx::query_scalar(query).bind(project).bind(kind.map(|kind| kind as i64));
