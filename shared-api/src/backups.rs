@@ -106,6 +106,9 @@ pub struct Index {
     /// The ids of the custom volumes of an instance, by the names of its disks. LXD and earlier releases ignore this field.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub volume_ids: BTreeMap<String, i64>,
+    /// The length of a virtual machine's root disk. LXD neither writes nor reads this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_bytes: Option<u64>,
 }
 
 /// The configuration in a backup, which is also the file `backup.yaml` of each volume.

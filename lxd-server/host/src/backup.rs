@@ -1,6 +1,7 @@
 //! Files of backups, in LXD's format: `backup/index.yaml`, a directory for the instance or custom volume and one for each
-//! snapshot.
+//! snapshot. Each directory of a virtual machine is followed by its raw disk.
 
+mod machine;
 pub mod proxmox;
 
 use std::collections::HashMap;
@@ -10,6 +11,7 @@ use std::{fs, io};
 
 use futures::Stream;
 use shared_api::backups::{Compression, Config, Index};
+use shared_api::instances::InstanceKind;
 use shared_api::volumes::is_disk;
 use tokio::process::ChildStdout;
 use tokio_util::bytes::Bytes;
@@ -23,6 +25,9 @@ use base::limits;
 
 /// The configuration, which LXD also expects in each volume of an instance.
 const CONFIG: &str = "backup.yaml";
+
+/// The end of the name of a raw disk.
+const DISK_SUFFIX: &str = ".img";
 
 /// The kind of a backup of a custom volume.
 pub const CUSTOM: &str = "custom";
@@ -38,7 +43,9 @@ pub struct Contents {
 /// The kind of volume in a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
+    /// A container.
     Instance,
+    Machine,
     /// A custom volume with files.
     Files,
     /// A custom block volume.
@@ -154,11 +161,21 @@ impl Parts {
 
         let Self { reader, layout, current, .. } = self;
         let is_wanted = |name: &[u8]| is_in(name, current);
-        if *layout != Layout::Instance {
-            return reader.extract(tar::extract_directory(current, into), is_wanted, rooms).await;
-        }
+        let keep = match layout {
+            Layout::Instance => keep_container_files,
+            Layout::Machine => machine::keep_files,
+            Layout::Files | Layout::Block => {
+                return reader
+                    .extract(tar::extract_directory(current, into), is_wanted, rooms)
+                    .await;
+            }
+        };
+
         reader.extract(tar::extract(into), is_wanted, rooms).await?;
-        move_up(current, into)
+        keep(&find_directory(into, current)?, into)?;
+
+        let rest = into.join("backup");
+        fs::remove_dir_all(&rest).map_err(Error::file("delete", &rest))
     }
 
     /// Passes the data of the present part of a block volume to `write`. An error of `write` takes precedence.
@@ -172,7 +189,7 @@ impl Parts {
         let Self { reader, current, .. } = self;
         // Zeros need no space, so the writer counts the bytes.
         let mut rooms = [Room::new("a block volume", u64::MAX).with_files(1)];
-        let is_wanted = |name: &[u8]| is_in(name, current);
+        let is_wanted = |name: &[u8]| name == current.as_bytes();
         let (written, read) =
             tokio::join!(write(output), reader.feed(tar, input, is_wanted, &mut rooms));
         written.and(read.map_err(E::from))
@@ -192,9 +209,11 @@ impl Layout {
         match (self, snapshot) {
             (Self::Instance, None) => "backup/container".to_owned(),
             (Self::Instance, Some(name)) => format!("backup/snapshots/{name}"),
+            (Self::Machine, None) => "backup/virtual-machine".to_owned(),
+            (Self::Machine, Some(name)) => format!("backup/virtual-machine-snapshots/{name}"),
             (Self::Files, None) => "backup/volume".to_owned(),
             (Self::Files, Some(name)) => format!("backup/volume-snapshots/{name}"),
-            (Self::Block, _) => Self::Files.path(snapshot) + ".img",
+            (Self::Block, _) => Self::Files.path(snapshot) + DISK_SUFFIX,
         }
     }
 }
@@ -204,24 +223,33 @@ fn is_in(name: &[u8], part: &str) -> bool {
     name.strip_prefix(part.as_bytes()).is_some_and(|rest| matches!(rest, [] | [b'/', ..]))
 }
 
-/// Moves the files of an instance from their directory in the archive to the root of its volume.
-fn move_up(name: &str, volume: &Path) -> Result<(), Error> {
+/// Returns the place of a directory that was extracted into `root`, unless the way to it has a link.
+fn find_directory(root: &Path, name: &str) -> Result<PathBuf, Error> {
     // The option --strip-components would allow absolute paths.
-    let mut folder = volume.to_owned();
+    let mut folder = root.to_owned();
     for part in name.split('/') {
         folder.push(part);
         if !fs::symlink_metadata(&folder).is_ok_and(|found| found.is_dir()) {
             return Err(Error::InvalidPart(name.into()));
         }
     }
-    for part in ["metadata.yaml", "rootfs", "templates"] {
-        let path = folder.join(part);
-        if fs::symlink_metadata(&path).is_ok() {
-            fs::rename(&path, volume.join(part)).map_err(Error::file("move", &path))?;
+    Ok(folder)
+}
+
+fn keep_container_files(folder: &Path, volume: &Path) -> Result<(), Error> {
+    move_up(folder, volume, |name| matches!(name, "metadata.yaml" | "rootfs" | "templates"))
+}
+
+/// Moves some files of an instance from their directory in the archive to the root of its volume.
+fn move_up(folder: &Path, volume: &Path, is_kept: fn(&str) -> bool) -> Result<(), Error> {
+    for entry in fs::read_dir(folder).map_err(Error::file("read", folder))? {
+        let name = entry.map_err(Error::file("read", folder))?.file_name();
+        if name.to_str().is_some_and(is_kept) {
+            let path = folder.join(&name);
+            fs::rename(&path, volume.join(name)).map_err(Error::file("move", &path))?;
         }
     }
-    let rest = volume.join("backup");
-    fs::remove_dir_all(&rest).map_err(Error::file("delete", &rest))
+    Ok(())
 }
 
 /// Returns an archive with the contents, and writes their configuration to `directory`.
@@ -233,6 +261,9 @@ fn archive(contents: &Contents, directory: &Path) -> Result<Archive, Error> {
     let is_custom = contents.index.kind == CUSTOM;
     let described = contents.index.config.as_ref().and_then(|config| config.volume.as_ref());
     let is_block = described.is_some_and(|volume| is_disk(&volume.content_type));
+    let has_disk = contents.index.kind.parse().is_ok_and(InstanceKind::has_block_disks);
+    let layout = if has_disk { Layout::Machine } else { Layout::Instance };
+
     for (number, (volume, snapshot)) in contents.volumes.iter().zip(snapshots).enumerate() {
         if is_custom {
             let snapshot = snapshot.map(String::as_str);
@@ -244,9 +275,12 @@ fn archive(contents: &Contents, directory: &Path) -> Result<Archive, Error> {
         }
         let file = directory.join(format!("{number}.yaml"));
         write_yaml(&file, &config(&contents.index, snapshot))?;
-        let name = Layout::Instance.path(snapshot.map(String::as_str));
+        let name = layout.path(snapshot.map(String::as_str));
         archive = archive.without(&volume.join(CONFIG)).add(volume, &name);
         archive = archive.add(&file, &format!("{name}/{CONFIG}"));
+        if has_disk {
+            archive = archive.add_separately(&volume.join(block::FILE), &(name + DISK_SUFFIX));
+        }
     }
     Ok(archive)
 }

@@ -98,8 +98,10 @@ impl LxdDirectory {
     }
 }
 
-/// Returns whether a container of LXD runs on this host, by the socket of its monitor. `name` is that of its volume.
+/// Returns whether an instance of LXD runs on this host, by the socket of its monitor. `name` is that of its volume.
 pub fn is_running(name: &str) -> bool {
     let sockets = fs::read("/proc/net/unix").unwrap_or_default();
-    String::from_utf8_lossy(&sockets).contains(&format!("/containers/{name}/command"))
+    let sockets = String::from_utf8_lossy(&sockets);
+    sockets.contains(&format!("/containers/{name}/command"))
+        || sockets.contains(&format!("/{name}/qemu.monitor"))
 }

@@ -99,6 +99,12 @@ impl Archive {
         Self { tar: self.tar.arg(format!("--exclude={}", path.display())), ..self }
     }
 
+    /// Adds a file with an absolute path under this name, instead of as a part of its directory.
+    pub(super) fn add_separately(self, path: &Path, name: &str) -> Self {
+        // In another spelling, the path matches neither its exclusion nor the renaming of its directory.
+        self.without(path).add(format!("/.{}", path.display()).as_ref(), name)
+    }
+
     /// Writes the archive to a new file.
     pub(super) async fn write(self, path: &Path, compression: &Compression) -> Result<(), Error> {
         self.write_to(File::create(path).map_err(Error::file("create", path))?, compression).await

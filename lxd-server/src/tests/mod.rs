@@ -21,6 +21,7 @@ mod instances;
 mod interface_names;
 mod last_copies;
 mod links;
+mod machine_exports;
 mod machine_images;
 mod machine_sizes;
 mod many_instances;

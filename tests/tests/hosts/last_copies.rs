@@ -49,7 +49,7 @@ fn replicas_that_are_newer_than_a_restored_database_are_kept_and_adopted() -> Re
     fails(holder, "lxc protect failover early --yes", &["stays down"])?;
 
     let printed = holder.lxd(&["recover"], KNOWN)?;
-    ensure!(printed.contains("as container \"early-replica\""), "{printed}");
+    ensure!(printed.contains("as instance \"early-replica\""), "{printed}");
     run(
         holder,
         "lxc cluster remove --force --yes node2; lxc start early-replica late

@@ -63,7 +63,9 @@ pub enum Error {
     #[error("{0}; install the program on the member, or decompress the file first")]
     NoDecompressor(Failed),
     /// The file has the format VMA.
-    #[error("The file contains a virtual machine of Proxmox (.vma); only containers are supported")]
+    #[error(
+        "The file contains a virtual machine of Proxmox (.vma); extract its disk with \"vma extract\", and run: lxc import DISK NAME"
+    )]
     VirtualMachine,
     /// The first file has no metadata.
     #[error("Metadata tarball is missing metadata.yaml")]
@@ -122,6 +124,9 @@ pub enum Error {
     /// Other files are between those of a volume or snapshot in a backup.
     #[error("The files of {0:?} are not consecutive in the backup")]
     Scattered(String),
+    /// The disk of a virtual machine is not at its place in a backup.
+    #[error("The disk {0:?} is missing in the backup, or does not directly follow its directory")]
+    MisplacedDisk(String),
     /// The operation was cancelled.
     #[error("The operation was cancelled")]
     Cancelled,

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::state::ACCESSES;
-use super::volumes::{Volume, block, is_temporary};
+use super::volumes::{Volume, block, disk_length, is_temporary};
 use super::{Error, Pool, driver};
 
 /// The data under the name of a volume.
@@ -51,6 +51,12 @@ pub async fn is_block(pool: &Pool, volume: &Volume) -> Result<bool, Error> {
         Ok(is_disk && entries.next().is_none())
     });
     read.await
+}
+
+/// Returns the length of the disk in the volume of an instance, if it has the contents of a virtual machine.
+pub async fn machine_disk(pool: &Pool, volume: &Volume) -> Result<Option<u64>, Error> {
+    let path = volume.path(&pool.path());
+    ACCESSES.with(pool, move |_, ()| Ok(disk_length(&path))).await
 }
 
 /// Returns the names of the pools in the daemon's directory for which `is_known` is false. These are the directories with

@@ -203,6 +203,17 @@ pub enum Error {
     /// A backup does not match its description.
     #[error("The data of the block volume in the backup is missing, or exceeds its key \"size\"")]
     InvalidBlock,
+    /// The data for a virtual machine is not that of one.
+    #[error("The disk of the virtual machine is missing, empty or not a regular file")]
+    NoDisk,
+    /// The data for a container is that of a virtual machine.
+    #[error("A container cannot use the disk of a virtual machine")]
+    UnexpectedDisk,
+    /// The disk in a backup or a copy is longer than these bytes.
+    #[error(
+        "The disk of the virtual machine exceeds the \"size\" of its root disk device ({0} bytes)"
+    )]
+    DiskExceedsSize(u64),
     /// The name of a new volume or snapshot has data in the pool.
     #[error(
         "The storage pool has data at {0:?} that the database does not list; run \"lxd recover\" on this member to adopt it"

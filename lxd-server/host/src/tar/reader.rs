@@ -54,6 +54,7 @@ struct Entry {
     name: Vec<u8>,
     /// The bytes of the data, without holes and padding.
     size: u64,
+    is_sparse: bool,
 }
 
 impl<P: AsRef<Path> + ?Sized> From<&P> for Source {
@@ -108,6 +109,11 @@ impl Reader {
     /// Returns the name of the next entry, or `None` at the end.
     pub(crate) fn name(&self) -> Option<&[u8]> {
         self.next.as_ref().map(|entry| &entry.name[..])
+    }
+
+    /// Returns the length of the next entry, or `None` if it is stored without its holes.
+    pub(crate) fn dense_length(&self) -> Option<u64> {
+        self.next.as_ref().filter(|entry| !entry.is_sparse).map(|entry| entry.size)
     }
 
     /// Skips the next entry.
@@ -240,8 +246,9 @@ impl Reader {
         }
         // Links, devices and directories have no data, whatever their size says.
         let size = if b"123456".contains(&header.kind) { 0 } else { size.unwrap_or(header.size) };
+        let is_sparse = header.kind == b'S' || names[0].is_some();
         let name = names.into_iter().flatten().next().unwrap_or(header.name);
-        Ok(Some(Entry { headers, name, size }))
+        Ok(Some(Entry { headers, name, size, is_sparse }))
     }
 
     /// Adds bytes to the headers of an entry, and returns them.

@@ -103,8 +103,12 @@ fn restored_instances_equal_their_originals() {
             let stored =
                 store(&repository, &[tree("instance", fixture.root())], None).await.unwrap();
             assert_eq!(stored.problems, [""; 0]);
-            let saved =
-                Saved { repository: repository.clone(), id: stored.id, tree: "instance".into() };
+            let saved = Saved {
+                repository: repository.clone(),
+                id: stored.id,
+                tree: "instance".into(),
+                disk_bytes: None,
+            };
             let problems = restore(&saved, &pool, &volume("c2"), Quota::default()).await.unwrap();
             let copy = volume("c2").path(&pool.path());
             fixture.compare(kept(&pool, &pool), &fixture.root(), &copy);
@@ -129,7 +133,7 @@ fn one_volume_is_restored_with_more_holes_than_the_pool_has_space() {
         let other = tree("volumes/pool/other", fill(&pool, &second, "echo unwanted >file").await);
         let trees = [other, tree(&name, fill(&pool, &first, files).await)];
         let id = store(&repository, &trees, None).await.unwrap().id;
-        let saved = Saved { repository, id, tree: name.into() };
+        let saved = Saved { repository, id, tree: name.into(), disk_bytes: None };
 
         let small = Quota { volume: Some(4096), project: None };
         let error = restore(&saved, &pool, &copy, small).await.unwrap_err().to_string();
@@ -157,7 +161,7 @@ fn damaged_data_fails_a_restore() {
         let id = store(&repository, &trees, None).await.unwrap().id;
         let damage = "dd if=/dev/zero of=$(ls -S repository/data/*/* | head -1) seek=500 count=1 conv=notrunc";
         script(&sandbox, damage);
-        let saved = Saved { repository, id, tree: "instance".into() };
+        let saved = Saved { repository, id, tree: "instance".into(), disk_bytes: None };
         let name = volume("c1");
         let error = restore(&saved, &pool, &name, Quota::default()).await.unwrap_err().to_string();
         assert!(error.starts_with("Failed to restore /instance/file"), "{error}");

@@ -138,8 +138,14 @@ impl Offer {
 
     /// Returns the offer of the sender, which must be of this kind of backup.
     pub(in crate::app) async fn receive(link: &Link, kind: &str) -> Result<Self> {
+        Self::receive_one_of(link, &[kind]).await
+    }
+
+    /// Like [`Self::receive`], for a receiver that accepts several kinds.
+    pub(in crate::app) async fn receive_one_of(link: &Link, kinds: &[&str]) -> Result<Self> {
         let offer: Self = link.receive().await?;
-        if offer.index.kind != kind {
+        if !kinds.contains(&offer.index.kind.as_str()) {
+            let kind = kinds.join("\" or \"");
             let text = format_args!("The other server does not send a volume of type \"{kind}\"");
             return Err(Error::invalid(text));
         }
@@ -147,7 +153,7 @@ impl Offer {
         backup::check_index(&offer.index).map_err(|error| host_error(&error))?;
         let mut names = HashSet::new();
         let is_unique = offer.index.config.iter().all(|config| match config.container {
-            Some(_) if kind != backup::CUSTOM => {
+            Some(_) if offer.index.kind != backup::CUSTOM => {
                 config.snapshots.iter().all(|one| names.insert(one.name.clone()))
             }
             _ => config.volume_snapshots.iter().all(|one| names.insert(one.name.clone())),

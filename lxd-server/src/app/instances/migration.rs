@@ -1,6 +1,6 @@
 //! Instances that are sent to other clusters and received from them, with the protocol of `data/migration.rs`.
 
-use super::backups::{self, Restored};
+use super::backups::{self, Restored, disk};
 use super::create::{Draft, build};
 use super::origin::Origin;
 use super::{available_pool, identities, lock_named, refresh, snapshots, state, task};
@@ -24,7 +24,7 @@ use shared_api::backups::Overrides;
 use shared_api::config::instance::APPLY_TEMPLATE;
 use shared_api::config::interface_names;
 use shared_api::instances::identity::remove_own_keys;
-use shared_api::instances::{InstancePost, InstancePut, InstancesPost};
+use shared_api::instances::{InstanceKind, InstancePost, InstancePut, InstancesPost};
 use shared_api::migration::Peer;
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
@@ -81,9 +81,7 @@ pub fn receive_migration(
     place: Place<'_>,
     mut request: InstancesPost,
 ) -> Result<Operation> {
-    if request.kind == "virtual-machine" {
-        return Err(Error::invalid("Virtual machines are not supported"));
-    }
+    let _: InstanceKind = request.kind.parse().map_err(Error::invalid)?;
     let _: InstanceName = request.name.parse().map_err(Error::invalid)?;
     let sender = request.source.sender().map_err(Error::invalid)?;
     backups::forget_host(&mut request.instance.config);
@@ -113,14 +111,17 @@ async fn send(ctx: Context, link: Link, named: Instance, offered: Offered) -> Re
 
     let has_snapshots = matches!(offered, Offered::WithSnapshots);
     let pool = available_pool(&ctx, &found).await?;
-    let index = backups::index(&ctx, &found, &pool.driver, !has_snapshots).await?;
+    let mut index = backups::index(&ctx, &found, &pool.driver, !has_snapshots).await?;
     let contents = if let Offered::Snapshot(name) = offered { Some(name) } else { None };
+    // The disk of a snapshot can have another length.
+    index.disk_bytes = index.disk_bytes.filter(|_| contents.is_none());
+
     let offer = Offer { id: named.id.volume(), index, has_snapshots };
     Box::pin(offer.send(&ctx, &link, contents)).await
 }
 
 async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
-    let offer = Offer::receive(link, "container").await?;
+    let offer = receive_offer(link, draft).await?;
     let original = backups::configuration(&offer.index)?;
     backups::check_changes(&original, &draft.request.instance)?;
     // Other clients leave out all volatile keys.
@@ -129,6 +130,7 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     for (key, name) in names {
         draft.request.instance.config.entry(key).or_insert(name);
     }
+    disk::add_length(&mut draft.request.instance.config, &offer.index);
 
     let source = &draft.request.source;
     let has_snapshots = offer.has_snapshots && !source.instance_only && !source.container_only;
@@ -150,24 +152,41 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     }
 
     if let Some(copy) = copy {
+        backups::offsite::require_same_type(&copy, &offer.index)?;
         let (_locked, found) = link.unless_closed(lock_named(ctx, &copy)).await??;
         let size = RootDisk::of(&found).room();
         let quota = ctx.db.read(|tx| project_limits::quota(tx, &copy.project, size)).await?;
-        let sizes = Limits { quota: quota.of_backup(), block_bytes: None };
+        let sizes = Limits {
+            quota: quota.of_backup(),
+            block_bytes: disk::limit(copy.kind, offer.index.disk_bytes),
+        };
         let supplier = Supplier::Server { link: link.clone(), snapshots, sizes };
         return Box::pin(refresh::replace(ctx, &draft.who, &copy, has_snapshots, supplier)).await;
     }
 
     let found = Box::pin(backups::find_substitutes(ctx, draft, &offer.index, &changes)).await?;
+    let disk_bytes = disk::limit_of(ctx, draft).await?;
     let data = Foreign::Server(link.clone());
     let template_event = is_new.then(|| "copy".to_owned());
-    let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event }));
+    let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event, disk_bytes }));
     Box::pin(build(ctx, draft, &origin)).await?;
     substitutes::report(link.progress(), &draft.name, &found);
 
     let url = instance_url(&draft.project, &draft.name);
     ctx.events.lifecycle_in(&draft.project, "instance-created", url, &draft.who, None);
     Ok(())
+}
+
+/// Returns the offer of the sender. A request without a type, such as that for a snapshot, gets the offered one.
+async fn receive_offer(link: &Link, draft: &mut Draft) -> Result<Offer> {
+    if !draft.request.kind.is_empty() {
+        return Offer::receive(link, &draft.request.kind).await;
+    }
+
+    let kinds = [InstanceKind::Container, InstanceKind::VirtualMachine].map(InstanceKind::name);
+    let offer = Offer::receive_one_of(link, &kinds).await?;
+    draft.request.kind.clone_from(&offer.index.kind);
+    Ok(offer)
 }
 
 /// Returns whether the new instance takes the place of the original. Clients only pass on the UUID then.

@@ -64,7 +64,11 @@ impl Origin {
             }
             Self::Backup(backup) => {
                 let parts = parts(backup.snapshots.iter().map(|snapshot| &snapshot.name), None);
-                let parts = parts.into_iter().map(|snapshot| Part { snapshot, ..Part::default() });
+                let parts = parts.into_iter().map(|snapshot| Part {
+                    snapshot,
+                    block_bytes: backup.disk_bytes,
+                    ..Part::default()
+                });
                 let parts = Vec::from_iter(parts);
                 return backup.data.restore(pool, claim, &parts, quota, id).await;
             }

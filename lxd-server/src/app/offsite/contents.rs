@@ -215,7 +215,8 @@ impl Contents {
         self.manifest.was_running = ctx.runtime.is_running(found.row.id);
 
         for (name, pool, source) in device::volumes(&found.devices) {
-            let path = device::get(&found.devices[name], "path").unwrap_or_default();
+            // Block and ISO volumes have no path.
+            let Some(path) = device::get(&found.devices[name], "path") else { continue };
             self.mounts.insert(path.to_owned(), format!("{pool}/{source}"));
         }
 

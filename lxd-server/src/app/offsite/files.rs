@@ -8,6 +8,7 @@ use crate::access::Caller;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind as ErrorKind, Result};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
+use shared_api::instances::InstanceKind;
 use shared_api::offsite::{Backup, File, FileKind, FilesPost, Kind};
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -116,6 +117,14 @@ impl Located {
     async fn list(&self, ctx: &Context, is_recursive: bool) -> Result<Vec<File>> {
         let listed = self.access.repository.list(&self.backup.id, &self.stored, is_recursive).await;
         let listed = check::observe(ctx, &self.access, &self.backup, listed).await;
+        if listed.as_ref().is_err_and(|error| self.access.error(error).kind == ErrorKind::NotFound)
+            && Box::pin(self.is_inside_disk()).await
+        {
+            return Err(Error::invalid(
+                "The files in the disk of a virtual machine cannot be read from its backup; restore it under another name",
+            ));
+        }
+
         listed.map_err(|error| match self.access.error(&error) {
             error if error.kind != ErrorKind::NotFound => error,
             _ if self.stored == format!("/{DATABASE}") => {
@@ -123,6 +132,16 @@ impl Located {
             }
             _ => Error::not_found(format_args!("The backup has no file {:?}", self.named)),
         })
+    }
+
+    /// Returns whether the path is in the root disk of a virtual machine.
+    async fn is_inside_disk(&self) -> bool {
+        if !self.stored.starts_with(&format!("/{INSTANCE}/")) {
+            return false;
+        }
+
+        let index = self.access.manifest(&self.backup).await.ok().and_then(|found| found.instance);
+        index.is_some_and(|index| index.kind.parse().is_ok_and(InstanceKind::has_block_disks))
     }
 }
 

@@ -10,7 +10,6 @@ use crate::error::{Error, Result};
 use serde_json::Value;
 use shared_api::config::{acl, device, effect, instance, network, pool};
 use shared_api::config::{ovn, peer, project, server, volume, zone};
-use shared_api::instances::InstanceKind;
 use shared_api::instances::identity;
 use shared_api::networks::NetworkPeer;
 use shared_api::paths;
@@ -74,9 +73,6 @@ fn check_type(object: &Object) -> Result<()> {
     let has_source = object.parts.values().any(|keys| keys.contains_key("source"));
     Err(Error::invalid(match object.kind {
         _ if object.state != State::Ready => "LXD has not completed its creation",
-        Kind::Instance if object.text("type") != "container" => {
-            "Virtual machines are not supported"
-        }
         Kind::Zone if !object.project.is_empty() => {
             "It is only supported in the project \"default\""
         }
@@ -213,7 +209,7 @@ fn first_error(object: &Object, future: &Objects) -> Option<String> {
             .and_then(|()| effect::check_syscalls(config)),
         Kind::Instance => instance::validate(config)
             .and_then(|()| device::validate(devices))
-            .and_then(|()| effect::check(InstanceKind::Container, config, devices))
+            .and_then(|()| effect::check(object.instance_kind(), config, devices))
             .and_then(|()| {
                 device::networks(devices).try_for_each(|(nic, network)| {
                     let id = objects::scoped_id(Kind::Network, &object.project, network, future);

@@ -7,7 +7,7 @@ use crate::error::{Error, ErrorContext, Result};
 use base::clock;
 use host::backup::{self, CUSTOM, Contents};
 use host::lxd_directory::{self, LxdDirectory};
-use host::storage::volumes::Volume;
+use host::storage::volumes::{Volume, block, disk_length};
 use host::{facts, image};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -25,6 +25,8 @@ pub(super) const ORIGIN: &str = "user.imported_from";
 const OWNERS: &str = "volatile.last_state.idmap";
 /// The key of an instance whose templates have not been applied yet.
 const TEMPLATES: &str = "volatile.apply_template";
+/// The directories of LXD's pools with virtual machines and with their snapshots.
+const MACHINE_FOLDERS: [&str; 2] = ["virtual-machines", "virtual-machines-snapshots"];
 
 /// The files of a stopped LXD.
 pub(super) struct Files {
@@ -77,7 +79,11 @@ impl Files {
             if !path.is_dir() {
                 return Err(Error::not_found(format_args!("{} is missing", path.display())));
             }
-            if object.kind == Kind::Instance {
+            if object.instance_kind().has_block_disks() {
+                let disk = path.join(block::FILE);
+                let missing = || Error::not_found(format_args!("{} is missing", disk.display()));
+                disk_length(&path).ok_or_else(missing)?;
+            } else if object.kind == Kind::Instance {
                 image::check(&path).context(format_args!("use {}", path.display()))?;
             }
         }
@@ -87,7 +93,11 @@ impl Files {
 
     /// Creates an instance or storage volume with its snapshots.
     pub(super) async fn upload(&self, client: &Client, object: &Object) -> Result<()> {
-        let contents = Contents { index: index(object)?, volumes: self.directories(object)? };
+        let volumes = self.directories(object)?;
+        let own = volumes.last().filter(|_| object.kind == Kind::Instance);
+        let index = Index { disk_bytes: own.and_then(|path| disk_length(path)), ..index(object)? };
+
+        let contents = Contents { index, volumes };
         let archive = backup::stream(&contents, &self.directory.scratch);
         let [collection, _] = objects::urls(object);
         let body = reqwest::Body::wrap_stream(archive.context("read the files")?);
@@ -99,13 +109,19 @@ impl Files {
         let pool = self.pools.get(&object.parent).context("find its storage pool")?;
         let pool = pool.as_ref().map_err(ToString::to_string);
         let pool = pool.context(format_args!("read the storage pool \"{}\"", object.parent))?;
-        let volume = volume(object);
-        let snapshot = |snapshot: &Object| volume.snapshots_path(pool).join(&snapshot.name);
-        Ok(object.snapshots.iter().map(snapshot).chain([volume.path(pool)]).collect())
+
+        let [own, snapshots] = match volume(object) {
+            Volume::Instance(name) if object.instance_kind().has_block_disks() => {
+                MACHINE_FOLDERS.map(|folder| pool.join(folder).join(&name))
+            }
+            volume => [volume.path(pool), volume.snapshots_path(pool)],
+        };
+        let snapshot = |snapshot: &Object| snapshots.join(&snapshot.name);
+        Ok(object.snapshots.iter().map(snapshot).chain([own]).collect())
     }
 }
 
-/// Returns the volume of an object. The pools of this daemon have the layout of LXD's.
+/// Returns the volume of an object. The pools of this daemon have the layout of LXD's, except for machines.
 fn volume(object: &Object) -> Volume {
     match object.kind {
         Kind::Instance => names::instance_volume(&object.project, &object.name),
@@ -138,7 +154,7 @@ fn index(object: &Object) -> Result<Index> {
         if let Some(event) = object.config.get(TEMPLATES) {
             container["config"][TEMPLATES] = json!(event);
         }
-        ("container", json!({"container": container, "snapshots": snapshots}))
+        (object.instance_kind().name(), json!({"container": container, "snapshots": snapshots}))
     };
     Ok(Index {
         name: object.name.clone(),

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use shared_api::config::ovn::UPLINK;
 use shared_api::config::{Devices, Map};
+use shared_api::instances::InstanceKind;
 use sqlx::AssertSqlSafe;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -125,6 +126,11 @@ impl Object {
     /// Returns a field that is a string.
     pub fn text(&self, field: &str) -> &str {
         self.fields[field].as_str().unwrap_or_default()
+    }
+
+    /// Returns the type of an instance.
+    pub fn instance_kind(&self) -> InstanceKind {
+        self.text("type").parse().unwrap_or_default()
     }
 
     /// Returns a field that is a list of names.

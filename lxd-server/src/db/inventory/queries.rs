@@ -209,10 +209,11 @@ fn instances(schema: Schema) -> Query {
         Schema::Lxd => {
             let dates = [date("created_at", "creation_date"), date("expires_at", "expiry_date")];
             let keys = with_devices("instances_snapshots", "instance_snapshot");
+            // The volumes of containers have the type 0, and those of virtual machines 3.
             format!(
                 "{}, 'parent', coalesce((SELECT p.name FROM storage_volumes v
                     JOIN storage_pools p ON p.id = storage_pool_id
-                    WHERE v.type = 0 AND v.project_id = o.project_id AND v.name = o.name), '')",
+                    WHERE v.type = iif(o.type = 0, 0, 3) AND v.project_id = o.project_id AND v.name = o.name), '')",
                 snapshots("instances", "instance", &dates.join(", "), &keys)
             )
         }

@@ -15,14 +15,16 @@ use crate::error::{ErrorContext, Result};
 use base::id::TemporaryId;
 use host::backup::Contents;
 use host::instance;
+use host::storage::volumes::disk_length;
 use shared_api::backups::{Compression, Config, Index, InstanceBackupsPost};
 use shared_api::config::Map;
 use shared_api::config::instance::{APPLY_TEMPLATE, PARTLY_RESTORED, remove_state_keys};
 use shared_api::instances::NEVER;
+use shared_api::instances::identity::DISK_SIZE;
 use shared_api::operations::Operation;
 use shared_api::profiles::Profile;
 use shared_api::storage::Pool;
-use shared_api::volumes::{FILESYSTEM, Volume, VolumeSnapshot};
+use shared_api::volumes::{BLOCK, FILESYSTEM, Volume, VolumeSnapshot};
 use uuid::Uuid;
 
 /// Creates a backup of an instance of this member.
@@ -107,7 +109,7 @@ async fn write(
 
 /// Removes the keys that LXD rejects. The restored instance uses its name as the id for cloud-init unless that is a UUID.
 fn remove_foreign_keys(config: &mut Map) {
-    config.retain(|key, _| !is_address(key) && key != PARTLY_RESTORED);
+    config.retain(|key, _| !is_address(key) && key != PARTLY_RESTORED && key != DISK_SIZE);
     config.retain(|key, id| key != identities::CLOUD_INIT_ID || Uuid::try_parse(id).is_ok());
 }
 
@@ -134,10 +136,14 @@ pub(in crate::app) async fn index(
     let mut snapshots = shown.snapshots.unwrap_or_default();
     snapshots.retain(|_| !instance_only);
     let mut container = shown.instance;
-    // LXD changes the owners of the files if they differ from those that an instance needs.
     let on_host = on_host(ctx, found)?;
-    let owners = instance::owners(&on_host).map_err(|error| host_error(&error))?;
-    container.config.insert("volatile.last_state.idmap".to_owned(), owners);
+    let has_disk = row.kind.has_block_disks();
+    if !has_disk {
+        // LXD changes the owners of the files if they differ from those that an instance needs.
+        let owners = instance::owners(&on_host).map_err(|error| host_error(&error))?;
+        container.config.insert("volatile.last_state.idmap".to_owned(), owners);
+    }
+
     let id = identities::cloud_init_id(&container.expanded_config);
     container.config.insert(identities::CLOUD_INIT_ID.to_owned(), id);
     let addresses =
@@ -145,6 +151,11 @@ pub(in crate::app) async fn index(
     let configs = snapshots.iter_mut().map(|snapshot| &mut snapshot.config);
     configs.chain([&mut container.config]).for_each(remove_foreign_keys);
     [&mut container.config, &mut container.expanded_config].into_iter().for_each(remove_state_keys);
+    let expanded = snapshots.iter_mut().map(|snapshot| &mut snapshot.expanded_config);
+    for config in expanded.chain([&mut container.expanded_config]) {
+        config.remove(DISK_SIZE);
+    }
+
     let pending = instance::pending_templates(&on_host.volume).context("read the templates")?;
     container.config.extend(pending.map(|event| (APPLY_TEMPLATE.to_owned(), event)));
     let used = ctx.db.read_local(|tx| {
@@ -153,22 +164,25 @@ pub(in crate::app) async fn index(
     });
     let mut used = used.await?;
     used.retain(|profile| row.profiles.contains(&profile.name));
+
+    let content_type = if has_disk { BLOCK } else { FILESYSTEM }.to_owned();
     let name = |name: &String| VolumeSnapshot {
         description: String::new(),
         expires_at: None,
         name: name.clone(),
         config: Map::new(),
-        content_type: FILESYSTEM.to_owned(),
+        content_type: content_type.clone(),
         created_at: NEVER,
     };
     let names = Vec::from_iter(snapshots.iter().map(|snapshot| snapshot.name.clone()));
-    let kind = "container".to_owned();
+    let kind = row.kind.to_string();
     let name_of = row.name.clone();
     Ok(Index {
         name: row.name.clone(),
         backend: driver.to_owned(),
         pool: row.pool.clone(),
         addresses,
+        disk_bytes: disk_length(&on_host.volume),
         kind: kind.clone(),
         config: Some(Config {
             container: Some(container),
@@ -180,7 +194,12 @@ pub(in crate::app) async fn index(
                 ..Pool::default()
             }),
             profiles: used.into_iter().map(show_profile).collect(),
-            volume: Some(Volume { name: name_of, kind, ..Volume::default() }),
+            volume: Some(Volume {
+                name: name_of,
+                kind,
+                content_type: content_type.clone(),
+                ..Volume::default()
+            }),
             volume_snapshots: names.iter().map(name).collect(),
         }),
         snapshots: names,

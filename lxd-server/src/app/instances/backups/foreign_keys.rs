@@ -2,9 +2,8 @@
 
 use crate::db::tables::snapshots::Snapshot;
 use crate::error::{Error, Result};
-use shared_api::config::{Devices, Map, device, effect, instance};
-use shared_api::instances::InstanceKind;
-use shared_api::instances::InstancePut;
+use shared_api::config::{Devices, Map, device, effect, instance, machine};
+use shared_api::instances::{InstanceKind, InstancePut};
 use std::collections::BTreeSet;
 
 /// The key of Incus for an application container, which has no init system to start.
@@ -23,10 +22,14 @@ enum Setting {
 ///
 /// # Errors
 /// The instance has unsupported settings, which only the client may leave out.
-pub(super) fn adapt(new: &mut InstancePut, snapshots: &mut [Snapshot]) -> Result<Vec<String>> {
+pub(super) fn adapt(
+    kind: InstanceKind,
+    new: &mut InstancePut,
+    snapshots: &mut [Snapshot],
+) -> Result<Vec<String>> {
     new.config.retain(|_, value| !value.is_empty());
-    let mut state = remove_state(&mut new.config);
-    let rejected = remove_unsupported(&mut new.config, &mut new.devices);
+    let mut state = remove_state(kind, &mut new.config);
+    let rejected = remove_unsupported(kind, &mut new.config, &mut new.devices);
     if !rejected.is_empty() {
         return Err(Error::invalid(format_args!(
             "The instance has settings that are not supported by this server; change them, or leave them out with: {}",
@@ -36,8 +39,8 @@ pub(super) fn adapt(new: &mut InstancePut, snapshots: &mut [Snapshot]) -> Result
 
     let mut dropped = BTreeSet::new();
     for Snapshot { saved, .. } in snapshots {
-        state.extend(remove_state(&mut saved.config));
-        dropped.extend(remove_unsupported(&mut saved.config, &mut saved.devices));
+        state.extend(remove_state(kind, &mut saved.config));
+        dropped.extend(remove_unsupported(kind, &mut saved.config, &mut saved.devices));
     }
 
     let mut notes = Vec::new();
@@ -72,31 +75,30 @@ impl Setting {
 }
 
 /// Removes the volatile keys that mean nothing to this server, and returns them.
-fn remove_state(config: &mut Map) -> BTreeSet<String> {
+fn remove_state(kind: InstanceKind, config: &mut Map) -> BTreeSet<String> {
     instance::remove_state_keys(config);
 
     let removed = config.extract_if(.., |key, value| {
         key.starts_with("volatile.")
             && key != APPLICATION
-            && (key.contains(".last_state.") || !is_supported(key, value))
+            && (key.contains(".last_state.") || !is_supported(kind, key, value))
     });
     removed.map(|(key, _)| key).collect()
 }
 
 /// Removes the unsupported keys, devices and options of devices, and returns them.
-fn remove_unsupported(config: &mut Map, devices: &mut Devices) -> Vec<Setting> {
-    let keys = config.extract_if(.., |key, value| !is_supported(key, value));
+fn remove_unsupported(kind: InstanceKind, config: &mut Map, devices: &mut Devices) -> Vec<Setting> {
+    let keys = config.extract_if(.., |key, value| !is_supported(kind, key, value));
     let mut removed = Vec::from_iter(keys.map(|(key, _)| Setting::Key(key)));
 
     for (name, options) in devices {
         let single = Devices::from([(name.clone(), options.clone())]);
-        if device::validate(&single).is_ok()
-            && effect::check(InstanceKind::Container, &Map::new(), &single).is_ok()
-        {
+        if device::validate(&single).is_ok() && effect::check(kind, &Map::new(), &single).is_ok() {
             continue;
         }
 
-        let Some(known) = effect::options_of(options) else {
+        let known = effect::options_of(options);
+        let Some(known) = known.filter(|known| !needs_other_type(kind, options, known)) else {
             *options = Map::from([("type".to_owned(), "none".to_owned())]);
             removed.push(Setting::Device(name.clone()));
             continue;
@@ -109,10 +111,24 @@ fn remove_unsupported(config: &mut Map, devices: &mut Devices) -> Vec<Setting> {
     removed
 }
 
-fn is_supported(key: &str, value: &str) -> bool {
+/// Returns whether a device with its `known` options only works in instances of another type. Disks work in all.
+fn needs_other_type(kind: InstanceKind, options: &Map, known: &[&str]) -> bool {
+    let mut options = options.clone();
+    options.retain(|option, _| is_among(known, option));
+    let is_disk = device::get(&options, "type") == Some("disk");
+
+    let single = Devices::from([("device".to_owned(), options)]);
+    let works = |kind| effect::check(kind, &Map::new(), &single).is_ok();
+    !is_disk
+        && !works(kind)
+        && [InstanceKind::Container, InstanceKind::VirtualMachine].into_iter().any(works)
+}
+
+fn is_supported(kind: InstanceKind, key: &str, value: &str) -> bool {
     let single = Map::from([(key.to_owned(), value.to_owned())]);
     instance::validate(&single).is_ok()
-        && effect::check(InstanceKind::Container, &single, &Devices::new()).is_ok()
+        && machine::check_own_keys(kind, &single).is_ok()
+        && effect::check(kind, &single, &Devices::new()).is_ok()
 }
 
 /// Returns whether one of the patterns, which can end with `*`, matches an option.

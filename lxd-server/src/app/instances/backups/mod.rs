@@ -1,6 +1,7 @@
 //! Backups of instances: files that the owner keeps until clients have fetched them, and instances created from such files.
 
 mod create;
+pub(super) mod disk;
 mod foreign_keys;
 pub(in crate::app) mod lost;
 pub(in crate::app) mod offsite;
@@ -11,7 +12,7 @@ pub(in crate::app) use create::index;
 pub use create::{create_backup, export};
 pub use restore::restore_backup;
 pub(super) use restore::{
-    Restored, check_changes, configuration, find_substitutes, forget_host, saved,
+    Restored, check_changes, configuration, find_substitutes, forget_host, kind_of, saved,
 };
 
 use super::{lock_here, task};

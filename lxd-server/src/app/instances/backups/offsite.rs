@@ -1,7 +1,7 @@
 //! Instances that receive the files and the configuration of an off-site backup.
 
-use super::lost;
 use super::restore::{Restored, draft};
+use super::{disk, lost};
 use crate::access::Caller;
 use crate::app::data::claims;
 use crate::app::data::download::Download;
@@ -48,15 +48,18 @@ pub(in crate::app) async fn create(
     place: Place<'_>,
     id: InstanceId,
     index: &Index,
-    files: Download,
+    mut files: Download,
 ) -> Result<()> {
     let name = index.name.clone();
     let pool = index.pool.as_str();
     let mut draft = draft(ctx, &place, name, index, pool, &Overrides::default()).await?;
     draft.id = id;
     let template_event = draft.request.instance.config.remove(APPLY_TEMPLATE);
+
+    let disk_bytes = disk::limit_of(ctx, &draft).await?;
+    files.saved.disk_bytes = disk_bytes;
     let data = Foreign::Download(Box::new(files));
-    let restored = Restored { data, snapshots: Vec::new(), template_event };
+    let restored = Restored { data, snapshots: Vec::new(), template_event, disk_bytes };
     Box::pin(build(ctx, &draft, &Origin::Backup(Box::new(restored)))).await?;
     let source = instance_url(&draft.project, &draft.name);
     ctx.events.lifecycle_in(&draft.project, "instance-created", source, place.who, None);
@@ -66,6 +69,18 @@ pub(in crate::app) async fn create(
 /// Returns an error if an instance is protected from a replacement.
 pub(in crate::app) fn check_replaceable(found: &Expanded) -> Result<()> {
     delete_protection::check(found, "replace it")
+}
+
+/// Returns an error if an index describes an instance of another type than the one whose files it is to replace.
+pub(in crate::app) fn require_same_type(present: &Instance, index: &Index) -> Result<()> {
+    let new = super::kind_of(index)?;
+    if new != present.kind {
+        return Err(Error::invalid(format_args!(
+            "An instance of type \"{new}\" cannot replace \"{}\", which has the type \"{}\"; choose another name",
+            present.name, present.kind
+        )));
+    }
+    Ok(())
 }
 
 /// Returns an error if the parts of an instance are of different times.
@@ -97,11 +112,13 @@ pub(in crate::app) async fn replace(
     progress: &Progress,
     named: &Instance,
     index: &Index,
-    files: Download,
+    mut files: Download,
     attached: Vec<(Volume, Download)>,
 ) -> Result<()> {
     let id = named.id;
     let node = ctx.node.id();
+    files.saved.disk_bytes = disk::limit(named.kind, index.disk_bytes);
+
     let check = |tx: &mut Tx<'_>| admit(tx, who, id, node, index);
     let objects = attached.iter().map(|(volume, _)| volume_lock(volume.id));
     let objects = Vec::from_iter(objects.chain([data_lock(id.volume()), files_lock(id)]));
@@ -204,6 +221,7 @@ fn admit(
     super::forget_host(&mut config);
     remove_state_keys(&mut config);
     remove_own_keys(&mut config);
+    disk::add_length(&mut config, index);
     config.remove(APPLY_TEMPLATE);
     admission::drop_host_keys(&Policy::of(tx, who, &present.project)?, &mut config);
     config.extend(present.config.clone().into_iter().filter(|(key, _)| is_own_key(key)));

@@ -1,7 +1,7 @@
 //! Creating instances from backups.
 
 use super::create::is_address;
-use super::{foreign_keys, proxmox};
+use super::{disk, foreign_keys, proxmox};
 use crate::app::data::foreign::{Foreign, Upload};
 use crate::app::data::{backups, snapshot_names};
 use crate::app::instances::create::{Draft, Origin, build};
@@ -22,7 +22,7 @@ use shared_api::backups::{Index, Overrides};
 use shared_api::config::instance::{APPLY_TEMPLATE, EVACUATED_FROM};
 use shared_api::config::usable::changed;
 use shared_api::config::{Devices, Map, device};
-use shared_api::instances::{InstancePut, InstanceSnapshot, InstancesPost, NEVER};
+use shared_api::instances::{InstanceKind, InstancePut, InstanceSnapshot, InstancesPost, NEVER};
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +33,8 @@ pub(in crate::app::instances) struct Restored {
     pub snapshots: Vec<Snapshot>,
     /// The event whose templates LXD has not applied yet.
     pub template_event: Option<String>,
+    /// The limit for the length of the disk, if the instance has one.
+    pub disk_bytes: Option<u64>,
 }
 
 /// Creates an instance from a backup on this member. Empty names stand for those in the backup.
@@ -46,9 +48,6 @@ pub async fn restore_backup(
 ) -> Result<Operation> {
     let of_proxmox = Box::pin(proxmox::describe(ctx, &place, &mut upload, overrides)).await?;
     let index = &upload.index;
-    if index.kind == "virtual-machine" {
-        return Err(Error::invalid("Virtual machines are not supported"));
-    }
     backups::check_format(index)?;
     let name = if name.is_empty() { index.name.clone() } else { name.to_owned() };
     let checked = name.parse::<InstanceName>();
@@ -64,15 +63,17 @@ pub async fn restore_backup(
     for Snapshot { saved, .. } in &mut snapshots {
         overrides.apply_to_snapshot(&original, &mut saved.devices, &mut saved.profiles);
     }
-    let mut notes = foreign_keys::adapt(&mut draft.request.instance, &mut snapshots)?;
+    let mut notes =
+        foreign_keys::adapt(draft.kind()?, &mut draft.request.instance, &mut snapshots)?;
     let found = Box::pin(find_substitutes(ctx, &draft, index, overrides)).await?;
 
     let keys = &draft.request.instance.config;
     let group = ctx.db.read(|tx| placement::missing(tx, place.project, keys)).await?;
     notes.extend(group.map(|name| placement::describe_missing(place.project, &name)));
 
+    let disk_bytes = disk::limit_of(ctx, &draft).await?;
     let data = Foreign::Upload(Box::new(upload));
-    let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event }));
+    let origin = Origin::Backup(Box::new(Restored { data, snapshots, template_event, disk_bytes }));
     let mut task = task("Restoring backup", place.project, &draft.name);
     task.may_cancel = true;
     let operations = ctx.operations.clone();
@@ -98,6 +99,11 @@ pub(in crate::app::instances) fn configuration(index: &Index) -> Result<Instance
     found.map(InstancePut::from).ok_or_else(missing)
 }
 
+/// Returns the type of the instance in a backup.
+pub(in crate::app::instances) fn kind_of(index: &Index) -> Result<InstanceKind> {
+    index.kind.parse().map_err(Error::invalid)
+}
+
 /// Checks the values in which a new instance differs from its original. The others may only need a repair later.
 pub(in crate::app::instances) fn check_changes(old: &InstancePut, new: &InstancePut) -> Result<()> {
     let mut keys = changed(&old.config, &new.config);
@@ -117,6 +123,7 @@ pub(super) async fn draft(
     let mut instance = configuration(index)?;
     instance.config.extend(index.addresses.clone().into_iter().filter(|(key, _)| is_address(key)));
     forget_host(&mut instance.config);
+    disk::add_length(&mut instance.config, index);
     // Without an id, LXD serves the name to cloud-init. Earlier releases, whose pools have no status here, served a hash.
     let described = index.config.as_ref().and_then(|config| config.pool.as_ref());
     if described.is_none_or(|pool| !pool.status.is_empty()) {
@@ -149,7 +156,9 @@ pub(super) async fn draft(
     {
         instance.devices = devices;
     }
-    let request = InstancesPost { instance, name, ..InstancesPost::default() };
+
+    let kind = kind_of(index)?.to_string();
+    let request = InstancesPost { instance, name, kind, ..InstancesPost::default() };
     Ok(Draft::new(place, request))
 }
 

@@ -86,7 +86,7 @@ fn describe(
 }
 
 fn instance(row: Instance, used: &UsedProfiles, mut snapshots: Vec<InstanceSnapshot>) -> Described {
-    let Instance { id, project, name, pool, .. } = row.clone();
+    let Instance { id, project, name, pool, kind, .. } = row.clone();
     let profile = |profiles::Profile { name, description, config, devices }| Profile {
         config,
         description,
@@ -108,12 +108,7 @@ fn instance(row: Instance, used: &UsedProfiles, mut snapshots: Vec<InstanceSnaps
         container: Some(container),
         snapshots,
         profiles,
-        volume: Some(api::Volume {
-            name,
-            project,
-            kind: "container".to_owned(),
-            ..Default::default()
-        }),
+        volume: Some(api::Volume { name, project, kind: kind.to_string(), ..Default::default() }),
         ..Config::default()
     };
     Described { id: id.volume(), pool, volume, config }

@@ -17,8 +17,7 @@ use host::facts;
 use shared_api::config::instance::{self as keys, EVACUATED_FROM};
 use shared_api::config::{Devices, Map, device};
 use shared_api::instances as api;
-use shared_api::instances::InstanceKind;
-use shared_api::instances::identity::BASE_IMAGE;
+use shared_api::instances::identity::{BASE_IMAGE, DISK_SIZE};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the profiles and networks that an instance needs and the database lacks.
@@ -113,6 +112,8 @@ fn insert_instance(
     }
     let (mut config, devices) = settings(one, &used);
     let (_, expanded) = expand::apply(used.iter(), &config, &devices);
+    config.extend(one.disk_bytes.map(|length| (DISK_SIZE.to_owned(), length.to_string())));
+
     config.entry(identities::UUID.to_owned()).or_insert(identities::derive(&[&id.to_string()]));
     let holder = addresses::Holder { id, node: chosen.node, scope: Scope::of(tx, &one.project)? };
     addresses::add(tx, &holder, &mut config, &expanded)?;
@@ -124,7 +125,7 @@ fn insert_instance(
         node: chosen.node,
         architecture: described
             .map_or_else(facts::architecture_id, |it| facts::architecture_of(&it.architecture)),
-        kind: InstanceKind::Container,
+        kind: one.instance_kind(),
         ephemeral: described.is_some_and(|it| it.ephemeral) && one.own_description().is_some(),
         description: described.map_or("", |it| it.description.as_str()),
         created: &described.map_or(chosen.now.clone(), |it| it.created_at.to_string()),

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 /// Returns the line of a recovery's report for a replica.
 pub(super) async fn describe(ctx: &Context, label: &Label) -> Result<String> {
     let root = ctx.db.read_local(|tx| root_name(tx, label)).await?;
-    Ok(format!("{label}, as container \"{}\"", root.name))
+    Ok(format!("{label}, as instance \"{}\"", root.name))
 }
 
 /// Creates the volumes of a replica, unless its owner has replaced it in the meantime.

@@ -15,6 +15,7 @@ use host::storage::Pool;
 use host::storage::descriptions::{self, Description};
 use host::storage::found::{self, Found};
 use host::storage::volumes::Volume;
+use shared_api::instances::InstanceKind;
 use shared_api::name::{InstanceName, ProjectName, VolumeName};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -49,6 +50,8 @@ pub(super) struct Unknown {
     /// The id of the container that runs from it.
     pub(super) running: Option<InstanceId>,
     pub(super) description: Option<Description>,
+    /// The length of the disk, if the volume has the contents of a virtual machine.
+    pub(super) disk_bytes: Option<u64>,
     /// The ids under which a job can work on it.
     ids: Vec<VolumeId>,
 }
@@ -105,6 +108,11 @@ async fn compare(ctx: &Context, all: &[Pool]) -> Result<Survey> {
         one.running = running.iter().find(|found| found.volume == path).map(|found| found.id);
         let description = descriptions::read(&one.pool, volume).await;
         one.description = description.map_err(|error| host_error(&error))?;
+        if one.kind == Kind::Container {
+            let length = found::machine_disk(&one.pool, volume).await;
+            one.disk_bytes = length.map_err(|error| host_error(&error))?;
+        }
+
         let namesake = ctx.db.read_local(|tx| places::instance_id(tx, &one.project, &one.name));
         let namesake = namesake.await?.filter(|_| one.kind == Kind::Container);
         let described = one.own_description().and_then(|description| description.id);
@@ -147,8 +155,18 @@ impl Survey {
             let running = None;
             let description = None;
             let ids = Vec::new();
-            let unknown =
-                Unknown { pool, kind, project, name, found, owner, running, description, ids };
+            let unknown = Unknown {
+                pool,
+                kind,
+                project,
+                name,
+                found,
+                owner,
+                running,
+                description,
+                disk_bytes: None,
+                ids,
+            };
             self.unknown.push(unknown);
         }
         let is_stopped = |id: &InstanceId| !ctx.runtime.is_running(*id);
@@ -179,6 +197,16 @@ impl Unknown {
         self.found.volume.path(&self.pool.path())
     }
 
+    /// Returns the type of an instance. The description only decides if the volume has no disk.
+    pub(super) fn instance_kind(&self) -> InstanceKind {
+        if self.disk_bytes.is_some() {
+            return InstanceKind::VirtualMachine;
+        }
+
+        let described = self.description.as_ref().and_then(|it| it.config.container.as_ref());
+        described.and_then(|it| it.kind.parse().ok()).unwrap_or_default()
+    }
+
     /// Returns the description unless it names another volume, which it does right after a copy or a rename.
     pub(super) fn own_description(&self) -> Option<&Description> {
         let description = self.description.as_ref()?;
@@ -196,7 +224,10 @@ impl fmt::Display for Unknown {
     /// Names the data as LXD does.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, project, .. } = self;
+        let is_machine = self.instance_kind().has_block_disks();
         let noun = match (self.kind, self.owner) {
+            (Kind::Container, None) if is_machine => "Virtual-Machine",
+            (Kind::Container, Some(_)) if is_machine => "Snapshots of virtual machine",
             (Kind::Container, None) => "Container",
             (Kind::Custom, None) => "Volume",
             (Kind::Container, Some(_)) => "Snapshots of container",

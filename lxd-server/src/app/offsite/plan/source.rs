@@ -80,7 +80,7 @@ impl Saved {
             parent: index.pool.clone(),
             config: saved.config.clone(),
             devices: saved.devices.clone(),
-            fields: json!({"profiles": saved.profiles}),
+            fields: json!({"profiles": saved.profiles, "type": saved.kind}),
             ..self.last.object.clone()
         })
     }

@@ -63,6 +63,10 @@ impl Restore<'_> {
         let ctx = self.ctx;
         let Place { who, project } = self.place;
         let Described { mut index, mut instance, profiles } = self.described()?;
+        if let Some(found) = present {
+            offsite::require_same_type(&found.row, &index)?;
+        }
+
         index.name = super::restored(self.place, request).name;
         let id = present.map_or_else(InstanceId::random, |found| found.row.id);
 

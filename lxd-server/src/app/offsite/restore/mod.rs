@@ -226,7 +226,10 @@ impl<'a> Restore<'a> {
     fn files(&self, tree: PathBuf) -> Download {
         let repository = self.access.repository.clone();
         let id = self.backup.id.clone();
-        Download { saved: Saved { repository, id, tree }, notes: self.notes.clone() }
+        Download {
+            saved: Saved { repository, id, tree, disk_bytes: None },
+            notes: self.notes.clone(),
+        }
     }
 
     /// Creates the custom volume of the backup under `name`, or replaces the `present` one.

@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The last bytes of the command's output that an error shows.
 const OUTPUT_BYTES_MAX: usize = 500;
 
-/// Repeats the command until it succeeds, because services need time to start.
+/// Repeats the command until it succeeds, because services and the agent of a machine need time to start.
 pub(super) async fn probe(
     ctx: &Context,
     id: InstanceId,
@@ -35,6 +35,7 @@ pub(super) async fn probe(
         exec_program(config, &InstanceExecPost { command, ..InstanceExecPost::default() });
 
     let mut last = None;
+    let mut is_unreachable = false;
     let mut output = Vec::new();
     let repeated = timeout(settings.test_timeout, async {
         loop {
@@ -45,7 +46,14 @@ pub(super) async fn probe(
             }
 
             output.clear();
-            let exit = run(ctx, id, &program, &mut output).await.context("run the command")?;
+            is_unreachable = false;
+            let exit = match run(ctx, id, &program, &mut output).await {
+                Err(error) if error.kind() == io::ErrorKind::NotConnected => {
+                    is_unreachable = true;
+                    continue;
+                }
+                exit => exit.context("run the command")?,
+            };
             if exit.code == 0 {
                 return Ok(());
             }
@@ -58,7 +66,8 @@ pub(super) async fn probe(
 
     let seconds = settings.test_timeout.as_secs();
     repeated.unwrap_or_else(|_| {
-        let last = last.unwrap_or_else(|| describe("it did not end", &output));
+        let cause = if is_unreachable { "the agent did not answer" } else { "it did not end" };
+        let last = last.unwrap_or_else(|| describe(cause, &output));
         Err(Error::invalid(format_args!(
             "The test command did not succeed within {seconds} seconds: {last}"
         )))

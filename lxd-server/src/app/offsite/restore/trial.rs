@@ -28,7 +28,7 @@ use base::id::{InstanceId, VolumeId};
 use serde_json::json;
 use shared_api::config::placement;
 use shared_api::config::protect::{Backups, SCHEDULE, TEST_SCHEDULE, is_protection_key};
-use shared_api::config::{Devices, Map, device, replicas, setting};
+use shared_api::config::{Devices, Map, device, machine, replicas, setting};
 use shared_api::instances;
 use shared_api::offsite::{Backup, SOURCE, Subject};
 use shared_api::operations::Operation;
@@ -156,12 +156,15 @@ impl Restore<'_> {
 fn isolate(instance: &mut instances::Instance) {
     instance.config.extend(instance.expanded_config.clone());
     instance.config.remove("raw.lxc");
+    instance.config.remove(machine::RAW_QEMU);
     instance.config.remove(placement::GROUP);
     disarm(&mut instance.config, &INSTANCE_KEYS);
 
-    let is_stored =
-        |disk: &Map| device::get(disk, "type") == Some("disk") && disk.contains_key("pool");
-    instance.expanded_devices.retain(|_, disk| is_stored(disk));
+    instance.expanded_devices.retain(|_, options| match device::get(options, "type") {
+        Some("disk") => options.contains_key("pool"),
+        // The TPM can have the key of an encrypted disk.
+        kind => kind == Some("tpm"),
+    });
     instance.devices = instance.expanded_devices.clone();
 
     instance.profiles.clear();

@@ -6,6 +6,7 @@ use base::id::TemporaryId;
 use containers::{IdKind, SharedIds};
 use serde::Deserialize;
 
+use super::machine;
 use crate::backup::{Layout, Parts, Source};
 use crate::image::{self, Room};
 use crate::instance;
@@ -24,7 +25,7 @@ pub struct Part {
     pub snapshot: Option<String>,
     /// The owners of the files of a custom volume. Its files are stored with the ids of the container.
     pub owners: HostIds,
-    /// The size of its volume, if that is a block volume.
+    /// The size of its volume, if that is a block volume or a virtual machine's.
     pub block_bytes: Option<u64>,
 }
 
@@ -74,9 +75,11 @@ pub async fn restore_backup(
 ) -> Result<(), Error> {
     let driver = driver::of(pool)?;
     let new = unfinished(pool, &id);
+    let has_disk = parts.iter().any(|part| part.block_bytes.is_some());
     let layout = match claim.volume_name() {
+        Volume::Instance(_) if has_disk => Layout::Machine,
         Volume::Instance(_) => Layout::Instance,
-        _ if parts.iter().any(|part| part.block_bytes.is_some()) => Layout::Block,
+        Volume::Custom { .. } if has_disk => Layout::Block,
         Volume::Custom { .. } => Layout::Files,
     };
 
@@ -92,7 +95,7 @@ pub async fn restore_backup(
         driver.delete_volume(&new).await?;
         let restored = async {
             driver.create_volume(&new).await?;
-            extract(&mut backup, layout, part, &new, &mut rooms).await?;
+            extract(&mut backup, layout, part, &new, quota, &mut rooms).await?;
             place(pool, &driver, claim, snapshot, &new).await
         };
         let restored = Box::pin(restored).await;
@@ -110,8 +113,18 @@ async fn extract(
     layout: Layout,
     part: &Part,
     new: &Path,
+    quota: Quota,
     rooms: &mut [Room],
 ) -> Result<(), Error> {
+    if let (Layout::Machine, Some(size)) = (layout, part.block_bytes) {
+        let size =
+            if part.snapshot.is_some() { machine::snapshot_limit(size, quota) } else { size };
+        Box::pin(machine::extract(backup, new, size, rooms)).await?;
+
+        let root = new.to_owned();
+        return blocking(move || machine::check(&root, Some(size)).and_then(|()| close(&root)))
+            .await;
+    }
     if let Some(bytes) = part.block_bytes {
         return block::extract(backup, new, bytes, rooms).await;
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use tokio::io::{AsyncRead, AsyncWriteExt};
 
+use super::machine;
 use crate::image::{self, Room};
 use crate::storage::managed::contents;
 use crate::storage::volumes::frames::Reader;
@@ -20,7 +21,7 @@ const BUFFER_BYTES: usize = 512 << 10;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     pub quota: Quota,
-    /// The size of the volume, if it is a block volume.
+    /// The size of the volume, if it is a block volume or a virtual machine's.
     pub block_bytes: Option<u64>,
 }
 
@@ -28,6 +29,8 @@ pub struct Limits {
 pub(crate) struct Guard {
     limits: Limits,
     is_instance: bool,
+    /// The limit for the disk of a virtual machine in the present part.
+    disk_bytes: Option<u64>,
     /// The room of the present part before anything has arrived.
     empty: Room,
     /// The rooms of the present part and of the pool.
@@ -38,11 +41,19 @@ impl Guard {
     pub(crate) async fn new(pool: &Pool, claim: &Claim, limits: Limits) -> Result<Self, Error> {
         let is_instance = matches!(claim.volume_name(), Volume::Instance(_));
         let empty = limits.quota.for_snapshot(pool);
-        Ok(Self { limits, is_instance, empty, rooms: [empty, quota::of_pool(pool).await?] })
+        let disk_bytes = limits.block_bytes.map(|size| machine::snapshot_limit(size, limits.quota));
+        Ok(Self {
+            limits,
+            is_instance,
+            disk_bytes,
+            empty,
+            rooms: [empty, quota::of_pool(pool).await?],
+        })
     }
 
     /// Begins a part with the room of the volume. The parts before it are snapshots.
     pub(crate) fn begin_last(&mut self, pool: &Pool) {
+        self.disk_bytes = self.limits.block_bytes;
         self.empty = self.limits.quota.for_volume(pool);
         self.rooms[0] = self.empty;
     }
@@ -81,7 +92,7 @@ impl Guard {
         let bytes = dir::count_bytes(&root).await?;
         Room::take(&mut [self.empty], 0, bytes)?;
         self.rooms[0] = self.empty;
-        if let Some(limit) = self.limits.block_bytes {
+        if let Some(limit) = self.limits.block_bytes.filter(|_| !self.is_instance) {
             let file = fs::symlink_metadata(root.join(block::FILE)).ok();
             let size = file.filter(fs::Metadata::is_file).map_or(0, |file| file.len());
             if !(1..=limit.next_multiple_of(block::UNIT_BYTES)).contains(&size) {
@@ -89,8 +100,9 @@ impl Guard {
             }
         }
         if self.is_instance {
+            let disk_bytes = self.disk_bytes;
             blocking(move || {
-                image::check_types(&root)?;
+                machine::check(&root, disk_bytes)?;
                 close(&root)
             })
             .await?;

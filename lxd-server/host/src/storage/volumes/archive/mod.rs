@@ -3,5 +3,6 @@
 pub(super) mod backup;
 pub(crate) mod extras;
 pub(super) mod foreign;
+pub(super) mod machine;
 pub(super) mod saved;
 pub(super) mod tarball;

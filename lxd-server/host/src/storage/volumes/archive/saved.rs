@@ -8,7 +8,8 @@ use std::sync::Arc;
 use base::id::TemporaryId;
 
 use super::extras::{self, Extra, Repair, Totals};
-use crate::image::{self, Room};
+use super::machine;
+use crate::image::Room;
 use crate::instance;
 use crate::restic::{self, Problems, Repository};
 use crate::storage::driver::{self, Kind};
@@ -32,6 +33,8 @@ pub struct Saved {
     pub id: String,
     /// The [name](restic::Tree::name) of the tree.
     pub tree: PathBuf,
+    /// The limit for the length of the disk, if the tree is the volume of a virtual machine.
+    pub disk_bytes: Option<u64>,
 }
 
 /// The preparations that the extras of a tree require.
@@ -79,7 +82,8 @@ pub async fn restore_saved(
         let problems = fill(saved, Arc::new(tree), plan).await?;
         if let Volume::Instance(_) = claim.volume_name() {
             let root = new.clone();
-            blocking(move || complete_instance(&root)).await?;
+            let disk_bytes = saved.disk_bytes;
+            blocking(move || complete_instance(&root, disk_bytes)).await?;
         }
         place(pool, &driver, claim, snapshot, &new).await.map(|_| problems)
     };
@@ -196,8 +200,8 @@ async fn download_sparse(
 }
 
 /// Checks the volume of an instance, and gives it the owners and the mode that volumes have here.
-fn complete_instance(root: &Path) -> Result<(), Error> {
-    image::check_types(root)?;
+fn complete_instance(root: &Path, disk_bytes: Option<u64>) -> Result<(), Error> {
+    machine::check(root, disk_bytes)?;
     let rootfs = root.join("rootfs");
     if rootfs.exists() {
         instance::unshift(&rootfs).map_err(Error::host("change the owners of", root))?;
