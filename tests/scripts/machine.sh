@@ -1,8 +1,7 @@
 #!/bin/bash
-# machine.sh FOLDER [iso]: creates a small image of a virtual machine with busybox. It needs its own mounts.
+# machine.sh FOLDER: creates a small image of a virtual machine with busybox. It needs its own mounts.
 #   lxd.tar.xz, disk.qcow2    the image, which boots with Secure Boot and with BIOS
-#   vmlinux, initrd, cmdline  for QEMU's -kernel, -initrd and -append, which boot that disk faster
-#   install.iso               on request; boots with UEFI, writes the disk to /dev/sda and powers off
+#   install.iso               boots with UEFI, writes the disk to /dev/sda and powers off
 set -euo pipefail
 # The test programs embed this script after the shared functions.
 # shellcheck source-path=SCRIPTDIR source=machine/common.sh
@@ -111,18 +110,7 @@ printf '#!/bin/sh\nexec poweroff\n' | install /dev/stdin root/etc/acpi/PWRF/0000
 build_disk root 128 "$parameters"
 pack_image Busybox 1
 
-# field OFFSET BYTES: prints a number from the kernel's setup header.
-field() { od --address-radix n --skip-bytes "$1" --read-bytes "$2" --format "u$2" vmlinuz; }
-# The payload follows the setup sectors, and its last four bytes are the uncompressed size. zstd also reads xz.
-dd if=vmlinuz bs=1M iflag=skip_bytes,count_bytes status=none \
-    skip=$((($(field 0x1f1 1) + 1) * 512 + $(field 0x248 4))) count=$(($(field 0x24c 4) - 4)) |
-    zstd --decompress >"$out/vmlinux"
-cp initrd "$out"
-echo "$parameters" >"$out/cmdline"
-
-if [ "${2-}" = iso ]; then
-    add_kernel iso.d "$parameters install=/dev/sda"
-    build_esp iso.d/esp.raw 8 loader.d
-    mv disk.raw iso.d
-    genisoimage -quiet -rational-rock -volid INSTALL -efi-boot esp.raw -no-emul-boot -output "$out/install.iso" iso.d
-fi
+add_kernel iso.d "$parameters install=/dev/sda"
+build_esp iso.d/esp.raw 8 loader.d
+mv disk.raw iso.d
+genisoimage -quiet -rational-rock -volid INSTALL -efi-boot esp.raw -no-emul-boot -output "$out/install.iso" iso.d

@@ -247,7 +247,9 @@ impl State {
     fn boot(&mut self, folder: &Path, switch: &Namespace, number: u8) -> Result<Host> {
         let name = format!("node{number}");
         let address = Ipv4Addr::new(10, 0, 0, number);
-        let host = Host::create(&name, address, self.flavour, folder.join(&name), Life::Detached)?;
+        let mut host =
+            Host::create(&name, address, self.flavour, folder.join(&name), Life::Detached)?;
+        host.emulate_machines();
         self.add(folder, &name, address, host.namespace())?;
         rack::plug(switch, number, &host)?;
         image_server::add_remote(&host, &folder.join("images"))?;

@@ -191,6 +191,11 @@ impl Host {
         self.sh(hide).map(drop)
     }
 
+    /// Lets the daemons that start from now on run virtual machines without KVM.
+    pub fn emulate_machines(&mut self) {
+        self.environment.push(("LXD_VM_EMULATION".to_owned(), "true".to_owned()));
+    }
+
     /// Returns a command with the host's environment. To run it on the host, pass it to one of the methods below.
     pub fn command(&self, program: impl AsRef<Path>) -> Result<Command> {
         let folder = self.flavour.folder()?;

@@ -32,7 +32,7 @@ pub struct Image {
     /// The operating system in lower case, which is also the alias.
     pub name: &'static str,
     pub release: &'static str,
-    folder: PathBuf,
+    pub folder: PathBuf,
 }
 
 impl Image {

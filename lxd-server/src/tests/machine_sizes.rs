@@ -11,7 +11,7 @@ const INSTANCES: &str = "/1.0/instances";
 const ROOT: &str = "local/containers/web";
 const RECORD: &str = "volatile.disk_size";
 
-fn create(client: &Client, name: &str, mut request: Value) -> Outcome {
+pub(super) fn create(client: &Client, name: &str, mut request: Value) -> Outcome {
     request["name"] = name.into();
     request["type"] = "virtual-machine".into();
     request["source"] = json!({"type": "none"});

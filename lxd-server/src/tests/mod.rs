@@ -24,6 +24,7 @@ mod links;
 mod machine_exports;
 mod machine_images;
 mod machine_sizes;
+mod machines;
 mod many_instances;
 mod member;
 mod moves;

@@ -5,7 +5,7 @@ use super::*;
 use crate::db::tables::objects::State;
 
 /// Returns the messages of the warnings of a type.
-fn warnings(member: &Member, kind: &str) -> Outcome<Vec<String>> {
+pub(super) fn warnings(member: &Member, kind: &str) -> Outcome<Vec<String>> {
     member.block_on(member.ctx().tasks.run_once("warnings")).unwrap();
     let all = member.get("/1.0/warnings?recursion=1")?;
     let wanted = all.as_array().unwrap().iter().filter(|one| one["type"] == kind);
@@ -26,7 +26,7 @@ fn profiles_for_kubernetes_and_desktops_launch_and_tuning_keys_are_reported() ->
     }, "devices": {
         "kmsg": {"type": "unix-char", "source": "/dev/kmsg", "path": "/dev/kmsg"},
         "pods": {"type": "disk", "source": "/srv", "path": "/var/lib/kubelet", "propagation": "rshared",
-            "raw.mount.options": "noatime", "boot.priority": "1"},
+            "raw.mount.options": "noatime", "io.threads": "1"},
     }});
     let desktop = json!({"name": "desktop", "config": {
         "environment.DISPLAY": ":0", "raw.idmap": "both 1000 1000", "nvidia.driver.capabilities": "all",
@@ -49,7 +49,7 @@ fn profiles_for_kubernetes_and_desktops_launch_and_tuning_keys_are_reported() ->
         warnings(&one, "Configuration key without effect")?,
         [
             "This server ignores limits.disk.priority",
-            "This server ignores limits.memory.swap.priority, boot.priority of device \"pods\"",
+            "This server ignores limits.memory.swap.priority, io.threads of device \"pods\"",
             "This server ignores nvidia.driver.capabilities",
         ]
     );

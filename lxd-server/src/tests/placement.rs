@@ -97,7 +97,7 @@ fn instances_and_volumes_stay_in_the_groups_of_their_project() -> Outcome {
 }
 
 /// Lets all members learn the free memory of the others. A survey omits members that answer late.
-fn survey(members: &[&Member]) {
+pub(super) fn survey(members: &[&Member]) {
     let known = |member: &&Member| {
         member.block_on(member.ctx().tasks.run_once("free-memory")).unwrap();
         json!(member.block_on(memory_report(member.ctx())))["members"].as_object().unwrap().len()

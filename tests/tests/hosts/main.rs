@@ -58,6 +58,7 @@ mod kills;
 mod last_copies;
 mod lost_data;
 mod lxd_inputs;
+mod machines;
 mod manual;
 mod moves;
 mod network_repairs;

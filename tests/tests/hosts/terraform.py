@@ -69,7 +69,8 @@ def server():
     found = call("GET", "?project=default")
     environment = found["environment"]
     assert tuple(map(int, environment["server_version"].split("."))) >= (5, 0, 0), environment
-    assert (environment["driver"], environment["instance_types"]) == ("lxc", ["container"]), environment
+    drivers = [("lxc", ["container"]), ("lxc | qemu", ["container", "virtual-machine"])]
+    assert (environment["driver"], environment["instance_types"]) in drivers, environment
     assert int(environment["driver_version"].split(".")[0]) >= 4, environment
     assert environment["lxc_features"]["pidfd"] == environment["kernel_features"]["unpriv_fscaps"] == "true"
     assert (found["auth_user_name"], found["auth_user_method"], found["client_certificate"]) == ("root", "unix", False)
