@@ -8,6 +8,7 @@ mod floating;
 mod growth;
 mod instances;
 mod load;
+mod machines;
 mod mesh;
 mod meter;
 mod objects;
@@ -55,7 +56,7 @@ struct Arguments {
     /// Skip rows that take seconds: writes and changes of the leader
     #[arg(long)]
     quick: bool,
-    /// Add the rows that take minutes: much data, many objects and members, replicas and backups
+    /// Add the rows that take minutes: much data, many objects and members, replicas, backups and machines
     #[arg(long)]
     growth: bool,
     /// Add rows for a cluster on busy cores, measured for this time

@@ -16,6 +16,7 @@ const FACTS: &[(&str, &str)] = &[
     ("File system", "findmnt --noheadings --output FSTYPE --target \"$TMPDIR\" | tail -n 1"),
     ("LXD", "dpkg-query --show --showformat '${Version}' lxd"),
     ("OVN", "dpkg-query --show --showformat '${Version}' ovn-central"),
+    ("QEMU", "dpkg-query --show --showformat '${Version}' qemu-system-x86"),
     ("restic", "dpkg-query --show --showformat '${Version}' restic"),
 ];
 /// Prints the commit of the current directory.

@@ -8,6 +8,7 @@ mod further;
 mod growth;
 mod instances;
 mod line;
+mod machines;
 mod objects;
 mod offsite;
 mod replicas;
@@ -45,6 +46,7 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section { title: "Forming a cluster", lines: forming::LINES },
     Section { title: "Requests", lines: requests::LINES },
     Section { title: "Instances", lines: instances::LINES },
+    Section { title: "Virtual machines", lines: machines::LINES },
     Section { title: "Moving data", lines: data::LINES },
     Section { title: "Storage pools and networks", lines: objects::LINES },
     Section { title: "Failures", lines: failures::LINES },

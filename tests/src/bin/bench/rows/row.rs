@@ -52,6 +52,12 @@ pub(crate) enum Row {
     SpreadListCut,
     InstanceMonitor,
     InstanceDaemon,
+    // Virtual machines
+    MachineBoot,
+    MachineMemory,
+    MachineImport,
+    MachineCopyDir,
+    MachineCopyMember,
     // Moving data
     DataHexMove,
     DataHexExport,
