@@ -10,9 +10,9 @@ use tests::{
     wait::wait_until_with_interval,
 };
 
-use super::model::{Id, Model, Place, device, node};
-use super::pools;
+use super::model::{Guest, Id, Model, Place, device, node};
 use super::scene::Scene;
+use super::{machines, pools};
 
 /// Time between two attempts of a check. Many sequences wait at once, and would otherwise keep the daemons busy.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -144,6 +144,12 @@ fn compare_instance(scene: &Scene, model: &Model, id: Id) -> Result<()> {
     let shown = scene.instance(&at)?;
     let state = if instance.is_running { "Running" } else { "Stopped" };
     ensure!(shown["status"] == state, "the state is {}, not {state}", shown["status"]);
+
+    if instance.is_running && model.guest == Guest::Machine {
+        for volume in model.volumes_of(id) {
+            machines::check_open(scene.site.host(at.member), &model.place(volume))?;
+        }
+    }
 
     let mut found = BTreeSet::new();
     for (name, keys) in shown["expanded_devices"].as_object().context("read the devices")? {

@@ -8,6 +8,7 @@
 
 mod checks;
 mod losses;
+mod machines;
 mod model;
 mod outage;
 mod pools;
@@ -20,6 +21,7 @@ use std::{collections::BTreeMap, sync::Mutex, thread};
 use anyhow::{Context, Result, ensure};
 use tests::history::random::Random;
 
+use model::Guest;
 use outage::Outage;
 use scene::Scene;
 use sequence::Sequence;
@@ -29,6 +31,15 @@ const GROUP_SIZE: u64 = 10;
 
 #[test]
 fn instances_survive_losses_whenever_their_status_says_so() -> Result<()> {
+    run(Guest::Container)
+}
+
+#[test]
+fn machines_survive_losses_whenever_their_status_says_so() -> Result<()> {
+    run(Guest::Machine)
+}
+
+fn run(guest: Guest) -> Result<()> {
     let first = setting("MODEL_SEED", 0)?;
     let seeds = Vec::from_iter(first..first + setting("MODEL_SEQUENCES", 3)?);
     let clusters = setting("MODEL_CLUSTERS", 1)?;
@@ -40,7 +51,7 @@ fn instances_survive_losses_whenever_their_status_says_so() -> Result<()> {
         for _ in 0..clusters {
             scope.spawn(|| {
                 while let Some(seeds) = next_group() {
-                    let sequences = run_group(seeds);
+                    let sequences = run_group(guest, seeds);
                     summary.lock().unwrap().add(&sequences);
                 }
             });
@@ -82,9 +93,9 @@ impl Summary {
 }
 
 /// Runs the sequences of one group. An error of their cluster fails all of them.
-fn run_group(seeds: &[u64]) -> Vec<Sequence> {
-    let mut sequences = Vec::from_iter(seeds.iter().copied().map(Sequence::new));
-    if let Err(error) = run_cluster(seeds[0], &mut sequences) {
+fn run_group(guest: Guest, seeds: &[u64]) -> Vec<Sequence> {
+    let mut sequences = Vec::from_iter(seeds.iter().map(|seed| Sequence::new(guest, *seed)));
+    if let Err(error) = run_cluster(guest, seeds[0], &mut sequences) {
         for sequence in sequences.iter_mut().filter(|sequence| !sequence.has_failed) {
             sequence.fail(&error);
         }
@@ -92,9 +103,9 @@ fn run_group(seeds: &[u64]) -> Vec<Sequence> {
     sequences
 }
 
-fn run_cluster(seed: u64, sequences: &mut [Sequence]) -> Result<()> {
+fn run_cluster(guest: Guest, seed: u64, sequences: &mut [Sequence]) -> Result<()> {
     let outages = Outage::plan(&mut Random(seed / GROUP_SIZE));
-    let mut scene = Scene::form(&format!("model-protected-{seed}"), outages[0].member)?;
+    let mut scene = Scene::form(guest, seed, outages[0].member)?;
     advance(&scene, sequences, Sequence::begin);
 
     let count: usize = setting("MODEL_OUTAGES", 4)?.try_into()?;

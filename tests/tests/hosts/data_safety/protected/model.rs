@@ -6,14 +6,23 @@ use jiff::Timestamp;
 
 pub(super) use crate::data_safety::model::{Kind, Marker};
 
-/// The marker of a volume without the file `marker`.
+/// The marker of a new volume.
 pub(super) const UNMARKED: Marker = 0;
 
 /// The identity of a volume in the model. An instance has that of its root volume.
 pub(super) type Id = usize;
 
+/// The type of all instances of a test. Machines have block volumes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Guest {
+    #[default]
+    Container,
+    Machine,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
+    pub(super) guest: Guest,
     pub(super) seed: u64,
     pub(super) instances: BTreeMap<Id, Instance>,
     pub(super) volumes: BTreeMap<Id, Volume>,
@@ -62,9 +71,43 @@ pub(super) struct Place {
     pub(super) name: String,
 }
 
+impl Guest {
+    pub(super) fn image(self) -> &'static str {
+        match self {
+            Self::Container => "busybox",
+            Self::Machine => "idle",
+        }
+    }
+
+    /// Returns the further arguments that create an instance.
+    pub(super) fn instance_options(self) -> &'static str {
+        match self {
+            Self::Container => "",
+            Self::Machine => " --vm -c boot.mode=bios -c limits.memory=128MiB",
+        }
+    }
+
+    /// Returns the further arguments that create a custom volume.
+    pub(super) fn volume_options(self) -> &'static str {
+        match self {
+            Self::Container => "",
+            Self::Machine => " --type block",
+        }
+    }
+
+    /// Returns the last arguments that attach a custom volume.
+    pub(super) fn attachment(self, volume: Id) -> String {
+        let device = device(volume);
+        match self {
+            Self::Container => format!("{device} /mnt/{device}"),
+            Self::Machine => device,
+        }
+    }
+}
+
 impl Model {
-    pub(super) fn new(seed: u64) -> Self {
-        Self { seed, ..Self::default() }
+    pub(super) fn new(guest: Guest, seed: u64) -> Self {
+        Self { guest, seed, ..Self::default() }
     }
 
     /// Returns a project with the profiles of `default`, and a project with an empty profile.
@@ -168,7 +211,7 @@ pub(super) fn node(member: usize) -> String {
     format!("node{}", member + 1)
 }
 
-/// Returns the name of the device of a custom volume, which is mounted below `/mnt` with the same name.
+/// Returns the name of the device of a custom volume, which containers mount below `/mnt` with the same name.
 pub(super) fn device(volume: Id) -> String {
     format!("disk{volume}")
 }

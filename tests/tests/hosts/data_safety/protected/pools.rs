@@ -2,7 +2,8 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
+    fs::{self, File},
+    os::unix::fs::FileExt,
     path::{Path, PathBuf},
 };
 
@@ -11,12 +12,29 @@ use tests::host::{DATA, Host};
 
 use super::model::{Kind, Marker, Place, UNMARKED};
 
-/// The text before the number in the file `marker`.
+/// The marker of a disk is in its second sector.
+pub(super) const SECTOR_BYTES: usize = 512;
+/// The file of a block volume.
+const DISK: &str = "root.img";
+/// The text before the number of a marker.
 const PREFIX: &str = "model-marker-";
 
 /// Returns the command that replaces the marker in a directory in one step.
 pub(super) fn write_command(directory: &str, marker: Marker) -> String {
     format!("echo {PREFIX}{marker} >{directory}/next && mv {directory}/next {directory}/marker")
+}
+
+/// Like [`write_command`], for a block volume. The command writes in place and through the page cache, as QEMU does.
+pub(super) fn write_disk_command(at: &Place, marker: Marker) -> String {
+    let disk = disk(at);
+    format!(
+        "echo {PREFIX}{marker} | dd of={disk} bs={SECTOR_BYTES} seek=1 conv=nocreat,notrunc,sync"
+    )
+}
+
+/// Returns the file of a block volume.
+pub(super) fn disk(at: &Place) -> String {
+    path(at, None).join(DISK).display().to_string()
 }
 
 /// Returns the directory of a volume, or that of one of its snapshots.
@@ -101,12 +119,21 @@ fn read_point(path: &Path) -> Vec<Marker> {
 
 fn read(volume: &Path) -> Marker {
     let found = ["marker", "rootfs/marker"].map(|file| markers_in(&volume.join(file)));
-    found.concat().pop().unwrap_or(UNMARKED)
+    found.concat().pop().or_else(|| read_disk(volume)).unwrap_or(UNMARKED)
+}
+
+fn read_disk(volume: &Path) -> Option<Marker> {
+    let mut sectors = [0; 2 * SECTOR_BYTES];
+    File::open(volume.join(DISK)).ok()?.read_exact_at(&mut sectors, 0).ok()?;
+    parse(&sectors).pop()
 }
 
 fn markers_in(file: &Path) -> Vec<Marker> {
-    let bytes = fs::read(file).unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes);
+    parse(&fs::read(file).unwrap_or_default())
+}
+
+fn parse(bytes: &[u8]) -> Vec<Marker> {
+    let text = String::from_utf8_lossy(bytes);
     text.split(PREFIX).skip(1).filter_map(|rest| rest.lines().next()?.parse().ok()).collect()
 }
 

@@ -15,7 +15,8 @@ use tests::{
 };
 
 use super::checks::eventually;
-use super::model::{Place, node};
+use super::machines;
+use super::model::{Guest, Place, node};
 use super::outage::{Cause, Outage};
 
 pub(super) const MEMBERS: [usize; 3] = [0, 1, 2];
@@ -30,8 +31,15 @@ pub(super) struct Scene {
 }
 
 impl Scene {
-    pub(super) fn form(name: &str, victim: usize) -> Result<Self> {
-        let site = Site::form(name, MEMBERS.len().try_into()?, Driver::Btrfs)?;
+    pub(super) fn form(guest: Guest, seed: u64, victim: usize) -> Result<Self> {
+        let count = MEMBERS.len().try_into()?;
+        let site = match guest {
+            Guest::Container => {
+                Site::form(&format!("model-protected-{seed}"), count, Driver::Btrfs)?
+            }
+            Guest::Machine => machines::form_site(&format!("model-machines-{seed}"), count)?,
+        };
+
         let repository = Repository::create(&site.rack.folder.join("repository"))?;
         offsite::add_target(site.host(0), "offsite", &repository.url(), "")?;
         site.host(0).sh("lxc protect create hourly replicas.count=1 replicas.interval=1h")?;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use tests::history::random::Random;
 
 use super::checks::{self, Status, eventually};
-use super::model::{Id, Kind, Model, device};
+use super::model::{Guest, Id, Kind, Model, device};
 use super::pools;
 use super::scene::Scene;
 use super::steps::Step;
@@ -25,9 +25,9 @@ pub(super) struct Sequence {
 }
 
 impl Sequence {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(guest: Guest, seed: u64) -> Self {
         Self {
-            model: Model::new(seed),
+            model: Model::new(guest, seed),
             promises: BTreeMap::new(),
             counted: Vec::new(),
             has_failed: false,
@@ -106,28 +106,32 @@ impl Sequence {
         ids.filter(|id| members.contains(&self.model.place(*id).member)).collect()
     }
 
-    /// Writes new markers to the volumes of an instance. A running instance does so itself, which also checks its mounts.
+    /// Writes new markers to the volumes of an instance. A running container does so itself, which also checks its mounts.
     pub(super) fn write_markers(&mut self, scene: &Scene, id: Id) -> Result<()> {
         let at = self.model.place(id);
-        let is_running = self.model.instances[&id].is_running;
+        let is_inside =
+            self.model.instances[&id].is_running && self.model.guest == Guest::Container;
 
         let mut commands = Vec::new();
         for volume in self.model.volumes_of(id) {
             let place = self.model.place(volume);
             let directory = match place.kind {
-                Kind::Instance if is_running => String::new(),
-                Kind::Custom if is_running => format!("/mnt/{}", device(volume)),
+                Kind::Instance if is_inside => String::new(),
+                Kind::Custom if is_inside => format!("/mnt/{}", device(volume)),
                 Kind::Instance => format!("{}/rootfs", pools::path(&place, None).display()),
                 Kind::Custom => pools::path(&place, None).display().to_string(),
             };
             let marker = self.model.number();
-            commands.push(pools::write_command(&directory, marker));
+            commands.push(match self.model.guest {
+                Guest::Container => pools::write_command(&directory, marker),
+                Guest::Machine => pools::write_disk_command(&place, marker),
+            });
             self.model.volume(volume).set(marker);
             self.note(&format!("# {} gets the marker {marker}", place.name));
         }
 
         let mut script = commands.join(" && ");
-        if is_running {
+        if is_inside {
             script = format!("{} -- sh -c '{script}'", at.lxc(&format!("exec {}", at.name)));
         }
         scene.site.host(at.member).sh(&script)?;

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use tests::history::random::Random;
 
-use super::model::{Backup, Id, Instance, Kind, Model, Place, UNMARKED, Volume, device, node};
+use super::model::{
+    Backup, Guest, Id, Instance, Kind, Model, Place, UNMARKED, Volume, device, node,
+};
 use super::scene::POOLS;
 
 const INSTANCES_MAX: usize = 2;
@@ -94,7 +96,9 @@ impl Step {
             "-c replicas.count=1 -c replicas.interval=1h",
             "-c replicas.count=1 -c replicas.interval=10s",
         ]);
-        self.lxc(&format!("{verb} busybox {}{storage} --target {} {keys}", to.name, to.node()));
+        let guest = self.model.guest;
+        let options = format!("--target {} {keys}{}", to.node(), guest.instance_options());
+        self.lxc(&format!("{verb} {} {}{storage} {options}", guest.image(), to.name));
         Some(())
     }
 
@@ -170,7 +174,7 @@ impl Step {
     }
 
     fn rebuild(&mut self) -> Option<()> {
-        self.lxc(&format!("rebuild busybox {} --force", self.place().name));
+        self.lxc(&format!("rebuild {} {} --force", self.model.guest.image(), self.place().name));
         self.root().set(UNMARKED);
         Some(())
     }
@@ -182,12 +186,22 @@ impl Step {
         if !original.attached.is_empty() {
             to = Place { name: to.name, pool: to.pool, ..from.clone() };
         }
-        self.lxc(&format!("copy {} {} --stateless", from.name, destination(&to)));
+
+        // A block volume can only be attached once.
+        let mut masked = original.attached.clone();
+        masked.retain(|_| self.model.guest == Guest::Machine);
+        let masks = masked.iter().map(|id| format!(" --device {},type=none", device(*id)));
+        let masks = String::from_iter(masks);
+        self.lxc(&format!("copy {} {} --stateless{masks}", from.name, destination(&to)));
 
         let mut root = Volume::new(to.clone(), self.root().marker);
         root.snapshots.clone_from(&self.root().snapshots);
         root.stranded.clone_from(&self.root().stranded);
         self.add(Instance { is_running: false, backup: None, ..original.clone() }, root);
+        for id in masked {
+            self.lxc(&format!("config device remove {} {}", to.name, device(id)));
+            self.instance().attached.remove(&id);
+        }
 
         // Instances that share a volume cannot fail over.
         while self.detach_volume().is_some() {}
@@ -331,7 +345,8 @@ impl Step {
         let pool = self.random.pick(&POOLS);
         let at = Place { kind: Kind::Custom, pool, name: format!("data{id}"), ..self.place() };
 
-        self.lxc(&format!("storage volume create {pool} {} --target {}", at.name, at.node()));
+        let options = format!("--target {}{}", at.node(), self.model.guest.volume_options());
+        self.lxc(&format!("storage volume create {pool} {} {options}", at.name));
         self.model.volumes.insert(id, Volume::new(at, UNMARKED));
         id
     }
@@ -346,9 +361,9 @@ impl Step {
     fn attach_volume(&mut self, id: Id) {
         let Place { pool, name, .. } = self.model.place(id);
         let instance = self.place().name;
-        let device = device(id);
+        let attachment = self.model.guest.attachment(id);
 
-        self.lxc(&format!("storage volume attach {pool} {name} {instance} {device} /mnt/{device}"));
+        self.lxc(&format!("storage volume attach {pool} {name} {instance} {attachment}"));
         self.instance().attached.insert(id);
     }
 
