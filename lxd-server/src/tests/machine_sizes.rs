@@ -223,3 +223,16 @@ fn an_iso_volume_is_read_only_and_has_many_users() -> Outcome {
     }
     Ok(())
 }
+
+#[test]
+fn a_link_is_not_attached_as_the_disk_of_a_block_volume() -> Outcome {
+    let [one] = cluster()?;
+    create_block(&one)?;
+    create(&one, "web", attached())?;
+
+    let disk = one.path(FILES).join("root.img");
+    fs::rename(&disk, disk.with_file_name("other")).unwrap();
+    std::os::unix::fs::symlink("other", disk).unwrap();
+    rejected(one.act("web", "start"), "not a regular file");
+    Ok(())
+}

@@ -147,7 +147,7 @@ pub(super) async fn change_size(ctx: &Context, job: &mut Job, new: &table::Volum
 }
 
 /// Enlarges a block volume to its size after it has received the data of a smaller one.
-pub(super) async fn restore_size(ctx: &Context, volume: &table::Volume) -> Result<()> {
+pub(in crate::app) async fn restore_size(ctx: &Context, volume: &table::Volume) -> Result<()> {
     if volume.is_block { resize(ctx, volume).await } else { Ok(()) }
 }
 

@@ -27,7 +27,7 @@ pub use change::{Patch, delete, patch, rename_volume, replace};
 pub use copy::{VolumeCopy, receive};
 pub use create::create;
 pub use data::{GrowVolume, ReleaseVolume, RenameVolume, ResizeVolume, VolumeData, resume};
-pub(in crate::app) use data::{block_size, capacity};
+pub(in crate::app) use data::{block_size, capacity, restore_size};
 pub use iso::import_iso;
 pub use list::{get, list, state, url};
 pub use migration::offer;

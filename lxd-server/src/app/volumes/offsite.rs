@@ -50,6 +50,15 @@ pub(in crate::app) async fn replace(
     saved: &volumes::Volume,
     files: Download,
 ) -> Result<()> {
+    check_fit(present, saved)?;
+
+    let project = present.project.clone();
+    let supplier = Supplier::Backup { files: Box::new(files), project, snapshots: Vec::new() };
+    Box::pin(refresh::replace(ctx, who, present, false, None, async { Ok(supplier) }.boxed())).await
+}
+
+/// Checks that a volume can receive the files of a saved one.
+pub(in crate::app) fn check_fit(present: &Volume, saved: &volumes::Volume) -> Result<()> {
     let config = saved.config.clone();
     let is_block = is_disk(&saved.content_type);
     let is_iso = saved.content_type == ISO;
@@ -64,9 +73,7 @@ pub(in crate::app) async fn replace(
             "The block volume is smaller than its backup; increase its size",
         ));
     }
-    let project = present.project.clone();
-    let supplier = Supplier::Backup { files: Box::new(files), project, snapshots: Vec::new() };
-    Box::pin(refresh::replace(ctx, who, present, false, None, async { Ok(supplier) }.boxed())).await
+    Ok(())
 }
 
 /// Downloads the new files of a volume that a job has locked.

@@ -140,6 +140,14 @@ pub(in crate::app) async fn attach(
     for (name, volume) in attached.await? {
         let pool = super::pool(ctx, &volume.pool).await?;
         pools::require_data(&pool, &volume.on_host(), &volume.name)?;
+        // The runtime would follow a link to any file of the host.
+        if volume.is_block && block::size(&pool, &volume.on_host()).is_none() {
+            return Err(Error::invalid(format_args!(
+                "The disk of storage volume \"{}\" is missing or not a regular file",
+                volume.name
+            )));
+        }
+
         let directory = pools::volume_path(ctx, &volume.pool, &volume.on_host());
         resolve(found.devices.entry(name).or_default(), &volume, directory);
         volumes.push(volume);

@@ -28,7 +28,7 @@ use crate::db::tables::snapshots::Saved;
 use crate::db::tables::{failovers, volumes::Volume};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
-use crate::jobs::{Finish, Outcome, Undo};
+use crate::jobs::{Finish, Job, Outcome, Undo};
 use crate::operations::Progress;
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId};
@@ -128,18 +128,7 @@ pub(in crate::app) async fn replace(
         check_replaceable(&found)?;
         let (_, disk) = ctx.db.read(check).await?;
         let replaced = ctx.jobs.run(ctx, "Replacing instance", objects, async |job| {
-            let volume = &instance_volume(&named.project, &named.name);
-            let pool =
-                pools::mounted_pool(ctx, &found.row.pool).await?.ok_or_else(pools::no_pool)?;
-            let project = &named.project;
-            let pool = disk.pool_for(&pool);
-            let root =
-                Replaced { id: id.volume(), project, pool: &pool, volume, size: disk.limit() };
-            let root = Replacement::download(ctx, job, root, &files).await?;
-            let quota = ctx.db.read_local(|tx| project_limits::quota(tx, project, disk.room()));
-            root.check_disk(&pool, disk, quota.await?.of_backup()).await?;
-
-            let mut volumes = vec![root];
+            let mut volumes = vec![download_root(ctx, job, &found.row, disk, &files).await?];
             for (volume, files) in &attached {
                 volumes.push(volumes::offsite::download(ctx, job, volume, files).await?);
             }
@@ -168,6 +157,9 @@ pub(in crate::app) async fn replace(
             };
             // From now on, a cancellation must not kill the programs that copy files.
             cancellable(CancellationToken::new(), job.must_finish(action)).await?;
+            for (volume, _) in &attached {
+                volumes::restore_size(ctx, volume).await?;
+            }
             Ok(was_running)
         });
         let was_running = match Box::pin(replaced).await {
@@ -183,6 +175,25 @@ pub(in crate::app) async fn replace(
         Ok(Ok(()))
     });
     Box::pin(restarted).await?
+}
+
+/// Downloads and checks the new files of an instance that a job has locked.
+async fn download_root(
+    ctx: &Context,
+    job: &mut Job,
+    row: &Instance,
+    disk: RootDisk,
+    files: &Download,
+) -> Result<Replacement> {
+    let project = &row.project;
+    let volume = &instance_volume(project, &row.name);
+    let pool = pools::mounted_pool(ctx, &row.pool).await?.ok_or_else(pools::no_pool)?;
+    let pool = &disk.pool_for(&pool);
+    let root = Replaced { id: row.id.volume(), project, pool, volume, size: disk.limit() };
+    let root = Replacement::download(ctx, job, root, files).await?;
+
+    let quota = ctx.db.read_local(|tx| project_limits::quota(tx, project, disk.room())).await?;
+    root.check_disk(pool, disk, quota.of_backup()).await.map(|()| root)
 }
 
 /// Returns a locked instance, if this member can receive its files.

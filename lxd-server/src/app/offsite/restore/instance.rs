@@ -53,6 +53,16 @@ struct Destination {
     attachments: Vec<Attachment>,
 }
 
+impl Attachment {
+    /// Checks that a replaced volume can receive the saved files.
+    fn check(&self) -> Result<()> {
+        let Fate::Replaced(present) = &self.fate else { return Ok(()) };
+        volumes::offsite::check_fit(present, &self.saved.volume).map_err(|error| {
+            error.prefix(format_args!("Failed to restore volume \"{}\"", self.name))
+        })
+    }
+}
+
 impl Restore<'_> {
     /// Creates the instance, or replaces the present one.
     pub(super) async fn instance(
@@ -81,6 +91,7 @@ impl Restore<'_> {
             Ok(Destination { pool, attachments })
         });
         let Destination { pool, attachments } = read.await?;
+        attachments.iter().try_for_each(Attachment::check)?;
         index.pool = pool;
 
         // The instance comes last, because it needs its volumes and profiles. If a crash follows its creation, the
