@@ -236,3 +236,20 @@ fn a_link_is_not_attached_as_the_disk_of_a_block_volume() -> Outcome {
     rejected(one.act("web", "start"), "not a regular file");
     Ok(())
 }
+
+#[test]
+fn the_permissions_of_one_type_do_not_extend_to_the_other() -> Outcome {
+    let [one] = cluster()?;
+    let keys = json!({"restricted": "true", "restricted.containers.lowlevel": "allow"});
+    let project = one.create_project("p", keys)?;
+
+    let mut request = sized("8MiB");
+    request["config"] = json!({"volatile.eth9.host_name": "taken"});
+    request["devices"]["seed"] = json!({"type": "disk", "source": "cloud-init:config"});
+    create(&project, "web", request.clone())?;
+    assert_eq!(project.get(WEB)?["config"].get("volatile.eth9.host_name"), None);
+
+    request["devices"]["seed"]["path"] = "/mnt".into();
+    rejected(project.init("container", request), "not backed by a pool");
+    Ok(())
+}

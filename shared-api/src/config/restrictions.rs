@@ -16,7 +16,7 @@ use super::keys::{Key, key, matches};
 use super::nic::has_vlans;
 use super::project::is_restricted;
 use super::project_networks::{SUBNETS, UPLINKS, ZONES, subnets};
-use super::{Devices, Effective, Map, Schedule, idmap, machine, placement, protect};
+use super::{Devices, Effective, Map, Schedule, idmap, placement, protect};
 
 /// The key that applies the restrictions to all clients.
 pub const RESTRICTED: &str = "restricted";
@@ -211,7 +211,7 @@ impl Restrictions<'_> {
         if is_container && !config.contains_key(ISOLATED) {
             all.extend(self.check_key(subject, ISOLATED, "").err());
         }
-        for (name, device) in devices {
+        for (name, device) in devices.iter().filter(|(_, device)| !subject.generates(device)) {
             all.extend(self.check_device(device).err().map(|(restriction, reason)| Violation {
                 restriction,
                 message: format!("Invalid device \"{name}\" on {location}: {reason}"),
@@ -308,9 +308,9 @@ impl Restrictions<'_> {
         self.get(NIC) != "block" && self.lists(NETWORKS, name)
     }
 
-    /// Returns whether containers may have low-level keys.
-    pub fn allows_low_level(&self) -> bool {
-        self.allows(LOW_LEVEL)
+    /// Returns whether an instance may have low-level keys.
+    pub fn allows_low_level(&self, subject: Subject<'_>) -> bool {
+        self.allows(subject.low_level())
     }
 
     fn check_key(&self, subject: Subject<'_>, key: &str, value: &str) -> Result<(), Violation> {
@@ -391,7 +391,7 @@ impl Restrictions<'_> {
         let pool = get(disk, "pool");
         let source = get(disk, "source").unwrap_or_default();
         let is_root = get(disk, "path") == Some("/") && pool.is_some() && source.is_empty();
-        if is_root || pool.is_none() && source == machine::CLOUD_INIT_DISK {
+        if is_root {
             return Ok(());
         }
         let rule = self.get(DISK);

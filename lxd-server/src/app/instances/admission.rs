@@ -1,7 +1,7 @@
 //! The checks of values that a request sets in an instance or a profile. Values that are already stored are not checked
 //! again, so they block neither other changes nor their repair.
 
-use super::values::{check_privileges, check_values};
+use super::values::{check_privileges, check_privileges_of, check_values};
 use crate::access::Caller;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::policy::Policy;
@@ -139,7 +139,7 @@ pub(super) fn check_snapshots(
         let used =
             profiles.iter().filter_map(|name| known.iter().find(|profile| profile.name == *name));
         let (config, devices) = expand::apply(used, config, devices);
-        check_privileges(&config)?;
+        check_privileges_of(kind, &config)?;
         grants::check(tx, who, project, Some(snapshot.volume.instance()), &devices)?;
         let name = format!("{name}/{}", snapshot.name);
         policy.check(|rules| rules.check(Subject::instance(kind, &name), &config, &devices))
@@ -147,8 +147,8 @@ pub(super) fn check_snapshots(
 }
 
 /// Removes the `volatile.*` keys of a new instance that refer to the host, unless the client may set low-level keys.
-pub(super) fn drop_host_keys(policy: &Policy, config: &mut Map) {
-    if !policy.allows(|rules| rules.allows_low_level()) {
+pub(super) fn drop_host_keys(policy: &Policy, subject: Subject<'_>, config: &mut Map) {
+    if !policy.allows(|rules| rules.allows_low_level(subject)) {
         let is_of_host = |key: &str| key.starts_with("volatile.") && key.ends_with(".host_name");
         config.retain(|key, _| !is_of_host(key) && key != EVACUATED_FROM);
     }

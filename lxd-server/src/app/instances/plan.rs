@@ -20,6 +20,7 @@ use crate::db::tables::{images as image_table, snapshots};
 use crate::error::{Error, Result};
 use base::id::{MemberId, ProjectId};
 use host::storage::volumes::Quota;
+use shared_api::config::restrictions::Subject;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map, instance, interface_names};
 use shared_api::instances::identity::{BASE_IMAGE, DISK_SIZE};
@@ -154,7 +155,8 @@ impl Planner<'_> {
         let mut config = request.instance.config.clone();
         config.retain(|_, value| !value.is_empty());
         instance::remove_state_keys(&mut config);
-        admission::drop_host_keys(&Policy::of(tx, who, project)?, &mut config);
+        let subject = Subject::instance(self.draft.kind()?, &self.draft.name);
+        admission::drop_host_keys(&Policy::of(tx, who, project)?, subject, &mut config);
         if matches!(self.origin, Origin::Image(_) | Origin::Empty) {
             config.remove(DISK_SIZE);
         }
@@ -235,7 +237,7 @@ impl Planner<'_> {
             name,
             self.origin.snapshots(),
         )?;
-        values::check_privileges(&plan.expanded.config)?;
+        values::check_privileges_of(self.draft.kind()?, &plan.expanded.config)?;
         if self.is_backup() {
             return Ok(());
         }

@@ -11,13 +11,19 @@ use base::id::InstanceId;
 use host::network::overlap;
 use ipnet::IpNet;
 use shared_api::config::ovn::external_routes;
-use shared_api::config::{Devices, Map, device, effect, instance, usable};
+use shared_api::config::{Devices, Map, device, effect, instance, machine, usable};
+use shared_api::instances::InstanceKind;
 
 /// Checks the keys and devices that a request sets in a profile or an instance, but not their relations.
 pub fn check_values(keys: &Map, devices: &Devices) -> Result<()> {
     usable::check_keys(keys).map_err(Error::invalid)?;
     usable::check_devices(devices).map_err(Error::invalid)?;
     check_privileges(keys)
+}
+
+/// Like [`check_privileges`], for the keys of an instance and its profiles that apply to its type.
+pub(super) fn check_privileges_of(kind: InstanceKind, config: &Map) -> Result<()> {
+    check_privileges(&machine::applicable(kind, config))
 }
 
 /// Rejects keys for privileged containers if the daemon runs with `LXD_UNPRIVILEGED_ONLY`.

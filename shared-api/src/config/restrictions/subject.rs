@@ -3,7 +3,8 @@
 use std::fmt;
 
 use super::{LOW_LEVEL, VM_LOW_LEVEL};
-use crate::config::machine;
+use crate::config::device::get;
+use crate::config::{Map, machine};
 use crate::instances::InstanceKind;
 
 /// The owner of the checked configuration and devices.
@@ -31,6 +32,14 @@ impl<'a> Subject<'a> {
     /// Returns whether a key has to be checked. Machines ignore the keys that their profiles have for containers.
     pub(super) fn uses(self, key: &str) -> bool {
         !matches!(self, Self::Machine(_)) || machine::applies(InstanceKind::VirtualMachine, key)
+    }
+
+    /// Returns whether a device is the disk for cloud-init. A container would take its source for a path of the host.
+    pub(super) fn generates(self, device: &Map) -> bool {
+        !matches!(self, Self::Container(_))
+            && get(device, "type") == Some("disk")
+            && get(device, "pool").is_none()
+            && get(device, "source") == Some(machine::CLOUD_INIT_DISK)
     }
 
     /// Returns the key of the project that allows low-level keys.

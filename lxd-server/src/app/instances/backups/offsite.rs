@@ -38,6 +38,7 @@ use host::storage::volumes::Claim;
 use serde::{Deserialize, Serialize};
 use shared_api::backups::{Index, Overrides};
 use shared_api::config::instance::{APPLY_TEMPLATE, PARTLY_RESTORED, remove_state_keys};
+use shared_api::config::restrictions::Subject;
 use shared_api::config::{Effective, Map, setting};
 use shared_api::instances::identity::{is_own_key, remove_own_keys};
 use tokio_util::sync::CancellationToken;
@@ -234,7 +235,8 @@ fn admit(
     remove_own_keys(&mut config);
     disk::add_length(&mut config, index);
     config.remove(APPLY_TEMPLATE);
-    admission::drop_host_keys(&Policy::of(tx, who, &present.project)?, &mut config);
+    let subject = Subject::instance(present.kind, &present.name);
+    admission::drop_host_keys(&Policy::of(tx, who, &present.project)?, subject, &mut config);
     config.extend(present.config.clone().into_iter().filter(|(key, _)| is_own_key(key)));
     let saved = Saved {
         architecture: facts::architecture_of(&new.architecture),
@@ -245,7 +247,7 @@ fn admit(
         ..Saved::of(&present, String::new())
     };
     let mut after = snapshots::expand_saved(tx, vec![saved.applied_to(&present)])?.remove(0);
-    values::check_privileges(&after.config)?;
+    values::check_privileges_of(after.row.kind, &after.config)?;
     create::check_change(tx, who, &after)?;
     addresses::add(tx, &addresses::Holder::of(&after), &mut after.row.config, &after.devices)?;
     Ok((saved, RootDisk::of(&after)))

@@ -5,7 +5,7 @@ use crate::app::data::claims;
 use crate::app::data::moves::{Location, OldPlace, cancelled};
 use crate::app::data::original::Original;
 use crate::app::data::transfer::Purpose;
-use crate::app::instances::values::check_privileges;
+use crate::app::instances::values::check_privileges_of;
 use crate::app::instances::{addresses, admission, state};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{data_lock, instance_lock, place_lock};
@@ -141,7 +141,7 @@ pub(super) async fn receive(
 async fn admit(ctx: &Context, new: &Move, present: &Expanded, arrived: &Expanded) -> Result<()> {
     let Expanded { config, devices, .. } = arrived;
     if new.owner != ctx.node.id() {
-        check_privileges(config)?;
+        check_privileges_of(arrived.row.kind, config)?;
         admission::require_support(ctx, arrived.row.kind).await?;
     }
     if new.overrides.is_empty() {
