@@ -62,9 +62,11 @@ fn owner(request: &mut Arrival) -> Choice<'_> {
 
 fn destination(request: &mut Arrival) -> Choice<'_> {
     Box::pin(async move {
-        let body = request.peek().await?;
+        let mut body: RestorePost = request.peek().await?;
+        complete(&mut body.source.subject, &request.query);
+        let name = request.name().await?;
         let place = Place { project: request.query.project(), who: &request.who };
-        offsite::destination(&request.ctx, place, &body, request.query.target()).await
+        offsite::destination(&request.ctx, place, &name, &body, request.query.target()).await
     })
 }
 

@@ -132,3 +132,16 @@ fn a_disk_without_a_description_is_recovered_as_a_machine() -> Outcome {
     assert_eq!(new["config"]["volatile.disk_size"], DISK_BYTES.to_string());
     Ok(())
 }
+
+#[test]
+fn an_import_on_a_member_without_a_hypervisor_advises_another_target() -> Outcome {
+    let [one, two] = cluster()?;
+    set_profile_size(&one, "8MiB")?;
+    let request = json!({"name": "vm", "type": "virtual-machine", "source": {"type": "none"}});
+    one.on("node1").post("/1.0/instances", request)?;
+    let file = one.export(VM, "b")?;
+
+    two.containers.set_fault(Some(Fault::NoHypervisor));
+    rejected(import(&one.on("node2"), "new", &file, json!({})), "--target");
+    Ok(())
+}

@@ -65,8 +65,10 @@ pub(super) async fn require_support(ctx: &Context, kind: InstanceKind) -> Result
     if kind.needs_hypervisor()
         && let Err(reason) = ctx.runtime.hypervisor().await
     {
+        let advice =
+            if ctx.node.is_clustered() { "; choose another member with --target" } else { "" };
         return Err(Error::invalid(format_args!(
-            "Instance type \"{kind}\" is not supported on this server: {reason}"
+            "Instance type \"{kind}\" is not supported on this server: {reason}{advice}"
         )));
     }
     Ok(())

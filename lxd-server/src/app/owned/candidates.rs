@@ -101,6 +101,11 @@ impl Needs {
         }
     }
 
+    /// Returns the requirements of an instance of which only the type is known.
+    pub fn of_kind(kind: InstanceKind) -> Self {
+        Self { kind, ..Self::default() }
+    }
+
     /// Returns the pools, networks, memory and architecture of an existing instance.
     pub(in crate::app) fn of_instance(instance: &Expanded) -> Self {
         Self::of(instance.row.kind, &instance.scope, &instance.config, &instance.devices)

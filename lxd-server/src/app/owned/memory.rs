@@ -65,7 +65,7 @@ pub async fn memory_report(ctx: &Context) -> MemoryReport {
 }
 
 /// Returns the members that are known to be unable to run virtual machines.
-pub(super) async fn without_hypervisor(ctx: &Context) -> BTreeSet<MemberId> {
+pub async fn without_hypervisor(ctx: &Context) -> BTreeSet<MemberId> {
     let own = ctx.node.id();
     let mut all = known_without_hypervisor(ctx).clone();
     all.remove(&own);

@@ -17,6 +17,7 @@ mod tests;
 
 use super::access::Access;
 use crate::app::model::member::cluster_id;
+use crate::app::owned;
 use crate::context::Context;
 use crate::db::inventory::{self, Kind, Schema};
 use crate::db::tables::{backup_targets, members};
@@ -105,6 +106,7 @@ async fn read(access: &Access, chosen: Vec<Chosen>, notes: &mut Vec<String>) -> 
 /// Describes this cluster as the destination of a restore from `target`.
 async fn site(ctx: &Context, target: &str) -> Result<Site> {
     let drivers = host::storage::supported().await;
+    let unable = owned::without_hypervisor(ctx).await;
     let read = ctx.db.read(|tx| {
         let mut members = members::without_witnesses(tx)?;
         let is_usable = |one: &members::Member| one.online && one.state == members::State::Member;
@@ -112,13 +114,17 @@ async fn site(ctx: &Context, target: &str) -> Result<Site> {
             members.retain(is_usable);
         }
 
-        Ok(Site {
+        let mut site = Site {
             objects: inventory::by_id(inventory::read(tx, Schema::Own)?),
-            members: members.into_iter().map(|member| member.name).collect(),
+            members: members.iter().map(|member| member.name.clone()).collect(),
             drivers: drivers.iter().map(|driver| driver.name).collect(),
             target: target.to_owned(),
             targets: backup_targets::list(tx)?.into_iter().map(|target| target.name).collect(),
-        })
+        };
+        for member in members.iter().filter(|member| unable.contains(&member.id)) {
+            site.remove_hypervisor(&member.name);
+        }
+        Ok(site)
     });
     read.await
 }

@@ -30,6 +30,10 @@ pub(super) fn place(planner: &mut Planner<'_>, saved: &Objects, data: &mut Data<
         if allowed.is_empty() {
             allowed.extend(site.members.iter().map(String::as_str));
         }
+        // Without any hypervisor, the restore of the machine names the cause.
+        if group.needs_hypervisor(data) && allowed.iter().any(|one| site.has_hypervisor(one)) {
+            allowed.retain(|one| site.has_hypervisor(one));
+        }
 
         let former = allowed.iter().copied().find(|member| *member == first.member);
         let emptiest = allowed.iter().copied().min_by_key(|member| loads.get(*member));
@@ -67,6 +71,11 @@ impl Group {
             Some(index) => &data.instances[*index].object,
             None => &data.volumes[self.volumes[0]].object,
         }
+    }
+
+    fn needs_hypervisor(&self, data: &Data<'_>) -> bool {
+        let mut own = self.instances.iter().map(|index| &data.instances[*index].object);
+        own.any(|instance| instance.instance_kind().needs_hypervisor())
     }
 
     /// Returns the member of an instance that has been restored already.

@@ -7,6 +7,9 @@ use shared_api::offsite::{Plan, PlannedRequest, Step};
 use shared_api::projects::DEFAULT;
 use std::collections::BTreeSet;
 
+/// The field of a site's member that cannot run virtual machines.
+const LACKS_HYPERVISOR: &str = "lacks_hypervisor";
+
 /// The cluster or standalone server into which the backups are restored.
 #[derive(Clone, Debug)]
 pub(super) struct Site {
@@ -33,6 +36,18 @@ pub(super) struct Planner<'a> {
 }
 
 impl Site {
+    /// Records that a member cannot run virtual machines.
+    pub(super) fn remove_hypervisor(&mut self, member: &str) {
+        if let Some(found) = self.objects.get_mut(&Kind::Member.id(member)) {
+            found.fields[LACKS_HYPERVISOR] = true.into();
+        }
+    }
+
+    pub(super) fn has_hypervisor(&self, member: &str) -> bool {
+        let found = self.objects.get(&Kind::Member.id(member));
+        found.is_none_or(|found| found.fields[LACKS_HYPERVISOR].is_null())
+    }
+
     pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = &Object> {
         self.objects.values().filter(move |object| object.kind == kind)
     }

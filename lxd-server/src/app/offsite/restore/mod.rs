@@ -1,6 +1,7 @@
 //! Restoring instances and volumes.
 
 mod instance;
+mod placement;
 mod probe;
 mod surroundings;
 mod trial;
@@ -20,7 +21,6 @@ use crate::app::instances::backups::offsite::check_replaceable;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::projects::{self, Place};
 use crate::app::model::schema;
-use crate::app::owned::{self, Needs};
 use crate::app::volumes::{self, given_or};
 use crate::context::Context;
 use crate::db::Tx;
@@ -64,6 +64,7 @@ enum Present {
 pub async fn destination(
     ctx: &Context,
     place: Place<'_>,
+    repository: &str,
     request: &RestorePost,
     target: Option<&str>,
 ) -> Result<Option<OtherMember>> {
@@ -76,13 +77,13 @@ pub async fn destination(
     let exists = ctx.db.read(|tx| instances::has_row(tx, &new.project, &new.name)).await?;
     match (new.kind, target) {
         (Kind::Instance, _) if !exists => {
-            owned::place_instance(ctx, place, target, &Needs::default()).await
+            Box::pin(placement::choose(ctx, place, repository, &request.source, target)).await
         }
         (Kind::Instance, Some(_))
             if request.replace && lost::ask(ctx, &new.project, &new.name).await? =>
         {
             schema::require_step(&ctx.db, schema::AFTER_THIRD_RELEASE)?;
-            owned::place_instance(ctx, place, target, &Needs::default()).await
+            Box::pin(placement::choose(ctx, place, repository, &request.source, target)).await
         }
         (Kind::Volume, Some(target)) => lookup::by_target(ctx, target).await,
         _ => owner(ctx, place.who, &new, None).await,
