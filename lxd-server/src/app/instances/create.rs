@@ -120,8 +120,11 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
 
         let pool = mounted_pool(ctx, &pool).await?.ok_or_else(no_pool)?;
         // Images are unpacked into volumes of the default size.
-        let sized =
-            if matches!(origin, Origin::Image(_)) { pool.clone() } else { disk.pool_for(&pool) };
+        let sized = if matches!(origin, Origin::Image(_)) {
+            pool.clone()
+        } else {
+            disk.pool_with(&pool, origin.snapshots(), quota)
+        };
         let claim = claims::volume(job, &pool, &volume, User::Instance(draft.id)).await?;
         origin.create_volume(ctx, &sized, &claim, quota, draft.id.volume().temporary()).await?;
         reached("instance: volume created");

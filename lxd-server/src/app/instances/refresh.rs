@@ -9,13 +9,14 @@ use crate::app::model::delete_protection;
 use crate::app::model::expand;
 use crate::app::model::locks::{data_lock, files_lock};
 use crate::app::model::names::instance_volume;
+use crate::app::model::project_limits;
 use crate::app::model::root_disk::RootDisk;
 use crate::app::volumes::substitutes::{self, Destination};
 use crate::context::Context;
 use crate::db::tables::instances::Instance;
 use crate::db::tables::snapshots::{self as table, Saved};
 use crate::error::{Error, Result};
-use host::storage::volumes::Quota;
+use host::storage::volumes::ANY_DISK_BYTES;
 use shared_api::config::{Devices, device};
 use shared_api::operations::Operation;
 
@@ -80,17 +81,11 @@ pub(super) async fn replace(
             })
             .await?;
 
-        let mut disk = RootDisk::of(&found);
-        if let Supplier::Member(original) = &original {
-            let source = original.row.id.instance();
-            let source = ctx.db.read_local(|tx| expand::by_id(tx, source)).await?;
-            require_kind(source.row.kind, copy.kind)?;
-            disk = disk.receiving(RootDisk::of(&source));
-        }
-        let quota = Quota { volume: disk.room(), project: None };
+        let disk = RootDisk::of(&found).receiving(disk_length(ctx, &original, copy).await?);
+        let quota = ctx.db.read_local(|tx| project_limits::quota(tx, project, disk.room())).await?;
         disk.check_recorded(quota)?;
 
-        let pool = disk.pool_for(&available_pool(ctx, &found).await?);
+        let pool = disk.pool_with(&available_pool(ctx, &found).await?, &missing, quota);
         let volume = instance_volume(&copy.project, &copy.name);
         let new =
             Replacement::new(&pool, &volume, disk.limit(), &missing, &outdated)?.of_instance(id);
@@ -106,4 +101,24 @@ pub(super) async fn replace(
         Ok(())
     });
     replaced.await
+}
+
+/// Returns the length of the original's block disk, if it is known. Rejects an original of this cluster with another type.
+async fn disk_length(
+    ctx: &Context,
+    original: &Supplier<Saved>,
+    copy: &Instance,
+) -> Result<Option<u64>> {
+    match original {
+        Supplier::Member(original) => {
+            let id = original.row.id.instance();
+            let source = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+            require_kind(source.row.kind, copy.kind)?;
+            Ok(RootDisk::of(&source).length())
+        }
+        Supplier::Server { sizes, .. } => {
+            Ok(sizes.block_bytes.filter(|bytes| *bytes < ANY_DISK_BYTES))
+        }
+        Supplier::Backup { .. } => Ok(None),
+    }
 }

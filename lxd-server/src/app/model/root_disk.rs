@@ -8,6 +8,7 @@ use super::expand::{self, Expanded};
 use super::names::instance_volume;
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::tables::snapshots::Snapshot;
 use crate::db::tables::{failovers, instances};
 use crate::error::{Error, Kind, Result};
 use crate::jobs::Outcome;
@@ -44,9 +45,27 @@ impl RootDisk {
         Self::new(instance.row.kind, &instance.config, &instance.devices)
     }
 
-    /// Returns the disk as it is with the data of another one.
-    pub(in crate::app) fn receiving(self, original: Self) -> Self {
-        Self { recorded: self.recorded.max(original.recorded), ..self }
+    /// Returns the disk as it is with the data of one of this length.
+    pub(in crate::app) fn receiving(self, length: Option<u64>) -> Self {
+        Self { recorded: self.recorded.max(length).filter(|_| self.is_block), ..self }
+    }
+
+    /// Like [`Self::pool_for`], with room for snapshots from a time when a block disk was larger. An import can claim any
+    /// length for them, so the limit of the project applies.
+    pub(in crate::app) fn pool_with(
+        self,
+        pool: &Pool,
+        snapshots: &[Snapshot],
+        quota: Quota,
+    ) -> Pool {
+        let length = |Snapshot { saved, .. }: &Snapshot| {
+            bytes(&saved.config, DISK_SIZE).or(size(&saved.devices))
+        };
+        let longest = snapshots.iter().filter_map(length).max();
+        let longest = longest.map(|length| length.min(quota.project.unwrap_or(u64::MAX)));
+
+        let present = self.length().unwrap_or_else(|| block::default_size(pool));
+        self.receiving(longest.filter(|length| *length > present)).pool_for(pool)
     }
 
     /// Returns the limit that the pool enforces. The file of a block disk needs none.

@@ -10,6 +10,7 @@ use crate::app::instances::{addresses, admission, state};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{data_lock, instance_lock, place_lock};
 use crate::app::model::names::instance_volume;
+use crate::app::model::project_limits;
 use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::pools::{self, mounted_pool, no_pool};
 use crate::app::volumes::companions::{self, Arriving, Companion};
@@ -98,7 +99,6 @@ pub(super) async fn receive(
 
     let disk = RootDisk::of(&arrived);
     let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?;
-    let sized = disk.pool_for(&pool);
     let volume = instance_volume(&arrived.row.project, &new.name);
     let claim = Claim::volume(&pool, &volume).map_err(claims::error)?;
     let place = MovingData::new(new, &arrived.row);
@@ -120,7 +120,12 @@ pub(super) async fn receive(
             };
             Box::pin(arrival.activate(ctx, job)).await?;
         }
-        None => original.fetch_with(ctx, &sized, &claim, companions::fetch(ctx, &arriving)).await?,
+        None => {
+            let quota =
+                ctx.db.read_local(|tx| project_limits::quota(tx, &arrived.row.project, None));
+            let sized = disk.pool_with(&pool, &original.snapshots, quota.await?);
+            original.fetch_with(ctx, &sized, &claim, companions::fetch(ctx, &arriving)).await?;
+        }
     }
 
     // A block disk keeps its length, even beyond its size.
