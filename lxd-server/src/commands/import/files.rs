@@ -15,6 +15,7 @@ use shared_api::backups::Index;
 use shared_api::config::{Map, device, instance};
 use shared_api::instances::NEVER;
 use shared_api::operations::StatusCode;
+use shared_api::volumes::ISO;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
@@ -113,6 +114,12 @@ impl Files {
         let [own, snapshots] = match volume(object) {
             Volume::Instance(name) if object.instance_kind().has_block_disks() => {
                 MACHINE_FOLDERS.map(|folder| pool.join(folder).join(&name))
+            }
+            // LXD adds a suffix to the directories of ISO volumes, except in its first release with them.
+            volume if object.text("content_type") == ISO => {
+                let plain = volume.path(pool);
+                let suffixed = PathBuf::from(format!("{}.{ISO}", plain.display()));
+                [if suffixed.exists() { suffixed } else { plain }, volume.snapshots_path(pool)]
             }
             volume => [volume.path(pool), volume.snapshots_path(pool)],
         };

@@ -230,7 +230,9 @@ fn volumes(schema: Schema) -> Query {
         Schema::Lxd => {
             let keys = config("storage_volumes_snapshots", "storage_volume_snapshot");
             [
-                named(&["'content_type', iif(content_type = 0, 'filesystem', 'block')"]),
+                named(&[
+                    "'content_type', CASE content_type WHEN 0 THEN 'filesystem' WHEN 2 THEN 'iso' ELSE 'block' END",
+                ]),
                 snapshots(table, column, &date("expires_at", "expiry_date"), &keys),
             ]
         }
