@@ -6,7 +6,7 @@ use anyhow::ensure;
 use shared_api::config::Map;
 use shared_api::paths;
 use shared_api::profiles::Profile;
-use shared_api::volumes::{CUSTOM, Volume};
+use shared_api::volumes::{CUSTOM, Volume, is_disk};
 
 use crate::commands::configured;
 use crate::commands::device::HasDevices;
@@ -38,10 +38,14 @@ pub(crate) async fn run<Of: HasDevices>(
     arguments: Arguments<Of>,
 ) -> anyhow::Result<()> {
     let Arguments { pool, volume, owner, device, path, .. } = arguments;
+    // The path of a file system may be relative, so only the volume tells it from the name of a device.
+    let is_ambiguous = path.is_none() && device.as_ref().is_some_and(|word| !word.contains('/'));
+    let is_name = is_ambiguous && has_no_path(ctx, &pool, &volume).await?;
+
     let pool = ctx.resource(&pool)?;
     let (device, path) = match (&device, &path) {
         (Some(device), Some(path)) => (device, Some(path)),
-        (Some(device), None) if !device.contains('/') => (device, None),
+        (Some(device), None) if is_name => (device, None),
         (path, _) => (&volume, path.as_ref()),
     };
     let options = [("type", "disk"), ("pool", pool.name_of("pool")?), ("source", volume.as_str())];
@@ -54,6 +58,16 @@ pub(crate) async fn run<Of: HasDevices>(
         Ok(())
     };
     configured::change(ctx, &format!("{}:{owner}", pool.remote), attach).await.map(drop)
+}
+
+/// Returns whether the volumes with a name are block or ISO volumes. Each member can have one.
+async fn has_no_path(ctx: &Context, pool: &str, name: &str) -> anyhow::Result<bool> {
+    let (client, pool) = ctx.object(pool, "pool")?;
+    let path = client.in_project(&paths::storage_volumes(pool), &[("recursion", "1")]);
+    let mut all: Vec<Volume> = client.get(&path).await?;
+
+    all.retain(|volume| volume.kind == CUSTOM && volume.name == name);
+    Ok(!all.is_empty() && all.iter().all(|volume| is_disk(&volume.content_type)))
 }
 
 /// Returns the name of a custom volume without the type that an argument may begin with.
