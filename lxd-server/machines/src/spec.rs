@@ -11,6 +11,8 @@ pub const CONFIG: &str = "/config";
 pub const PROGRAM: &str = "/config/lxd-agent";
 /// The name of the file in [`CONFIG`] with the [`Setup`].
 pub const SETUP: &str = "setup.json";
+/// The file that the supervisor creates when an agent has applied the [`Setup`]. It outlives the machine.
+pub const DELIVERED: &str = "/delivered";
 /// The variables of the UEFI firmware.
 pub const NVRAM: &str = "/nvram";
 /// The directory with the state of the TPM.

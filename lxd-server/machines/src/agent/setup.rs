@@ -29,12 +29,18 @@ pub(super) async fn apply() -> Result<Option<UnixListener>> {
         }
         fs::write(APPLIED, "")?;
 
-        if !setup.has_guest_api && !had_seed && Path::new(SEED).exists() {
-            process::command("/sbin/reboot").status().await?;
+        // cloud-init would use the guest API now and the seed at the next boot, and so configure the guest twice.
+        if !had_seed && Path::new(SEED).exists() && reboot().await {
+            std::future::pending::<()>().await;
         }
     }
 
     setup.has_guest_api.then(listen).transpose()
+}
+
+/// Asks init to restart the guest, and returns whether it will.
+async fn reboot() -> bool {
+    process::command("/sbin/reboot").status().await.is_ok_and(|status| status.success())
 }
 
 fn install(file: &TemplateFile) -> Result<()> {

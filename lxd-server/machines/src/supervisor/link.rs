@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::frames::{self, CHUNK_BYTES, Frame, Message};
-use crate::spec::Share;
+use crate::spec::{self, Share};
 use crate::state::Publisher;
 use crate::{port, process, relay};
 
@@ -90,6 +90,8 @@ impl Link {
     async fn connect(&self) -> Result<()> {
         let mut port = BufReader::new(UnixStream::connect(SOCKET).await?);
         timeout(TIMEOUT, port::welcome(&mut port)).await??;
+        // Without the file, the next boot applies the templates again.
+        let _ = fs::File::create(spec::DELIVERED).and_then(|file| file.sync_all());
 
         let mut builder = h2::client::Builder::new();
         builder

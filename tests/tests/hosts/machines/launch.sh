@@ -3,6 +3,8 @@
 lxc launch --quiet demo:busybox web --target node2
 small v -c user.note=hello -c environment.COLOUR=blue -d root,size=1GiB
 lxc start v
+# The template for the host name must survive a boot that does not reach the agent.
+lxc restart --force v
 booted v
 eventually guest v 'ping -c 1 -W 2 web'
 guest web 'ping -c 1 -s 1400 v'

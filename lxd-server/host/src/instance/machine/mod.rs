@@ -17,7 +17,7 @@ use shared_api::config::device::get;
 use shared_api::config::machine::{self, BootMode};
 use tokio::task::spawn_blocking;
 
-use super::{Error, Instance, start, templates};
+use super::{Error, Instance, metadata, start, templates};
 use crate::facts;
 use devices::Attachments;
 use firmware::Firmware;
@@ -34,17 +34,27 @@ pub(super) async fn start(
     guest_api: Option<std::path::PathBuf>,
 ) -> Result<(), Error> {
     let (hardware, firmware) = hardware(instance, hypervisor)?;
+    if let Err(error) = repeat_templates(container, instance).await {
+        tracing::warn!(instance = instance.name, %error, "Undelivered templates could not be recorded");
+    }
+
     let sandbox = Sandbox::create(container).map_err(Error::host("create the sandbox"))?;
     volume::prepare(instance, firmware.as_ref(), sandbox.qemu_user()).await?;
 
     let files = templates::render(instance).await?;
+    let template_event =
+        metadata::pending(&instance.volume).ok().flatten().filter(|_| !files.is_empty());
     media::create(&sandbox, machines::spec::Setup { files, has_guest_api: guest_api.is_some() })
         .await?;
 
     let mut attachments = Attachments::of(instance, &sandbox).await?;
     attachments.sandbox.extend(sandbox::mounts(instance, &hardware));
-    let record =
-        Record { volume: instance.volume.clone(), cpus: hardware.cpus, memory: hardware.memory };
+    let record = Record {
+        volume: instance.volume.clone(),
+        cpus: hardware.cpus,
+        memory: hardware.memory,
+        template_event,
+    };
     record.write(container).map_err(Error::host("record the virtual machine"))?;
 
     let spec = sandbox.spec(instance, hardware, attachments.sandbox, guest_api)?;
@@ -90,6 +100,19 @@ pub(super) fn rehearse(instance: &Instance, hypervisor: Hypervisor) -> Result<()
 async fn send(container: &Container, request: Request) -> io::Result<()> {
     let container = container.clone();
     spawn_blocking(move || request.send(&container)).await?
+}
+
+/// Makes the templates of the last start pending again if it ended before its agent ran, as after a reset by the firmware.
+async fn repeat_templates(container: &Container, instance: &Instance) -> io::Result<()> {
+    let Some(event) = Record::of(container).and_then(|record| record.template_event) else {
+        return Ok(());
+    };
+    let is_replaced = metadata::pending(&instance.volume)?.is_some_and(|newer| newer != "rename");
+    if is_replaced || Sandbox::of(container)?.has_delivered() {
+        return Ok(());
+    }
+
+    metadata::defer_templates(&instance.volume, &event).await
 }
 
 async fn end(container: &Container) -> io::Result<()> {

@@ -61,12 +61,17 @@ impl Sandbox {
         Ok(Self { base: fs::metadata(&directory)?.uid(), directory })
     }
 
+    /// Returns whether an agent has applied the templates since the last start.
+    pub(super) fn has_delivered(&self) -> bool {
+        fs::symlink_metadata(self.path(spec::DELIVERED)).is_ok()
+    }
+
     /// Returns the host's id of the user of QEMU.
     pub(super) fn qemu_user(&self) -> u32 {
         self.base + QEMU_USER
     }
 
-    /// Returns the host's path for one in the sandbox. Only use it before the start, while no links can appear there.
+    /// Returns the host's path for one in the sandbox. After the start, it may be a link that must not be followed.
     pub(super) fn path(&self, inside: &str) -> PathBuf {
         self.directory.join("rootfs").join(inside.trim_start_matches('/'))
     }

@@ -17,6 +17,8 @@ pub(in crate::instance) struct Record {
     pub cpus: u32,
     /// Bytes.
     pub memory: u64,
+    /// The event whose templates were offered to the guest.
+    pub template_event: Option<String>,
 }
 
 impl Record {
