@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use h2::{RecvStream, SendStream};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::frames::CHUNK_BYTES;
 
@@ -51,12 +52,26 @@ pub(crate) async fn welcome(port: &mut (impl AsyncRead + AsyncWrite + Unpin)) ->
     skip_to(port, READY).await
 }
 
-/// Returns a stream of HTTP/2 as one of bytes, which ends after an error.
-pub(crate) fn stream(send: SendStream<bytes::Bytes>, receive: RecvStream) -> DuplexStream {
-    let (near, far) = tokio::io::duplex(2 * CHUNK_BYTES);
-    let (from, to) = tokio::io::split(far);
-    tokio::spawn(async { tokio::try_join!(send_all(from, send), receive_all(receive, to)) });
-    near
+/// A stream of HTTP/2 as one of bytes. Dropping it resets the stream, so the other side cannot keep its buffers alive.
+pub(crate) struct Stream {
+    pub bytes: DuplexStream,
+    pump: AbortOnDropHandle<Result<()>>,
+}
+
+impl Stream {
+    pub(crate) fn new(send: SendStream<bytes::Bytes>, receive: RecvStream) -> Self {
+        let (bytes, far) = tokio::io::duplex(2 * CHUNK_BYTES);
+        let (from, to) = tokio::io::split(far);
+        let pump =
+            async { tokio::try_join!(send_all(from, send), receive_all(receive, to)).map(drop) };
+        Self { bytes, pump: AbortOnDropHandle::new(tokio::spawn(pump)) }
+    }
+
+    /// Sends the remaining bytes, and waits until the other side has ended the stream, too.
+    pub(crate) async fn close(self) -> Result<()> {
+        drop(self.bytes);
+        self.pump.await?
+    }
 }
 
 async fn skip_to(port: &mut (impl AsyncRead + Unpin), marker: &[u8]) -> Result<()> {

@@ -64,13 +64,15 @@ async fn serve(port: &File, guest_api: &GuestApi) -> Result<()> {
     while let Some(accepted) = connection.accept().await {
         let (request, mut response) = accepted.map_err(Error::other)?;
         let Ok(send) = response.send_response(http::Response::new(()), false) else { continue };
-        let mut stream = port::stream(send, request.into_body());
+        let mut stream = port::Stream::new(send, request.into_body());
         let guest_api = guest_api.clone();
 
         while tasks.try_join_next().is_some() {}
         tasks.spawn(async move {
-            let Err(error) = answer(&mut stream, guest_api).await else { return Ok(()) };
-            Frame::from(Message::Failed(error.to_string())).write(&mut stream).await
+            if let Err(error) = answer(&mut stream.bytes, guest_api).await {
+                Frame::from(Message::Failed(error.to_string())).write(&mut stream.bytes).await?;
+            }
+            stream.close().await
         });
     }
     Ok(())

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use h2::client::SendRequest;
-use tokio::io::{BufReader, DuplexStream, copy_bidirectional_with_sizes};
+use tokio::io::{BufReader, copy_bidirectional_with_sizes};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::frames::{self, CHUNK_BYTES, Frame, Message};
+use crate::port::Stream;
 use crate::spec::{self, Share};
 use crate::state::Publisher;
 use crate::{port, process, relay};
@@ -172,22 +173,23 @@ impl Link {
     }
 
     /// Returns the first answer to a request, and the rest of its stream.
-    async fn ask(&self, request: Message) -> Result<(Frame, DuplexStream)> {
+    async fn ask(&self, request: Message) -> Result<(Frame, Stream)> {
         let mut stream = self.open().await?;
-        Frame::from(request).write(&mut stream).await?;
-        Ok((Frame::read(&mut stream).await?, stream))
+        Frame::from(request).write(&mut stream.bytes).await?;
+        Ok((Frame::read(&mut stream.bytes).await?, stream))
     }
 
-    async fn open(&self) -> Result<DuplexStream> {
+    async fn open(&self) -> Result<Stream> {
         let agent = self.0.agent.borrow().clone().ok_or(ErrorKind::NotConnected)?;
         let request = http::Request::post("http://agent/").body(()).map_err(Error::other)?;
 
         let mut agent = agent.ready().await.map_err(Error::other)?;
         let (response, send) = agent.send_request(request, false).map_err(Error::other)?;
-        Ok(port::stream(send, response.await.map_err(Error::other)?.into_body()))
+        Ok(Stream::new(send, response.await.map_err(Error::other)?.into_body()))
     }
 }
 
-async fn join(mut socket: UnixStream, mut guest: DuplexStream) -> Result<()> {
-    copy_bidirectional_with_sizes(&mut socket, &mut guest, CHUNK_BYTES, CHUNK_BYTES).await.map(drop)
+async fn join(mut socket: UnixStream, mut guest: Stream) -> Result<()> {
+    copy_bidirectional_with_sizes(&mut socket, &mut guest.bytes, CHUNK_BYTES, CHUNK_BYTES).await?;
+    guest.close().await
 }

@@ -116,6 +116,7 @@ impl Machine {
                 let reason = format!("{:.200}", data["reason"].as_str().unwrap_or_default());
                 self.state.change(|state| state.disk_error = Some(reason));
             }
+            "STOP" => self.end_if_broken().await.unwrap_or_else(process::report),
             "DEVICE_DELETED" => {
                 let deleted = self.devices.extract_if(.., |_, one| data["device"] == one.id).next();
                 if let Some((_, plugged)) = deleted {
@@ -148,6 +149,14 @@ impl Machine {
     pub(super) async fn wait(mut self) -> Result<End> {
         self.qemu.wait().await?;
         self.end.ok_or_else(crashed)
+    }
+
+    /// Ends QEMU after an internal error of KVM, from which no guest continues.
+    async fn end_if_broken(&mut self) -> Result<()> {
+        match self.qmp.run("query-status").await {
+            Ok(answer) if answer["status"] == "internal-error" => self.qemu.start_kill(),
+            _ => Ok(()),
+        }
     }
 
     async fn boot(&mut self) -> Result<()> {

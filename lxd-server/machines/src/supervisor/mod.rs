@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use rustix::system::{RebootCommand, reboot};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::control::{self, Call, Request};
 use crate::process;
@@ -27,6 +27,9 @@ use machine::{End, Machine};
 
 /// The time between two attempts to continue a guest whose disk has failed.
 const DISK_RETRY: Duration = Duration::from_secs(3);
+
+/// The shortest time between two boots. A broken boot loader can reset a machine at once.
+const RUN_MIN: Duration = Duration::from_secs(3);
 
 /// Runs a machine from the first request with devices until its end.
 pub(crate) async fn run(hardware: Hardware) -> Result<()> {
@@ -39,6 +42,7 @@ pub(crate) async fn run(hardware: Hardware) -> Result<()> {
         _ = power.recv() => return Ok(()),
     };
 
+    let shortest_run = sleep(RUN_MIN);
     let mut retry = interval(DISK_RETRY);
     retry.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -60,7 +64,10 @@ pub(crate) async fn run(hardware: Hardware) -> Result<()> {
 
     match machine.wait().await? {
         End::Halt => Ok(()),
-        End::Restart => Ok(reboot(RebootCommand::Restart)?),
+        End::Restart => {
+            shortest_run.await;
+            Ok(reboot(RebootCommand::Restart)?)
+        }
     }
 }
 
