@@ -48,7 +48,8 @@ impl Undo for Unpause {
     const NAME: &'static str = "continue instance";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        if ctx.runtime.is_frozen(self.0) {
+        // The pause of a machine may still be in progress.
+        if ctx.runtime.is_running(self.0) {
             control(ctx, self.0, Control::Unfreeze).await
         } else {
             Ok(())

@@ -19,6 +19,7 @@ use crate::error::{Error, Kind, Result};
 use crate::operations::NewOperation;
 use base::id::InstanceId;
 use host::instance::{Control, Target};
+use shared_api::config::{Effective, setting};
 use shared_api::instances::InstanceStatePut;
 use shared_api::operations::Operation;
 use shared_api::reason::Reason;
@@ -229,7 +230,7 @@ async fn restart(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
     start_again(ctx, id).await
 }
 
-/// Time that a running instance has to stop before it leaves this host.
+/// Time that a running instance has to stop before it leaves this host. `boot.host_shutdown_timeout` can extend it.
 pub(in crate::app) const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns whether an instance is running or waits for a start, or was running when the host went down.
@@ -325,7 +326,17 @@ pub(in crate::app) async fn stop_in_time(ctx: &Context, id: InstanceId) -> Resul
     if !ctx.runtime.is_running(id) {
         return Ok(());
     }
-    record_stop(ctx, id, halt_in_time(ctx, id, STOP_TIMEOUT)).await
+
+    let config = ctx
+        .db
+        .read_local(|tx| expand::by_id(tx, id))
+        .await
+        .map(|found| found.config)
+        .unwrap_or_default();
+    let seconds =
+        Effective::instance(&config).parsed(setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT);
+    let limit = Duration::from_secs(seconds).max(STOP_TIMEOUT);
+    record_stop(ctx, id, halt_in_time(ctx, id, limit)).await
 }
 
 /// Shuts a container down, and kills it after a time limit.

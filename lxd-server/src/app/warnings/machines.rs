@@ -45,7 +45,7 @@ pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
             url: instance_url(project, name),
             project: project.clone(),
             message: format!(
-                "{error}. Instance \"{name}\" continues when its disks accept writes again"
+                "{error}. Instance \"{name}\" continues when its disks accept writes again, or else needs a forced restart"
             ),
         })
     });
