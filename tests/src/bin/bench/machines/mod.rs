@@ -25,7 +25,7 @@ fn on_hosts(flavour: Flavour, count: u8, work: impl FnOnce(&Rack) -> Result<()>)
     let mut rack = Rack::new(&format!("bench-machines-{}", flavour.name()), flavour, count)?;
     rack.expect_error("");
     for host in &mut rack.hosts {
-        host.environment.push(("LXD_VM_EMULATION".to_owned(), "1".to_owned()));
+        host.emulate_machines();
     }
 
     let result = work(&rack);

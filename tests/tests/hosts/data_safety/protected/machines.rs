@@ -35,7 +35,7 @@ pub(super) fn form_site(name: &str, count: u8) -> Result<Site> {
     let mut rack = Rack::new(name, Flavour::Ours, count)?;
     for host in &mut rack.hosts {
         host.separate_cgroups()?;
-        host.environment.push(("LXD_VM_EMULATION".to_owned(), "1".to_owned()));
+        host.emulate_machines();
     }
     let daemons = Cluster::form(&rack)?.daemons.into_iter().map(Some).collect();
 
