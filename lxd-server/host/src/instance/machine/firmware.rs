@@ -12,7 +12,7 @@ use crate::instance::Error;
 /// The descriptions, whose names are in the order of preference.
 const DESCRIPTIONS: &str = "/usr/share/qemu/firmware";
 
-/// The vendor and the name of the variable `PK` in a store. The firmware only enforces Secure Boot with this key.
+/// The vendor and the name of the variable `PK` in a store. This key decides whether the firmware enforces Secure Boot.
 const PLATFORM_KEY: &[u8] =
     b"\x61\xdf\xe4\x8b\xca\x93\xd2\x11\xaa\x0d\x00\xe0\x98\x03\x2b\x8cP\0K\0\0\0";
 
@@ -63,7 +63,7 @@ impl Firmware {
 pub(super) fn can_keep(variables: &[u8], template: &[u8]) -> bool {
     let has_key =
         |store: &[u8]| store.windows(PLATFORM_KEY.len()).any(|bytes| bytes == PLATFORM_KEY);
-    variables.len() == template.len() && (has_key(variables) || !has_key(template))
+    variables.len() == template.len() && has_key(variables) == has_key(template)
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -75,10 +75,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_without_keys_are_replaced_for_secure_boot() {
+    fn switching_secure_boot_replaces_the_variables() {
         let empty = vec![0xff; PLATFORM_KEY.len()];
         assert!(!can_keep(&empty, PLATFORM_KEY));
-        assert!(can_keep(PLATFORM_KEY, &empty));
+        assert!(!can_keep(PLATFORM_KEY, &empty));
+        assert!(can_keep(PLATFORM_KEY, PLATFORM_KEY));
         assert!(!can_keep(&empty[1..], &empty));
     }
 }
