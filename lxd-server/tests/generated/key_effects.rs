@@ -12,11 +12,12 @@ use shared_api::config::{Usage, tables, volume};
 /// The folders of the daemon that use configurations.
 const DAEMON: [&str; 4] = ["src/app", "host/src", "src/http", "src/peers"];
 /// The files of shared-api with functions that read keys for the daemon.
-const ACCESSORS: [&str; 13] = [
+const ACCESSORS: [&str; 14] = [
     "encryption.rs",
     "fan.rs",
     "floating.rs",
     "load_balancer.rs",
+    "machine.rs",
     "network.rs",
     "nic.rs",
     "notification.rs",
@@ -28,11 +29,12 @@ const ACCESSORS: [&str; 13] = [
     "target.rs",
 ];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 11] = [
+const CONSTANTS: [&str; 12] = [
     "../instances/identity.rs",
     "encryption.rs",
     "fan.rs",
     "instance.rs",
+    "machine.rs",
     "placement.rs",
     "pool.rs",
     "project.rs",

@@ -1,5 +1,6 @@
 //! Tries the types and configuration keys of LXD, and compares the rejected ones with the manual.
 
+use shared_api::config::machine;
 use shared_api::config::{
     Devices, Map, device, effect, instance, member, network, pool, project, server, volume, zone,
 };
@@ -67,14 +68,16 @@ fn is_rejected(scope: &str, base: &Map, name: &str) -> bool {
 
 /// Returns the results of all checks that reject a configuration.
 fn errors(scope: &str, config: &Map) -> Vec<String> {
+    let is_for_containers = scope != "Device tpm"
+        && config.keys().all(|key| machine::applies(InstanceKind::Container, key));
+    let kind =
+        if is_for_containers { InstanceKind::Container } else { InstanceKind::VirtualMachine };
+
     let of_device = |pairs: &[(&str, &str)]| {
         let mut device = config.clone();
         device.extend(pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
         let devices = Devices::from([("d".to_owned(), device)]);
-        vec![
-            device::validate(&devices),
-            effect::check(InstanceKind::Container, &Map::new(), &devices),
-        ]
+        vec![device::validate(&devices), effect::check(kind, &Map::new(), &devices)]
     };
     let results = match scope.split_once(' ').unwrap_or((scope, "")) {
         ("Server", _) => {
@@ -83,10 +86,9 @@ fn errors(scope: &str, config: &Map) -> Vec<String> {
         }
         ("Device", kind) => of_device(&[("type", kind)]),
         ("GPU", kind) => of_device(&[("type", "gpu"), ("gputype", kind)]),
-        ("Instance", _) => vec![
-            instance::validate(config),
-            effect::check(InstanceKind::Container, config, &Devices::new()),
-        ],
+        ("Instance", _) => {
+            vec![instance::validate(config), effect::check(kind, config, &Devices::new())]
+        }
         ("Member", _) => vec![member::validate(config)],
         ("NIC", "ovn") => {
             let mut nic = config.clone();

@@ -442,8 +442,8 @@ mod tests {
             "The keys \"lxc.net.*\" in \"raw.lxc\" are not supported by this server yet"
         );
         assert_eq!(
-            problem(&[], &[("type", "tpm")]),
-            "Invalid device \"d\": Devices of type \"tpm\" are not supported by this server yet"
+            problem(&[], &[("type", "pci")]),
+            "Invalid device \"d\": Devices of type \"pci\" are not supported by this server yet"
         );
         assert_eq!(
             problem(&[], &[("type", "nic"), ("nictype", "routed"), ("ipv4.neighbor_probe", "1")]),

@@ -12,6 +12,7 @@ use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, Result};
 use crate::jobs::Locked;
 use base::id::{InstanceId, MemberId, VolumeId};
+use host::path::Directory;
 use host::storage::volumes::block;
 use shared_api::config::{Devices, Effective, Map, device, setting};
 use shared_api::instances::InstanceKind;
@@ -165,7 +166,7 @@ pub(super) fn invalid_device(error: Error, name: &str) -> Error {
 
 /// Turns the disk of a volume into one with a path of the host.
 fn resolve(disk: &mut Map, volume: &Volume, directory: PathBuf) {
-    let source = if volume.is_block { directory.join(block::FILE) } else { directory };
+    let source = if volume.is_block { directory.entry(block::FILE) } else { directory };
     disk.remove("pool");
     disk.insert("source".to_owned(), source.to_string_lossy().into_owned());
 
