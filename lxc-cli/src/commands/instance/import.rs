@@ -66,7 +66,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
             profile,
             storage,
         };
-        return import_disk::run(ctx, &client, &path, Path::new(file), name, &overrides).await;
+        return Box::pin(import_disk::run(ctx, &client, &path, Path::new(file), name, &overrides))
+            .await;
     }
 
     let overrides = arguments.overrides()?;

@@ -52,7 +52,7 @@ fn add(share: &Share) -> Result<()> {
     loop {
         match mount::mount(share.tag.as_str(), &share.path, "virtiofs", flags, None) {
             Err(Errno::INVAL) if start.elapsed() < DEVICE_TIMEOUT => {
-                std::thread::sleep(Duration::from_millis(100))
+                std::thread::sleep(Duration::from_millis(100));
             }
             mounted => return Ok(mounted?),
         }

@@ -150,7 +150,7 @@ impl Link {
             let link = self.clone();
             match relays.accept().await {
                 Ok((relay, _)) => {
-                    drop(tokio::spawn(async move { join(relay, link.open().await?).await }))
+                    drop(tokio::spawn(async move { join(relay, link.open().await?).await }));
                 }
                 Err(_) => sleep(RETRY).await,
             }

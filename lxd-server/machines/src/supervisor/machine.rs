@@ -110,7 +110,7 @@ impl Machine {
             "SHUTDOWN" if data["reason"] == "guest-reset" => self.end = Some(End::Restart),
             "SHUTDOWN" if data["reason"] == "guest-shutdown" => self.end = Some(End::Halt),
             "VSERPORT_CHANGE" if data["id"] == "agent" && data["open"] == false => {
-                self.link.close()
+                self.link.close();
             }
             "BLOCK_IO_ERROR" if data["action"] == "stop" => {
                 let reason = format!("{:.200}", data["reason"].as_str().unwrap_or_default());

@@ -45,14 +45,14 @@ fn run(guest: Guest) -> Result<()> {
     let clusters = setting("MODEL_CLUSTERS", 1)?;
 
     let groups = Mutex::new(seeds.chunk_by(|one, next| one / GROUP_SIZE == next / GROUP_SIZE));
-    let next_group = || groups.lock().unwrap().next();
+    let next_group = || groups.lock().expect("no thread panics with the lock").next();
     let summary = Mutex::new(Summary::default());
     thread::scope(|scope| {
         for _ in 0..clusters {
             scope.spawn(|| {
                 while let Some(seeds) = next_group() {
                     let sequences = run_group(guest, seeds);
-                    summary.lock().unwrap().add(&sequences);
+                    summary.lock().expect("no thread panics with the lock").add(&sequences);
                 }
             });
         }
