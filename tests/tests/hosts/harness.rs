@@ -12,16 +12,21 @@ use tests::{
     wait::wait_until,
 };
 
+/// The time after which a packet counts as dropped.
+const SILENCE: Duration = Duration::from_millis(500);
+
 #[test]
 fn links_can_be_cut_in_one_direction_and_restored() -> Result<()> {
     let rack = Rack::new("harness-links", Flavour::Ours, 3)?;
     let sockets = rack.hosts.iter().map(socket).collect::<Result<Vec<_>>>()?;
-    let passes = |from: usize, to: usize| passes(&sockets[from], &sockets[to]);
-    ensure!(passes(0, 1)? && passes(1, 0)? && passes(2, 0)?);
+    let passes = |from: usize, to: usize| deliver(&sockets[from], &sockets[to], SILENCE);
+    // If a new port drops the first address lookup, the packet waits a second for the next one.
+    let arrives = |from: usize, to: usize| deliver(&sockets[from], &sockets[to], LIMIT);
+    ensure!(arrives(0, 1)? && arrives(1, 0)? && arrives(2, 0)?);
     rack.cut_one_way(0, 1)?;
-    ensure!(!passes(0, 1)? && passes(1, 0)? && passes(0, 2)?);
+    ensure!(!passes(0, 1)? && arrives(1, 0)? && arrives(0, 2)?);
     rack.isolate(2)?;
-    ensure!(!passes(0, 2)? && !passes(2, 1)? && passes(1, 0)?);
+    ensure!(!passes(0, 2)? && !passes(2, 1)? && arrives(1, 0)?);
     rack.restore_links()?;
     // The kernel retries failed address lookups once a second.
     let restored = || (passes(0, 1).ok()? && passes(2, 1).ok()?).then_some(());
@@ -84,12 +89,12 @@ fn debians_daemons_form_a_cluster() -> Result<()> {
 
 fn socket(host: &Host) -> Result<UdpSocket> {
     let bind = || UdpSocket::bind((host.address, 9)).context("bind");
-    let socket = host.namespace().enter_network(bind)?;
-    socket.set_read_timeout(Some(Duration::from_millis(500)))?;
-    Ok(socket)
+    host.namespace().enter_network(bind)
 }
 
-fn passes(from: &UdpSocket, to: &UdpSocket) -> Result<bool> {
+/// Sends one packet, and returns whether it arrives in time.
+fn deliver(from: &UdpSocket, to: &UdpSocket, limit: Duration) -> Result<bool> {
+    to.set_read_timeout(Some(limit))?;
     from.send_to(b"x", to.local_addr()?)?;
     Ok(to.recv(&mut [0; 1]).is_ok())
 }
