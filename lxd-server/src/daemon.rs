@@ -30,9 +30,9 @@ use crate::operations::Operations;
 use crate::peers::{self, Node, Replica};
 use crate::tasks::{self, Stage, Task, Tasks};
 use crate::tls;
+#[cfg(debug_assertions)]
 use base::failpoint;
 use base::limits;
-#[cfg(debug_assertions)]
 use host::instance::Hypervisor;
 use host::instance::{GUEST_API, Liblxc, Runtime};
 use host::{dns, facts, network};
