@@ -69,10 +69,13 @@ pub struct Change {
 #[serde(default)]
 pub struct Requestor {
     pub username: String,
-    /// `unix`, `tls` or `cluster`.
+    /// `unix`, `tls`, `oidc`, `bearer` or `cluster`.
     pub protocol: String,
     /// `host:port`, or `@` for the Unix socket.
     pub address: String,
+    /// The client as `lxc auth` names it, such as `tls/laptop`. LXD does not have it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub identity: String,
 }
 
 /// A message of the daemon's log.

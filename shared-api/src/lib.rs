@@ -3,6 +3,7 @@
 
 pub mod address;
 pub mod architecture;
+pub mod auth;
 pub mod backups;
 pub mod certificates;
 pub mod cluster;

@@ -1,14 +1,15 @@
 //! The paths of the API: a template for the router and, with parameters, a function for clients.
 
+mod auth;
 mod storage;
 
+pub use auth::*;
 pub use storage::*;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 pub const ROOT: &str = "/";
 pub const API: &str = "/1.0";
-pub const TLS_IDENTITIES: &str = "/1.0/auth/identities/tls";
 pub const BACKUP_TARGETS: &str = "/1.0/backup-targets";
 pub const BACKUP_TARGET: &str = "/1.0/backup-targets/{name}";
 pub const TARGET_BACKUPS: &str = "/1.0/backup-targets/{name}/backups";

@@ -1,8 +1,11 @@
 //! The identity of a caller.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use shared_api::events::Requestor;
+
+use super::{Principal, Proof};
 
 /// The sender of a request, as far as it has proven its identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,7 +14,7 @@ pub enum Caller {
     Daemon,
     /// A process that could open the unix socket, which makes it an administrator.
     Socket { uid: u32 },
-    /// The holder of a certificate of the trust list.
+    /// An identity, or the holder of a client certificate of the trust list.
     Client(ClientCaller),
     /// A member of the cluster, by its own certificate.
     Member(MemberCaller),
@@ -40,11 +43,9 @@ pub enum Caller {
 /// A trusted client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientCaller {
-    /// SHA-256 of its certificate in hex.
-    pub fingerprint: String,
+    pub proof: Proof,
+    pub principal: Arc<Principal>,
     pub address: SocketAddr,
-    /// The projects that it may use, or `None` if it is an administrator.
-    pub projects: Option<Vec<String>>,
     /// Whether another member forwarded the request.
     pub forwarded: bool,
 }
@@ -70,14 +71,21 @@ pub enum Audience {
     Members {
         notifies: bool,
     },
-    /// One restricted client, because each sees its own entry of the trust list.
-    Client {
-        fingerprint: String,
-        projects: Vec<String>,
-    },
+    /// One client with limited rights, because each sees its own identity.
+    Client(Arc<Principal>),
 }
 
 impl Caller {
+    /// Returns a trusted client that has connected to this member.
+    pub fn client(proof: Proof, principal: Principal, address: SocketAddr) -> Self {
+        Self::Client(ClientCaller {
+            proof,
+            principal: Arc::new(principal),
+            address,
+            forwarded: false,
+        })
+    }
+
     /// Returns whether the sender has proven an identity that this server knows.
     pub fn is_authenticated(&self) -> bool {
         match self {
@@ -91,7 +99,7 @@ impl Caller {
         }
     }
 
-    /// Returns whether the sender is in the trust list and is not a member.
+    /// Returns whether the sender is a trusted client on the network.
     pub fn is_listed_client(&self) -> bool {
         matches!(self, Self::Client(_) | Self::Metrics { .. })
     }
@@ -111,16 +119,12 @@ impl Caller {
         match self {
             Self::Daemon
             | Self::Socket { .. }
-            | Self::Member(MemberCaller { sender: Some(_), .. })
-            | Self::Client(ClientCaller { projects: None, .. }) => Some(Audience::Administrators),
+            | Self::Member(MemberCaller { sender: Some(_), .. }) => Some(Audience::Administrators),
             Self::Member(MemberCaller { sender: None, notifies, .. }) => {
                 Some(Audience::Members { notifies: *notifies })
             }
-            Self::Client(ClientCaller { projects: Some(projects), fingerprint, .. }) => {
-                let fingerprint = fingerprint.clone();
-                let projects = projects.clone();
-                Some(Audience::Client { fingerprint, projects })
-            }
+            Self::Client(_) if self.is_admin() => Some(Audience::Administrators),
+            Self::Client(client) => Some(Audience::Client(Arc::clone(&client.principal))),
             Self::Joiner { .. } | Self::Metrics { .. } | Self::Untrusted { .. } => None,
         }
     }
@@ -128,13 +132,25 @@ impl Caller {
     /// Returns the SHA-256 of the sender's certificate in hex, if it has presented one.
     pub fn fingerprint(&self) -> Option<&str> {
         match self {
-            Self::Daemon | Self::Socket { .. } => None,
-            Self::Client(ClientCaller { fingerprint, .. })
+            Self::Daemon
+            | Self::Socket { .. }
+            | Self::Client(ClientCaller { proof: Proof::Token(_), .. }) => None,
+            Self::Client(ClientCaller { proof: Proof::Certificate(fingerprint), .. })
             | Self::Member(MemberCaller { fingerprint, .. })
             | Self::Joiner { fingerprint, .. }
             | Self::Metrics { fingerprint, .. } => Some(fingerprint),
             Self::Untrusted { fingerprint, .. } => fingerprint.as_deref(),
         }
+    }
+
+    /// Returns the proof of a trusted client.
+    pub fn proof(&self) -> Option<&Proof> {
+        if let Self::Client(client) = self { Some(&client.proof) } else { None }
+    }
+
+    /// Returns the identity of a trusted client.
+    pub fn principal(&self) -> Option<&Principal> {
+        if let Self::Client(client) = self { Some(&client.principal) } else { None }
     }
 
     /// Returns the sender's address, or `None` if it is on this host.
@@ -155,12 +171,19 @@ impl Caller {
             Self::Daemon | Self::Socket { .. } => ("root", "unix"),
             Self::Member(MemberCaller { sender: Some(sender), .. }) => return sender.clone(),
             Self::Member(member) => (&*member.name, "cluster"),
-            Self::Client(_)
-            | Self::Joiner { .. }
-            | Self::Metrics { .. }
-            | Self::Untrusted { .. } => (self.fingerprint().unwrap_or_default(), "tls"),
+            Self::Client(client) => (&*client.principal.id, client.principal.protocol()),
+            Self::Joiner { .. } | Self::Metrics { .. } | Self::Untrusted { .. } => {
+                (self.fingerprint().unwrap_or_default(), "tls")
+            }
         };
         let address = self.address().map_or_else(|| "@".to_owned(), |address| address.to_string());
-        Requestor { username: username.to_owned(), protocol: protocol.to_owned(), address }
+        let named = self.principal().filter(|principal| principal.method.is_some());
+        let identity = named.map(|one| format!("{protocol}/{}", one.name)).unwrap_or_default();
+        Requestor {
+            username: username.to_owned(),
+            protocol: protocol.to_owned(),
+            address,
+            identity,
+        }
     }
 }

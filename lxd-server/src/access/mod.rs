@@ -1,52 +1,33 @@
 //! Callers and their rights. Routes and use cases name an action and an entity, and [`authorize`] decides.
 
 mod caller;
+mod principal;
+mod rights;
 
 pub use caller::{Audience, Caller, ClientCaller, MemberCaller};
+pub use principal::{Principal, Proof};
+pub use rights::{Grant, Rights};
+pub use shared_api::auth::{Action, EntityType, Object};
+
+use std::borrow::Cow;
 
 use crate::error::{Error, Result};
 
-/// Something that a caller wants to do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Use the public part of the API. The use case asks for a password or a secret, or only shows public objects.
-    Discover,
-    /// Read the lists that a joining server compares with its own.
-    Inspect,
-    /// Read objects.
-    View,
-    /// Create, change, run and delete the objects of a project, or renew a certificate.
-    Change,
-    /// Change objects that all projects share, and read their secrets, warnings and logs.
-    Administer,
-    /// Read metrics.
-    ReadMetrics,
-    /// Take the steps of a join. A member may repeat them.
-    Join,
-    /// Send the requests with which members work together.
-    Coordinate,
-    /// Ask whether the cluster has removed the caller, which is then no longer trusted.
-    ConfirmRemoval,
-    /// Run the commands of `lxd` for the daemon of this host.
-    Control,
-}
-
-/// The object of an action.
+/// The object of an action, which need not exist. A reference to an [`Object`] converts to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entity<'a> {
-    /// The server or cluster, with all objects that belong to no project.
+    /// The server or cluster, with all objects that have no [`EntityType`].
     Server,
-    /// The project with this name and its objects. The project need not exist.
+    /// The project with this name.
     Project(&'a str),
-    /// The entry of the trust list with this fingerprint.
-    Certificate(&'a str),
+    Object(&'a Object),
 }
 
 /// Checks that a caller may take an action on an entity.
 ///
 /// # Errors
 /// Forbidden, with a text that does not reveal whether the entity exists.
-pub fn authorize(who: &Caller, action: Action, entity: Entity<'_>) -> Result<()> {
+pub fn authorize<'a>(who: &Caller, action: Action, entity: impl Into<Entity<'a>>) -> Result<()> {
     if who.may(action, entity) { Ok(()) } else { Err(not_authorized()) }
 }
 
@@ -58,31 +39,19 @@ pub fn not_authorized() -> Error {
 impl Caller {
     /// Returns the decision of [`authorize`], for code that filters instead of failing.
     ///
-    /// Each arm lists what it grants, so a new kind of caller, action or entity has no rights until it is added here.
-    pub fn may(&self, action: Action, entity: Entity<'_>) -> bool {
+    /// Each arm lists what it grants, so a new kind of caller has no rights until it is added here.
+    pub fn may<'a>(&self, action: Action, entity: impl Into<Entity<'a>>) -> bool {
         use Action::*;
-        let is_for_administrators =
-            matches!(action, Discover | Inspect | View | Change | Administer | ReadMetrics);
+
         match self {
-            Self::Socket { .. } => is_for_administrators || action == Control,
+            Self::Socket { .. } => action.is_for_clients() || action == Control,
             Self::Member(MemberCaller { sender: None, .. }) => {
-                is_for_administrators || matches!(action, Join | Coordinate)
+                action.is_for_clients() || matches!(action, Join | Coordinate)
             }
-            Self::Daemon
-            | Self::Member(MemberCaller { sender: Some(_), .. })
-            | Self::Client(ClientCaller { projects: None, .. }) => is_for_administrators,
-            Self::Client(ClientCaller { projects: Some(projects), fingerprint, .. }) => {
-                match entity {
-                    Entity::Server => matches!(action, Discover | Inspect | View),
-                    Entity::Project(name) => {
-                        matches!(action, Discover | Inspect | View | Change)
-                            && projects.iter().any(|own| own == name)
-                    }
-                    Entity::Certificate(other) => {
-                        matches!(action, View | Change) && other == fingerprint
-                    }
-                }
+            Self::Daemon | Self::Member(MemberCaller { sender: Some(_), .. }) => {
+                action.is_for_clients()
             }
+            Self::Client(client) => client.principal.may(action, &entity.into().object()),
             Self::Joiner { .. } => matches!(action, Discover | Inspect | Join),
             Self::Metrics { .. } => matches!(action, Discover | ReadMetrics),
             Self::Untrusted { fingerprint: Some(_), .. } => {
@@ -92,14 +61,35 @@ impl Caller {
         }
     }
 
-    /// Returns whether the caller may view the objects of a project.
+    /// Returns whether the caller may view all objects of a project.
     pub fn sees(&self, project: &str) -> bool {
-        self.may(Action::View, Entity::Project(project))
+        self.may(Action::Observe, Entity::Project(project))
+    }
+
+    /// Returns whether the caller may view all objects of the cluster.
+    pub fn sees_everything(&self) -> bool {
+        self.may(Action::Observe, Entity::Server)
     }
 
     /// Returns whether the caller may administer the server.
     pub fn is_admin(&self) -> bool {
         self.may(Action::Administer, Entity::Server)
+    }
+}
+
+impl<'a> Entity<'a> {
+    fn object(self) -> Cow<'a, Object> {
+        match self {
+            Self::Server => Cow::Owned(Object::server()),
+            Self::Project(name) => Cow::Owned(Object::global(EntityType::Project, name)),
+            Self::Object(object) => Cow::Borrowed(object),
+        }
+    }
+}
+
+impl<'a> From<&'a Object> for Entity<'a> {
+    fn from(object: &'a Object) -> Self {
+        Self::Object(object)
     }
 }
 

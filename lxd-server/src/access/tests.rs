@@ -9,7 +9,7 @@ const ACTIONS: [Action; 10] = [
     Discover,
     Inspect,
     View,
-    Change,
+    Operate,
     Administer,
     ReadMetrics,
     Join,
@@ -23,9 +23,14 @@ fn address() -> SocketAddr {
 }
 
 fn client(fingerprint: &str, projects: Option<&[&str]>) -> Caller {
-    let projects = projects.map(|names| names.iter().map(ToString::to_string).collect());
-    let fingerprint = fingerprint.to_owned();
-    Caller::Client(ClientCaller { fingerprint, address: address(), projects, forwarded: false })
+    let projects = projects.map(|names| Vec::from_iter(names.iter().map(ToString::to_string)));
+    let rights = projects.map_or_else(Rights::of_admin, |names| Rights::of_operator(&names));
+    let principal = Principal::of_certificate(fingerprint, "laptop", rights);
+    Caller::client(Proof::Certificate(fingerprint.to_owned()), principal, address())
+}
+
+fn certificate(fingerprint: &str) -> Object {
+    Object::global(EntityType::Certificate, fingerprint)
 }
 
 fn member() -> MemberCaller {
@@ -58,7 +63,7 @@ fn each_kind_of_caller_has_only_its_rights() {
         (Caller::Untrusted { fingerprint: Some(fingerprint), address }, "+-------+-"),
         (Caller::Untrusted { fingerprint: None, address }, "+---------"),
     ] {
-        for entity in [Entity::Server, Entity::Project("web"), Entity::Certificate("a")] {
+        for entity in [Entity::Server, Entity::Project("web"), Entity::Object(&certificate("a"))] {
             assert_eq!(rights(&who, entity), expected, "{who:?} {entity:?}");
         }
     }
@@ -69,10 +74,10 @@ fn restricted_clients_only_have_their_projects_and_their_certificate() {
     let who = client("a", Some(&["web"]));
     for (entity, expected) in [
         (Entity::Server, "+++-------"),
-        (Entity::Project("web"), "++++------"),
+        (Entity::Project("web"), "++++-+----"),
         (Entity::Project("default"), "----------"),
-        (Entity::Certificate("a"), "--++------"),
-        (Entity::Certificate("b"), "----------"),
+        (Entity::Object(&certificate("a")), "+++-------"),
+        (Entity::Object(&certificate("b")), "----------"),
     ] {
         assert_eq!(rights(&who, entity), expected, "{entity:?}");
     }

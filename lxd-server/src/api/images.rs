@@ -39,7 +39,7 @@ const INSTANCE_SOURCES: [&str; 3] = ["instance", "container", "snapshot"];
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
     // Uploads are written to files, whatever their size.
-    let upload = post(upload).without_body_limit().needs(Action::Change);
+    let upload = post(upload).without_body_limit().needs(Action::Operate);
     let change_alias = put(put_alias).post(rename_alias).delete(delete_alias);
     let copies = get(part).post(keep_copy).delete(remove_files);
     let internal =
@@ -49,14 +49,14 @@ pub(super) fn routes() -> Router {
         .route(paths::IMAGES, get(list).needs(Action::Discover))
         .route(paths::IMAGES, upload.at(Owner::ChosenBy(choose_publisher)))
         .route(paths::IMAGE_ALIASES, get(list_aliases).needs(Action::View))
-        .route(paths::IMAGE_ALIASES, post(create_alias).needs(Action::Change))
+        .route(paths::IMAGE_ALIASES, post(create_alias).needs(Action::Operate))
         .route(paths::IMAGE_ALIAS, get(show_alias).needs(Action::Discover))
-        .route(paths::IMAGE_ALIAS, change_alias.needs(Action::Change))
+        .route(paths::IMAGE_ALIAS, change_alias.needs(Action::Operate))
         .route(paths::IMAGE, get(show).needs(Action::Discover))
-        .route(paths::IMAGE, put(replace).patch(patch).delete(delete).needs(Action::Change))
+        .route(paths::IMAGE, put(replace).patch(patch).delete(delete).needs(Action::Operate))
         .route(paths::IMAGE_EXPORT, get(export).needs(Action::Discover))
-        .route(paths::IMAGE_REFRESH, post(refresh).needs(Action::Change))
-        .route(paths::IMAGE_SECRET, post(create_secret).needs(Action::Change))
+        .route(paths::IMAGE_REFRESH, post(refresh).needs(Action::Operate))
+        .route(paths::IMAGE_SECRET, post(create_secret).needs(Action::Operate))
         .merge(internal)
 }
 
@@ -467,7 +467,7 @@ async fn visible<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<(&
 /// which restricted clients may not change.
 async fn changeable<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<&'a str> {
     let owner = images::owning_project(&ctx.db, query.project()).await?;
-    authorize(who, Action::Change, Entity::Project(&owner)).map(|()| query.project())
+    authorize(who, Action::Operate, Entity::Project(&owner)).map(|()| query.project())
 }
 
 fn alias_url(name: &str, project: &str) -> String {

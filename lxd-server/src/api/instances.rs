@@ -39,9 +39,9 @@ use std::collections::HashMap;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let create = post(create).needs(Action::Change).at(Owner::ChosenBy(choose_member));
+    let create = post(create).needs(Action::Operate).at(Owner::ChosenBy(choose_member));
     let change = put(replace).patch(patch);
-    let rename = post(rename).needs(Action::Change).at(Owner::ChosenBy(choose_owner));
+    let rename = post(rename).needs(Action::Operate).at(Owner::ChosenBy(choose_owner));
     let data = get(has_subvolumes).post(send_data);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_INSTANCES, get(states).needs(Action::Coordinate))
@@ -52,20 +52,20 @@ pub(super) fn routes() -> Router {
         .hosted()
         .route(paths::INSTANCES, get(list).needs(Action::View).spans_projects())
         .route(paths::INSTANCES, create)
-        .route(paths::INSTANCES, put(change_all).needs(Action::Change))
+        .route(paths::INSTANCES, put(change_all).needs(Action::Operate))
         .route(paths::INSTANCE, get(show).needs(Action::View).at(Owner::InstanceIfUp))
         .route(
             paths::INSTANCE,
-            routing::delete(delete).needs(Action::Change).at(Owner::InstanceIfUp),
+            routing::delete(delete).needs(Action::Operate).at(Owner::InstanceIfUp),
         )
         .route(paths::INSTANCE, rename)
         .at(Owner::Instance)
-        .route(paths::INSTANCE, change.needs(Action::Change))
+        .route(paths::INSTANCE, change.needs(Action::Operate))
         .route(paths::INSTANCE_STATE, get(state).needs(Action::View))
-        .route(paths::INSTANCE_STATE, put(change_state).needs(Action::Change))
-        .route(paths::INSTANCE_EXEC, post(exec).needs(Action::Change))
+        .route(paths::INSTANCE_STATE, put(change_state).needs(Action::Operate))
+        .route(paths::INSTANCE_EXEC, post(exec).needs(Action::Operate))
         .route(paths::INSTANCE_LOG, get(log).needs(Action::View))
-        .route(paths::INSTANCE_LOG, routing::delete(delete_log).needs(Action::Change))
+        .route(paths::INSTANCE_LOG, routing::delete(delete_log).needs(Action::Operate))
         .route(paths::INSTANCE_LOGS, get(logs).needs(Action::View))
         .merge(internal)
         .merge(backups::routes())

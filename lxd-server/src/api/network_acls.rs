@@ -30,10 +30,10 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Project)
         .hosted()
         .route(paths::NETWORK_ACLS, get(list).needs(Action::View))
-        .route(paths::NETWORK_ACLS, post(create).needs(Action::Change))
+        .route(paths::NETWORK_ACLS, post(create).needs(Action::Operate))
         .route(paths::NETWORK_ACL, get(show).needs(Action::View))
-        .route(paths::NETWORK_ACL, change.needs(Action::Change))
-        .route(paths::NETWORK_ACL_LOG, get(log).needs(Action::Change))
+        .route(paths::NETWORK_ACL, change.needs(Action::Operate))
+        .route(paths::NETWORK_ACL_LOG, get(log).needs(Action::Operate))
         .merge(internal)
 }
 

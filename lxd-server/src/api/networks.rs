@@ -30,7 +30,7 @@ pub(super) fn routes() -> Router {
     let one = Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK, get(show).needs(Action::View))
-        .route(paths::NETWORK, change.needs(Action::Change))
+        .route(paths::NETWORK, change.needs(Action::Operate))
         .route(paths::NETWORK_LEASES, get(leases).needs(Action::View))
         .route(paths::NETWORK_STATE, get(state).needs(Action::View).at(Owner::Target));
     let internal = Router::new(Scope::Server).route(
@@ -42,7 +42,7 @@ pub(super) fn routes() -> Router {
         .route(paths::NETWORK_ALLOCATIONS, allocations)
         .hosted()
         .route(paths::NETWORKS, get(list).needs(Action::Inspect).shared())
-        .route(paths::NETWORKS, post(create).needs(Action::Change))
+        .route(paths::NETWORKS, post(create).needs(Action::Operate))
         .merge(one)
         .merge(internal)
 }

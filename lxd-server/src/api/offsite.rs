@@ -46,9 +46,9 @@ pub(super) fn routes() -> Router {
         .route(paths::TARGET_BACKUPS, get(list_backups).needs(Action::View).spans_projects())
         .route(paths::TARGET_FILES, post(list_files).needs(Action::View))
         .route(paths::TARGET_DOWNLOAD, post(download).needs(Action::View))
-        .route(paths::TARGET_BACKUPS, post(create).needs(Action::Change).at(owner))
-        .route(paths::TARGET_TEST, post(test).needs(Action::Change).at(owner))
-        .route(paths::TARGET_RESTORE, post(restore).needs(Action::Change).at(destination))
+        .route(paths::TARGET_BACKUPS, post(create).needs(Action::Operate).at(owner))
+        .route(paths::TARGET_TEST, post(test).needs(Action::Operate).at(owner))
+        .route(paths::TARGET_RESTORE, post(restore).needs(Action::Operate).at(destination))
         .merge(server)
 }
 

@@ -24,9 +24,9 @@ pub(super) fn routes() -> Router {
     let change = put(replace).patch(patch).post(rename).delete(delete);
     Router::new(Scope::Project)
         .route(paths::PLACEMENT_GROUPS, get(list).needs(Action::View).spans_projects())
-        .route(paths::PLACEMENT_GROUPS, post(create).needs(Action::Change))
+        .route(paths::PLACEMENT_GROUPS, post(create).needs(Action::Operate))
         .route(paths::PLACEMENT_GROUP, get(show).needs(Action::View))
-        .route(paths::PLACEMENT_GROUP, change.needs(Action::Change))
+        .route(paths::PLACEMENT_GROUP, change.needs(Action::Operate))
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {

@@ -26,9 +26,9 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_PROFILE, put(apply).needs(Action::Coordinate));
     Router::new(Scope::Project)
         .route(paths::PROFILES, get(list).needs(Action::Inspect).shared())
-        .route(paths::PROFILES, post(create).needs(Action::Change))
+        .route(paths::PROFILES, post(create).needs(Action::Operate))
         .route(paths::PROFILE, get(show).needs(Action::View))
-        .route(paths::PROFILE, change.needs(Action::Change))
+        .route(paths::PROFILE, change.needs(Action::Operate))
         .merge(internal)
 }
 

@@ -12,7 +12,9 @@ use shared_api::events::Requestor;
 
 use super::authorization;
 use super::routing::{Rule, Rules};
-use crate::access::{Action, Caller, ClientCaller, MemberCaller, not_authorized};
+use crate::access::{
+    Action, Caller, ClientCaller, MemberCaller, Principal, Proof, Rights, not_authorized,
+};
 use crate::app::cluster::trust::unknown_certificates::UnknownCertificates;
 use crate::app::model::member;
 use crate::context::Context;
@@ -153,7 +155,9 @@ fn trust_list_age(ctx: &Context) -> Duration {
 
 fn trust_list_age_max(method: &Method, rule: Option<Rule>) -> Duration {
     // A GET request can open a session that changes files.
-    let is_change = rule.is_some_and(|rule| rule.action == Some(Action::Change));
+    let is_change = rule
+        .and_then(|rule| rule.action)
+        .is_some_and(|action| !action.is_reading() && action != Action::Administer);
     match *method {
         Method::GET | Method::OPTIONS if !is_change => limits::TRUST_LIST_AGE_MAX_READS,
         _ => limits::TRUST_LIST_AGE_MAX_CHANGES,
@@ -177,8 +181,10 @@ fn trusted(listed: Certificate, address: SocketAddr) -> Caller {
     let Certificate { fingerprint, kind, name, restricted, projects, .. } = listed;
     match kind {
         Kind::Client => {
-            let projects = restricted.then_some(projects);
-            Caller::Client(ClientCaller { fingerprint, address, projects, forwarded: false })
+            let rights =
+                if restricted { Rights::of_operator(&projects) } else { Rights::of_admin() };
+            let principal = Principal::of_certificate(&fingerprint, &name, rights);
+            Caller::client(Proof::Certificate(fingerprint), principal, address)
         }
         Kind::Server => Caller::Member(MemberCaller {
             name,
@@ -224,6 +230,7 @@ fn forwarded_client(headers: &HeaderMap) -> Option<Requestor> {
         username: header(headers, FORWARDED_USERNAME)?.to_owned(),
         protocol: header(headers, FORWARDED_PROTOCOL)?.to_owned(),
         address: header(headers, FORWARDED_ADDRESS)?.to_owned(),
+        identity: String::new(),
     })
 }
 

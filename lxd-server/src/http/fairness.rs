@@ -55,7 +55,7 @@ pub(crate) async fn limit(
 ) -> Response {
     let client = request.extensions().get::<Caller>().filter(|who| who.is_listed_client());
     let reader = client.filter(|_| request.method() == Method::GET);
-    let share = reader.and_then(Caller::fingerprint).map(|fingerprint| shares.of(fingerprint));
+    let share = reader.map(|who| shares.of(&who.requestor().username));
     let Some(share) = share else { return next.run(request).await };
     let response = shares.in_turns(&share, next.run(request)).await;
     shares.count(share, response).await.unwrap_or_else(IntoResponse::into_response)
@@ -178,7 +178,7 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::access::ClientCaller;
+    use crate::access::{Principal, Proof, Rights};
     use crate::http::respond::Sync;
 
     fn limited(router: Router, shares: Shares) -> Router {
@@ -186,10 +186,10 @@ mod tests {
     }
 
     async fn get(router: Router, client: &str, path: &str) -> Response {
-        let fingerprint = client.to_owned();
+        let principal = Principal::of_certificate(client, client, Rights::of_admin());
         let address = ([127, 0, 0, 1], 1).into();
-        let caller = ClientCaller { fingerprint, address, projects: None, forwarded: false };
-        let request = Request::builder().uri(path).extension(Caller::Client(caller));
+        let caller = Caller::client(Proof::Certificate(client.to_owned()), principal, address);
+        let request = Request::builder().uri(path).extension(caller);
         router.oneshot(request.body(Body::empty()).unwrap()).await.unwrap()
     }
 

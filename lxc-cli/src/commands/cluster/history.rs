@@ -52,7 +52,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 
 /// Describes a client. Its fingerprint is always shown, because names in the trust list are not unique.
 fn user(requestor: &Requestor, trusted: &[Certificate]) -> String {
-    let Requestor { username, protocol, address } = requestor;
+    let Requestor { username, protocol, address, .. } = requestor;
     if protocol != "tls" {
         return username.clone();
     }

@@ -21,7 +21,7 @@ pub(super) fn routes() -> Router {
         .hosted()
         .at(Owner::Instance)
         .route(paths::INSTANCE_CONSOLE, get(read).needs(Action::View))
-        .route(paths::INSTANCE_CONSOLE, post(open).delete(clear).needs(Action::Change))
+        .route(paths::INSTANCE_CONSOLE, post(open).delete(clear).needs(Action::Operate))
 }
 
 async fn read(

@@ -36,8 +36,8 @@ pub(super) fn routes() -> Router {
         .hosted()
         .at(Owner::Instance)
         .route(paths::INSTANCE_FILES, get(read).head(describe).needs(Action::View))
-        .route(paths::INSTANCE_FILES, post(write).delete(delete).needs(Action::Change))
-        .route(paths::INSTANCE_SFTP, get(sftp).needs(Action::Change))
+        .route(paths::INSTANCE_FILES, post(write).delete(delete).needs(Action::Operate))
+        .route(paths::INSTANCE_SFTP, get(sftp).needs(Action::Operate))
 }
 
 /// Continues the connection as an SFTP session.

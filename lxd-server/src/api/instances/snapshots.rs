@@ -26,9 +26,9 @@ pub(super) fn routes() -> Router {
         .hosted()
         .at(Owner::Instance)
         .route(paths::INSTANCE_SNAPSHOTS, get(list).needs(Action::View))
-        .route(paths::INSTANCE_SNAPSHOTS, post(create).needs(Action::Change))
+        .route(paths::INSTANCE_SNAPSHOTS, post(create).needs(Action::Operate))
         .route(paths::INSTANCE_SNAPSHOT, get(show).needs(Action::View))
-        .route(paths::INSTANCE_SNAPSHOT, change.needs(Action::Change))
+        .route(paths::INSTANCE_SNAPSHOT, change.needs(Action::Operate))
 }
 
 async fn list(

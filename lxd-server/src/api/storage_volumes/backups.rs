@@ -24,11 +24,11 @@ pub(super) fn routes() -> Router {
         .hosted()
         .at(Owner::Volume)
         .route(paths::STORAGE_VOLUME_BACKUPS, get(list).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_BACKUPS, post(create).needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_BACKUPS, post(create).needs(Action::Operate))
         .route(paths::STORAGE_VOLUME_BACKUP, get(show).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_BACKUP, post(rename).delete(delete).needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_BACKUP, post(rename).delete(delete).needs(Action::Operate))
         .route(paths::STORAGE_VOLUME_BACKUP_EXPORT, get(export).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_EXPORT, get(stream).needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_EXPORT, get(stream).needs(Action::Operate))
 }
 
 /// Creates a volume from a backup or an ISO image, which is the body of the request.

@@ -32,9 +32,9 @@ pub(super) fn routes() -> Router {
         .hosted()
         .at(Owner::Volume)
         .route(paths::STORAGE_VOLUME_SNAPSHOTS, get(list).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_SNAPSHOTS, post(create).needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_SNAPSHOTS, post(create).needs(Action::Operate))
         .route(paths::STORAGE_VOLUME_SNAPSHOT, get(show).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_SNAPSHOT, change.needs(Action::Change))
+        .route(paths::STORAGE_VOLUME_SNAPSHOT, change.needs(Action::Operate))
 }
 
 async fn list(target: Target, State(ctx): State<Context>, query: Query) -> Result<Response> {

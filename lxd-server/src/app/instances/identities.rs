@@ -101,7 +101,7 @@ pub(super) fn check_foreign(
 
         for other in others {
             let project = expand::by_id(tx, other)?.row.project;
-            if !who.may(Action::Change, Entity::Project(&project)) {
+            if !who.may(Action::Operate, Entity::Project(&project)) {
                 let text = format!("{one} already defined on another instance");
                 return Err(Error::conflict(text));
             }

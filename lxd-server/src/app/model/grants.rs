@@ -46,7 +46,7 @@ pub fn check(
     instance: Option<InstanceId>,
     devices: &Devices,
 ) -> Result<()> {
-    if who.may(Action::Change, Entity::Project(DEFAULT)) {
+    if who.may(Action::Operate, Entity::Project(DEFAULT)) {
         return Ok(());
     }
     let wanted = grants(tx, project, devices)?;

@@ -21,7 +21,7 @@ impl Place<'_> {
     /// Returns the project that owns the profiles. A restricted client needs access to it, too.
     pub fn home(&self, tx: &mut Tx<'_>) -> Result<projects::Project> {
         let home = home(tx, self.project)?;
-        authorize(self.who, Action::Change, Entity::Project(&home.name))?;
+        authorize(self.who, Action::Operate, Entity::Project(&home.name))?;
         Ok(home)
     }
 }

@@ -51,7 +51,7 @@ pub async fn key(ctx: &Context, project: &str, name: &str) -> Result<String> {
     Ok(scope(ctx, project).await?.key(name))
 }
 
-/// Like [`scope`], for a request that changes a network or ACL. Its route needs [`Action::Change`].
+/// Like [`scope`], for a request that changes a network or ACL. Its route needs [`Action::Operate`].
 ///
 /// # Errors
 /// Forbidden: only administrators may change the objects of the default project.

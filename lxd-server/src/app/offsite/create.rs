@@ -51,7 +51,7 @@ pub(super) async fn find(ctx: &Context, who: &Caller, subject: &Subject) -> Resu
         return authorize(who, Action::Administer, Entity::Server).map(|()| Item::Database);
     }
 
-    authorize(who, Action::Change, Entity::Project(project))?;
+    authorize(who, Action::Operate, Entity::Project(project))?;
     if *kind == Kind::Instance {
         let row = ctx.db.read(|tx| expand::find(tx, project, name)).await?.row;
         return Ok(Item::Instance(Box::new(row)));

@@ -153,7 +153,7 @@ fn type_name(volume: &Volume) -> &'static str {
 /// Returns the project with the custom volumes of a project. A restricted client needs access to it, too.
 fn home(tx: &mut Tx<'_>, who: &Caller, project: &str) -> Result<String> {
     let allowed = |name: &str| {
-        authorize(who, Action::Change, Entity::Project(name)).map(|()| name.to_owned())
+        authorize(who, Action::Operate, Entity::Project(name)).map(|()| name.to_owned())
     };
     // The error must not depend on whether a foreign project exists.
     allowed(&projects::owner(tx, &allowed(project)?, VOLUMES)?.name)

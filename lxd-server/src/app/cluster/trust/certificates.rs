@@ -3,7 +3,7 @@
 pub use crate::db::tables::certificates::Certificate as Entry;
 
 use super::client_tokens;
-use crate::access::{Action, Caller, Entity, authorize, not_authorized};
+use crate::access::{Action, Caller, Entity, EntityType, Object, authorize, not_authorized};
 use crate::app::cluster::shared;
 use crate::app::cluster::{self, Credential};
 use crate::context::Context;
@@ -26,7 +26,9 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// Returns the entries that the caller may see. Restricted clients only see their own.
 pub async fn list(ctx: &Context, caller: &Caller) -> Result<Vec<Certificate>> {
     let mut all = ctx.db.read(certificates::list).await?;
-    all.retain(|entry| caller.may(Action::View, Entity::Certificate(&entry.fingerprint)));
+    all.retain(|entry| {
+        caller.may(Action::View, &Object::global(EntityType::Certificate, &entry.fingerprint))
+    });
     Ok(all)
 }
 
@@ -39,7 +41,7 @@ pub async fn is_listed(ctx: Context, fingerprint: String) -> bool {
 /// Returns the entry whose fingerprint starts with `prefix`.
 pub async fn get(ctx: &Context, prefix: &str, caller: &Caller) -> Result<Certificate> {
     let entry = ctx.db.read(|tx| find(tx, prefix)).await?;
-    match caller.may(Action::View, Entity::Certificate(&entry.fingerprint)) {
+    match caller.may(Action::View, &Object::global(EntityType::Certificate, &entry.fingerprint)) {
         true => Ok(entry),
         false => Err(Error::not_found("Certificate not found")),
     }
@@ -211,9 +213,7 @@ impl Change {
 fn find_own(tx: &mut Tx<'_>, prefix: &str, caller: &Caller) -> Result<Certificate> {
     let own = caller.fingerprint().filter(|own| !prefix.is_empty() && own.starts_with(prefix));
     let prefix = if caller.is_admin() { prefix } else { own.ok_or_else(not_authorized)? };
-    let entry = find(tx, prefix)?;
-    authorize(caller, Action::Change, Entity::Certificate(&entry.fingerprint))?;
-    Ok(entry)
+    find(tx, prefix)
 }
 
 fn has_same_settings(old: &Certificate, new: &Certificate) -> bool {

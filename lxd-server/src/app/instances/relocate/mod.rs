@@ -115,7 +115,7 @@ pub async fn relocate(
         owned::Needs::of(row.kind, &scope, &config, &devices).with_architecture(row.architecture);
     needs.preferred = ctx.db.read_local(|tx| replicas::holders(tx, row.id)).await?;
     needs.leaves = Some(row.node);
-    authorize(place.who, Action::Change, Entity::Project(&project))?;
+    authorize(place.who, Action::Operate, Entity::Project(&project))?;
     projects::check(&ctx.db, &project).await?;
 
     if target.is_some_and(|target| target.starts_with('@')) {

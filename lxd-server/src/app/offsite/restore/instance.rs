@@ -231,7 +231,7 @@ impl Restore<'_> {
                 let pool = row.pool.clone();
                 let name = row.name.clone();
                 let is_kept = request.reuse_volumes
-                    || !self.place.who.may(Action::Change, Entity::Project(&row.project))
+                    || !self.place.who.may(Action::Operate, Entity::Project(&row.project))
                     || volumes::offsite::has_other_users(tx, row.id, found.row.id)?;
                 let fate = if is_kept { Fate::Reused } else { Fate::Replaced(Box::new(row)) };
                 all.push(Attachment { saved: saved.clone(), pool, name, fate });
