@@ -4,15 +4,31 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{Key, Map, Scope, Table, Type, Usage, pool, tables, volume};
+use super::{Key, Scope, Table, Type, Usage, pool, tables, volume};
+use crate::auth::{Entitlement, EntityType};
 
 /// The keys of all kinds of objects.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Metadata {
     /// The groups of keys by kind of object.
     pub configs: BTreeMap<String, BTreeMap<&'static str, Group>>,
-    /// LXD's fine-grained permissions, which this server does not have.
-    pub entities: Map,
+    /// The possible permissions by entity type.
+    pub entities: BTreeMap<&'static str, EntityDescription>,
+}
+
+/// The entitlements of one kind of object.
+#[derive(Clone, Debug, Serialize)]
+pub struct EntityDescription {
+    /// Whether each object belongs to a project.
+    pub project_specific: bool,
+    pub entitlements: Vec<EntitlementDescription>,
+}
+
+/// The name and the effect of an entitlement.
+#[derive(Clone, Debug, Serialize)]
+pub struct EntitlementDescription {
+    pub name: &'static str,
+    pub description: &'static str,
 }
 
 /// Related keys. Each map has a single entry.
@@ -37,7 +53,8 @@ pub struct Description {
 
 /// Returns the description of all keys that this server accepts.
 pub fn describe() -> Metadata {
-    let mut metadata = Metadata::default();
+    let entities = EntityType::ALL.map(|kind| (kind.name(), entity(kind)));
+    let mut metadata = Metadata { entities: entities.into(), ..Metadata::default() };
     for Table { object, keys } in tables() {
         if let Some((object, group)) = place(&object) {
             for key in keys {
@@ -84,6 +101,15 @@ fn place(table: &str) -> Option<(String, Option<&'static str>)> {
         _ => (format!("network-{}", table.replace(' ', "-")), "config-options"),
     };
     Some((object, Some(group)))
+}
+
+fn entity(kind: EntityType) -> EntityDescription {
+    let entitlements = Entitlement::of(kind)
+        .map(|Entitlement { name, description, .. }| EntitlementDescription { name, description });
+    EntityDescription {
+        project_specific: kind.is_in_project(),
+        entitlements: entitlements.collect(),
+    }
 }
 
 fn group_by_prefix(name: &'static str) -> &'static str {
@@ -137,6 +163,13 @@ mod tests {
         assert_eq!(find("project", "specific", "features.images").kind, "bool");
         assert_eq!(find("device-disk", "device-conf", "readonly").kind, "bool");
         assert_eq!(find("device-nic-bridged", "device-conf", "hwaddr").kind, "string");
+    }
+
+    #[test]
+    fn entities_list_their_entitlements() {
+        let entities = describe().entities;
+        assert!(entities["instance"].project_specific && !entities["project"].project_specific);
+        assert_eq!(entities["server"].entitlements[0].name, "admin");
     }
 
     #[test]
