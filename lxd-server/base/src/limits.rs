@@ -16,6 +16,16 @@ pub const UNTRUSTED_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const TRUST_LIST_AGE_MAX_READS: Duration = Duration::from_secs(3600);
 /// Maximum age of the local trust list for authenticating requests that change something.
 pub const TRUST_LIST_AGE_MAX_CHANGES: Duration = Duration::from_secs(5);
+/// Time for which a login link can be used.
+pub const LOGIN_LINK_LIFETIME: Duration = Duration::from_secs(300);
+/// Longest duration of a session that a login link has opened.
+pub const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
+/// Sessions of one client, and also its unused login links. A further one replaces the one that expires first.
+pub const SESSIONS_MAX: u16 = 100;
+/// Time in which the identity provider has to answer a request.
+pub const OIDC_TIMEOUT: Duration = Duration::from_secs(8);
+/// Size of the largest response of the identity provider, in bytes.
+pub const OIDC_RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Size of the largest request body that is read and discarded after an early rejection, in bytes.
 pub const DISCARDED_BODY_BYTES_MAX: usize = 256 << 10;
 /// Concurrent connections on the unix socket.

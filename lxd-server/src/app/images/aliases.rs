@@ -54,10 +54,9 @@ pub async fn update_alias(
     if request.target.is_empty() {
         return Err(Error::invalid("The target field is required"));
     }
-    let id = new_id();
     db.write("update alias", |tx| {
         let home = home(tx, project)?;
-        images::delete_alias(tx, home.id, name)?;
+        let id = images::delete_alias(tx, home.id, name)?;
         let alias = Alias {
             name: name.to_owned(),
             description: request.description.clone(),
@@ -71,11 +70,10 @@ pub async fn update_alias(
 
 /// Renames an alias.
 pub async fn rename_alias(db: &Database, project: &str, old: &str, new: &str) -> Result<()> {
-    let id = new_id();
     db.write("rename alias", |tx| {
         let home = home(tx, project)?;
         let alias = images::alias(tx, home.id, old)?.ok_or_else(missing)?;
-        images::delete_alias(tx, home.id, old)?;
+        let id = images::delete_alias(tx, home.id, old)?;
         insert(tx, project, id, &Alias { name: new.to_owned(), ..alias })
     })
     .await
@@ -85,7 +83,7 @@ pub async fn rename_alias(db: &Database, project: &str, old: &str, new: &str) ->
 pub async fn delete_alias(db: &Database, project: &str, name: &str) -> Result<()> {
     db.write("delete alias", |tx| {
         let home = home(tx, project)?;
-        images::delete_alias(tx, home.id, name)
+        images::delete_alias(tx, home.id, name).map(drop)
     })
     .await
 }

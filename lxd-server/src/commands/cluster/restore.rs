@@ -8,7 +8,7 @@ use crate::db::backup::{self, Backup};
 use crate::db::tables::certificates::{self, Certificate, Kind};
 use crate::db::tables::members::{self, Member, State};
 use crate::db::tables::objects::{self, Object, POOLS};
-use crate::db::tables::{client_tokens, config, images, tokens};
+use crate::db::tables::{auth_tokens, client_tokens, config, images, tokens};
 use crate::db::{self, Tx};
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::{self, Remote};
@@ -221,6 +221,7 @@ fn question(backup: &Backup, own: &Member, others: &[Member]) -> String {
 fn adapt(backup: &mut Backup, own: &Member) -> Result<()> {
     backup.transaction(|tx| {
         members::set_address(tx, own.id, &own.address)?;
+        auth_tokens::delete_all(tx)?;
         client_tokens::delete_all(tx)?;
         tokens::delete_all(tx)?;
         backup::forget_rotation(tx)?;

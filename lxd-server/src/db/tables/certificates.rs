@@ -1,6 +1,7 @@
 //! The trust list: certificates of clients and members.
 
 use super::tokens::Join;
+use super::{auth_tokens, identities};
 use crate::db::Tx;
 use crate::error::{Error, ErrorContext, Result};
 use crate::tls::KeyPair;
@@ -136,6 +137,8 @@ pub fn insert(tx: &mut Tx<'_>, id: i64, new: &Certificate) -> Result<()> {
     if get(tx, &new.fingerprint)?.is_some() {
         return Err(Error::invalid("Client is already trusted"));
     }
+    identities::require_none(tx, &new.fingerprint)?;
+
     let insert = "INSERT INTO certificates (id, fingerprint, type, name, certificate, restricted)
         VALUES (?, ?, ?, ?, ?, ?)";
     let insert = sqlx::query(insert)
@@ -172,13 +175,18 @@ pub fn renew(tx: &mut Tx<'_>, old: &str, new: &Certificate) -> Result<()> {
     if get(tx, &new.fingerprint)?.is_some() {
         return Err(Error::invalid("Certificate already in trust store"));
     }
+    identities::require_unknown(tx, &new.fingerprint)?;
+    auth_tokens::delete_of_certificate(tx, old)?;
+
     let update = "UPDATE certificates SET fingerprint = ?, certificate = ? WHERE fingerprint = ?";
     let update = sqlx::query(update).bind(&new.fingerprint).bind(&new.certificate).bind(old);
     tx.execute(update).context("replace the certificate").map(drop)
 }
 
-/// Deletes a certificate. Returns whether it existed.
+/// Deletes a certificate with its sessions. Returns whether it existed.
 pub fn delete(tx: &mut Tx<'_>, fingerprint: &str) -> Result<bool> {
+    auth_tokens::delete_of_certificate(tx, fingerprint)?;
+
     let delete = sqlx::query("DELETE FROM certificates WHERE fingerprint = ?").bind(fingerprint);
     let done = tx.execute(delete).context("delete the certificate")?;
     Ok(done.rows_affected() > 0)

@@ -83,10 +83,10 @@ pub fn delete(tx: &mut Tx<'_>, id: Uuid) -> Result<bool> {
     Ok(done.rows_affected() > 0)
 }
 
-/// Deletes all tokens, because the server's certificate has changed and tokens contain its fingerprint.
+/// Deletes all tokens and pending identities, because the server's certificate has changed and tokens contain its fingerprint.
 pub fn delete_all(tx: &mut Tx<'_>) -> Result<()> {
     tx.execute(sqlx::query("DELETE FROM client_tokens")).context("delete all tokens")?;
-    Ok(())
+    super::auth_tokens::delete_pending(tx)
 }
 
 fn token(row: &SqliteRow) -> Result<Token> {

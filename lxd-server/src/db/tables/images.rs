@@ -311,17 +311,14 @@ pub fn insert_alias(
     Ok(())
 }
 
-/// Deletes an alias.
+/// Deletes an alias, and returns its id. A replacement with that id keeps the permissions on the alias.
 ///
 /// # Errors
 /// Not found if the alias does not exist.
-pub fn delete_alias(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<()> {
-    let delete = sqlx::query("DELETE FROM images_aliases WHERE project_id = ? AND name = ?");
-    let delete = tx.execute(delete.bind(project).bind(name)).context("delete the alias")?;
-    if delete.rows_affected() == 0 {
-        return Err(Error::not_found("Image alias not found"));
-    }
-    Ok(())
+pub fn delete_alias(tx: &mut Tx<'_>, project: ProjectId, name: &str) -> Result<i64> {
+    let delete = "DELETE FROM images_aliases WHERE project_id = ? AND name = ? RETURNING id";
+    let id = tx.fetch_optional(sqlx::query_scalar(delete).bind(project).bind(name));
+    id.context("delete the alias")?.ok_or_else(|| Error::not_found("Image alias not found"))
 }
 
 fn insert_properties(tx: &mut Tx<'_>, image: i64, properties: &Map) -> Result<()> {

@@ -1,6 +1,8 @@
 //! Tables of the cluster database, with one file for each kind of object.
 
 pub mod addresses;
+pub mod auth_groups;
+pub mod auth_tokens;
 pub mod backup_heirs;
 pub mod backup_records;
 pub mod backup_targets;
@@ -12,10 +14,12 @@ pub mod cluster_certificate;
 pub mod config;
 pub mod deletions;
 pub(super) mod devices;
+pub mod entities;
 pub mod evacuations;
 pub mod failovers;
 pub mod floating_addresses;
 pub mod groups;
+pub mod identities;
 pub mod image_profiles;
 pub mod images;
 pub mod instances;
@@ -33,12 +37,14 @@ mod new_keys;
 pub mod notification_targets;
 pub mod notifications;
 pub mod objects;
+pub mod permissions;
 pub mod placement_groups;
 pub mod placement_reservations;
 pub mod places;
 pub mod policies;
 pub mod profiles;
 pub mod projects;
+pub mod provider_groups;
 pub mod references;
 pub mod removals;
 pub mod replicas;

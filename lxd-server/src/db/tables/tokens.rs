@@ -171,6 +171,8 @@ pub fn end_of(tx: &mut Tx<'_>, secret: &str) -> Result<Option<End>> {
 
 /// Allows a certificate to join, or replaces the details of its join.
 pub fn admit(tx: &mut Tx<'_>, join: &Join) -> Result<()> {
+    super::identities::require_none(tx, &join.fingerprint)?;
+
     let insert = "INSERT INTO joins (fingerprint, certificate, name, token_id, node_id, expires_at)
         VALUES (?, ?, ?, ?, 0, ?)
         ON CONFLICT (fingerprint) DO UPDATE

@@ -210,10 +210,11 @@ pub fn set_state(tx: &mut Tx<'_>, id: VolumeId, state: State) -> Result<()> {
     Ok(())
 }
 
-/// Hides a custom volume that has moved. Its backups, its replicas and its data on former owners belong to the `copy` from now on.
+/// Hides a custom volume that has moved. Its backups, permissions, replicas and data on former owners belong to the `copy` from now on.
 pub fn supersede(tx: &mut Tx<'_>, original: VolumeId, copy: VolumeId) -> Result<()> {
     set_state(tx, original, State::Deleting)?;
     super::backup_heirs::follow_move(tx, original, copy)?;
+    super::permissions::follow(tx, original, copy)?;
     super::replicas::follow(tx, original, copy)?;
     super::failovers::follow(tx, original, copy)
 }
