@@ -12,6 +12,7 @@ pub mod lxd_directory;
 pub mod movable_directory;
 pub mod network;
 pub mod notify;
+pub mod oidc;
 pub mod path;
 pub mod power;
 pub mod programs;

@@ -29,12 +29,13 @@ const ACCESSORS: [&str; 14] = [
     "target.rs",
 ];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 12] = [
+const CONSTANTS: [&str; 13] = [
     "../instances/identity.rs",
     "encryption.rs",
     "fan.rs",
     "instance.rs",
     "machine.rs",
+    "oidc.rs",
     "placement.rs",
     "pool.rs",
     "project.rs",

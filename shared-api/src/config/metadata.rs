@@ -115,8 +115,8 @@ fn entity(kind: EntityType) -> EntityDescription {
 fn group_by_prefix(name: &'static str) -> &'static str {
     match name.split('.').next().unwrap_or_default() {
         "limits" => "resource-limits",
-        prefix @ ("boot" | "cloud-init" | "cluster" | "core" | "images" | "placement" | "raw"
-        | "security" | "snapshots" | "volatile") => prefix,
+        prefix @ ("boot" | "cloud-init" | "cluster" | "core" | "images" | "oidc" | "placement"
+        | "raw" | "security" | "snapshots" | "volatile") => prefix,
         _ => "miscellaneous",
     }
 }

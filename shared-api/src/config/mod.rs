@@ -23,6 +23,7 @@ pub mod metadata;
 pub mod network;
 pub mod nic;
 pub mod notification;
+pub mod oidc;
 pub mod ovn;
 pub mod peer;
 pub mod placement;

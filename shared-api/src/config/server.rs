@@ -5,7 +5,7 @@ pub use super::keys::Scope;
 use super::check::{any, ensure, expiry, interface, parse_bool, seconds, uint32};
 use super::keys::Type::{Boolean, Integer, Size, Text};
 use super::keys::{Key, Suggestion, key, row};
-use super::{Map, ovn, setting};
+use super::{Map, oidc, ovn, setting};
 use crate::address::Address;
 use crate::architecture::Architecture;
 
@@ -21,7 +21,7 @@ pub struct Invalid {
 impl Invalid {
     /// Creates the error for setting `key` to `value`.
     pub fn new(key: &str, value: &str, reason: impl Into<String>) -> Self {
-        let value = if key == ovn::CLIENT_KEY { "(hidden)" } else { value };
+        let value = if SECRETS.contains(&key) { "(hidden)" } else { value };
         Self { key: key.to_owned(), value: value.to_owned(), reason: reason.into() }
     }
 }
@@ -42,6 +42,9 @@ pub const CLUSTER_ADDRESS: &str = "cluster.https_address";
 pub const HEALING_THRESHOLD: &str = setting::server::CLUSTER_HEALING_THRESHOLD.name;
 /// The limit for all rounds that one member sends, or 0.
 pub const REPLICAS_BANDWIDTH: &str = setting::server::CLUSTER_REPLICAS_BANDWIDTH.name;
+
+/// The keys whose values must not appear in errors and diffs.
+pub const SECRETS: &[&str] = &[ovn::CLIENT_KEY, oidc::CLIENT_SECRET];
 
 const OVN_SOCKET: &str = "unix:/var/run/ovn/ovnnb_db.sock";
 
@@ -102,6 +105,19 @@ pub const KEYS: &[Key] = &[
     key(ovn::CLIENT_KEY, Text(ovn::pem), "", "Private key for OVN, instead of /etc/ovn/key_host"),
     key(ovn::INTEGRATION_BRIDGE, Text(interface), "br-int", "Bridge that OVN controls"),
     key(ovn::CONNECTION, Text(ovn::connection), OVN_SOCKET, "Addresses of the northbound database"),
+    key(oidc::AUDIENCE, Text(oidc::word), "", "Audience that access tokens must have"),
+    key(oidc::CLIENT_ID, Text(oidc::word), "", "Client ID at the identity provider"),
+    key(oidc::CLIENT_SECRET, Text(any), "", "Secret of that client, unless it is public"),
+    key(oidc::DEVICE_CLIENT_ID, Text(oidc::word), "", "Public client for lxc, if it differs"),
+    key(oidc::GROUPS_CLAIM, Text(any), "", "Claim with the groups of a user"),
+    key(oidc::ISSUER, Text(oidc::issuer), "", "URL of the identity provider"),
+    key(
+        oidc::SCOPES,
+        Text(oidc::scopes),
+        "openid email offline_access profile",
+        "Scopes to request",
+    ),
+    key(oidc::SESSION_EXPIRY, Text(expiry), "1w", "Lifetime of sessions after single sign-on"),
     key("storage.backups_volume", Text(volume), "", "Volume for backups (POOL/VOLUME)").local(),
     key("storage.images_volume", Text(volume), "", "Volume for images (POOL/VOLUME)").local(),
 ];

@@ -44,6 +44,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "lxd-server/src/",
             "lxd-server/host/src/image/download.rs",
             "lxd-server/host/src/notify/",
+            "lxd-server/host/src/oidc.rs",
             "tests/",
         ],
     ),

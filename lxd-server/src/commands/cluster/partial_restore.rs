@@ -10,7 +10,7 @@ use crate::db::inventory::{self, Kind, Object, Schema};
 use crate::error::{self, Error, Result};
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use shared_api::config::ovn::CLIENT_KEY;
+use shared_api::config::server::SECRETS;
 use shared_api::yaml;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -89,11 +89,12 @@ fn show(object: &Object) -> String {
             shown["member_config"][member][key] = json!(value);
         }
     }
-    if let Some(key) = object.config.get(CLIENT_KEY).filter(|_| object.kind == Kind::Config) {
-        // The beginning of a hash shows whether the private key differs.
-        let hash = Sha256::digest(key);
+    for key in SECRETS.iter().filter(|_| object.kind == Kind::Config) {
+        let Some(value) = object.config.get(*key) else { continue };
+        // The beginning of a hash shows whether the secret differs.
+        let hash = Sha256::digest(value);
         let start = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]);
-        shown["config"][CLIENT_KEY] = json!(format!("(hidden, {start:08x})"));
+        shown["config"][key] = json!(format!("(hidden, {start:08x})"));
     }
     if object.kind == Kind::Instance {
         shown["location"] = json!(object.member);

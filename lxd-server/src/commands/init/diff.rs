@@ -2,7 +2,7 @@
 
 use super::plan::{Plan, Step};
 use serde_json::json;
-use shared_api::config::server::TRUST_PASSWORD;
+use shared_api::config::server::{SECRETS, TRUST_PASSWORD};
 use shared_api::yaml;
 use similar::{Algorithm, capture_diff_slices};
 
@@ -20,14 +20,24 @@ pub(super) fn render(plan: &Plan) -> String {
 }
 
 fn step(step: &Step) -> String {
-    let old = &step.undo.body;
+    let mut old = step.undo.body.clone();
     let mut new = step.request.body.clone();
     let config = new.get_mut("config");
     let password = config.and_then(|config| config.get_mut(TRUST_PASSWORD));
     if let Some(password) = password.filter(|password| password.is_string()) {
         *password = json!("(new password)");
     }
-    let old = if old.is_null() { String::new() } else { yaml::to_string(old) };
+
+    for path in SECRETS.iter().map(|key| format!("/config/{key}")) {
+        let former =
+            old.pointer_mut(&path).map(|value| std::mem::replace(value, json!("(hidden)")));
+        if let Some(value) = new.pointer_mut(&path).filter(|value| **value != "") {
+            *value =
+                json!(if former.as_ref() == Some(value) { "(hidden)" } else { "(new secret)" });
+        }
+    }
+
+    let old = if old.is_null() { String::new() } else { yaml::to_string(&old) };
     section(&step.object, &old, &yaml::to_string(&new))
 }
 
