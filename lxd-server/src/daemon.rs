@@ -13,7 +13,7 @@ use crate::app::networks::{self, Networks};
 use crate::app::notifications::Notifier;
 use crate::app::pools::{self, Pools};
 use crate::app::{actions, everywhere, images, instances, offsite, owned, volumes, warnings};
-use crate::app::{environment, protection, replicas};
+use crate::app::{auth, environment, protection, replicas};
 use crate::args::{self, Global, Witness};
 use crate::commands;
 use crate::context::{Context, Parts};
@@ -183,6 +183,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Serving, "daily-backup", |_| cluster::DailyBackup);
     all.add(ctx, Serving, "notifications", Notifier::new);
     all.add(ctx, Serving, "request-expiry", |_| runs::Expiry);
+    all.add(ctx, Serving, "access-cleanup", |_| auth::Cleanup);
     all.add(ctx, Serving, tasks::LEASE, |_| replicas::lease::Renewal::default());
     all.add(ctx, Serving, "failover", |_| protection::Supervisor::default());
     all.add(ctx, Mounted, "volume-descriptions", instances::Descriptions::new);

@@ -17,6 +17,8 @@ type Cause = Box<dyn StdError + Send + Sync>;
 pub enum Kind {
     /// The request is invalid (400).
     Invalid,
+    /// The token of the request is invalid or has expired (401).
+    Unauthenticated,
     /// The caller lacks permission (403).
     Forbidden,
     /// The object does not exist (404).

@@ -143,6 +143,15 @@ impl Caller {
         }
     }
 
+    /// Returns the same client with its present name and rights. Other callers stay as they are.
+    #[must_use]
+    pub fn with_principal(mut self, principal: Principal) -> Self {
+        if let Self::Client(client) = &mut self {
+            client.principal = Arc::new(principal);
+        }
+        self
+    }
+
     /// Returns the proof of a trusted client.
     pub fn proof(&self) -> Option<&Proof> {
         if let Self::Client(client) = self { Some(&client.proof) } else { None }

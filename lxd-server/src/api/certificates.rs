@@ -14,7 +14,7 @@ use crate::error::{Error, ErrorContext, Result};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
-use crate::http::routing::{self, Router, Scope, get, post};
+use crate::http::routing::{Router, Scope, get, post};
 use crate::listen::Peer;
 
 /// Returns the routes of this module.
@@ -23,9 +23,10 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Server)
         .route(paths::CERTIFICATES, get(list).needs(Action::View).shared())
         .route(paths::CERTIFICATES, post(create).needs(Action::Discover))
-        .route(paths::CERTIFICATE, get(show).put(replace).patch(patch).needs(Action::View))
-        .route(paths::CERTIFICATE, routing::delete(delete).needs(Action::Administer))
-        .route(paths::TLS_IDENTITIES, post(redeem).needs(Action::Discover))
+        .route(
+            paths::CERTIFICATE,
+            get(show).put(replace).patch(patch).delete(delete).needs(Action::View),
+        )
 }
 
 async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
@@ -52,26 +53,20 @@ async fn create(
         Added::Certificate(fingerprint) => {
             Created { location: paths::certificate(fingerprint) }.into_response()
         }
-        Added::Token(operation) => Accepted(operation).into_response(),
+        Added::Identity { url } => Created { location: url }.into_response(),
+        Added::Token(operation) => Accepted(*operation).into_response(),
     })
 }
 
-/// The body with which the login page of lxd-ui sends a token.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct IdentitiesPost {
-    trust_token: String,
-}
-
-/// Adds the certificate of a browser. This is the only request of LXD's identities that this server has.
-async fn redeem(
+/// Adds the certificate of the connection with the token of a pending identity or of the trust list.
+pub(super) async fn redeem(
     caller: Caller,
     ctx: State<Context>,
     peer: Extension<Peer>,
-    Body(request): Body<IdentitiesPost>,
+    trust_token: String,
 ) -> Result<Response> {
-    if AddToken::decode(&request.trust_token).is_err() {
-        let text = "Invalid trust token; create one with \"lxc config trust add --name NAME\"";
+    if AddToken::decode(&trust_token).is_err() {
+        let text = "Invalid trust token; create one with \"lxc auth identity create tls/NAME\"";
         return Err(Error::invalid(text));
     }
     if caller.fingerprint().is_none() {
@@ -79,8 +74,7 @@ async fn redeem(
         return Err(Error::invalid(text));
     }
     let kind = "client".to_owned();
-    let password = request.trust_token;
-    let request = CertificatesPost { kind, password, ..CertificatesPost::default() };
+    let request = CertificatesPost { kind, trust_token, ..CertificatesPost::default() };
     create(caller, ctx, peer, Body(request)).await
 }
 

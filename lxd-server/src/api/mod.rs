@@ -1,5 +1,6 @@
 //! Routes and handlers of the API, with one file per kind of object.
 
+mod auth;
 mod certificates;
 mod cluster;
 mod events;

@@ -12,10 +12,10 @@ use shared_api::instances::InstanceKind;
 use shared_api::paths;
 
 use super::{
-    certificates, cluster, events, images, instances, internal, load_balancers, metadata, metrics,
-    network_acls, network_forwards, network_peers, networks, notifications, offsite, operations,
-    placement_groups, policies, profiles, projects, protection, resources, server, storage_pools,
-    storage_volumes, warnings, zones,
+    auth, certificates, cluster, events, images, instances, internal, load_balancers, metadata,
+    metrics, network_acls, network_forwards, network_peers, networks, notifications, offsite,
+    operations, placement_groups, policies, profiles, projects, protection, resources, server,
+    storage_pools, storage_volumes, warnings, zones,
 };
 use crate::context::Context;
 use crate::error::Error;
@@ -31,7 +31,9 @@ use crate::idempotency::{self, runs::RunningRequests};
 /// Returns the router of the API.
 pub fn router(ctx: Context) -> Router {
     // Routers choose the handler before their own middleware runs, so this needs a second one.
-    Router::new().fallback_service(routes(ctx)).layer(middleware::map_request(replace_old_path))
+    auth::login_pages(ctx.clone())
+        .fallback_service(routes(ctx))
+        .layer(middleware::map_request(replace_old_path))
 }
 
 /// Limits the API to the requests that `core.metrics_address` serves.
@@ -74,6 +76,7 @@ async fn replace_old_path(mut request: Request) -> Request {
 /// Returns all routes.
 pub(super) fn declarations() -> routing::Router {
     routing::Router::new(Scope::Server)
+        .merge(auth::routes())
         .merge(certificates::routes())
         .merge(cluster::routes())
         .merge(events::routes())

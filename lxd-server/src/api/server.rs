@@ -7,6 +7,7 @@ use shared_api::paths;
 use shared_api::server::{Server, ServerPut, ServerUntrusted};
 
 use crate::access::{Action, Caller, Entity};
+use crate::app::auth::oidc;
 use crate::app::cluster::server_config::{self, OmittedKeys};
 use crate::app::environment::{environment, usable_extensions};
 use crate::context::Context;
@@ -28,11 +29,11 @@ pub(super) fn routes() -> Router {
 
 async fn show(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     if !caller.may(Action::View, Entity::Server) {
-        return Ok(Sync(untrusted(&ctx, &caller)).into_response());
+        return Ok(Sync(untrusted(&ctx, &caller).await).into_response());
     }
     let config = server_config::current(&ctx).await?;
     let tag = ETag::of(&config);
-    let public = untrusted(&ctx, &caller);
+    let public = untrusted(&ctx, &caller).await;
     let user = caller.requestor();
     let server = Server {
         config: caller.is_admin().then_some(config),
@@ -80,14 +81,19 @@ async fn update(
     Ok(Empty)
 }
 
-fn untrusted(ctx: &Context, caller: &Caller) -> ServerUntrusted {
+async fn untrusted(ctx: &Context, caller: &Caller) -> ServerUntrusted {
+    let mut auth_methods = vec!["tls".to_owned()];
+    if let Ok(Some(_)) = oidc::Settings::current(ctx).await {
+        auth_methods.push("oidc".to_owned());
+    }
+
     ServerUntrusted {
         api_extensions: usable_extensions(ctx).map(Into::into).collect(),
         api_status: "stable".to_owned(),
         api_version: "1.0".to_owned(),
         auth: "untrusted".to_owned(),
         public: false,
-        auth_methods: vec!["tls".to_owned()],
+        auth_methods,
         client_certificate: Some(caller.fingerprint().is_some()),
     }
 }

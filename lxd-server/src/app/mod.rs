@@ -2,6 +2,7 @@
 //! do not depend on HTTP. ARCHITECTURE.md shows the order of the modules: each only imports those below it.
 
 pub mod actions;
+pub mod auth;
 pub mod cluster;
 pub mod data;
 pub mod environment;

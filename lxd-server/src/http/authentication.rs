@@ -1,4 +1,4 @@
-//! Identifies the caller of a request by its connection, or by the headers of the member that forwards it.
+//! Identifies the caller of a request by its token, by its connection, or by the headers of the member that forwards it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,16 +11,18 @@ use axum::response::Response;
 use shared_api::events::Requestor;
 
 use super::authorization;
+use super::bearer::{self, SESSION_COOKIE};
 use super::routing::{Rule, Rules};
-use crate::access::{
-    Action, Caller, ClientCaller, MemberCaller, Principal, Proof, Rights, not_authorized,
-};
+use crate::access::{Action, Caller, ClientCaller, MemberCaller, Proof, not_authorized};
+use crate::app::auth::oidc::{self, Settings};
+use crate::app::auth::principals::{self, Freshness, trust_list_age};
+use crate::app::auth::secrets;
 use crate::app::cluster::trust::unknown_certificates::UnknownCertificates;
-use crate::app::model::member;
+use crate::args;
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::certificates::{self, Certificate, Kind};
-use crate::db::tables::tokens;
+use crate::db::tables::{identities, tokens};
 use crate::error::{self, Error, Result};
 use crate::listen::{Admission, Peer};
 use base::limits;
@@ -29,22 +31,27 @@ use base::limits;
 pub(crate) const NOTIFIER: &str = "lxd-cluster-notifier";
 /// The address of the client for which a member forwards a request.
 pub(crate) const FORWARDED_ADDRESS: &str = "x-lxd-forwarded-address";
-/// The SHA-256 of that client's certificate, or `root` for a process on the member's host.
+/// The SHA-256 of that client's certificate, the id of its token, or `root` for a process on the member's host.
 pub(crate) const FORWARDED_USERNAME: &str = "x-lxd-forwarded-username";
-/// The client's connection to the member: `unix` or `tls`.
+/// The kind of the client's proof: `unix`, `tls` or [`TOKEN_PROTOCOL`].
 pub(crate) const FORWARDED_PROTOCOL: &str = "x-lxd-forwarded-protocol";
+/// The protocol of forwarded clients that have presented a token.
+const TOKEN_PROTOCOL: &str = "token";
 
 /// The state of [`identify`].
 pub(crate) struct Authenticator {
     ctx: Context,
     rules: Rules,
     unknown: UnknownCertificates,
+    /// Whether another web interface replaces the console, which needs no cookies.
+    accepts_cookies: bool,
 }
 
 impl Authenticator {
     /// Creates the state for a router with these rules.
     pub(crate) fn new(ctx: Context, rules: Rules) -> Self {
-        Self { ctx, rules, unknown: UnknownCertificates::default() }
+        let accepts_cookies = args::web_interface().is_some();
+        Self { ctx, rules, unknown: UnknownCertificates::default(), accepts_cookies }
     }
 }
 
@@ -58,8 +65,14 @@ pub(crate) async fn identify(
     let peer = parts.extensions.get::<Peer>().ok_or_else(not_authorized)?;
     let path = parts.extensions.get::<MatchedPath>();
     let rule = path.and_then(|path| state.rules.find(path.as_str(), &parts.method));
-    let caller =
-        caller(&state, peer, trust_list_age_max(&parts.method, rule), &parts.headers).await?;
+    let age_max = trust_list_age_max(&parts.method, rule);
+    let caller = match caller(&state, peer, age_max, &parts.headers).await {
+        Err(error) if error.kind == error::Kind::Unauthenticated => {
+            return Ok(bearer::challenge(error, Settings::current(&state.ctx).await?));
+        }
+        caller => caller?,
+    };
+
     let admission = parts.extensions.get::<Arc<Admission>>().cloned();
     let trust = || admission.iter().for_each(|admission| admission.trust());
     if caller.is_authenticated() {
@@ -78,6 +91,17 @@ pub(crate) async fn identify(
     Ok(response)
 }
 
+/// Returns the caller as the headers of a forwarded request name it.
+pub(super) fn forwarded_as(ctx: &Context, who: &Caller) -> Requestor {
+    let Some(proof) = who.proof() else { return who.requestor() };
+    let (protocol, username) = match principals::shared_proof(ctx, proof) {
+        Some(Proof::Certificate(fingerprint)) => ("tls", fingerprint),
+        Some(Proof::Token(id)) => (TOKEN_PROTOCOL, id.to_string()),
+        None => ("unix", "root".to_owned()),
+    };
+    Requestor { protocol: protocol.to_owned(), username, ..who.requestor() }
+}
+
 async fn caller(
     state: &Authenticator,
     peer: &Peer,
@@ -88,13 +112,98 @@ async fn caller(
         Peer::Unix { uid } => return Ok(Caller::Socket { uid: *uid }),
         Peer::Tls { address, certificate } => (*address, certificate),
     };
-    let Some(certificate) = certificate else {
-        return Ok(Caller::Untrusted { address, fingerprint: None });
-    };
-    match holder(state, &certificate.fingerprint, address, age_max).await? {
-        Caller::Member(member) => sender(state, member, age_max, headers).await,
-        caller => Ok(caller),
+
+    // A member of an earlier release passes on the headers of its client.
+    let is_forwarded = headers.contains_key(FORWARDED_ADDRESS);
+    let token = bearer::token(headers).filter(|_| !is_forwarded);
+    let log_in = |token| Box::pin(token_holder(state, token, address, age_max, headers));
+    if let Some(token) = token
+        && is_for_this_server(&state.ctx, token).await?
+    {
+        return log_in(token).await;
     }
+
+    let connected = match certificate {
+        Some(certificate) => holder(state, &certificate.fingerprint, address, age_max).await?,
+        None => Caller::Untrusted { address, fingerprint: None },
+    };
+    let cookie = bearer::cookie(headers, SESSION_COOKIE).filter(|_| state.accepts_cookies);
+    match (connected, token, cookie) {
+        (Caller::Member(member), ..) => sender(state, member, age_max, headers).await,
+        (Caller::Untrusted { .. }, Some(token), _) => log_in(token).await,
+        // The login page has to load in spite of an expired cookie.
+        (untrusted @ Caller::Untrusted { .. }, None, Some(cookie)) => {
+            Ok(stored_token(state, cookie, address, age_max).await?.unwrap_or(untrusted))
+        }
+        (caller, ..) => Ok(caller),
+    }
+}
+
+/// Returns whether a token takes precedence over a trusted certificate. Other tokens may be meant for a proxy.
+async fn is_for_this_server(ctx: &Context, token: &str) -> Result<bool> {
+    Ok(secrets::is_native(token)
+        || Settings::current(ctx).await?.is_some_and(|oidc| oidc.is_named_by(token)))
+}
+
+/// Returns the holder of a token of this server or of the identity provider.
+async fn token_holder(
+    state: &Authenticator,
+    token: &str,
+    address: SocketAddr,
+    age_max: Duration,
+    headers: &HeaderMap,
+) -> Result<Caller> {
+    if token.is_empty() {
+        return Err(Error::new(error::Kind::Unauthenticated, "The bearer token is missing"));
+    }
+    if let Some(caller) = stored_token(state, token, address, age_max).await? {
+        return Ok(caller);
+    }
+
+    let settings = Settings::current(&state.ctx).await?.filter(|_| !secrets::is_native(token));
+    let settings = settings.ok_or_else(invalid_token)?;
+    let visitor = bearer::visitor(Some(address), headers);
+    match oidc::accept_access_token(&state.ctx, &settings, &visitor, token).await {
+        Ok(()) => stored_token(state, token, address, age_max).await?.ok_or_else(invalid_token),
+        Err(error) if error.kind == error::Kind::Forbidden => {
+            Err(Error::new(error::Kind::Unauthenticated, error))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the holder of a valid token that the cluster knows. The lookups of unknown tokens are limited.
+async fn stored_token(
+    state: &Authenticator,
+    token: &str,
+    address: SocketAddr,
+    age_max: Duration,
+) -> Result<Option<Caller>> {
+    let ctx = &state.ctx;
+    let mut proof = principals::proof_of(ctx, token, Freshness::Local).await?;
+    if proof.is_none() {
+        state.unknown.delay(address.ip()).await?;
+        proof = principals::proof_of(ctx, token, Freshness::Confirmed { age_max }).await?;
+    }
+
+    let Some(proof) = proof else { return Ok(None) };
+    confirmed(ctx, proof, address, age_max).await
+}
+
+/// Returns the holder of a valid proof, with the rights that it has at this moment.
+async fn confirmed(
+    ctx: &Context,
+    proof: Proof,
+    address: SocketAddr,
+    age_max: Duration,
+) -> Result<Option<Caller>> {
+    let principal =
+        Box::pin(principals::look_up(ctx, &proof, Freshness::Confirmed { age_max })).await?;
+    Ok(principal.map(|principal| Caller::client(proof, principal, address)))
+}
+
+fn invalid_token() -> Error {
+    Error::new(error::Kind::Unauthenticated, "The token is invalid, was revoked or has expired")
 }
 
 /// Returns the holder of a certificate. If the local trust list is older than `age_max`, a client is confirmed first.
@@ -114,12 +223,18 @@ async fn holder(
         // The certificate may have been revoked since this member lost contact with the others.
         known = ctx.db.read(|tx| self::known(tx, fingerprint)).await?;
     }
+
+    let untrusted = || Caller::Untrusted { address, fingerprint: Some(fingerprint.to_owned()) };
     Ok(match known {
+        Some(Known::Identity) => {
+            let proof = Proof::Certificate(fingerprint.to_owned());
+            confirmed(ctx, proof, address, age_max).await?.unwrap_or_else(untrusted)
+        }
         Some(Known::Listed(listed)) => trusted(listed, address),
         Some(Known::Joining(name)) => {
             Caller::Joiner { fingerprint: fingerprint.to_owned(), name, address }
         }
-        None => Caller::Untrusted { address, fingerprint: Some(fingerprint.to_owned()) },
+        None => untrusted(),
     })
 }
 
@@ -144,15 +259,6 @@ async fn find_unknown(
     Ok(known)
 }
 
-/// Returns the time since the local trust list was known to be complete. After a restart without contact to the other
-/// members it counts from the start of the daemon.
-fn trust_list_age(ctx: &Context) -> Duration {
-    if !member::is_clustered(ctx) {
-        return Duration::ZERO;
-    }
-    ctx.db.replica().current().unwrap_or(ctx.started).elapsed()
-}
-
 fn trust_list_age_max(method: &Method, rule: Option<Rule>) -> Duration {
     // A GET request can open a session that changes files.
     let is_change = rule
@@ -160,12 +266,14 @@ fn trust_list_age_max(method: &Method, rule: Option<Rule>) -> Duration {
         .is_some_and(|action| !action.is_reading() && action != Action::Administer);
     match *method {
         Method::GET | Method::OPTIONS if !is_change => limits::TRUST_LIST_AGE_MAX_READS,
+        _ if rule.is_some_and(|rule| rule.is_for_sessions) => limits::TRUST_LIST_AGE_MAX_READS,
         _ => limits::TRUST_LIST_AGE_MAX_CHANGES,
     }
 }
 
 enum Known {
     Listed(Certificate),
+    Identity,
     /// The name that it must take, or empty if it may choose.
     Joining(String),
 }
@@ -174,20 +282,20 @@ fn known(tx: &mut Tx<'_>, fingerprint: &str) -> Result<Option<Known>> {
     if let Some(listed) = certificates::get(tx, fingerprint)? {
         return Ok(Some(Known::Listed(listed)));
     }
+    if identities::of_certificate(tx, fingerprint)?.is_some() {
+        return Ok(Some(Known::Identity));
+    }
     Ok(tokens::join_of(tx, fingerprint)?.map(|join| Known::Joining(join.name)))
 }
 
 fn trusted(listed: Certificate, address: SocketAddr) -> Caller {
-    let Certificate { fingerprint, kind, name, restricted, projects, .. } = listed;
-    match kind {
+    let fingerprint = listed.fingerprint.clone();
+    match listed.kind {
         Kind::Client => {
-            let rights =
-                if restricted { Rights::of_operator(&projects) } else { Rights::of_admin() };
-            let principal = Principal::of_certificate(&fingerprint, &name, rights);
-            Caller::client(Proof::Certificate(fingerprint), principal, address)
+            Caller::client(Proof::Certificate(fingerprint), principals::of_entry(&listed), address)
         }
         Kind::Server => Caller::Member(MemberCaller {
-            name,
+            name: listed.name,
             fingerprint,
             address,
             notifies: false,
@@ -218,7 +326,14 @@ async fn sender(
     if client.username.is_empty() {
         return Ok(Caller::Untrusted { address, fingerprint: None });
     }
-    match holder(state, &client.username, address, age_max).await? {
+
+    let original = if client.protocol == TOKEN_PROTOCOL {
+        let proof = Proof::Token(client.username.parse().map_err(Error::invalid)?);
+        confirmed(&state.ctx, proof, address, age_max).await?.ok_or_else(invalid_token)?
+    } else {
+        holder(state, &client.username, address, age_max).await?
+    };
+    match original {
         Caller::Client(client) => Ok(Caller::Client(ClientCaller { forwarded: true, ..client })),
         other @ (Caller::Metrics { .. } | Caller::Untrusted { .. }) => Ok(other),
         _ => Err(not_authorized()),

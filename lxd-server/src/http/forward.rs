@@ -9,11 +9,15 @@ use axum::response::Response;
 use http_body_util::BodyExt;
 use hyper::upgrade::{self, OnUpgrade};
 use hyper_util::rt::TokioIo;
+use shared_api::events::Requestor;
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::authentication::{FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_USERNAME};
-use crate::access::Caller;
+use super::authentication::{
+    FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_USERNAME, forwarded_as,
+};
+use super::bearer;
+use crate::access::{Caller, not_authorized};
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::peers::lookup::{self, OtherMember};
@@ -42,11 +46,16 @@ pub(super) async fn forward(
     member: &OtherMember,
     mut request: Request,
 ) -> Result<Response> {
+    // The other member only knows the creator of a read-only session, who has more rights.
+    if !request.method().is_safe() && who.principal().is_some_and(|own| own.is_read_only) {
+        return Err(not_authorized());
+    }
+
     let slot = member.remote.reserve()?;
     let client = upgrade::on(&mut request);
     let is_change = request.method() != Method::GET;
     let sent = tokio::select! {
-        sent = send(&member.remote, who, request) => sent?,
+        sent = send(&member.remote, forwarded_as(ctx, who), request) => sent?,
         () = lookup::silent(ctx, member.id) => Err(ConnectError::Late),
     };
     let response = sent.map_err(|reason| unreachable(member, reason, is_change))?;
@@ -68,12 +77,12 @@ pub(super) async fn forward(
 
 async fn send(
     remote: &Remote,
-    who: &Caller,
+    caller: Requestor,
     request: Request,
 ) -> Result<Result<reqwest::Response, ConnectError>> {
     let (parts, body) = request.into_parts();
-    let caller = who.requestor();
     let mut headers = end_to_end(parts.headers);
+    bearer::strip(&mut headers);
     for (name, value) in [
         (FORWARDED_ADDRESS, caller.address),
         (FORWARDED_USERNAME, caller.username),

@@ -2,6 +2,7 @@
 
 pub(crate) mod authentication;
 pub(crate) mod authorization;
+pub(crate) mod bearer;
 pub(crate) mod chain;
 pub(crate) mod cors;
 pub(crate) mod detach_writes;

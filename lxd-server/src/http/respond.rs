@@ -9,11 +9,17 @@ use shared_api::{paths, response};
 use super::etag::ETag;
 use super::json;
 
+/// The `Cache-Control` of responses with secrets.
+pub const NO_STORE: &str = "no-store";
+
 /// 200 with data.
 pub struct Sync<T>(pub T);
 
 /// 200 with data and its entity tag.
 pub struct Tagged<T>(pub T, pub ETag);
+
+/// 200 with data that contains a secret, so that neither caches nor the log of repeated requests store it.
+pub struct Secret<T>(pub T);
 
 /// 200 without data.
 pub struct Empty;
@@ -38,6 +44,12 @@ impl<T: Serialize> IntoResponse for Tagged<T> {
         let mut response = Sync(self.0).into_response();
         response.headers_mut().insert(header::ETAG, (&self.1).into());
         response
+    }
+}
+
+impl<T: Serialize> IntoResponse for Secret<T> {
+    fn into_response(self) -> Response {
+        ([(header::CACHE_CONTROL, NO_STORE)], Sync(self.0)).into_response()
     }
 }
 

@@ -40,6 +40,8 @@ pub(crate) struct Rule {
     pub(crate) owner: Owner,
     /// Whether the route is about objects that witnesses do not have.
     pub(crate) is_hosted: bool,
+    /// Whether the route only changes the caller's sessions, which can also exist without a quorum.
+    pub(crate) is_for_sessions: bool,
     /// Whether concurrent requests share one response.
     pub(crate) is_shared: bool,
     /// Whether `?all-projects=` replaces the project of the scope.
@@ -83,6 +85,7 @@ impl Router {
             scope,
             owner,
             is_hosted: false,
+            is_for_sessions: false,
             is_shared: false,
             spans_projects: false,
         };
@@ -92,6 +95,11 @@ impl Router {
     /// Declares that the following routes are about objects that witnesses do not have.
     pub(crate) fn hosted(self) -> Self {
         Self { common: Rule { is_hosted: true, ..self.common }, ..self }
+    }
+
+    /// Declares that the following routes only change the caller's sessions, so that they are authenticated like reads.
+    pub(crate) fn for_sessions(self) -> Self {
+        Self { common: Rule { is_for_sessions: true, ..self.common }, ..self }
     }
 
     /// Declares the member that serves the following routes.

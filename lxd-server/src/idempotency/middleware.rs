@@ -17,7 +17,7 @@ use crate::app::operations;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::http::extract;
-use crate::http::respond::Accepted;
+use crate::http::respond::{Accepted, NO_STORE};
 use crate::idempotency::runs::{self, RecordedResponse, RunningRequests, Start};
 use base::limits;
 
@@ -45,6 +45,7 @@ const HEADERS: [HeaderName; 4] =
 ///   repeat continues from the first missing write.
 /// - An operation (202) is returned in its current state, wherever it runs. The secret of a token is read from the
 ///   token's row. If the operation no longer exists, the repeat receives a 404.
+/// - A response with a secret is not stored, so the repeat receives a new token or link.
 /// - Changes of a single member's configuration (`PUT /1.0`, `PATCH /1.0` of its addresses) are repeated only by
 ///   the member that received them first (otherwise 503, which names it).
 /// - `PUT /1.0/cluster` moves the server to another database, which does not know the key.
@@ -171,6 +172,7 @@ async fn read(response: Response) -> Result<(Response, Option<RecordedResponse>)
     let status = head.status;
     let recorded = status.as_u16() < 500
         && status != StatusCode::TOO_MANY_REQUESTS
+        && head.headers.get(header::CACHE_CONTROL).is_none_or(|value| value != NO_STORE)
         && body.len() <= limits::RECORDED_BYTES_MAX;
     let recorded = recorded.then(|| match operation(&head.headers, status) {
         Some(id) => RecordedResponse::Operation(id),

@@ -93,6 +93,36 @@ impl Client {
         self.threads.block_on(Box::pin(limited)).expect("the daemon responds")
     }
 
+    /// Returns a client on the network, which may present a certificate.
+    pub(super) fn remote(&self, key_pair: Option<&KeyPair>) -> Self {
+        let certificate = key_pair.map(|own| {
+            Arc::new(Certificate { der: own.der().clone(), fingerprint: own.fingerprint.clone() })
+        });
+        let address = SocketAddr::from(([127, 0, 0, 1], 4321));
+        Self { peer: Peer::Tls { address, certificate }, ..self.clone() }
+    }
+
+    /// Returns a client that adds a header to its requests.
+    pub(super) fn with_header(&self, name: &'static str, value: &str) -> Self {
+        let value = header::HeaderValue::try_from(value).unwrap();
+        let service = self.router.clone().map_request(move |mut request: Request<Body>| {
+            request.headers_mut().insert(name, value.clone());
+            request
+        });
+        Self { router: Router::new().fallback_service(service), ..self.clone() }
+    }
+
+    /// Returns a client on the network that presents a token.
+    pub(super) fn bearer(&self, token: &str) -> Self {
+        self.remote(None).with_header("authorization", &format!("Bearer {token}"))
+    }
+
+    /// Returns the headers of the response to a GET request.
+    pub(super) fn headers(&self, url: &str) -> header::HeaderMap {
+        let request = self.request("GET", url).extension(self.peer.clone()).body(Body::empty());
+        self.block_on(self.router.clone().oneshot(request.unwrap())).unwrap().headers().clone()
+    }
+
     pub(super) fn get(&self, url: &str) -> Outcome<Value> {
         self.begin("GET", url, Value::Null)
     }

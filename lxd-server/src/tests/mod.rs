@@ -1,6 +1,7 @@
 //! Tests of whole clusters in this process. The daemons have real databases, connections and `dir` pools, but their
 //! containers are [fake](fake::Fake), so the tests need no root.
 
+mod auth;
 mod changed_points;
 mod client;
 mod clients;
@@ -43,6 +44,7 @@ mod policies;
 mod pool_disks;
 mod project_networks;
 mod protection_status;
+pub(crate) mod provider;
 mod proxmox;
 mod readiness;
 mod rebuilds;

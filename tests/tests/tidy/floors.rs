@@ -72,6 +72,7 @@ const HOUSES: &[House] = &[
             "operations",
             "offsite",
             "maintenance",
+            "auth",
             "cluster",
             "environment",
             "projects",

@@ -18,11 +18,11 @@ use crate::app::data::daemon_storage;
 use crate::app::model::member;
 use crate::app::{cluster, images};
 use crate::context::Context;
-use crate::db::tables::{config, members};
+use crate::db::tables::{auth_tokens, config, members};
 use crate::error::{Error, Result};
 use serde_json::Value;
 use shared_api::config::server::{CLUSTER_ADDRESS, Scope, TRUST_PASSWORD, checked, scope};
-use shared_api::config::{Map, Values};
+use shared_api::config::{Map, Values, oidc};
 
 /// The effect of a request on keys that it omits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -228,6 +228,9 @@ async fn store(
             }
         }
         changes.retain(|key, value| now.get(key).map_or("", String::as_str) != value);
+        if changes.contains_key(oidc::ISSUER) {
+            auth_tokens::delete_of_provider(tx)?;
+        }
         config::set(tx, &changes)
     });
     write.await

@@ -2,18 +2,19 @@
 
 pub use crate::db::tables::certificates::Certificate as Entry;
 
-use super::client_tokens;
+use super::client_tokens::{self, Redeemed};
 use crate::access::{Action, Caller, Entity, EntityType, Object, authorize, not_authorized};
 use crate::app::cluster::shared;
 use crate::app::cluster::{self, Credential};
 use crate::context::Context;
 use crate::db::tables::certificates::{self, Certificate, Kind};
-use crate::db::tables::config;
+use crate::db::tables::{config, identities};
 use crate::db::{self, Tx};
 use crate::error::{Error, Result};
 use crate::tls::fingerprint;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use shared_api::auth::AuthMethod;
 use shared_api::certificates::{AddToken, CertificatePut, CertificatesPost, pem};
 use shared_api::cluster::JoinToken;
 use shared_api::config::server::TRUST_PASSWORD;
@@ -26,22 +27,23 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 /// Returns the entries that the caller may see. Restricted clients only see their own.
 pub async fn list(ctx: &Context, caller: &Caller) -> Result<Vec<Certificate>> {
     let mut all = ctx.db.read(certificates::list).await?;
-    all.retain(|entry| {
-        caller.may(Action::View, &Object::global(EntityType::Certificate, &entry.fingerprint))
-    });
+    all.retain(|entry| caller.may(Action::View, &object(entry)));
     Ok(all)
 }
 
-/// Returns whether this member's copy of the trust list contains a fingerprint.
+/// Returns whether this member's copy of the database has a fingerprint in the trust list or for an identity.
 pub async fn is_listed(ctx: Context, fingerprint: String) -> bool {
-    let entry = ctx.db.read_local(|tx| certificates::get(tx, &fingerprint)).await;
-    entry.is_ok_and(|entry| entry.is_some())
+    let is_listed = ctx.db.read_local(|tx| {
+        Ok(certificates::get(tx, &fingerprint)?.is_some()
+            || identities::of_certificate(tx, &fingerprint)?.is_some())
+    });
+    is_listed.await.unwrap_or(false)
 }
 
 /// Returns the entry whose fingerprint starts with `prefix`.
 pub async fn get(ctx: &Context, prefix: &str, caller: &Caller) -> Result<Certificate> {
     let entry = ctx.db.read(|tx| find(tx, prefix)).await?;
-    match caller.may(Action::View, &Object::global(EntityType::Certificate, &entry.fingerprint)) {
+    match caller.may(Action::View, &object(&entry)) {
         true => Ok(entry),
         false => Err(Error::not_found("Certificate not found")),
     }
@@ -51,8 +53,10 @@ pub async fn get(ctx: &Context, prefix: &str, caller: &Caller) -> Result<Certifi
 pub enum Added {
     /// The certificate with this fingerprint is trusted, or may join.
     Certificate(String),
+    /// A pending identity has received the certificate.
+    Identity { url: String },
     /// A token with which a client can add its certificate.
-    Token(Operation),
+    Token(Box<Operation>),
 }
 
 /// Adds the certificate of the request or of its connection, or creates a token for a client. Servers are only
@@ -65,7 +69,7 @@ pub async fn add(
 ) -> Result<Added> {
     if request.token {
         authorize(caller, Action::Administer, Entity::Server)?;
-        return client_tokens::create(ctx, request).await.map(Added::Token);
+        return client_tokens::create(ctx, request).await.map(Box::new).map(Added::Token);
     }
     if caller.is_listed_client() && request.certificate.is_empty() {
         return Err(Error::invalid("Client is already trusted"));
@@ -97,7 +101,13 @@ pub async fn add(
     let common_name = parsed.subject().iter_common_name().next().and_then(|cn| cn.as_str().ok());
     let entry = entry(&der, common_name, kind, request)?;
     match &credential {
-        Some(Presented::Client(token)) => client_tokens::redeem(ctx, token, &entry, caller).await?,
+        Some(Presented::Client(token)) => {
+            if client_tokens::redeem(ctx, token, &entry, caller).await? == Redeemed::Identity {
+                let url = paths::identity(AuthMethod::Tls.name(), &entry.fingerprint);
+                ctx.events.lifecycle("identity-updated", &url, caller, None);
+                return Ok(Added::Identity { url });
+            }
+        }
         Some(Presented::Join(_)) => insert(ctx, &entry, "Client is already trusted").await?,
         None => insert(ctx, &entry, "Certificate already in trust store").await?,
     }
@@ -166,24 +176,32 @@ pub async fn update(
     caller: &Caller,
     unchanged: impl Fn(&Certificate) -> Result<()> + Send + Sync,
 ) -> Result<()> {
-    let unchanged = &unchanged;
-    let write = ctx.db.write("update", |tx| {
-        let old = find_own(tx, prefix, caller)?;
-        unchanged(&old)?;
-        let mut entry = old.clone();
-        change.apply(&mut entry)?;
-        if !caller.is_admin() && !has_same_settings(&old, &entry) {
-            return Err(Error::forbidden("Only the certificate can be changed"));
-        }
-        if entry.fingerprint != old.fingerprint {
-            certificates::renew(tx, &old.fingerprint, &entry)?;
-        }
-        certificates::update(tx, &entry)?;
-        Ok(entry.fingerprint)
-    });
+    let write = ctx.db.write("update", |tx| change_entry(tx, prefix, change, caller, &unchanged));
     let fingerprint = write.await?;
     publish(ctx, "certificate-updated", &fingerprint, caller);
     Ok(())
+}
+
+/// Performs the write of [`update`], and returns the new fingerprint.
+pub(in crate::app) fn change_entry(
+    tx: &mut Tx<'_>,
+    prefix: &str,
+    change: &Change,
+    caller: &Caller,
+    unchanged: impl Fn(&Certificate) -> Result<()>,
+) -> Result<String> {
+    let old = find_permitted(tx, prefix, caller, Action::Edit)?;
+    unchanged(&old)?;
+
+    let mut entry = old.clone();
+    change.apply(&mut entry)?;
+    check_change(&old, &entry, caller)?;
+
+    if entry.fingerprint != old.fingerprint {
+        certificates::renew(tx, &old.fingerprint, &entry)?;
+    }
+    certificates::update(tx, &entry)?;
+    Ok(entry.fingerprint)
 }
 
 impl Change {
@@ -209,20 +227,55 @@ impl Change {
     }
 }
 
-/// Returns an entry that the caller may change. The error does not reveal whether another one exists.
-fn find_own(tx: &mut Tx<'_>, prefix: &str, caller: &Caller) -> Result<Certificate> {
-    let own = caller.fingerprint().filter(|own| !prefix.is_empty() && own.starts_with(prefix));
-    let prefix = if caller.is_admin() { prefix } else { own.ok_or_else(not_authorized)? };
-    find(tx, prefix)
+/// Returns an entry on which the caller may take an action. The error does not reveal whether another one exists.
+fn find_permitted(
+    tx: &mut Tx<'_>,
+    prefix: &str,
+    caller: &Caller,
+    action: Action,
+) -> Result<Certificate> {
+    if caller.is_admin() {
+        return find(tx, prefix);
+    }
+
+    let is_permitted = |entry: &Certificate| {
+        caller.may(action, &object(entry))
+            || (action == Action::Edit && is_presented(entry, caller))
+    };
+    let mut found = certificates::list(tx)?;
+    found.retain(|entry| entry.fingerprint.starts_with(prefix) && is_permitted(entry));
+    if found.len() > 1 {
+        return Err(Error::invalid("More than one certificate matches"));
+    }
+    found.pop().ok_or_else(not_authorized)
 }
 
-fn has_same_settings(old: &Certificate, new: &Certificate) -> bool {
+/// Rejects the changes with which a client could gain rights: a restriction, and the certificate of another client.
+fn check_change(old: &Certificate, new: &Certificate, caller: &Caller) -> Result<()> {
     let projects = |entry: &Certificate| BTreeSet::from_iter(entry.projects.clone());
-    (&old.name, old.restricted, projects(old)) == (&new.name, new.restricted, projects(new))
+    let is_editor = caller.may(Action::Edit, &object(old));
+    let is_harmless = old.restricted == new.restricted
+        && projects(old) == projects(new)
+        && (old.name == new.name || is_editor)
+        && (old.fingerprint == new.fingerprint || is_presented(old, caller));
+    if is_harmless || caller.is_admin() {
+        return Ok(());
+    }
+
+    let field = if is_editor { "name" } else { "certificate" };
+    Err(Error::forbidden(format_args!("Only the {field} can be changed")))
+}
+
+fn is_presented(entry: &Certificate, caller: &Caller) -> bool {
+    caller.fingerprint() == Some(&entry.fingerprint)
+}
+
+fn object(entry: &Certificate) -> Object {
+    Object::global(EntityType::Certificate, &entry.fingerprint)
 }
 
 /// Returns the DER of a certificate in PEM or base64.
-fn parse(text: &str) -> Result<Vec<u8>> {
+pub(in crate::app) fn parse(text: &str) -> Result<Vec<u8>> {
     let text = text.trim_start_matches('\u{feff}').trim();
     let der = match CertificateDer::from_pem_slice(text.as_bytes()) {
         Ok(der) => der.to_vec(),
@@ -234,18 +287,24 @@ fn parse(text: &str) -> Result<Vec<u8>> {
 
 /// Deletes an entry.
 pub async fn delete(ctx: &Context, prefix: &str, caller: &Caller) -> Result<()> {
-    let write = ctx.db.write("delete", |tx| {
-        let entry = find(tx, prefix)?;
-        if entry.kind == Kind::Server {
-            let text = "The certificate of a cluster member cannot be deleted";
-            return Err(Error::invalid(text));
-        }
-        certificates::delete(tx, &entry.fingerprint)?;
-        Ok(entry.fingerprint)
-    });
-    let fingerprint = write.await?;
+    let fingerprint = ctx.db.write("delete", |tx| delete_entry(tx, prefix, caller)).await?;
     publish(ctx, "certificate-deleted", &fingerprint, caller);
     Ok(())
+}
+
+/// Performs the write of [`delete`], and returns the fingerprint.
+pub(in crate::app) fn delete_entry(
+    tx: &mut Tx<'_>,
+    prefix: &str,
+    caller: &Caller,
+) -> Result<String> {
+    let entry = find_permitted(tx, prefix, caller, Action::Delete)?;
+    if entry.kind == Kind::Server {
+        return Err(Error::invalid("The certificate of a cluster member cannot be deleted"));
+    }
+
+    certificates::delete(tx, &entry.fingerprint)?;
+    Ok(entry.fingerprint)
 }
 
 /// Returns the name of a kind in the API.

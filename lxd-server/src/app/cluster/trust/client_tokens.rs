@@ -1,17 +1,19 @@
 //! Tokens with which clients add their own certificates: creating, listing and redeeming them.
 
 use crate::access::Caller;
-use crate::app::cluster::shared;
 use crate::app::environment::environment;
 use crate::app::model::{member, projects, schema, tokens};
 use crate::context::Context;
 use crate::db::Tx;
+use crate::db::tables::auth_tokens::{self, Holder};
 use crate::db::tables::certificates::{self, Certificate};
 use crate::db::tables::client_tokens::{self, Token};
+use crate::db::tables::identities::{self, Identity};
 use crate::db::tables::{config, members};
 use crate::error::{Error, Result};
 use base::clock;
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 use shared_api::certificates::{AddToken, AddTokenMetadata, CertificatesPost};
 use shared_api::expiry::Expiry;
 use shared_api::operations::{Operation, StatusCode};
@@ -20,6 +22,15 @@ use uuid::Uuid;
 
 /// The key with the lifetime of tokens. They do not expire if it is not set.
 const EXPIRY: &str = "core.remote_token_expiry";
+
+/// The origin of a token that was used.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Redeemed {
+    /// The operation with this id. The certificate is in the trust list now.
+    Operation(Uuid),
+    /// A pending identity, which has the certificate now.
+    Identity,
+}
 
 /// Creates a token for one client, with the name, restriction and projects of the request.
 pub async fn create(ctx: &Context, request: &CertificatesPost) -> Result<Operation> {
@@ -35,9 +46,6 @@ pub async fn create(ctx: &Context, request: &CertificatesPost) -> Result<Operati
     let secret = tokens::secret();
     let now = clock::now();
     let write = ctx.db.write("create token", |tx| {
-        let expiry = config::get(tx, EXPIRY)?.filter(|text| !text.is_empty());
-        let expiry: Option<Expiry> =
-            expiry.map(|text| text.parse()).transpose().map_err(Error::invalid)?;
         let token = Token {
             id,
             name: request.name.clone(),
@@ -46,7 +54,7 @@ pub async fn create(ctx: &Context, request: &CertificatesPost) -> Result<Operati
             restricted: request.restricted,
             projects: request.projects.clone(),
             created_at: now,
-            expires_at: expiry.map(|expiry| expiry.after(now)),
+            expires_at: expiry(tx, now)?,
         };
         client_tokens::insert(tx, &token)?;
         Ok(token)
@@ -86,33 +94,54 @@ pub async fn redeem(
     presented: &AddToken,
     new: &Certificate,
     caller: &Caller,
-) -> Result<()> {
+) -> Result<Redeemed> {
     schema::require_step(&ctx.db, schema::CLIENT_TOKENS)?;
-    let source = caller.address().map(|address| address.ip());
-    shared::state(ctx).attempts.delay(source).await?;
     let row = crate::db::new_id();
     let now = clock::now();
     let write = ctx.db.write("redeem", |tx| {
-        let token = find(tx, presented, now)?;
-        let Token { id, name, restricted, projects, .. } = token;
+        if let Some(pending) = find_pending(tx, presented, now)? {
+            let Certificate { fingerprint: identifier, certificate, .. } = new.clone();
+            auth_tokens::delete_of_identity(tx, pending.id)?;
+            identities::store(tx, &Identity { identifier, certificate, ..pending })?;
+            return Ok(Redeemed::Identity);
+        }
+
+        let Token { id, name, restricted, projects, .. } = find(tx, presented, now)?;
         let new = Certificate { name, restricted, projects, ..new.clone() };
         certificates::insert(tx, row, &new)?;
         client_tokens::delete(tx, id)?;
-        Ok(id)
+        Ok(Redeemed::Operation(id))
     });
-    match write.await {
-        Ok(id) => {
-            shared::state(ctx).attempts.succeeded(source);
-            let used = Operation { may_cancel: false, ..tokens::operation(ctx, id, now, &()) };
-            tokens::publish_end(ctx, used, StatusCode::Success);
-            Ok(())
-        }
-        Err(error) => {
-            if error.kind == crate::error::Kind::Forbidden {
-                shared::state(ctx).attempts.failed(source, "client token");
-            }
-            Err(error)
-        }
+
+    let attempts = super::attempts(ctx);
+    let source = caller.address().map(|address| address.ip());
+    let redeemed = attempts.guard(source, "client token", write).await?;
+
+    if let Redeemed::Operation(id) = redeemed {
+        attempts.succeeded(source);
+        let used = Operation { may_cancel: false, ..tokens::operation(ctx, id, now, &()) };
+        tokens::publish_end(ctx, used, StatusCode::Success);
+    }
+    Ok(redeemed)
+}
+
+/// Returns the time at which a new token expires, if it does.
+pub(in crate::app) fn expiry(tx: &mut Tx<'_>, now: Timestamp) -> Result<Option<Timestamp>> {
+    let text = config::get(tx, EXPIRY)?.filter(|text| !text.is_empty());
+    let expiry = text.map(|text| text.parse::<Expiry>()).transpose().map_err(Error::invalid)?;
+    Ok(expiry.map(|expiry| expiry.after(now)))
+}
+
+/// Returns the pending identity to which a token belongs, if there is one.
+fn find_pending(tx: &mut Tx<'_>, presented: &AddToken, now: Timestamp) -> Result<Option<Identity>> {
+    let token = auth_tokens::find(tx, &presented.secret)?;
+    let Some(token) = token.filter(|token| token.kind == auth_tokens::Kind::Trust) else {
+        return Ok(None);
+    };
+
+    match token.holder {
+        Holder::Identity(id) if token.expires_at > now => identities::get(tx, id),
+        _ => Err(Error::forbidden("Token has expired")),
     }
 }
 
@@ -136,7 +165,7 @@ fn is_expired(token: &Token, now: Timestamp) -> bool {
 }
 
 /// Returns the addresses at which clients reach this server or the members of its cluster.
-async fn addresses(ctx: &Context) -> Result<Vec<String>> {
+pub(in crate::app) async fn addresses(ctx: &Context) -> Result<Vec<String>> {
     let addresses: Vec<String> = if member::is_clustered(ctx) {
         let members = ctx.db.read(members::without_witnesses).await?;
         let online = members

@@ -66,6 +66,23 @@ impl Attempts {
         Ok(is_correct)
     }
 
+    /// Runs the check of a `credential` after the delay for its address, and counts a Forbidden error as a failure.
+    ///
+    /// A success resets nothing, because a client that can create such credentials could then guess the password.
+    pub async fn guard<T>(
+        &self,
+        source: Option<IpAddr>,
+        credential: &str,
+        check: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        self.delay(source).await?;
+        check.await.inspect_err(|error| {
+            if error.kind == Kind::Forbidden {
+                self.failed(source, credential);
+            }
+        })
+    }
+
     /// Delays an attempt from an address with many failures.
     ///
     /// # Errors

@@ -5,3 +5,10 @@ pub mod client_tokens;
 pub mod credentials;
 pub mod throttle;
 pub mod unknown_certificates;
+
+use crate::context::Context;
+
+/// Returns the attempts of untrusted clients to authenticate.
+pub(in crate::app) fn attempts(ctx: &Context) -> &credentials::Attempts {
+    &super::shared::state(ctx).attempts
+}

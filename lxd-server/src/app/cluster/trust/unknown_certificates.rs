@@ -21,7 +21,7 @@ const LOOKUPS: Policy = Policy {
     delay: Duration::from_millis(50),
     delay_max: Duration::from_millis(200),
     wait_max: Duration::from_secs(10),
-    rejection: "Too many requests with unknown certificates, try again later",
+    rejection: "Too many requests with unknown certificates or tokens, try again later",
     reset_after: Duration::from_secs(5),
 };
 

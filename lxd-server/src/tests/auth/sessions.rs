@@ -1,0 +1,95 @@
+//! Bearer tokens, login links and sessions.
+
+use super::*;
+use base::limits::SESSIONS_MAX;
+use jsonwebtoken::dangerous::insecure_decode_claims;
+use shared_api::paths::CURRENT_SESSION;
+
+#[test]
+fn a_bearer_token_works_at_every_member_until_it_is_replaced_or_revoked() -> Outcome {
+    let [one, two] = cluster()?;
+    let url = identity_token("bearer", "ci");
+    let first = token(&one, "ci", &[ADMIN])?;
+    let claims: Value = insecure_decode_claims(&first).unwrap();
+    assert_eq!(claims["server_cert_fingerprint"], one.ctx().tls.public().fingerprint);
+
+    let ci = two.bearer(&first);
+    let forwarded = ci.on("node1").get("/1.0")?;
+    assert_eq!(forwarded["environment"]["server_name"], "node1");
+    assert_eq!(forwarded["auth_user_method"], "bearer");
+    rejected(ci.post(&url, json!({})), "its own token");
+    rejected(ci.delete(CURRENT_SESSION), "does not belong to a session");
+    rejected(one.post(&url, json!({"expiry": "3h"})), "Invalid expiry");
+
+    let session = two.bearer(&log_in(&ci, json!({}))?);
+    assert_eq!(session.get(CURRENT_IDENTITY)?, ci.get(CURRENT_IDENTITY)?);
+
+    let second = two.bearer(&text(&one.post(&url, json!({}))?["token"]));
+    assert_eq!([&ci, &session, &second].map(whoami), ["401", "401", "bearer/ci"]);
+    one.delete(&url)?;
+    assert_eq!(whoami(&second), "401");
+    Ok(())
+}
+
+#[test]
+fn a_link_opens_one_session_which_ends_by_logout_or_expiry() -> Outcome {
+    let [one] = cluster()?;
+    let browser = one.remote(None);
+    let link = one.post(LOGIN_LINKS, json!({}))?;
+    assert_eq!(whoami(&one.bearer(&text(&link["secret"]))), "401");
+
+    let secret = text(&browser.post(SESSIONS, link.clone())?["token"]);
+    rejected(browser.post(SESSIONS, link), "already used");
+    rejected(browser.post(SESSIONS, json!({"secret": secret})), "already used");
+
+    let ci = one.bearer(&token(&one, "ci", &[])?);
+    let session = one.bearer(&secret);
+    let derived = one.bearer(&log_in(&session, json!({"identity": "bearer/ci"}))?);
+    assert_eq!([&session, &derived].map(whoami), ["unix/root", "bearer/ci"]);
+    session.delete(CURRENT_SESSION)?;
+    assert_eq!([&session, &derived].map(whoami), ["401", "401"]);
+
+    for _ in 0..SESSIONS_MAX {
+        ci.post(LOGIN_LINKS, json!({}))?;
+    }
+    let link = ci.post(LOGIN_LINKS, json!({}))?;
+    assert_eq!(sql(&one, "SELECT 1 FROM auth_tokens WHERE parent_id"), usize::from(SESSIONS_MAX));
+
+    sql(&one, "UPDATE auth_tokens SET expires_at = 0 WHERE parent_id");
+    rejected(browser.post(SESSIONS, link), "has expired");
+    sql(&one, "UPDATE auth_tokens SET expires_at = 0");
+    assert_eq!(whoami(&ci), "401");
+
+    clean_up(&one);
+    assert_eq!(sql(&one, "SELECT 1 FROM auth_tokens"), 0);
+    Ok(())
+}
+
+#[test]
+fn sessions_without_a_quorum_only_read_and_end_with_their_creator() -> Outcome {
+    let [mut one, two] = cluster()?;
+    let ci = two.bearer(&token(&two, "ci", &[ADMIN])?);
+    one.power_off();
+    wait_until_eq(|| two.ctx().db.status().quorum, false);
+
+    let link = ci.post(LOGIN_LINKS, json!({}))?;
+    let opened = two.remote(None).post(SESSIONS, link.clone())?;
+    assert_eq!([&link["read_only"], &opened["read_only"]], [true, true]);
+    let session = two.bearer(&text(&opened["token"]));
+    let root = two.bearer(&log_in(&two, json!({}))?);
+    assert_eq!([&session, &root].map(whoami), ["bearer/ci", "unix/root"]);
+    session.get("/1.0/profiles?max-stale")?;
+
+    one.start();
+    wait_until_eq(|| two.get("/1.0/profiles").is_ok() && two.on("node1").get("/1.0").is_ok(), true);
+    for client in [&session, &root] {
+        assert_eq!(client.on("node1").get("/1.0")?["auth"], "trusted");
+        rejected(client.on("node1").patch("/1.0", config("user.a", "b")), DENIED);
+        rejected(client.post(LOGIN_LINKS, json!({})), DENIED);
+    }
+
+    two.delete(&identity("bearer", "ci"))?;
+    root.delete(CURRENT_SESSION)?;
+    assert_eq!([&session, &root].map(whoami), ["401", "401"]);
+    Ok(())
+}
