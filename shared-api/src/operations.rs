@@ -6,6 +6,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::events::Requestor;
+
 /// The state of an operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Operation {
@@ -26,6 +28,9 @@ pub struct Operation {
     /// Name of the member that runs the operation, or `none` on a standalone server.
     #[serde(default)]
     pub location: String,
+    /// The client that has started the operation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requestor: Option<Requestor>,
 }
 
 /// The operations of a list with `recursion=1`, by status in lower case.

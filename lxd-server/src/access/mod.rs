@@ -1,10 +1,13 @@
 //! Callers and their rights. Routes and use cases name an action and an entity, and [`authorize`] decides.
 
 mod caller;
+mod permit;
 mod principal;
 mod rights;
+mod visibility;
 
 pub use caller::{Audience, Caller, ClientCaller, MemberCaller};
+pub use permit::Permit;
 pub use principal::{Principal, Proof};
 pub use rights::{Grant, Rights};
 pub use shared_api::auth::{Action, EntityType, Object};
@@ -29,6 +32,12 @@ pub enum Entity<'a> {
 /// Forbidden, with a text that does not reveal whether the entity exists.
 pub fn authorize<'a>(who: &Caller, action: Action, entity: impl Into<Entity<'a>>) -> Result<()> {
     if who.may(action, entity) { Ok(()) } else { Err(not_authorized()) }
+}
+
+/// Checks that a caller may take an instance or volume out of its project, which amounts to a copy and a deletion.
+pub fn authorize_departure(who: &Caller, object: &Object) -> Result<()> {
+    authorize(who, Action::ManageBackups, object)?;
+    authorize(who, Action::Delete, object)
 }
 
 /// Returns LXD's error for a request that its caller may not send.

@@ -2,9 +2,13 @@
 
 use std::net::SocketAddr;
 
+use serde_json::{Value, json};
+use shared_api::auth::Entitlement;
+
 use super::Action::*;
 use super::*;
 
+const EPOCH: &str = "1970-01-01T00:00:00Z";
 const ACTIONS: [Action; 10] = [
     Discover,
     Inspect,
@@ -107,4 +111,65 @@ fn callers_with_different_permissions_do_not_share_responses() {
 #[test]
 fn events_name_the_daemon_like_root_on_the_socket() {
     assert_eq!(Caller::Daemon.requestor(), Caller::Socket { uid: 0 }.requestor());
+}
+
+fn holder(fingerprint: &str, object: Object, entitlement: &str) -> Caller {
+    let entitlement = Entitlement::find(object.kind, entitlement).unwrap();
+    let rights = Rights::from_iter([Grant { object, entitlement }]);
+    let principal = Principal::of_certificate(fingerprint, "laptop", rights);
+    Caller::client(Proof::Certificate(fingerprint.to_owned()), principal, address())
+}
+
+/// Returns the metadata of an event of the default project as a caller receives it.
+fn received(who: &Caller, kind: &str, metadata: &Value) -> Option<Value> {
+    let event =
+        json!({"type": kind, "timestamp": EPOCH, "project": "default", "metadata": metadata});
+    who.view_of_event(serde_json::from_value(event).unwrap()).map(|event| event.metadata)
+}
+
+#[test]
+fn only_the_requestor_receives_the_secrets_of_a_terminal() {
+    let web = Object::instance("default", "web");
+    let user = holder("a", web.clone(), "can_exec");
+    let operation = json!({
+        "id": uuid::Uuid::nil(), "class": "websocket", "description": "", "created_at": EPOCH, "updated_at": EPOCH,
+        "status": "Running", "status_code": 103, "may_cancel": false, "err": "", "requestor": user.requestor(),
+        "metadata": {"fds": {"0": "secret"}, "command": ["sh"]},
+    });
+
+    for (who, expected) in [
+        (user, Some(operation["metadata"].clone())),
+        (client("b", None), Some(json!({"command": ["sh"]}))),
+        (client("b", Some(&["default"])), Some(json!({"command": ["sh"]}))),
+        (holder("b", Object::server(), "viewer"), Some(json!({}))),
+        (holder("b", web, "can_exec"), None),
+    ] {
+        let shown = received(&who, "operation", &operation);
+        assert_eq!(shown.map(|shown| shown["metadata"].clone()), expected, "{who:?}");
+    }
+}
+
+#[test]
+fn changes_only_reach_those_who_see_their_object() {
+    let callers = [
+        holder("a", Object::instance("default", "web"), "user"),
+        holder("a", Object::global(EntityType::Project, "default"), "viewer"),
+        client("a", Some(&["default"])),
+        holder("a", Object::server(), "viewer"),
+    ];
+    // A caller receives nothing (`-`), the event (`+`), or the event with its context (`*`).
+    for (source, expected) in [
+        ("/1.0/instances/web/snapshots/first", "++*+"),
+        ("/1.0/instances/other", "-+*+"),
+        ("/1.0/cluster/members/n1", "--*+"),
+        ("/1.0/auth/groups/ops", "---+"),
+    ] {
+        let change = json!({"action": "changed", "source": source, "context": {"command": "sh"}});
+        let sign = |who| match received(who, "lifecycle", &change) {
+            None => '-',
+            Some(shown) if shown["context"]["command"].is_null() => '+',
+            Some(_) => '*',
+        };
+        assert_eq!(String::from_iter(callers.iter().map(sign)), expected, "{source}");
+    }
 }

@@ -1,5 +1,6 @@
 //! `/1.0/events`: the events of all members, over a WebSocket.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -7,18 +8,19 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use shared_api::auth::SOCKET_PROTOCOL;
 use shared_api::events::Kind;
 use shared_api::paths;
 use tokio::time::{MissedTickBehavior, interval, timeout};
-use tokio_util::sync::CancellationToken;
 
-use crate::access::{Action, Caller, Entity, authorize};
+use crate::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
 use crate::app::events::{self, Listener};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::events::Filter;
 use crate::http::extract::Query;
 use crate::http::json;
+use crate::http::revocation::Holder;
 use crate::http::routing::{Router, Scope, get};
 use base::limits;
 
@@ -37,12 +39,17 @@ async fn listen(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response> {
     let filter = filter(&query, &caller)?;
+    let project = filter.project.as_ref().map(|name| Object::global(EntityType::Project, name));
+    let object = project.unwrap_or_else(Object::server);
+    authorize(&caller, Action::View, &object)?;
+
     let Ok(upgrade) = upgrade else { return Ok(no_upgrade()) };
     let upgrade = upgrade.max_message_size(MESSAGE_BYTES_MAX).max_frame_size(MESSAGE_BYTES_MAX);
+    let upgrade = upgrade.protocols([SOCKET_PROTOCOL]);
     // Subscribe before responding, so that the client does not miss the events of its next request.
     let events = events::listen(&ctx, filter).await;
-    let stop = ctx.stop.clone();
-    Ok(upgrade.on_upgrade(|socket| serve(socket, caller, events, stop)))
+    let permit = Permit { who: caller, action: Action::View, object };
+    Ok(upgrade.on_upgrade(|socket| serve(ctx, socket, permit, events)))
 }
 
 /// Returns the requested kinds and project, if the caller may see them.
@@ -62,7 +69,6 @@ fn filter(query: &Query, caller: &Caller) -> Result<Filter> {
         authorize(caller, Action::Administer, Entity::Server)?;
     }
     let project = query.listed_project();
-    authorize(caller, Action::View, project.map_or(Entity::Server, Entity::Project))?;
     Ok(Filter { kinds, project: project.map(str::to_owned) })
 }
 
@@ -85,26 +91,28 @@ fn no_upgrade() -> Response {
     (StatusCode::BAD_REQUEST, headers, "Bad Request\n").into_response()
 }
 
-/// Sends events until the client disconnects, falls behind or stops reading, or the daemon stops.
-async fn serve(mut socket: WebSocket, who: Caller, mut events: Listener, stop: CancellationToken) {
+/// Sends events until the client disconnects, falls behind, stops reading or loses its access, or the daemon stops.
+async fn serve(ctx: Context, mut socket: WebSocket, permit: Permit, mut events: Listener) {
+    let mut holder = Holder::follow(&ctx, permit);
     let mut pings = interval(limits::PING_INTERVAL);
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let message = tokio::select! {
             event = events.next() => match event {
-                // Operations of the server can name instances of all projects.
-                Some(event) if event.project.is_empty() && !who.is_admin() => continue,
-                Some(event) if !who.sees(&event.project) => continue,
-                Some(event) => text(&json::line(&*event)),
+                Some(event) => match holder.caller().view_of_event(Arc::unwrap_or_clone(event)) {
+                    Some(event) => text(&json::line(&event)),
+                    None => continue,
+                },
                 None => return close(&mut socket, "The listener is too slow").await,
             },
+            () = holder.revoked() => return close(&mut socket, "The access was revoked").await,
             _ = pings.tick() => Message::Ping("keepalive".into()),
             received = socket.recv() => match received {
                 Some(Err(_)) | None => return,
                 // After a close frame, the next read sends the confirmation and ends.
                 Some(Ok(_)) => continue,
             },
-            () = stop.cancelled() => return close(&mut socket, "The server is stopping").await,
+            () = ctx.stop.cancelled() => return close(&mut socket, "The server is stopping").await,
         };
         if !matches!(timeout(limits::PING_INTERVAL, socket.send(message)).await, Ok(Ok(()))) {
             return;

@@ -1,5 +1,7 @@
 //! `/1.0/images`.
 
+mod aliases;
+
 use axum::body::Body as HttpBody;
 use axum::extract::{FromRequest, Multipart, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -8,17 +10,14 @@ use futures::{Stream, StreamExt, TryStreamExt};
 use sha2::{Digest, Sha256};
 use shared_api::config::Map;
 use shared_api::disks::IMAGE_FILE;
-use shared_api::images::{
-    Image, ImageAliasesEntry, ImageAliasesEntryPost, ImageAliasesEntryPut, ImageAliasesPost,
-    ImagePut, ImagesPost,
-};
+use shared_api::images::{Image, ImagePut, ImagesPost};
 use shared_api::instances::InstanceKind;
 use shared_api::paths;
 use std::path::Path as FilePath;
 use tokio::io::AsyncWriteExt;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::access::{Action, Caller, Entity, authorize};
+use crate::access::{Action, Caller, Entity, EntityType, Object, authorize};
 use crate::app::images::{self, Alias, Files, Upload};
 use crate::app::instances;
 use crate::app::model::projects::{self, Place};
@@ -29,8 +28,8 @@ use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
 use crate::http::owner::{Arrival, Choice, Owner};
-use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::respond::{Accepted, Empty, Sync, Tagged};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 use crate::peers::streams::CHUNK_BYTES;
 
 /// The types of sources with which an image is created from an instance.
@@ -39,8 +38,7 @@ const INSTANCE_SOURCES: [&str; 3] = ["instance", "container", "snapshot"];
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
     // Uploads are written to files, whatever their size.
-    let upload = post(upload).without_body_limit().needs(Action::Operate);
-    let change_alias = put(put_alias).post(rename_alias).delete(delete_alias);
+    let upload = post(upload).without_body_limit().needs(Action::Create);
     let copies = get(part).post(keep_copy).delete(remove_files);
     let internal =
         Router::new(Scope::Server).route(paths::INTERNAL_IMAGE, copies.needs(Action::Coordinate));
@@ -48,26 +46,30 @@ pub(super) fn routes() -> Router {
         .hosted()
         .route(paths::IMAGES, get(list).needs(Action::Discover))
         .route(paths::IMAGES, upload.at(Owner::ChosenBy(choose_publisher)))
-        .route(paths::IMAGE_ALIASES, get(list_aliases).needs(Action::View))
-        .route(paths::IMAGE_ALIASES, post(create_alias).needs(Action::Operate))
-        .route(paths::IMAGE_ALIAS, get(show_alias).needs(Action::Discover))
-        .route(paths::IMAGE_ALIAS, change_alias.needs(Action::Operate))
         .route(paths::IMAGE, get(show).needs(Action::Discover))
-        .route(paths::IMAGE, put(replace).patch(patch).delete(delete).needs(Action::Operate))
+        .route(paths::IMAGE, put(replace).patch(patch).needs(Action::Edit))
+        .route(paths::IMAGE, routing::delete(delete).needs(Action::Delete))
         .route(paths::IMAGE_EXPORT, get(export).needs(Action::Discover))
-        .route(paths::IMAGE_REFRESH, post(refresh).needs(Action::Operate))
-        .route(paths::IMAGE_SECRET, post(create_secret).needs(Action::Operate))
+        .route(paths::IMAGE_REFRESH, post(refresh).needs(Action::Edit))
+        .route(paths::IMAGE_SECRET, post(create_secret).needs(Action::ViewSecrets))
         .merge(internal)
+        .merge(aliases::routes())
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
-    let (project, only_public) = visible(&ctx, &who, &query).await?;
-    let found = if query.is_set("all-projects") {
-        authorize(&who, Action::Administer, Entity::Server)?;
+    let project = existing_project(&ctx, &who, &query).await?;
+    let only_public = !who.may(Action::View, Entity::Project(project));
+    let mut found = if query.is_set("all-projects") {
+        authorize(&who, Action::View, Entity::Server)?;
         images::list_all(&ctx.db).await?
     } else {
         images::list(&ctx.db, project, only_public).await?
     };
+    found.retain(|image| {
+        let project = query.listed_project().unwrap_or(&image.project);
+        (image.public && project == query.project())
+            || who.may(Action::View, &Object::new(EntityType::Image, project, &image.fingerprint))
+    });
     let found = filter::apply(found, query.get("filter"))?;
     if query.recursive() {
         return Ok(Sync(found).into_response());
@@ -87,9 +89,7 @@ async fn show(
     Path(fingerprint): Path<String>,
     query: Query,
 ) -> Result<Tagged<Image>> {
-    let (project, only_public) = visible(&ctx, &who, &query).await?;
-    let only_public = only_public && !has_secret(&ctx, &fingerprint, &query);
-    let image = images::get(&ctx.db, project, &fingerprint, only_public).await?;
+    let image = find(&ctx, &who, Action::View, &fingerprint, &query).await?;
     let tag = tag(&image);
     Ok(Tagged(image, tag))
 }
@@ -103,7 +103,7 @@ async fn replace(
     Body(request): Body<ImagePut>,
 ) -> Result<Empty> {
     let unchanged = |image: &Image| condition.check(&tag(image));
-    let project = changeable(&ctx, &who, &query).await?;
+    let project = query.project();
     images::update(&ctx, project, &fingerprint, unchanged, |_| request.clone()).await?;
     ctx.events.lifecycle_in(
         project,
@@ -124,7 +124,7 @@ async fn patch(
     Body(request): Body<images::Patch>,
 ) -> Result<Empty> {
     let unchanged = |image: &Image| condition.check(&tag(image));
-    let project = changeable(&ctx, &who, &query).await?;
+    let project = query.project();
     images::update(&ctx, project, &fingerprint, unchanged, |image| request.apply(image)).await?;
     ctx.events.lifecycle_in(
         project,
@@ -142,9 +142,7 @@ async fn delete(
     Path(fingerprint): Path<String>,
     query: Query,
 ) -> Result<Accepted> {
-    images::delete(&ctx, &who, changeable(&ctx, &who, &query).await?, &fingerprint)
-        .await
-        .map(Accepted)
+    images::delete(&ctx, &who, query.project(), &fingerprint).await.map(Accepted)
 }
 
 /// Creates a secret with which another server can read a private image.
@@ -166,7 +164,7 @@ async fn refresh(
     Path(fingerprint): Path<String>,
     query: Query,
 ) -> Result<Accepted> {
-    let project = changeable(&ctx, &who, &query).await?;
+    let project = query.project();
     images::refresh(&ctx, &who, project, &fingerprint).await.map(Accepted)
 }
 
@@ -196,7 +194,7 @@ async fn upload(
     query: Query,
     request: Request,
 ) -> Result<Accepted> {
-    let project = changeable(&ctx, &who, &query).await?;
+    let project = query.project();
     if header(request.headers(), "content-type").starts_with("application/json") {
         let Body(request) = Body::<ImagesPost>::from_request(request, &()).await?;
         let place = Place { project, who: &who };
@@ -289,9 +287,7 @@ async fn export(
     Path(fingerprint): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let (project, only_public) = visible(&ctx, &who, &query).await?;
-    let only_public = only_public && !has_secret(&ctx, &fingerprint, &query);
-    let image = images::get(&ctx.db, project, &fingerprint, only_public).await?;
+    let image = find(&ctx, &who, Action::ViewSecrets, &fingerprint, &query).await?;
     send(&ctx, &image).await
 }
 
@@ -370,108 +366,30 @@ async fn read(path: &FilePath) -> Result<ReaderStream<tokio::fs::File>> {
     Ok(ReaderStream::with_capacity(file, CHUNK_BYTES))
 }
 
-async fn list_aliases(State(ctx): State<Context>, query: Query) -> Result<Response> {
-    let project = query.project();
-    let all = images::list_aliases(&ctx.db, project).await?;
-    if query.recursive() {
-        return Ok(Sync(all).into_response());
-    }
-    let urls = all.iter().map(|alias| alias_url(&alias.name, project));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+/// Returns an image if it is public, if the request has its secret, or if the caller may take an action on it.
+async fn find(
+    ctx: &Context,
+    who: &Caller,
+    action: Action,
+    fingerprint: &str,
+    query: &Query,
+) -> Result<Image> {
+    let project = existing_project(ctx, who, query).await?;
+    let is_allowed = who.may(action, &Object::new(EntityType::Image, project, fingerprint));
+    let only_public = !is_allowed && !has_secret(ctx, fingerprint, query);
+    images::get(&ctx.db, project, fingerprint, only_public).await
 }
 
-async fn create_alias(
-    who: Caller,
-    State(ctx): State<Context>,
-    query: Query,
-    Body(request): Body<ImageAliasesPost>,
-) -> Result<Created> {
-    let project = changeable(&ctx, &who, &query).await?;
-    images::create_alias(&ctx.db, project, &request).await?;
-    let location = alias_url(&request.name, project);
-    ctx.events.lifecycle_in(project, "image-alias-created", &location, &who, None);
-    Ok(Created { location })
-}
-
-async fn show_alias(
-    who: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-) -> Result<Tagged<ImageAliasesEntry>> {
-    let (project, only_public) = visible(&ctx, &who, &query).await?;
-    let alias = images::get_alias(&ctx.db, project, &name).await?;
-    if only_public {
-        let image = images::get(&ctx.db, project, &alias.target, true).await;
-        image.map_err(|_| Error::not_found("Image alias not found"))?;
-    }
-    let tag = ETag::of(&(&alias.description, &alias.target));
-    Ok(Tagged(alias, tag))
-}
-
-async fn put_alias(
-    who: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-    Body(request): Body<ImageAliasesEntryPut>,
-) -> Result<Empty> {
-    let project = changeable(&ctx, &who, &query).await?;
-    images::update_alias(&ctx.db, project, &name, &request).await?;
-    ctx.events.lifecycle_in(project, "image-alias-updated", alias_url(&name, project), &who, None);
-    Ok(Empty)
-}
-
-async fn rename_alias(
-    who: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-    Body(request): Body<ImageAliasesEntryPost>,
-) -> Result<Created> {
-    let project = changeable(&ctx, &who, &query).await?;
-    images::rename_alias(&ctx.db, project, &name, &request.name).await?;
-    let location = alias_url(&request.name, project);
-    let old = [("old_name".to_owned(), name.into())].into_iter().collect();
-    ctx.events.lifecycle_in(project, "image-alias-renamed", &location, &who, Some(old));
-    Ok(Created { location })
-}
-
-async fn delete_alias(
-    who: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-) -> Result<Empty> {
-    let project = changeable(&ctx, &who, &query).await?;
-    images::delete_alias(&ctx.db, project, &name).await?;
-    ctx.events.lifecycle_in(project, "image-alias-deleted", alias_url(&name, project), &who, None);
-    Ok(Empty)
-}
-
-/// Returns the project of a request that untrusted clients may send, and whether the caller only sees public images.
+/// Returns the project of a request that untrusted clients may send.
 ///
 /// # Errors
 /// Not found for such callers if the project does not exist, as if it had no public images.
-async fn visible<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<(&'a str, bool)> {
+async fn existing_project<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<&'a str> {
     let project = query.project();
-    if who.may(Action::View, Entity::Project(project)) {
-        return Ok((project, false));
+    if !who.may(Action::View, Entity::Project(project)) {
+        projects::check(&ctx.db, project).await.map_err(|_| Error::not_found("Image not found"))?;
     }
-    let exists = projects::check(&ctx.db, project).await;
-    exists.map_err(|_| Error::not_found("Image not found"))?;
-    Ok((project, true))
-}
-
-/// Returns the project of a request that changes images. Projects without their own images use those of `default`,
-/// which restricted clients may not change.
-async fn changeable<'a>(ctx: &Context, who: &Caller, query: &'a Query) -> Result<&'a str> {
-    let owner = images::owning_project(&ctx.db, query.project()).await?;
-    authorize(who, Action::Operate, Entity::Project(&owner)).map(|()| query.project())
-}
-
-fn alias_url(name: &str, project: &str) -> String {
-    projects::url(paths::image_alias(name), project)
+    Ok(project)
 }
 
 fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {

@@ -20,7 +20,7 @@ use shared_api::instances::{
 };
 use shared_api::{migration, paths};
 
-use crate::access::{Action, Caller};
+use crate::access::{Action, Caller, Object, authorize};
 use crate::app::data::transfer::{self, DataRequest};
 use crate::app::instances::{self, HostState, IfRunning, Move, Patch};
 use crate::app::model::names;
@@ -39,9 +39,12 @@ use std::collections::HashMap;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let create = post(create).needs(Action::Operate).at(Owner::ChosenBy(choose_member));
+    let create = post(create).needs(Action::Create).at(Owner::ChosenBy(choose_member));
     let change = put(replace).patch(patch);
-    let rename = post(rename).needs(Action::Operate).at(Owner::ChosenBy(choose_owner));
+    let rename = post(rename)
+        .needs(Action::Edit)
+        .or(Action::ManageBackups)
+        .at(Owner::ChosenBy(choose_owner));
     let data = get(has_subvolumes).post(send_data);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_INSTANCES, get(states).needs(Action::Coordinate))
@@ -50,22 +53,22 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_INSTANCE_MOVE, post(receive_instance).needs(Action::Coordinate));
     Router::new(Scope::Project)
         .hosted()
-        .route(paths::INSTANCES, get(list).needs(Action::View).spans_projects())
+        .route(paths::INSTANCES, get(list).needs(Action::View).filtered().spans_projects())
         .route(paths::INSTANCES, create)
-        .route(paths::INSTANCES, put(change_all).needs(Action::Operate))
+        .route(paths::INSTANCES, put(change_all).needs(Action::UpdateState))
         .route(paths::INSTANCE, get(show).needs(Action::View).at(Owner::InstanceIfUp))
         .route(
             paths::INSTANCE,
-            routing::delete(delete).needs(Action::Operate).at(Owner::InstanceIfUp),
+            routing::delete(delete).needs(Action::Delete).at(Owner::InstanceIfUp),
         )
         .route(paths::INSTANCE, rename)
         .at(Owner::Instance)
-        .route(paths::INSTANCE, change.needs(Action::Operate))
+        .route(paths::INSTANCE, change.needs(Action::Edit))
         .route(paths::INSTANCE_STATE, get(state).needs(Action::View))
-        .route(paths::INSTANCE_STATE, put(change_state).needs(Action::Operate))
-        .route(paths::INSTANCE_EXEC, post(exec).needs(Action::Operate))
-        .route(paths::INSTANCE_LOG, get(log).needs(Action::View))
-        .route(paths::INSTANCE_LOG, routing::delete(delete_log).needs(Action::Operate))
+        .route(paths::INSTANCE_STATE, put(change_state).needs(Action::UpdateState))
+        .route(paths::INSTANCE_EXEC, post(exec).needs(Action::Exec))
+        .route(paths::INSTANCE_LOG, get(log).needs(Action::ViewSecrets).or(Action::Exec))
+        .route(paths::INSTANCE_LOG, routing::delete(delete_log).needs(Action::Exec))
         .route(paths::INSTANCE_LOGS, get(logs).needs(Action::View))
         .merge(internal)
         .merge(backups::routes())
@@ -81,8 +84,12 @@ async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<R
     let kind = kind.transpose().map_err(Error::invalid)?;
     let depth = query.get("recursion").and_then(|depth| depth.parse().ok()).unwrap_or(0u8);
     let mut found = instances::list(&ctx, query.listed_project(), depth > 1).await?;
-    found.retain(|one| who.sees(&one.instance.project));
+    who.retain_visible(&mut found, |one| {
+        Object::instance(&one.instance.project, &one.instance.name)
+    });
     found.retain(|one| kind.is_none_or(|kind| one.instance.kind == kind.name()));
+    // A filter could otherwise test the values of secrets.
+    found.iter_mut().for_each(|one| who.hide_in_instance(one));
     let found = filter::apply(found, query.get("filter"))?;
     Ok(match depth {
         0 => {
@@ -152,11 +159,13 @@ async fn change_all(
 }
 
 async fn show(
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
-    let found = instances::get(&ctx, query.project(), &name).await?;
+    let mut found = instances::get(&ctx, query.project(), &name).await?;
+    who.hide_in_instance(&mut found);
     let tag = tag(&instances::writable(&found.instance));
     if query.recursive() {
         return Ok(Tagged(found, tag).into_response());
@@ -228,10 +237,15 @@ async fn rename(
     if let Some(instance) = stranded(&ctx, &query, &name, &request).await? {
         return instance.relocate(&ctx, place, query.target(), request).await.map(Accepted);
     }
+
+    let object = Object::instance(query.project(), &name);
     let is_pushed = request.migration && request.target.is_some();
     if is_pushed || request.is_for_other_server() && query.target().is_none() {
+        authorize(&who, Action::ManageBackups, &object)?;
         return instances::send_instance(&ctx, place, &name, request).await.map(Accepted);
     }
+
+    authorize(&who, Action::Edit, &object)?;
     let accepted = match request.migration {
         true => instances::relocate(&ctx, place, &name, query.target(), request).await,
         false => instances::rename(&ctx, place, &name, &request.name).await,
@@ -281,11 +295,12 @@ async fn exec(
 }
 
 async fn log(
+    who: Caller,
     State(ctx): State<Context>,
     Path((name, file)): Path<(String, String)>,
     query: Query,
 ) -> Result<Response> {
-    let log = instances::read_log(&ctx, query.project(), &name, &file).await?;
+    let log = instances::read_log(&ctx, &who, query.project(), &name, &file).await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], log).into_response())
 }
 

@@ -26,9 +26,9 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK_LOAD_BALANCERS, get(list).needs(Action::View))
-        .route(paths::NETWORK_LOAD_BALANCERS, post(create).needs(Action::Operate))
+        .route(paths::NETWORK_LOAD_BALANCERS, post(create).needs(Action::Edit))
         .route(paths::NETWORK_LOAD_BALANCER, get(show).needs(Action::View))
-        .route(paths::NETWORK_LOAD_BALANCER, change.needs(Action::Operate))
+        .route(paths::NETWORK_LOAD_BALANCER, change.needs(Action::Edit))
         .route(paths::NETWORK_LOAD_BALANCER_STATE, get(state).needs(Action::View).at(Owner::Target))
 }
 

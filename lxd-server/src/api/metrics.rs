@@ -31,12 +31,11 @@ async fn show(
     query: Query,
     headers: HeaderMap,
 ) -> Result<Response> {
-    metrics::check_reader(&ctx, &caller).await?;
     let accepts = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
-    let project = query.value("project").filter(|project| !project.is_empty());
+    let selection = metrics::select(&ctx, &caller, query.get("project")).await?;
     let kind = match accepts.is_some_and(|accepts| accepts.contains(OPEN)) {
         true => format!("{OPEN}; version=1.0.0; charset=utf-8"),
         false => PLAIN.to_owned(),
     };
-    Ok(([(header::CONTENT_TYPE, kind)], metrics::text(&ctx, project).await?).into_response())
+    Ok(([(header::CONTENT_TYPE, kind)], metrics::text(&ctx, &selection).await?).into_response())
 }

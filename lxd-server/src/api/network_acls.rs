@@ -10,7 +10,7 @@ use shared_api::networks::{
 use shared_api::paths;
 
 use super::network_changes::Changer;
-use crate::access::{Action, Caller};
+use crate::access::{Action, Caller, EntityType, Object};
 use crate::app::model::projects::Place;
 use crate::app::networks::acls::{self, Patch};
 use crate::app::networks::{acl_log, scoped};
@@ -20,25 +20,28 @@ use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::json;
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let change = put(replace).patch(patch).post(rename);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_NETWORK_ACL_LOG, get(own_log).needs(Action::Coordinate));
     Router::new(Scope::Project)
         .hosted()
-        .route(paths::NETWORK_ACLS, get(list).needs(Action::View))
-        .route(paths::NETWORK_ACLS, post(create).needs(Action::Operate))
+        .route(paths::NETWORK_ACLS, get(list).needs(Action::View).filtered())
+        .route(paths::NETWORK_ACLS, post(create).needs(Action::Create))
         .route(paths::NETWORK_ACL, get(show).needs(Action::View))
-        .route(paths::NETWORK_ACL, change.needs(Action::Operate))
-        .route(paths::NETWORK_ACL_LOG, get(log).needs(Action::Operate))
+        .route(paths::NETWORK_ACL, change.needs(Action::Edit))
+        .route(paths::NETWORK_ACL, routing::delete(delete).needs(Action::Delete))
+        .route(paths::NETWORK_ACL_LOG, get(log).needs(Action::Edit))
         .merge(internal)
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
-    let acls = acls::list(&ctx, Place { project: query.project(), who: &who }).await?;
+    let project = query.project();
+    let mut acls = acls::list(&ctx, Place { project, who: &who }).await?;
+    who.retain_visible(&mut acls, |acl| Object::new(EntityType::NetworkAcl, project, &acl.name));
     if query.recursive() {
         return Ok(Sync(acls).into_response());
     }

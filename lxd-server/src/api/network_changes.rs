@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::extract::Query;
 
-/// A caller who may change the networks that the project of the request uses. Others are rejected before the body is read.
+/// A caller, with the networks that the project of its request uses.
 pub(super) struct Changer {
     caller: Caller,
     scope: Scope,
@@ -22,7 +22,7 @@ impl FromRequestParts<Context> for Changer {
 
     async fn from_request_parts(parts: &mut Parts, ctx: &Context) -> Result<Self> {
         let caller = Caller::from_request_parts(parts, ctx).await?;
-        let scope = scoped::scope_to_change(ctx, &caller, Query::of(&parts.uri).project()).await?;
+        let scope = scoped::scope(ctx, Query::of(&parts.uri).project()).await?;
         Ok(Self { caller, scope })
     }
 }

@@ -23,9 +23,9 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK_FORWARDS, get(list).needs(Action::View))
-        .route(paths::NETWORK_FORWARDS, post(create).needs(Action::Operate))
+        .route(paths::NETWORK_FORWARDS, post(create).needs(Action::Edit))
         .route(paths::NETWORK_FORWARD, get(show).needs(Action::View))
-        .route(paths::NETWORK_FORWARD, change.needs(Action::Operate))
+        .route(paths::NETWORK_FORWARD, change.needs(Action::Edit))
 }
 
 async fn list(

@@ -24,9 +24,9 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK_PEERS, get(list).needs(Action::View))
-        .route(paths::NETWORK_PEERS, post(create).needs(Action::Operate))
+        .route(paths::NETWORK_PEERS, post(create).needs(Action::Edit))
         .route(paths::NETWORK_PEER, get(show).needs(Action::View))
-        .route(paths::NETWORK_PEER, change.needs(Action::Operate))
+        .route(paths::NETWORK_PEER, change.needs(Action::Edit))
 }
 
 async fn list(

@@ -9,28 +9,29 @@ use shared_api::networks::{
     Network, NetworkAllocation, NetworkLease, NetworkPost, NetworkPut, NetworkState, NetworksPost,
 };
 use shared_api::paths;
+use shared_api::projects;
 
 use super::network_changes::Changer;
-use crate::access::{Action, Caller, Entity, authorize};
+use crate::access::{Action, Caller, Entity, EntityType, Object, authorize};
 use crate::app::everywhere::{self, Patch, Update};
 use crate::app::model::policy::Policy;
 use crate::app::networks::{Networks, allocations, leases, rename, scoped, state};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let change = put(replace).patch(patch).post(rename);
     let one = Router::new(Scope::Network)
         .hosted()
         .route(paths::NETWORK, get(show).needs(Action::View))
-        .route(paths::NETWORK, change.needs(Action::Operate))
+        .route(paths::NETWORK, change.needs(Action::Edit))
+        .route(paths::NETWORK, routing::delete(delete).needs(Action::Delete))
         .route(paths::NETWORK_LEASES, get(leases).needs(Action::View))
         .route(paths::NETWORK_STATE, get(state).needs(Action::View).at(Owner::Target));
     let internal = Router::new(Scope::Server).route(
@@ -41,8 +42,8 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Project)
         .route(paths::NETWORK_ALLOCATIONS, allocations)
         .hosted()
-        .route(paths::NETWORKS, get(list).needs(Action::Inspect).shared())
-        .route(paths::NETWORKS, post(create).needs(Action::Operate))
+        .route(paths::NETWORKS, get(list).needs(Action::Inspect).filtered().shared())
+        .route(paths::NETWORKS, post(create).needs(Action::Create))
         .merge(one)
         .merge(internal)
 }
@@ -52,6 +53,11 @@ async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Resul
     let policy = Policy::for_networks(&ctx.db, &caller, query.project()).await?;
     let mut networks = everywhere::list_in::<Networks>(&ctx, &scope).await?;
     networks.retain(|network| policy.shows_network(&network.name));
+    networks.retain(|network| {
+        caller
+            .may(Action::Inspect, &Object::new(EntityType::Network, query.project(), &network.name))
+            || (!network.managed && caller.may(Action::ViewInterfaces, Entity::Server))
+    });
     if query.recursive() {
         let networks: Vec<Network> =
             networks.into_iter().map(|one| seen_by(&caller, one)).collect();
@@ -215,7 +221,8 @@ fn check_keys(
     present: &config::Map,
     requested: &config::Map,
 ) -> Result<()> {
-    if query.target().is_some() {
+    // The route has checked that the caller may configure the hosts if the network belongs to `default`.
+    if query.target().is_some() && query.project() != projects::DEFAULT {
         authorize(who, Action::Administer, Entity::Server)?;
     }
     let is_set = |(key, value): &(&String, &String)| {
@@ -231,8 +238,11 @@ fn check_keys(
     }
 }
 
-fn seen_by(caller: &Caller, network: Network) -> Network {
-    Network { used_by: users_seen_by(caller, network.used_by), ..network }
+fn seen_by(caller: &Caller, mut network: Network) -> Network {
+    if let Some(users) = &mut network.used_by {
+        caller.retain_urls(users);
+    }
+    network
 }
 
 fn tag(network: &Network) -> ETag {

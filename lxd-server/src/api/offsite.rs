@@ -44,9 +44,10 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Project)
         .hosted()
         .route(paths::TARGET_BACKUPS, get(list_backups).needs(Action::View).spans_projects())
-        .route(paths::TARGET_FILES, post(list_files).needs(Action::View))
-        .route(paths::TARGET_DOWNLOAD, post(download).needs(Action::View))
-        .route(paths::TARGET_BACKUPS, post(create).needs(Action::Operate).at(owner))
+        .route(paths::TARGET_FILES, post(list_files).needs(Action::Operate))
+        .route(paths::TARGET_DOWNLOAD, post(download).needs(Action::Operate))
+        // The body names the object, so the use case checks the caller.
+        .route(paths::TARGET_BACKUPS, post(create).needs(Action::View).at(owner))
         .route(paths::TARGET_TEST, post(test).needs(Action::Operate).at(owner))
         .route(paths::TARGET_RESTORE, post(restore).needs(Action::Operate).at(destination))
         .merge(server)

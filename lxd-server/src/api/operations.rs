@@ -6,19 +6,22 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::response::{IntoResponse, Response};
+use futures::FutureExt;
 use futures::future::ready;
+use futures::future::{BoxFuture, Shared};
 use futures::{SinkExt, StreamExt};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use uuid::Uuid;
 
-use crate::access::{Action, Caller};
+use crate::access::{Action, Caller, not_authorized};
 use crate::app::operations::{self, ONLY_PROJECT};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::http::extract::{Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync};
+use crate::http::revocation;
 use crate::http::routing::{Router, Scope, get};
 use crate::http::websocket::Closing;
 use crate::operations::sockets::{Frame, Socket};
@@ -38,7 +41,7 @@ pub(super) fn routes() -> Router {
 }
 
 async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
-    let with_server = caller.is_admin() && !query.is_set(ONLY_PROJECT);
+    let with_server = !query.is_set(ONLY_PROJECT);
     let scope =
         if with_server { operations::Scope::WithServer } else { operations::Scope::OnlyProject };
     let groups = operations::list(&ctx, query.listed_project(), &caller, scope).await?;
@@ -79,7 +82,8 @@ async fn delete(
     Ok(Empty)
 }
 
-/// Connects a WebSocket to an operation. Knowing the secret of the socket is the only required permission.
+/// Connects a WebSocket to an operation. Knowing the secret of the socket is the only required permission,
+/// as long as the client that has started the operation keeps its own.
 ///
 /// pylxd sends no certificate here.
 async fn connect(
@@ -89,27 +93,37 @@ async fn connect(
     upgrade: WebSocketUpgrade,
 ) -> Result<Response> {
     let secret = query.get("secret").ok_or_else(|| Error::invalid("missing secret"))?;
-    let sender = ctx.operations.socket(parse(&id)?, secret)?;
+    let id = parse(&id)?;
+    let sender = ctx.operations.socket(id, secret)?;
+
+    let permit = ctx.operations.permit(id);
+    if let Some(permit) = &permit {
+        revocation::confirm(&ctx, permit).await?;
+    }
+    let revoked = revocation::revoked(&ctx, permit);
+
     Ok(upgrade.on_upgrade(async move |socket| {
         // Fails if the operation no longer waits for the socket.
-        let _ = sender.send(frames(socket));
+        let _ = sender.send(frames(socket, revoked.shared()));
     }))
 }
 
-/// Converts a WebSocket into plain frames. axum answers pings.
-fn frames(socket: WebSocket) -> Socket {
+/// Converts a WebSocket into plain frames, which end with `revoked`. axum answers pings.
+fn frames(socket: WebSocket, revoked: Shared<BoxFuture<'static, ()>>) -> Socket {
     let (outgoing, incoming) = Closing::new(socket).split();
     let is_open =
         |message: &Result<Message, _>| ready(!matches!(message, Ok(Message::Close(_)) | Err(_)));
-    let incoming = incoming.take_while(is_open).filter_map(async |message| match message {
+    let incoming = incoming.take_while(is_open).take_until(revoked.clone());
+    let incoming = incoming.filter_map(async |message| match message {
         Ok(Message::Binary(bytes)) => Some(Frame::Data(bytes.into())),
         Ok(Message::Text(text)) => Some(Frame::Text(text.to_string())),
         _ => None,
     });
-    let outgoing = outgoing.with(async |frame| {
-        Ok::<_, Error>(match frame {
-            Frame::Data(bytes) => Message::Binary(bytes.into()),
-            Frame::Text(text) => Message::text(text),
+    let outgoing = outgoing.with(move |frame| {
+        ready(match frame {
+            _ if revoked.clone().now_or_never().is_some() => Err(not_authorized()),
+            Frame::Data(bytes) => Ok(Message::Binary(bytes.into())),
+            Frame::Text(text) => Ok(Message::text(text)),
         })
     });
     Socket { incoming: incoming.boxed(), outgoing: Box::pin(outgoing) }

@@ -8,7 +8,7 @@ use shared_api::placement::{
     PlacementGroup, PlacementGroupPost, PlacementGroupPut, PlacementGroupsPost,
 };
 
-use crate::access::{Action, Caller};
+use crate::access::{Action, Caller, EntityType, Object};
 use crate::app::everywhere::Patch;
 use crate::app::model::placement::url;
 use crate::app::placement_groups;
@@ -17,21 +17,25 @@ use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let change = put(replace).patch(patch).post(rename);
     Router::new(Scope::Project)
-        .route(paths::PLACEMENT_GROUPS, get(list).needs(Action::View).spans_projects())
-        .route(paths::PLACEMENT_GROUPS, post(create).needs(Action::Operate))
+        .route(paths::PLACEMENT_GROUPS, get(list).needs(Action::View).filtered().spans_projects())
+        .route(paths::PLACEMENT_GROUPS, post(create).needs(Action::Create))
         .route(paths::PLACEMENT_GROUP, get(show).needs(Action::View))
-        .route(paths::PLACEMENT_GROUP, change.needs(Action::Operate))
+        .route(paths::PLACEMENT_GROUP, change.needs(Action::Edit))
+        .route(paths::PLACEMENT_GROUP, routing::delete(delete).needs(Action::Delete))
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let mut all = placement_groups::list(&ctx.db, query.listed_project()).await?;
-    all.retain(|group| who.sees(&group.project));
+    who.retain_visible(&mut all, |group| {
+        Object::new(EntityType::PlacementGroup, &group.project, &group.name)
+    });
+    all.iter_mut().for_each(|group| who.retain_urls(&mut group.used_by));
     if query.recursive() {
         return Ok(Sync(all).into_response());
     }
@@ -55,11 +59,13 @@ async fn create(
 }
 
 async fn show(
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Tagged<PlacementGroup>> {
-    let group = placement_groups::get(&ctx.db, query.project(), &name).await?;
+    let mut group = placement_groups::get(&ctx.db, query.project(), &name).await?;
+    who.retain_urls(&mut group.used_by);
     let tag = tag(&group);
     Ok(Tagged(group, tag))
 }

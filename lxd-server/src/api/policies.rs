@@ -9,7 +9,6 @@ use crate::access::{Action, Caller};
 use crate::app::protection::policies;
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
@@ -75,8 +74,9 @@ async fn delete(
     Ok(Empty)
 }
 
-fn seen_by(who: &Caller, policy: Policy) -> Policy {
-    Policy { used_by: users_seen_by(who, Some(policy.used_by)).unwrap_or_default(), ..policy }
+fn seen_by(who: &Caller, mut policy: Policy) -> Policy {
+    who.retain_urls(&mut policy.used_by);
+    policy
 }
 
 fn tag(Policy { name, description, config, .. }: &Policy) -> ETag {

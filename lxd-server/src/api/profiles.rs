@@ -7,38 +7,41 @@ use shared_api::config::usable::Changes;
 use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilePost, ProfilePut, ProfilesPost};
 
-use crate::access::{Action, Caller};
+use crate::access::{Action, Caller, EntityType, Object};
 use crate::app::instances::{self, Reach};
 use crate::app::model::projects::{self, Place};
 use crate::app::profiles::{self, Changed};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let change = put(replace).patch(patch).post(rename);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_PROFILE, put(apply).needs(Action::Coordinate));
     Router::new(Scope::Project)
-        .route(paths::PROFILES, get(list).needs(Action::Inspect).shared())
-        .route(paths::PROFILES, post(create).needs(Action::Operate))
+        .route(paths::PROFILES, get(list).needs(Action::Inspect).filtered().shared())
+        .route(paths::PROFILES, post(create).needs(Action::Create))
         .route(paths::PROFILE, get(show).needs(Action::View))
-        .route(paths::PROFILE, change.needs(Action::Operate))
+        .route(paths::PROFILE, change.needs(Action::Edit))
+        .route(paths::PROFILE, routing::delete(delete).needs(Action::Delete))
         .merge(internal)
 }
 
 async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let project = query.project();
     if query.recursive() {
-        let all = profiles::list(&ctx.db, project).await?.into_iter();
-        return Ok(Sync(Vec::from_iter(all.map(|one| seen_by(&caller, one)))).into_response());
+        let mut all = profiles::list(&ctx.db, project).await?;
+        caller.retain_visible(&mut all, |one| object(project, &one.name));
+        let all = all.into_iter().map(|one| seen_by(&caller, project, one));
+        return Ok(Sync(Vec::from_iter(all)).into_response());
     }
-    let (names, home) = profiles::names(&ctx.db, project).await?;
+    let (mut names, home) = profiles::names(&ctx.db, project).await?;
+    caller.retain_visible(&mut names, |name| object(project, name));
     let urls: Vec<String> = names.iter().map(|name| url(name, &home)).collect();
     Ok(Sync(urls).into_response())
 }
@@ -64,8 +67,9 @@ async fn show(
     query: Query,
 ) -> Result<Tagged<Profile>> {
     let profile = profiles::get(&ctx.db, query.project(), &name).await?;
+    let profile = seen_by(&caller, query.project(), profile);
     let tag = tag(&profile);
-    Ok(Tagged(seen_by(&caller, profile), tag))
+    Ok(Tagged(profile, tag))
 }
 
 async fn replace(
@@ -150,9 +154,15 @@ fn place<'a>(who: &'a Caller, query: &'a Query) -> Place<'a> {
     Place { project: query.project(), who }
 }
 
-/// Removes users in projects that the caller may not use.
-fn seen_by(who: &Caller, profile: Profile) -> Profile {
-    Profile { used_by: users_seen_by(who, Some(profile.used_by)).unwrap_or_default(), ..profile }
+/// Removes the users and secrets that the caller may not see.
+fn seen_by(who: &Caller, project: &str, mut profile: Profile) -> Profile {
+    who.retain_urls(&mut profile.used_by);
+    who.hide_secrets(&object(project, &profile.name), [&mut profile.config]);
+    profile
+}
+
+fn object(project: &str, name: &str) -> Object {
+    Object::new(EntityType::Profile, project, name)
 }
 
 fn tag(profile: &Profile) -> ETag {

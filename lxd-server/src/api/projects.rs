@@ -6,7 +6,7 @@ use serde_json::Map;
 use shared_api::paths;
 use shared_api::projects::{Project, ProjectPost, ProjectPut, ProjectState, ProjectsPost};
 
-use crate::access::{Action, Caller, Entity, authorize};
+use crate::access::{Action, Caller, Entity};
 use crate::app::everywhere::Patch;
 use crate::app::projects;
 use crate::context::Context;
@@ -14,22 +14,24 @@ use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename).delete(delete);
-    Router::new(Scope::Server)
-        .route(paths::PROJECTS, get(list).needs(Action::Inspect).shared())
-        .route(paths::PROJECTS, post(create).needs(Action::Administer))
+    let change = put(replace).patch(patch).post(rename);
+    Router::new(Scope::Global)
+        .route(paths::PROJECTS, get(list).needs(Action::Inspect).filtered().shared())
+        .route(paths::PROJECTS, post(create).needs(Action::Create))
         .route(paths::PROJECT, get(show).needs(Action::View))
-        .route(paths::PROJECT, change.needs(Action::Administer))
+        .route(paths::PROJECT, change.needs(Action::Edit))
+        .route(paths::PROJECT, routing::delete(delete).needs(Action::Delete))
         .route(paths::PROJECT_STATE, get(state).needs(Action::View))
 }
 
 async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let mut projects = projects::list(&ctx.db).await?;
     projects.retain(|project| caller.may(Action::Inspect, Entity::Project(&project.name)));
+    projects.iter_mut().for_each(|project| caller.retain_urls(&mut project.used_by));
     if query.recursive() {
         return Ok(Sync(projects).into_response());
     }
@@ -53,18 +55,13 @@ async fn show(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Tagged<Project>> {
-    authorize(&caller, Action::View, Entity::Project(&name))?;
-    let project = projects::get(&ctx.db, &name).await?;
+    let mut project = projects::get(&ctx.db, &name).await?;
+    caller.retain_urls(&mut project.used_by);
     let tag = tag(&project.description, &project.config);
     Ok(Tagged(project, tag))
 }
 
-async fn state(
-    caller: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-) -> Result<Sync<ProjectState>> {
-    authorize(&caller, Action::View, Entity::Project(&name))?;
+async fn state(State(ctx): State<Context>, Path(name): Path<String>) -> Result<Sync<ProjectState>> {
     projects::state(&ctx.db, &name).await.map(Sync)
 }
 

@@ -21,7 +21,8 @@ use crate::http::routing::{Router, Scope, get, post};
 pub(super) fn routes() -> Router {
     let keep_running = post(keep_running).needs(Action::Administer).at(Owner::Target);
     let server = Router::new(Scope::Server)
-        .route(paths::PROTECTION_FAILOVER, get(dry_run).post(fail_over).needs(Action::Administer))
+        .route(paths::PROTECTION_FAILOVER, get(dry_run).needs(Action::Observe))
+        .route(paths::PROTECTION_FAILOVER, post(fail_over).needs(Action::Administer))
         .route(paths::PROTECTION_KEEP_RUNNING, keep_running)
         .route(paths::PROTECTION_RESUME, post(resume).needs(Action::Administer))
         .route(paths::PROTECTION_SUSPEND, post(suspend).needs(Action::Administer))

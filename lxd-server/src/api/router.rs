@@ -24,7 +24,8 @@ use crate::http::chain::{self, Chain};
 use crate::http::routing::{self, Rule, Scope};
 use crate::http::shared_lists::{self, SharedLists};
 use crate::http::{
-    authorization, cors, detach_writes, error, fairness, owner, request_metrics, stale_reads,
+    authorization, cors, detach_writes, entitlements, error, fairness, owner, request_metrics,
+    stale_reads,
 };
 use crate::idempotency::{self, runs::RunningRequests};
 
@@ -111,7 +112,8 @@ fn routes(ctx: Context) -> Router {
     let authenticator = Arc::new(Authenticator::new(ctx.clone(), rules));
     let chain = Chain::new()
         // The last middleware is the first to process a request.
-        .layer(middleware::from_fn(authorization::require))
+        .layer(middleware::from_fn_with_state(ctx.clone(), authorization::require))
+        .layer(middleware::from_fn(entitlements::report))
         .layer(middleware::from_fn_with_state(Arc::<SharedLists>::default(), shared_lists::share))
         .layer(middleware::from_fn_with_state(ctx.clone(), idempotency::middleware::once))
         .layer(Extension(Arc::<RunningRequests>::default()))

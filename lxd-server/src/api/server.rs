@@ -24,7 +24,7 @@ pub(super) fn routes() -> Router {
         .route(paths::ROOT, get(async || Sync([paths::API])).needs(Action::Discover))
         .at(Owner::Target)
         .route(paths::API, get(show).needs(Action::Discover))
-        .route(paths::API, put(replace).patch(patch).needs(Action::Administer))
+        .route(paths::API, put(replace).patch(patch).needs(Action::Edit))
 }
 
 async fn show(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
@@ -36,7 +36,7 @@ async fn show(caller: Caller, State(ctx): State<Context>, query: Query) -> Resul
     let public = untrusted(&ctx, &caller).await;
     let user = caller.requestor();
     let server = Server {
-        config: caller.is_admin().then_some(config),
+        config: caller.may(Action::ViewSecrets, Entity::Server).then_some(config),
         api_extensions: public.api_extensions,
         api_status: public.api_status,
         api_version: public.api_version,

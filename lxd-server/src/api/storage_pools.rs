@@ -5,36 +5,33 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::storage::{MissingData, Pool, PoolDiskPost, PoolPut, PoolResources, PoolsPost};
 
-use crate::access::{Action, Caller, Entity};
+use crate::access::{Action, Caller, Entity, EntityType, Object};
 use crate::app::everywhere::{self, Patch, Update};
 use crate::app::pools::{self, Pools};
 use crate::app::protection;
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).delete(delete);
+    let change = put(replace).patch(patch);
     let part = get(require_empty).put(apply_to_host).delete(remove);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_STORAGE_POOL, part.needs(Action::Coordinate));
-    Router::new(Scope::Server)
+    Router::new(Scope::Global)
         .hosted()
         .route(paths::STORAGE_POOLS, get(list).needs(Action::Inspect).shared())
-        .route(paths::STORAGE_POOLS, post(create).needs(Action::Administer))
+        .route(paths::STORAGE_POOLS, post(create).needs(Action::Create))
         .route(paths::STORAGE_POOL, get(show).needs(Action::View))
-        .route(paths::STORAGE_POOL, change.needs(Action::Administer))
+        .route(paths::STORAGE_POOL, change.needs(Action::Edit))
+        .route(paths::STORAGE_POOL, routing::delete(delete).needs(Action::Delete))
         .route(paths::STORAGE_POOL_RESOURCES, get(resources).needs(Action::View).at(Owner::Target))
-        .route(
-            paths::STORAGE_POOL_DISK,
-            post(replace_disk).needs(Action::Administer).at(Owner::Target),
-        )
+        .route(paths::STORAGE_POOL_DISK, post(replace_disk).needs(Action::Edit).at(Owner::Target))
         .merge(internal)
 }
 
@@ -162,11 +159,14 @@ async fn remove(
 
 /// Removes the fields that a restricted client may not see: the configuration, and users in other projects.
 fn seen_by(caller: &Caller, mut pool: Pool) -> Pool {
+    let may_edit = caller.may(Action::Edit, &Object::global(EntityType::StoragePool, &pool.name));
     // A joining server creates the pool with this configuration.
-    if !caller.is_admin() && !caller.may(Action::Join, Entity::Server) {
+    if !may_edit && !caller.sees_everything() && !caller.may(Action::Join, Entity::Server) {
         pool.config.clear();
     }
-    pool.used_by = users_seen_by(caller, pool.used_by);
+    if let Some(users) = &mut pool.used_by {
+        caller.retain_urls(users);
+    }
     pool
 }
 

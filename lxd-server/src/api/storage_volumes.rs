@@ -3,6 +3,7 @@
 mod backups;
 mod snapshots;
 
+use axum::Extension;
 use axum::extract::{FromRequest, FromRequestParts, Request, State};
 use axum::http::header;
 use axum::http::request::Parts;
@@ -10,35 +11,43 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::volumes::{Volume, VolumePost, VolumePut, VolumeState, VolumesPost};
 
-use crate::access::{Action, Caller};
+use crate::access::{Action, Caller, Permit, authorize};
 use crate::app::volumes::{self, Patch, Subject, VolumeCopy};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::http::authorization::users_seen_by;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename).delete(delete);
+    let change = put(replace).patch(patch);
+    let rename = post(rename).needs(Action::Edit).or(Action::ManageBackups);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_VOLUMES, post(receive).needs(Action::Coordinate));
     let all = Router::new(Scope::Project)
-        .route(paths::ALL_VOLUMES, get(list_all).needs(Action::View).spans_projects())
-        .route(paths::ALL_VOLUMES_OF_TYPE, get(list_all).needs(Action::View).spans_projects());
-    Router::new(Scope::Pool)
+        .route(paths::ALL_VOLUMES, get(list_all).needs(Action::View).filtered().spans_projects())
+        .route(
+            paths::ALL_VOLUMES_OF_TYPE,
+            get(list_all).needs(Action::View).filtered().spans_projects(),
+        );
+    Router::new(Scope::Project)
         .hosted()
         .at(Owner::Volume)
-        .route(paths::STORAGE_VOLUMES, get(list).needs(Action::View).spans_projects())
-        .route(paths::STORAGE_VOLUMES, post(create).needs(Action::Operate))
-        .route(paths::STORAGE_VOLUMES_OF_TYPE, get(list).needs(Action::View).spans_projects())
-        .route(paths::STORAGE_VOLUMES_OF_TYPE, post(create).needs(Action::Operate))
+        .route(paths::STORAGE_VOLUMES, get(list).needs(Action::View).filtered().spans_projects())
+        .route(paths::STORAGE_VOLUMES, post(create).needs(Action::Create))
+        .route(
+            paths::STORAGE_VOLUMES_OF_TYPE,
+            get(list).needs(Action::View).filtered().spans_projects(),
+        )
+        .route(paths::STORAGE_VOLUMES_OF_TYPE, post(create).needs(Action::Create))
         .route(paths::STORAGE_VOLUME, get(show).needs(Action::View))
-        .route(paths::STORAGE_VOLUME, change.needs(Action::Operate))
+        .route(paths::STORAGE_VOLUME, change.needs(Action::Edit))
+        .route(paths::STORAGE_VOLUME, routing::delete(delete).needs(Action::Delete))
+        .route(paths::STORAGE_VOLUME, rename)
         .route(paths::STORAGE_VOLUME_STATE, get(state).needs(Action::View))
         .merge(all)
         .merge(internal)
@@ -145,7 +154,7 @@ async fn show(target: Target, State(ctx): State<Context>) -> Result<Tagged<Volum
 
 /// Removes users in projects that the caller may not use.
 fn seen_by(who: &Caller, mut volume: Volume) -> Volume {
-    volume.used_by = users_seen_by(who, Some(volume.used_by)).unwrap_or_default();
+    who.retain_urls(&mut volume.used_by);
     volume
 }
 
@@ -171,11 +180,15 @@ async fn patch(
 
 /// Renames a volume, or moves it to another member, pool or project.
 async fn rename(
+    Extension(permit): Extension<Permit>,
     target: Target,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<VolumePost>,
 ) -> Result<Response> {
+    let action = if request.migration { Action::ManageBackups } else { Action::Edit };
+    authorize(&permit.who, action, &permit.object)?;
+
     if request.migration {
         return Ok(
             Accepted(volumes::offer(&ctx, target.subject(), None, request).await?).into_response()

@@ -12,14 +12,15 @@ use crate::error::Result;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
 use crate::http::respond::{Empty, Sync};
-use crate::http::routing::{Router, Scope, get};
+use crate::http::routing::{Router, Scope, get, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let one = get(show).put(update).patch(update).delete(delete);
+    let change = put(update).patch(update).delete(delete);
     Router::new(Scope::Server)
-        .route(paths::WARNINGS, get(list).needs(Action::Administer))
-        .route(paths::WARNING, one.needs(Action::Administer))
+        .route(paths::WARNINGS, get(list).needs(Action::ViewWarnings))
+        .route(paths::WARNING, get(show).needs(Action::ViewWarnings))
+        .route(paths::WARNING, change.needs(Action::Edit))
 }
 
 async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {

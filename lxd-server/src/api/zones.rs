@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::zones::{NetworkZone, NetworkZonePut, NetworkZonesPost};
 
-use crate::access::{Action, Caller};
+use crate::access::{Action, Caller, EntityType, Object};
 use crate::app::model::policy::Policy;
 use crate::app::model::projects;
 use crate::app::networks::zones::{self, Patch};
@@ -16,16 +16,17 @@ use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
-use crate::http::routing::{Router, Scope, get, post, put};
+use crate::http::routing::{self, Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).delete(delete);
+    let change = put(replace).patch(patch);
     Router::new(Scope::Project)
-        .route(paths::NETWORK_ZONES, get(list).needs(Action::View))
-        .route(paths::NETWORK_ZONES, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_ZONES, get(list).needs(Action::View).filtered())
+        .route(paths::NETWORK_ZONES, post(create).needs(Action::Create))
         .route(paths::NETWORK_ZONE, get(show).needs(Action::View))
-        .route(paths::NETWORK_ZONE, change.needs(Action::Administer))
+        .route(paths::NETWORK_ZONE, change.needs(Action::Edit))
+        .route(paths::NETWORK_ZONE, routing::delete(delete).needs(Action::Delete))
         .merge(records::routes())
 }
 
@@ -33,6 +34,9 @@ async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<R
     projects::check(&ctx.db, query.project()).await?;
     let policy = Policy::for_networks(&ctx.db, &who, query.project()).await?;
     let mut zones = zones::list(&ctx).await?;
+    who.retain_visible(&mut zones, |zone| {
+        Object::new(EntityType::NetworkZone, query.project(), &zone.name)
+    });
     zones.iter_mut().for_each(|zone| policy.hide_networks(&mut zone.used_by));
     if query.recursive() {
         return Ok(Sync(zones).into_response());

@@ -1,7 +1,7 @@
 //! Operations in the API: those of this member, and the tokens of the cluster. Requests for an operation of another
 //! member are forwarded to it, see [`owned`].
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::cluster::trust::client_tokens;
 use crate::app::model::projects;
 use crate::app::model::tokens::publish_end;
@@ -21,11 +21,13 @@ use uuid::Uuid;
 /// Time limit for listing the operations of another member. Members that exceed it are omitted.
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A name that no project can have, which limits a list to the operations of the server.
+const NO_PROJECT: &str = "/";
 /// The query parameter with which a member requests a list with [`Scope::OnlyProject`].
 pub const ONLY_PROJECT: &str = "only-project";
 
 /// Whether a list includes the operations of the server, such as evacuations. They can name instances of all projects, so
-/// only administrators may see them.
+/// they need a permission on the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     WithServer,
@@ -40,12 +42,9 @@ pub async fn list(
     caller: &Caller,
     scope: Scope,
 ) -> Result<ByStatus> {
-    let mut all = if project.is_none() && !caller.is_admin() {
-        let own = ctx.db.read_local(|tx| projects::visible(tx, caller)).await?;
-        let lists = own.iter().map(|name| collect(ctx, Some(name), caller, scope));
-        try_join_all(lists).await?.concat()
-    } else {
-        collect(ctx, project, caller, scope).await?
+    let mut all = match caller.sees_everything() {
+        true => collect(ctx, project, caller, scope).await?,
+        false => collect_by_project(ctx, project, caller).await?,
     };
     all.sort_by_key(|operation| operation.created_at);
     let mut groups = ByStatus::new();
@@ -78,18 +77,37 @@ pub async fn wait(
     caller: &Caller,
 ) -> Result<Operation> {
     match find(ctx, id, caller).await? {
-        Found::Task(_) => ctx.operations.wait(id, limit).await,
+        Found::Task(_) => {
+            let project = ctx.operations.project(id);
+            let operation = ctx.operations.wait(id, limit).await?;
+            caller.view_of_operation(operation, project.as_deref()).ok_or_else(not_found)
+        }
         Found::Token(operation) => wait_for_token(ctx, operation, limit).await,
     }
 }
 
-/// Cancels an operation, or revokes a token.
+/// Cancels an operation of the caller or of a project that it operates, or revokes a token.
 pub async fn cancel(ctx: &Context, id: Uuid, caller: &Caller) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
     }
     match find(ctx, id, caller).await? {
-        Found::Task(_) => ctx.operations.cancel(id).await,
+        Found::Task(operation) => {
+            match ctx.operations.permit(id).filter(|_| caller.has_started(&operation)) {
+                Some(permit) if !permit.action.is_reading() => {
+                    authorize(caller, permit.action, &permit.object)?;
+                }
+                _ => {
+                    let project = ctx.operations.project(id);
+                    authorize(
+                        caller,
+                        Action::Operate,
+                        project.as_deref().map_or(Entity::Server, Entity::Project),
+                    )?;
+                }
+            }
+            ctx.operations.cancel(id).await
+        }
         Found::Token(token) => revoke(ctx, token).await,
     }
 }
@@ -148,6 +166,23 @@ async fn all_tokens(ctx: &Context) -> Result<Vec<Operation>> {
     Ok(all)
 }
 
+/// Collects the operations of each project separately, because other members do not report the project of an operation.
+async fn collect_by_project(
+    ctx: &Context,
+    project: Option<&str>,
+    caller: &Caller,
+) -> Result<Vec<Operation>> {
+    let mut names = ctx.db.read_local(|tx| projects::allowing(tx, caller, Action::View)).await?;
+    names.retain(|name| project.is_none_or(|wanted| wanted == name));
+    let lists = names.iter().map(|name| collect(ctx, Some(name), caller, Scope::OnlyProject));
+    let mut all = try_join_all(lists).await?.concat();
+
+    if caller.may(Action::ViewOperations, Entity::Server) {
+        all.extend(collect(ctx, Some(NO_PROJECT), caller, Scope::WithServer).await?);
+    }
+    Ok(all)
+}
+
 async fn collect(
     ctx: &Context,
     project: Option<&str>,
@@ -162,7 +197,9 @@ async fn collect(
         all.extend(tokens(ctx, caller).await?);
         all.extend(of_other_members(ctx, project, scope).await?);
     }
-    Ok(all)
+
+    let container = project.filter(|_| scope == Scope::OnlyProject);
+    Ok(all.into_iter().filter_map(|one| caller.view_of_operation(one, container)).collect())
 }
 
 async fn of_other_members(

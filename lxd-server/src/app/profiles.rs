@@ -1,6 +1,6 @@
 //! Profiles. Each change is checked and made in the same transaction.
 
-use crate::access::{Action, Caller, Entity};
+use crate::access::{Action, Caller, EntityType, Object, authorize};
 use crate::app::instances::values::{check_networks, check_values};
 use crate::app::instances::{self, Reach};
 use crate::app::model::grants;
@@ -121,7 +121,9 @@ pub(in crate::app) async fn create_with_id(
     checked(&name)?;
     let profile = &profiles::Profile { name, description, config: set(config), devices };
     db.write("create", |tx| {
-        let home = place.home(tx)?;
+        let home = projects::home(tx, place.project)?;
+        // The restore of a backup creates profiles without their route.
+        authorize(place.who, Action::Create, &Object::all(EntityType::Profile, &home.name))?;
         validate(tx, &home.name, profile)?;
         grants::check(tx, place.who, &home.name, None, &profile.devices)?;
         check_values(&profile.config, &profile.devices)?;
@@ -187,7 +189,7 @@ pub async fn rename(db: &Database, place: Place<'_>, old: &str, new: &str) -> Re
     }
     checked(new)?;
     db.write("rename", |tx| {
-        let home = place.home(tx)?;
+        let home = projects::home(tx, place.project)?;
         profiles::rename(tx, home.id, old, new)?;
 
         let profile = Named { kind: Target::Profile, project: &home.name, name: old };
@@ -203,7 +205,7 @@ pub async fn delete(db: &Database, place: Place<'_>, name: &str) -> Result<Strin
         return Err(Error::forbidden("The \"default\" profile cannot be deleted"));
     }
     db.write("delete", |tx| {
-        let home = place.home(tx)?;
+        let home = projects::home(tx, place.project)?;
         if has_foreign_users(tx, place.who, &home.name, name)? {
             return Err(Error::invalid("Profile is currently in use"));
         }
@@ -257,13 +259,13 @@ async fn change(
     };
     // This member may not know a new profile yet. The change itself finds it.
     let former = db.read_local(|tx| {
-        let home = place.home(tx)?;
+        let home = projects::home(tx, place.project)?;
         present(tx, home.id)
     });
     let former = former.await.ok();
     let device_id = new_id();
     let written = db.write("change", |tx| {
-        let home = place.home(tx)?;
+        let home = projects::home(tx, place.project)?;
         let profile = present(tx, home.id)?;
         unchanged(&show(profile.clone()))?;
         let old = profile.clone();
@@ -325,7 +327,7 @@ fn has_foreign_users(tx: &mut Tx<'_>, who: &Caller, project: &str, name: &str) -
     }
     let home = projects::home(tx, project)?.id;
     let all = references::profiles(tx, home)?;
-    let is_foreign = |project: &str| !who.may(Action::View, Entity::Project(project));
+    let is_foreign = |project: &str| !who.sees(project);
     Ok(all.iter().any(|user| user.target == name && is_foreign(&user.project)))
 }
 

@@ -1,26 +1,25 @@
 //! Applies the permissions of routes.
 //!
-//! [`admit`] rejects untrusted clients and foreign projects before a request has any effect. [`require`] checks the
-//! action directly before the handler, on the member that serves the request. Use cases check all further objects.
+//! [`admit`] decides before a request has any effect, on each member that it passes. [`require`] runs the handler under
+//! that decision, on the member that serves the request. Use cases check all further objects.
 
-use std::collections::HashMap;
-
-use axum::extract::{FromRequestParts, Request};
+use axum::extract::{FromRequestParts, Request, State};
 use axum::http::Method;
 use axum::http::request::Parts;
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
-use shared_api::projects::DEFAULT;
+use axum::response::Response;
 
 use super::extract::{Path, Query};
+use super::revocation;
 use super::routing::{Rule, Scope};
-use crate::access::{Action, Caller, Entity, authorize, not_authorized};
+use crate::access::{Action, Caller, EntityType, Object, Permit, authorize, not_authorized};
 use crate::app::model::policy::Policy;
 use crate::app::model::projects;
 use crate::context::Context;
 use crate::error::{Error, Kind, Result};
+use crate::operations;
 
-/// Checks that the caller may view the entity that contains the path, or else may take the action of the route.
+/// Checks that the caller may take the action of the route, and adds the [`Permit`] to the request.
 pub(super) async fn admit(
     ctx: &Context,
     who: &Caller,
@@ -28,33 +27,52 @@ pub(super) async fn admit(
     parts: &mut Parts,
 ) -> Result<()> {
     let query = Query::of(&parts.uri);
-    let container = match rule.scope {
-        _ if covers_all_projects(rule, &query) => Entity::Server,
-        Scope::Server | Scope::Pool => Entity::Server,
-        Scope::Project | Scope::Network => Entity::Project(query.project()),
-    };
-    if !who.may(Action::View, container) {
-        authorize(who, rule.action.ok_or_else(not_authorized)?, container)?;
+    let container = container(rule, &query);
+    if !who.may(Action::View, &container) {
+        authorize(who, rule.action.ok_or_else(not_authorized)?, &container)?;
     }
-    if rule.scope != Scope::Network {
-        return Ok(());
+    if rule.scope == Scope::Network {
+        require_network(ctx, who, &query, parts).await?;
     }
-    let Path(names) = Path::<Vec<(String, String)>>::from_request_parts(parts, &()).await?;
-    let policy = Policy::for_networks(&ctx.db, who, query.project()).await?;
-    match names.first() {
-        Some((_, name)) if !policy.shows_network(name) => {
-            Err(Error::not_found("Network not found"))
+    let Some(action) = rule.action else { return Ok(()) };
+
+    let mut object = match Object::of_path(parts.uri.path(), query.project()) {
+        _ if rule.scope == Scope::Server || rule.is_filtered || action == Action::Discover => {
+            container
         }
-        _ => Ok(()),
+        Object { kind: EntityType::Server, .. } => container,
+        named => named.at(query.target().unwrap_or_default()),
+    };
+    if !action.is_reading() && !who.is_admin() {
+        object = projects::at_home(&ctx.db, object).await?;
     }
+
+    let mut actions = [action].into_iter().chain(rule.alternative);
+    let action = actions.find(|action| who.may(*action, &object)).ok_or_else(not_authorized)?;
+    parts.extensions.insert(Permit { who: who.clone(), action, object });
+    Ok(())
 }
 
-/// Middleware: runs the handler if the route has one and the caller may take its action.
-pub(crate) async fn require(request: Request, next: Next) -> Response {
-    match check(&request) {
-        Ok(()) => next.run(request).await,
-        Err(error) => error.into_response(),
+/// Middleware: runs the handler if the route has one. Its operations and transfers depend on the [`Permit`].
+pub(crate) async fn require(
+    State(ctx): State<Context>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response> {
+    let rule = request.extensions().get::<Rule>().ok_or_else(|| Error::not_found("not found"))?;
+    rule.action.ok_or_else(|| unsupported(request.method()))?;
+    let permit = request.extensions_mut().get_mut::<Permit>().ok_or_else(not_authorized)?;
+
+    // The body of a move can lead to the volume of another member than the one in the query.
+    if !permit.object.location.is_empty() {
+        permit.object.location = ctx.events.location();
+        authorize(&permit.who, permit.action, &permit.object)?;
     }
+
+    let permit = permit.clone();
+    let request = request.map(|body| revocation::limit(&ctx, &permit, body));
+    let response = operations::under(permit.clone(), next.run(request)).await;
+    Ok(response.map(|body| revocation::limit_stream(&ctx, &permit, body)))
 }
 
 /// Returns LXD's error for a method without a handler. The error depends on whether LXD knows the method at all.
@@ -70,37 +88,28 @@ pub(crate) fn unsupported(method: &Method) -> Error {
     }
 }
 
-/// Returns those users of an object that are in projects which the caller may see.
-pub(crate) fn users_seen_by(who: &Caller, used_by: Option<Vec<String>>) -> Option<Vec<String>> {
-    let mut users = used_by?;
-    let is_visible = |name: String| who.may(Action::Inspect, Entity::Project(&name));
-    users.retain(|url| who.is_admin() || project(url).is_some_and(is_visible));
-    Some(users)
-}
-
-fn check(request: &Request) -> Result<()> {
-    let rule = request.extensions().get::<Rule>().ok_or_else(|| Error::not_found("not found"))?;
-    let action = rule.action.ok_or_else(|| unsupported(request.method()))?;
-    let who = request.extensions().get::<Caller>().ok_or_else(not_authorized)?;
-    let query = Query::of(request.uri());
+/// Returns the project of a request, or the server if it has none.
+fn container(rule: Rule, query: &Query) -> Object {
     match rule.scope {
-        _ if covers_all_projects(*rule, &query) => authorize(who, action, Entity::Server),
-        Scope::Server => authorize(who, action, Entity::Server),
-        Scope::Project | Scope::Network | Scope::Pool => {
-            authorize(who, action, Entity::Project(query.project()))
-        }
+        _ if rule.spans_projects && query.listed_project().is_none() => Object::server(),
+        Scope::Server | Scope::Global => Object::server(),
+        Scope::Project | Scope::Network => Object::global(EntityType::Project, query.project()),
     }
 }
 
-fn covers_all_projects(rule: Rule, query: &Query) -> bool {
-    rule.spans_projects && query.listed_project().is_none()
-}
-
-/// Returns the project of an API URL, which can also be the URL of the project.
-fn project(url: &str) -> Option<String> {
-    let named = projects::encoded_name(url);
-    let url = named.map_or_else(|| url.to_owned(), |name| format!("/?project={name}"));
-    let query = axum::extract::Query::<HashMap<String, String>>::try_from_uri(&url.parse().ok()?);
-    let mut query = query.ok()?.0;
-    Some(query.remove("project").unwrap_or_else(|| DEFAULT.to_owned()))
+/// Checks that the restrictions of the project do not hide the network in the path.
+async fn require_network(
+    ctx: &Context,
+    who: &Caller,
+    query: &Query,
+    parts: &mut Parts,
+) -> Result<()> {
+    let Path(names) = Path::<Vec<(String, String)>>::from_request_parts(parts, &()).await?;
+    let policy = Policy::for_networks(&ctx.db, who, query.project()).await?;
+    match names.first() {
+        Some((_, name)) if !policy.shows_network(name) => {
+            Err(Error::not_found("Network not found"))
+        }
+        _ => Ok(()),
+    }
 }

@@ -142,13 +142,8 @@ impl Arrival {
                 Some(name) => lookup::by_name(ctx, name).await,
                 None => Ok(None),
             },
-            // A caller without the permission must not learn whether the member exists.
-            Owner::Member => match rule.action {
-                Some(action) if self.who.may(action, Entity::Server) => {
-                    lookup::by_name(ctx, &self.name().await?).await
-                }
-                _ => Ok(None),
-            },
+            Owner::Member if rule.action.is_none() => Ok(None),
+            Owner::Member => lookup::by_name(ctx, &self.name().await?).await,
             Owner::Leader => lookup::leader(ctx).await,
             Owner::InstanceIfUp if self.parts.method.is_safe() || self.query.is_set("force") => {
                 let name = self.name().await?;
@@ -170,21 +165,20 @@ impl Arrival {
 
     /// Returns whether this member forwards the request for its caller. Requests of members are served here.
     async fn may_be_forwarded(&mut self, owner: Owner) -> bool {
+        // Only this member knows that a session is read-only.
+        let is_read_only = self.who.principal().is_some_and(|principal| principal.is_read_only);
         match owner {
+            _ if is_read_only && !self.parts.method.is_safe() => false,
             Owner::OperationSocket => true,
             Owner::MetricsTarget if !self.who.may(Action::Inspect, Entity::Server) => {
                 !self.parts.headers.contains_key(FORWARDED_ADDRESS)
-                    && metrics::check_reader(&self.ctx, &self.who).await.is_ok()
+                    && metrics::select(&self.ctx, &self.who, None).await.is_ok()
             }
             _ => self.who.is_direct_client(),
         }
     }
 
     async fn volume_member(&mut self) -> Result<Option<OtherMember>> {
-        // The owner would reveal whether the volume exists.
-        if !self.who.may(Action::View, Entity::Project(self.query.project())) {
-            return Ok(None);
-        }
         let names = self.names().await?;
         let is_change = self.parts.method == Method::POST;
         let moving = match names[..] {

@@ -18,17 +18,18 @@ use super::owner::Owner;
 use crate::access::Action;
 use crate::context::Context;
 
-/// The entity to which the actions of a group of routes apply.
+/// The entity to which the actions of a group of routes apply. Except for `Server`, it is the object in the path if there
+/// is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
     /// The server.
     Server,
+    /// An object that belongs to no project, such as a storage pool.
+    Global,
     /// The project in `?project=`.
     Project,
     /// The project in `?project=`, which must be allowed to see the network in the path.
     Network,
-    /// The project in `?project=`, in a path below a storage pool, which all clients see.
-    Pool,
 }
 
 /// The declarations of a route. Requests for known paths have it as an extension.
@@ -36,6 +37,10 @@ pub(crate) enum Scope {
 pub(crate) struct Rule {
     /// The action that the caller must be allowed to take, or `None` if the path has no handler for the method.
     pub(crate) action: Option<Action>,
+    /// Another action that admits the caller. The use case then checks the one that the body requires.
+    pub(crate) alternative: Option<Action>,
+    /// Whether the route lists objects, and its handler omits those that the caller may not view.
+    pub(crate) is_filtered: bool,
     pub(crate) scope: Scope,
     pub(crate) owner: Owner,
     /// Whether the route is about objects that witnesses do not have.
@@ -82,6 +87,8 @@ impl Router {
         let owner = Owner::Receiver;
         let common = Rule {
             action: None,
+            alternative: None,
+            is_filtered: false,
             scope,
             owner,
             is_hosted: false,
@@ -109,9 +116,25 @@ impl Router {
 
     /// Adds methods of a path. A path is added once for each permission.
     pub(crate) fn route(mut self, path: &'static str, endpoint: Endpoint) -> Self {
-        let Endpoint { handlers, action, owner, is_shared, spans_projects } = endpoint;
+        let Endpoint {
+            handlers,
+            action,
+            alternative,
+            is_filtered,
+            owner,
+            is_shared,
+            spans_projects,
+        } = endpoint;
         let owner = owner.unwrap_or(self.common.owner);
-        let rule = Rule { action: Some(action), owner, is_shared, spans_projects, ..self.common };
+        let rule = Rule {
+            action: Some(action),
+            alternative,
+            is_filtered,
+            owner,
+            is_shared,
+            spans_projects,
+            ..self.common
+        };
         let rules = handlers.methods.into_iter().map(|method| (method, rule));
         self.rules.0.entry(path).or_default().extend(rules);
         Self { handlers: self.handlers.route(path, handlers.router), ..self }
@@ -135,12 +158,24 @@ impl Router {
 pub(crate) struct Endpoint {
     handlers: Handlers,
     action: Action,
+    alternative: Option<Action>,
+    is_filtered: bool,
     owner: Option<Owner>,
     is_shared: bool,
     spans_projects: bool,
 }
 
 impl Endpoint {
+    /// Declares a second action that admits a caller, for a route whose body selects one of several use cases.
+    pub(crate) fn or(self, action: Action) -> Self {
+        Self { alternative: Some(action), ..self }
+    }
+
+    /// Declares a list whose handler omits the objects that the caller may not view.
+    pub(crate) fn filtered(self) -> Self {
+        Self { is_filtered: true, ..self }
+    }
+
     /// Declares the member that serves the requests.
     pub(crate) fn at(self, owner: Owner) -> Self {
         Self { owner: Some(owner), ..self }
@@ -168,7 +203,15 @@ pub(crate) struct Handlers {
 impl Handlers {
     /// Declares the action that callers must be allowed to take in the scope of the route.
     pub(crate) fn needs(self, action: Action) -> Endpoint {
-        Endpoint { handlers: self, action, owner: None, is_shared: false, spans_projects: false }
+        Endpoint {
+            handlers: self,
+            action,
+            alternative: None,
+            is_filtered: false,
+            owner: None,
+            is_shared: false,
+            spans_projects: false,
+        }
     }
 
     /// Returns the handlers for the guest API, where the connection identifies an instance instead of a caller.

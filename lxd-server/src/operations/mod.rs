@@ -22,6 +22,7 @@ pub use notes::Notes;
 use sockets::{Expected, Socket, Sockets};
 pub use work::Progress;
 
+use crate::access::Permit;
 use crate::error::{Error, Kind, Result};
 use crate::events::Events;
 use base::{clock, limits};
@@ -34,7 +35,7 @@ pub struct NewOperation {
     pub description: String,
     /// URLs of the affected objects, by kind.
     pub resources: BTreeMap<String, Vec<String>>,
-    /// Its project, or `None` for work on the server itself, which all clients can see.
+    /// Its project, or `None` for work on the server itself.
     pub project: Option<String>,
     /// Whether a client may cancel it. That kills its workers, such as tar, whose errors end the work. Other work has to
     /// check for it ([`Progress::check_cancelled`]) and return an error.
@@ -60,10 +61,22 @@ struct Entry {
     sockets: Expected,
     /// Whether the list contains it.
     listed: bool,
+    /// The decision for the request that has started it.
+    permit: Option<Arc<Permit>>,
 }
 
 /// The work of an operation without its type, so that the task around it is compiled only once.
 type Work<'a> = Box<dyn FnOnce(Progress) -> BoxFuture<'static, Result<()>> + 'a>;
+
+tokio::task_local! {
+    /// The decision for the request that the task serves.
+    static PERMIT: Permit;
+}
+
+/// Runs the handler of a request. The operations that it starts belong to the holder of the permit.
+pub async fn under<T>(permit: Permit, handler: impl Future<Output = T>) -> T {
+    PERMIT.scope(permit, handler).await
+}
 
 impl Operations {
     /// Creates an empty registry that publishes each change to `events`.
@@ -139,6 +152,11 @@ impl Operations {
         self.entries().get(&id)?.project.clone()
     }
 
+    /// Returns the decision for the request that has started an operation of this member.
+    pub fn permit(&self, id: Uuid) -> Option<Permit> {
+        self.entries().get(&id)?.permit.as_deref().cloned()
+    }
+
     /// Returns the operations of a project and those without a project, or all, oldest first.
     pub fn list(&self, project: Option<&str>) -> Vec<Operation> {
         let shown = |entry: &&Entry| match (project, &entry.project) {
@@ -208,6 +226,7 @@ impl Operations {
         sockets: Expected,
     ) -> Result<Entry> {
         let now = clock::now();
+        let permit = PERMIT.try_with(Permit::clone).ok();
         let resources = task.resources.into_iter().map(|(kind, urls)| (kind, Some(urls))).collect();
         let operation = Operation {
             id: id::new(self.0.events.node()),
@@ -222,6 +241,7 @@ impl Operations {
             may_cancel: task.may_cancel,
             err: String::new(),
             location: self.0.events.location(),
+            requestor: permit.as_ref().map(|permit| permit.who.requestor()),
         };
         let entry = Entry {
             state: watch::Sender::new(operation.clone()),
@@ -229,6 +249,7 @@ impl Operations {
             cancel: CancellationToken::new(),
             sockets,
             listed: true,
+            permit: permit.map(Arc::new),
         };
         {
             let mut entries = self.entries();

@@ -74,17 +74,28 @@ impl Client {
 
     /// Returns a new client that is restricted to a project.
     pub(super) fn tenant(&self, project: &str) -> Outcome<Self> {
+        let entry = json!({"type": "client", "restricted": true, "projects": [project]});
+        Ok(self.trust("/1.0/certificates", entry)?.project(project))
+    }
+
+    /// Returns a new identity, in a group of the same name. A permission is `TYPE URL ENTITLEMENT`.
+    pub(super) fn identity(&self, name: &str, permissions: &[&str]) -> Outcome<Self> {
+        self.post("/1.0/auth/groups", super::group(name, permissions))?;
+        self.trust("/1.0/auth/identities/tls", json!({"name": name, "groups": [name]}))
+    }
+
+    /// Adds a new certificate to a collection, and returns its holder.
+    fn trust(&self, collection: &str, mut entry: Value) -> Outcome<Self> {
         let key_pair = KeyPair::generate("tenant", &[]).unwrap();
         let der = key_pair.der().clone();
         let fingerprint = key_pair.fingerprint.clone();
-        let entry = json!({
-            "type": "client", "restricted": true, "projects": [project], "certificate": STANDARD.encode(&der),
-        });
-        self.post("/1.0/certificates", entry)?;
+        entry["certificate"] = STANDARD.encode(&der).into();
+        self.post(collection, entry)?;
+
         let address = SocketAddr::from(([127, 0, 0, 1], 4321));
         let peer =
             Peer::Tls { address, certificate: Some(Arc::new(Certificate { der, fingerprint })) };
-        Ok(Self { peer, ..self.project(project) })
+        Ok(Self { peer, ..self.clone() })
     }
 
     /// Runs a future beside the daemon.

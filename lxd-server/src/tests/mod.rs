@@ -8,6 +8,7 @@ mod clients;
 mod clones;
 mod configuration;
 mod delete_protection;
+mod entitlements;
 mod evacuation;
 mod failed_moves;
 mod failover;
@@ -75,4 +76,13 @@ fn config(key: &str, value: &str) -> Value {
 /// Returns the part of a request that attaches a custom volume of the pool `local`.
 fn disk(volume: &str) -> Value {
     json!({"devices": {"data": {"type": "disk", "pool": "local", "source": volume, "path": "/data"}}})
+}
+
+/// Returns the request for a group. A permission is `TYPE URL ENTITLEMENT`.
+pub(crate) fn group(name: &str, permissions: &[&str]) -> Value {
+    let permission = |text: &&str| {
+        let words = Vec::from_iter(text.split(' '));
+        json!({"entity_type": words[0], "url": words[1], "entitlement": words[2]})
+    };
+    json!({"name": name, "permissions": Vec::from_iter(permissions.iter().map(permission))})
 }

@@ -18,9 +18,9 @@ pub(super) fn routes() -> Router {
     let change = put(replace).patch(patch).post(rename).delete(delete);
     Router::new(Scope::Server)
         .route(paths::CLUSTER_GROUPS, get(list).needs(Action::View).shared())
-        .route(paths::CLUSTER_GROUPS, post(create).needs(Action::Administer))
+        .route(paths::CLUSTER_GROUPS, post(create).needs(Action::Edit))
         .route(paths::CLUSTER_GROUP, get(show).needs(Action::View))
-        .route(paths::CLUSTER_GROUP, change.needs(Action::Administer))
+        .route(paths::CLUSTER_GROUP, change.needs(Action::Edit))
 }
 
 async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {

@@ -1,6 +1,6 @@
 //! `/1.0/cluster/history`: the latest changes, selected by `?search=` and `?limit=`.
 
-use crate::access::Action;
+use crate::access::{Action, Caller};
 use crate::app::cluster::history::{self, Selection};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -13,12 +13,16 @@ use shared_api::paths;
 
 pub(super) fn routes() -> Router {
     Router::new(Scope::Server)
-        .route(paths::CLUSTER_HISTORY, get(of_cluster).needs(Action::Administer))
+        .route(paths::CLUSTER_HISTORY, get(of_cluster).needs(Action::View))
         .route(paths::INTERNAL_CLUSTER_HISTORY, get(own).needs(Action::Coordinate))
 }
 
-async fn of_cluster(State(ctx): State<Context>, query: Query) -> Result<Sync<History>> {
-    history::of_cluster(&ctx, selection(&query)?).await.map(Sync)
+async fn of_cluster(
+    who: Caller,
+    State(ctx): State<Context>,
+    query: Query,
+) -> Result<Sync<History>> {
+    history::of_cluster(&ctx, &who, selection(&query)?).await.map(Sync)
 }
 
 async fn own(State(ctx): State<Context>, query: Query) -> Result<Sync<Vec<Change>>> {

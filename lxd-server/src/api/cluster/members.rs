@@ -25,13 +25,13 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER_MEMBERS, get(list).needs(Action::View).shared())
         .route(paths::CLUSTER_MEMBERS, post(create).needs(Action::Administer))
         .route(paths::CLUSTER_MEMBER, get(show).needs(Action::View))
-        .route(paths::CLUSTER_MEMBER, put(replace).patch(patch).needs(Action::Administer))
+        .route(paths::CLUSTER_MEMBER, put(replace).patch(patch).needs(Action::Edit))
         .route(paths::CLUSTER_MEMBER, remove)
         .at(Owner::Member)
         .route(paths::CLUSTER_MEMBER, post(rename).needs(Action::Administer))
-        .route(paths::CLUSTER_MEMBER_EVACUATION, get(plan_evacuation).needs(Action::Administer))
+        .route(paths::CLUSTER_MEMBER_EVACUATION, get(plan_evacuation).needs(Action::Observe))
         .route(paths::CLUSTER_MEMBER_STATE, get(state).needs(Action::View))
-        .route(paths::CLUSTER_MEMBER_STATE, post(change_state).needs(Action::Administer))
+        .route(paths::CLUSTER_MEMBER_STATE, post(change_state).needs(Action::Edit))
 }
 
 async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {

@@ -30,8 +30,8 @@ pub(super) fn routes() -> Router {
         .route(paths::CLUSTER_BACKUP, get(back_up).needs(Action::Administer))
         .route(paths::CLUSTER_CERTIFICATE, put(put_certificate).needs(Action::Administer))
         .route(paths::CLUSTER_KEYS, post(rotate_keys).needs(Action::Administer))
-        .route(paths::CLUSTER_REBALANCE, get(plan_rebalance).needs(Action::Administer))
-        .route(paths::CLUSTER_UPGRADE, get(upgrade).needs(Action::Administer))
+        .route(paths::CLUSTER_REBALANCE, get(plan_rebalance).needs(Action::Observe))
+        .route(paths::CLUSTER_UPGRADE, get(upgrade).needs(Action::Observe))
         // Only the leader knows which database replicas are up to date.
         .route(paths::CLUSTER_ROLES, get(roles).needs(Action::View).at(Owner::Leader))
         .merge(groups::routes())

@@ -14,7 +14,7 @@ use shared_api::paths;
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
     Router::new(Scope::Server)
-        .route(paths::CLUSTER_TUNNELS, get(report).needs(Action::Administer))
+        .route(paths::CLUSTER_TUNNELS, get(report).needs(Action::Observe))
         .route(paths::INTERNAL_CLUSTER_PROBE, post(step_everywhere).needs(Action::Join))
         .route(paths::INTERNAL_PROBE, post(step_here).needs(Action::Coordinate))
 }

@@ -32,11 +32,11 @@ pub(super) fn routes() -> Router {
         .hosted()
         .at(Owner::Instance)
         .route(paths::INSTANCE_BACKUPS, get(list).needs(Action::View))
-        .route(paths::INSTANCE_BACKUPS, post(create).needs(Action::Operate))
+        .route(paths::INSTANCE_BACKUPS, post(create).needs(Action::ManageBackups))
         .route(paths::INSTANCE_BACKUP, get(show).needs(Action::View))
-        .route(paths::INSTANCE_BACKUP, post(rename).delete(delete).needs(Action::Operate))
-        .route(paths::INSTANCE_BACKUP_EXPORT, get(export).needs(Action::View))
-        .route(paths::INSTANCE_EXPORT, get(stream).needs(Action::Operate))
+        .route(paths::INSTANCE_BACKUP, post(rename).delete(delete).needs(Action::ManageBackups))
+        .route(paths::INSTANCE_BACKUP_EXPORT, get(export).needs(Action::ManageBackups))
+        .route(paths::INSTANCE_EXPORT, get(stream).needs(Action::ManageBackups))
 }
 
 /// Creates an instance from a backup, which is the body of the request.

@@ -20,8 +20,8 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Project)
         .hosted()
         .at(Owner::Instance)
-        .route(paths::INSTANCE_CONSOLE, get(read).needs(Action::View))
-        .route(paths::INSTANCE_CONSOLE, post(open).delete(clear).needs(Action::Operate))
+        .route(paths::INSTANCE_CONSOLE, get(read).needs(Action::AccessConsole))
+        .route(paths::INSTANCE_CONSOLE, post(open).delete(clear).needs(Action::AccessConsole))
 }
 
 async fn read(

@@ -17,6 +17,7 @@ use crate::error::{Error, Result};
 use crate::http::extract::{self, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync};
+use crate::http::revocation;
 use crate::http::routing::{Router, Scope, get, post};
 
 const UID: HeaderName = HeaderName::from_static("x-lxd-uid");
@@ -35,9 +36,9 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Project)
         .hosted()
         .at(Owner::Instance)
-        .route(paths::INSTANCE_FILES, get(read).head(describe).needs(Action::View))
-        .route(paths::INSTANCE_FILES, post(write).delete(delete).needs(Action::Operate))
-        .route(paths::INSTANCE_SFTP, get(sftp).needs(Action::Operate))
+        .route(paths::INSTANCE_FILES, get(read).head(describe).needs(Action::AccessFiles))
+        .route(paths::INSTANCE_FILES, post(write).delete(delete).needs(Action::AccessFiles))
+        .route(paths::INSTANCE_SFTP, get(sftp).needs(Action::ConnectSftp))
 }
 
 /// Continues the connection as an SFTP session.
@@ -52,10 +53,14 @@ async fn sftp(
         return Err(Error::invalid("Missing or invalid upgrade header"));
     }
     let connection = hyper::upgrade::on(&mut request);
+    let revoked = revocation::revoked(&ctx, request.extensions_mut().remove());
     tokio::spawn(async move {
         // Fails if the client has disconnected.
         if let Ok(connection) = connection.await {
-            let _ = session.serve(TokioIo::new(connection)).await;
+            tokio::select! {
+                _ = session.serve(TokioIo::new(connection)) => {}
+                () = revoked => {}
+            }
         }
     });
     let headers = [(header::CONNECTION, "Upgrade"), (header::UPGRADE, "sftp")];

@@ -23,9 +23,9 @@ pub(super) fn routes() -> Router {
         .hosted()
         .at(Owner::Instance)
         .route(paths::INSTANCE_METADATA, get(show).needs(Action::View))
-        .route(paths::INSTANCE_METADATA, put(replace).patch(patch).needs(Action::Operate))
-        .route(paths::INSTANCE_METADATA_TEMPLATES, get(read_template).needs(Action::View))
-        .route(paths::INSTANCE_METADATA_TEMPLATES, change_template.needs(Action::Operate))
+        .route(paths::INSTANCE_METADATA, put(replace).patch(patch).needs(Action::Edit))
+        .route(paths::INSTANCE_METADATA_TEMPLATES, get(read_template).needs(Action::ViewSecrets))
+        .route(paths::INSTANCE_METADATA_TEMPLATES, change_template.needs(Action::Edit))
 }
 
 async fn show(

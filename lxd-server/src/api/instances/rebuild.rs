@@ -19,7 +19,7 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Project)
         .hosted()
         .at(Owner::Instance)
-        .route(paths::INSTANCE_REBUILD, post(rebuild).needs(Action::Operate))
+        .route(paths::INSTANCE_REBUILD, post(rebuild).needs(Action::Edit))
 }
 
 async fn rebuild(

@@ -1,5 +1,6 @@
 //! `/1.0/instances/NAME/snapshots`.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
@@ -8,7 +9,7 @@ use shared_api::instances::{
 };
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
+use crate::access::{Action, Caller, Object, Permit, authorize};
 use crate::app::instances;
 use crate::app::model::projects::Place;
 use crate::context::Context;
@@ -21,23 +22,29 @@ use crate::http::routing::{Router, Scope, get, post, put};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(update).patch(update).post(rename).delete(delete);
+    let change = put(update).patch(update).delete(delete);
+    let rename = post(rename).needs(Action::ManageSnapshots).or(Action::ManageBackups);
     Router::new(Scope::Project)
         .hosted()
         .at(Owner::Instance)
         .route(paths::INSTANCE_SNAPSHOTS, get(list).needs(Action::View))
-        .route(paths::INSTANCE_SNAPSHOTS, post(create).needs(Action::Operate))
+        .route(paths::INSTANCE_SNAPSHOTS, post(create).needs(Action::ManageSnapshots))
         .route(paths::INSTANCE_SNAPSHOT, get(show).needs(Action::View))
-        .route(paths::INSTANCE_SNAPSHOT, change.needs(Action::Operate))
+        .route(paths::INSTANCE_SNAPSHOT, change.needs(Action::ManageSnapshots))
+        .route(paths::INSTANCE_SNAPSHOT, rename)
 }
 
 async fn list(
+    who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Response> {
     let project = query.project();
-    let found = instances::list_snapshots(&ctx, project, &name).await?;
+    let mut found = instances::list_snapshots(&ctx, project, &name).await?;
+    let instance = Object::instance(project, &name);
+    found.iter_mut().for_each(|one| who.hide_in_snapshot(&instance, one));
+
     if query.recursive() {
         return Ok(Sync(found).into_response());
     }
@@ -57,11 +64,13 @@ async fn create(
 }
 
 async fn show(
+    who: Caller,
     State(ctx): State<Context>,
     Path((name, snapshot)): Path<(String, String)>,
     query: Query,
 ) -> Result<Tagged<InstanceSnapshot>> {
-    let found = instances::get_snapshot(&ctx, query.project(), &name, &snapshot).await?;
+    let mut found = instances::get_snapshot(&ctx, query.project(), &name, &snapshot).await?;
+    who.hide_in_snapshot(&Object::instance(query.project(), &name), &mut found);
     let tag = tag(&found);
     Ok(Tagged(found, tag))
 }
@@ -84,12 +93,16 @@ async fn update(
 }
 
 async fn rename(
+    Extension(permit): Extension<Permit>,
     who: Caller,
     State(ctx): State<Context>,
     Path((name, snapshot)): Path<(String, String)>,
     query: Query,
     Body(request): Body<InstanceSnapshotPost>,
 ) -> Result<Accepted> {
+    let action = if request.migration { Action::ManageBackups } else { Action::ManageSnapshots };
+    authorize(&permit.who, action, &permit.object)?;
+
     if request.migration {
         let place = Place { project: query.project(), who: &who };
         return instances::send_snapshot(&ctx, place, &name, &snapshot, request.target)

@@ -20,15 +20,18 @@ use crate::http::respond::{Accepted, Sync};
 use crate::http::routing::{Router, Scope, get, post};
 
 pub(super) fn routes() -> Router {
-    Router::new(Scope::Pool)
+    Router::new(Scope::Project)
         .hosted()
         .at(Owner::Volume)
         .route(paths::STORAGE_VOLUME_BACKUPS, get(list).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_BACKUPS, post(create).needs(Action::Operate))
+        .route(paths::STORAGE_VOLUME_BACKUPS, post(create).needs(Action::ManageBackups))
         .route(paths::STORAGE_VOLUME_BACKUP, get(show).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_BACKUP, post(rename).delete(delete).needs(Action::Operate))
-        .route(paths::STORAGE_VOLUME_BACKUP_EXPORT, get(export).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_EXPORT, get(stream).needs(Action::Operate))
+        .route(
+            paths::STORAGE_VOLUME_BACKUP,
+            post(rename).delete(delete).needs(Action::ManageBackups),
+        )
+        .route(paths::STORAGE_VOLUME_BACKUP_EXPORT, get(export).needs(Action::ManageBackups))
+        .route(paths::STORAGE_VOLUME_EXPORT, get(stream).needs(Action::ManageBackups))
 }
 
 /// Creates a volume from a backup or an ISO image, which is the body of the request.

@@ -1,5 +1,6 @@
 //! `/1.0/storage-pools/{name}/volumes/{type}/{volume}/snapshots`.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::Method;
 use axum::response::{IntoResponse, Response};
@@ -8,7 +9,7 @@ use shared_api::paths;
 use shared_api::volumes::{VolumePost, VolumeSnapshot, VolumeSnapshotPut, VolumeSnapshotsPost};
 
 use super::Target;
-use crate::access::Action;
+use crate::access::{Action, Permit, authorize};
 use crate::app::volumes;
 use crate::context::Context;
 use crate::error::Result;
@@ -27,14 +28,16 @@ struct Change {
 }
 
 pub(super) fn routes() -> Router {
-    let change = put(update).patch(update).post(rename).delete(delete);
-    Router::new(Scope::Pool)
+    let change = put(update).patch(update).delete(delete);
+    let rename = post(rename).needs(Action::ManageSnapshots).or(Action::ManageBackups);
+    Router::new(Scope::Project)
         .hosted()
         .at(Owner::Volume)
         .route(paths::STORAGE_VOLUME_SNAPSHOTS, get(list).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_SNAPSHOTS, post(create).needs(Action::Operate))
+        .route(paths::STORAGE_VOLUME_SNAPSHOTS, post(create).needs(Action::ManageSnapshots))
         .route(paths::STORAGE_VOLUME_SNAPSHOT, get(show).needs(Action::View))
-        .route(paths::STORAGE_VOLUME_SNAPSHOT, change.needs(Action::Operate))
+        .route(paths::STORAGE_VOLUME_SNAPSHOT, change.needs(Action::ManageSnapshots))
+        .route(paths::STORAGE_VOLUME_SNAPSHOT, rename)
 }
 
 async fn list(target: Target, State(ctx): State<Context>, query: Query) -> Result<Response> {
@@ -89,10 +92,14 @@ async fn update(
 }
 
 async fn rename(
+    Extension(permit): Extension<Permit>,
     target: Target,
     State(ctx): State<Context>,
     Body(request): Body<VolumePost>,
 ) -> Result<Accepted> {
+    let action = if request.migration { Action::ManageBackups } else { Action::ManageSnapshots };
+    authorize(&permit.who, action, &permit.object)?;
+
     if request.migration {
         let snapshot = Some(target.part.clone());
         return volumes::offer(&ctx, target.subject(), snapshot, request).await.map(Accepted);

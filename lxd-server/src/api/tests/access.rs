@@ -1,8 +1,8 @@
-//! Access control: every path and method, requested by untrusted clients and with each kind of certificate.
+//! Access control: every path and method, requested by untrusted clients, with each kind of certificate and in each role.
 
 use std::collections::BTreeSet;
 
-use super::access_table::TABLE;
+use super::access_table::{ROLES, TABLE};
 use super::*;
 
 pub(super) const METHODS: [&str; 5] = ["GET", "PUT", "PATCH", "POST", "DELETE"];
@@ -35,14 +35,17 @@ const OF_ALL_PROJECTS: [&str; 9] = [
     "/1.0/storage-volumes/{type}",
 ];
 /// Every path of the API.
-const PATHS: &str = include_str!("../../../../shared-api/src/paths.rs");
+const PATHS: &str = concat!(
+    include_str!("../../../../shared-api/src/paths.rs"),
+    include_str!("../../../../shared-api/src/paths/auth.rs")
+);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_endpoint_admits_only_the_callers_in_the_table() {
     let server = server().await;
     let callers = callers(&server).await;
     let paths: BTreeSet<&str> = paths().collect();
-    let known: BTreeSet<&str> = TABLE.iter().map(|(_, path, _)| *path).collect();
+    let known: BTreeSet<&str> = TABLE.iter().map(|(_, path, ..)| *path).collect();
     assert_eq!(known, paths, "the table has a row for each path");
     for path in paths {
         for method in METHODS {
@@ -53,7 +56,7 @@ async fn every_endpoint_admits_only_the_callers_in_the_table() {
                 let what =
                     format!("{method} {path} by {name}: {} {}", response.status, response.text);
                 match row {
-                    Some((.., let_in)) => {
+                    Some((.., let_in, _)) => {
                         assert_eq!(is_rejected, let_in.as_bytes()[index] == b'-', "{what}");
                         assert_ne!(response.status, 501, "{what}");
                     }
@@ -67,11 +70,36 @@ async fn every_endpoint_admits_only_the_callers_in_the_table() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn every_endpoint_admits_only_the_roles_in_the_table() {
+    let server = server().await;
+    let mut wrong = Vec::new();
+
+    // These roles have the rights of the restricted and of the unrestricted certificate.
+    for (column, permission) in
+        [(2, "project /1.0/projects/default operator"), (3, "server /1.0 admin")]
+    {
+        let admits = |certificates: &str, _: &str| certificates.as_bytes()[column] == b'+';
+        wrong.extend(differences(&server, &format!("like{column}"), &[permission], admits).await);
+    }
+
+    for (letter, permissions) in ROLES {
+        if letter == 'u' {
+            // The earlier roles would have deleted the instance.
+            add_instance(&server).await;
+        }
+        let admits = |_: &str, roles: &str| roles.contains([letter, '*']);
+        wrong.extend(differences(&server, &letter.to_string(), permissions, admits).await);
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn restricted_certificates_cannot_access_other_projects() {
     let server = server().await;
     let callers = callers(&server).await;
     let (_, restricted) = &callers[2];
-    for (method, path, _) in TABLE {
+    for (method, path, ..) in TABLE {
         if !OF_PROJECTS.iter().any(|of| path.starts_with(of)) || path.contains("{id}") {
             continue;
         }
@@ -192,6 +220,46 @@ pub(super) async fn callers(server: &Server) -> [(&'static str, Peer); 4] {
     [("untrusted", remote(Some(&untrusted))), metrics, restricted, full]
 }
 
+/// Sends each request of the table as a new identity, and describes the responses that contradict `admits`.
+async fn differences(
+    server: &Server,
+    name: &str,
+    permissions: &[&str],
+    admits: impl Fn(&str, &str) -> bool,
+) -> Vec<String> {
+    let key_pair = KeyPair::generate(name, &[]).unwrap();
+    let identity =
+        json!({"name": name, "groups": [name], "certificate": super::trust::base64(&key_pair)});
+    create(server, "/1.0/auth/groups", crate::tests::group(name, permissions)).await;
+    create(server, "/1.0/auth/identities/tls", identity).await;
+
+    let mut wrong = Vec::new();
+    for (method, path, certificates, roles) in TABLE {
+        let error = send(server, &remote(Some(&key_pair)), method, &fill_in(path)).await.error();
+        if admits(certificates, roles) == (error == (403, "not authorized".to_owned())) {
+            wrong.push(format!("{method} {path} by {name}: {error:?}"));
+        }
+    }
+    wrong
+}
+
+async fn add_instance(server: &Server) {
+    let root = json!({"type": "disk", "path": "/", "pool": "local"});
+    create(server, "/1.0/storage-pools", json!({"name": "local", "driver": "dir"})).await;
+    create(
+        server,
+        "/1.0/instances",
+        json!({"name": "nope", "source": {"type": "none"}, "devices": {"root": root}}),
+    )
+    .await;
+    server.ctx.operations.idle().await;
+}
+
+async fn create(server: &Server, collection: &str, body: Value) {
+    let response = server.send(&SOCKET, Method::POST, collection, &body.to_string()).await;
+    assert!(response.status < 300, "{collection}: {}", response.text);
+}
+
 /// Sends a request that changes nothing, even if it is admitted.
 async fn send(server: &Server, peer: &Peer, method: &str, url: &str) -> TestResponse {
     let body = if ["GET", "DELETE"].contains(&method) { "" } else { "!" };
@@ -215,7 +283,7 @@ fn fill_in(path: &str) -> String {
         "/internal/cluster/activate/{node}" => "7",
         _ => "nope",
     };
-    let mut fill_in = path.to_owned();
+    let mut fill_in = path.replace("{method}", "bearer");
     while let Some((before, rest)) = fill_in.clone().split_once('{') {
         let (_, after) = rest.split_once('}').unwrap();
         fill_in = format!("{before}{value}{after}");

@@ -18,12 +18,13 @@ fn families_of_paths_have_the_same_declarations() {
         let is_below = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
         let is_volume = is_below(&["storage-pools/{name}/volumes"]);
         let scope = match path {
-            _ if is_volume => Scope::Pool,
+            _ if is_volume => Scope::Project,
             _ if is_below(&["networks/{name}"]) => Scope::Network,
             _ if is_below(&["backup-targets/{name}/"]) => match path.rsplit('/').next() {
                 Some("{id}" | "check" | "plan" | "prune" | "state") => Scope::Server,
                 _ => Scope::Project,
             },
+            _ if is_below(&["projects", "storage-pools"]) => Scope::Global,
             "operations" | "protection" => Scope::Project,
             _ if is_below(&of_projects) => Scope::Project,
             _ => Scope::Server,

@@ -20,9 +20,9 @@ pub(super) fn routes() -> Router {
     let change = put(replace).patch(patch).delete(delete);
     Router::new(Scope::Project)
         .route(paths::NETWORK_ZONE_RECORDS, get(list).needs(Action::View))
-        .route(paths::NETWORK_ZONE_RECORDS, post(create).needs(Action::Administer))
+        .route(paths::NETWORK_ZONE_RECORDS, post(create).needs(Action::Edit))
         .route(paths::NETWORK_ZONE_RECORD, get(show).needs(Action::View))
-        .route(paths::NETWORK_ZONE_RECORD, change.needs(Action::Administer))
+        .route(paths::NETWORK_ZONE_RECORD, change.needs(Action::Edit))
 }
 
 async fn list(

@@ -1,5 +1,6 @@
 //! The history of the cluster. Each member records its own changes, and a request merges them.
 
+use crate::access::{Caller, Object};
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
 use crate::error::{ErrorContext, Result};
@@ -25,9 +26,13 @@ pub struct Selection<'a> {
     pub limit: usize,
 }
 
-/// Returns the changes of all members that respond. It needs no quorum.
-pub async fn of_cluster(ctx: &Context, selection: Selection<'_>) -> Result<History> {
+/// Returns the changes that a caller may see, of all members that respond. It needs no quorum.
+pub async fn of_cluster(ctx: &Context, who: &Caller, wanted: Selection<'_>) -> Result<History> {
     crate::app::model::member::require_clustered(ctx)?;
+    // The limit applies to the visible changes.
+    let limit = if who.sees_everything() { wanted.limit } else { usize::MAX };
+    let selection = Selection { limit, ..wanted };
+
     let mut changes = own(ctx, selection).await?;
     let mut missing = ctx.db.read_local(members::list).await?;
     missing.retain(|member| member.id != ctx.node.id() && member.state != State::Joining);
@@ -39,7 +44,8 @@ pub async fn of_cluster(ctx: &Context, selection: Selection<'_>) -> Result<Histo
         missing.retain(|other| other.id != member.id);
     }
     let missing = missing.into_iter().map(|member| member.name).collect();
-    Ok(History { changes: select(changes, selection), missing })
+    changes.retain(|change| who.sees_changes_of(&Object::containing(&change.source)));
+    Ok(History { changes: select(changes, wanted), missing })
 }
 
 /// Returns the changes that this member has recorded.

@@ -41,7 +41,7 @@ pub use host::image::{Files, extension};
 use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::tables;
-use crate::db::{Database, Tx};
+use crate::db::Tx;
 use crate::error::Result;
 use crate::jobs::Object;
 use crate::operations::NewOperation;
@@ -53,11 +53,6 @@ use std::path::PathBuf;
 /// Returns the project whose images a project uses: itself or `default`.
 fn home(tx: &mut Tx<'_>, project: &str) -> Result<tables::projects::Project> {
     projects::owner(tx, project, IMAGES)
-}
-
-/// Returns the name of the project whose images a project uses.
-pub async fn owning_project(db: &Database, project: &str) -> Result<String> {
-    db.read(|tx| home(tx, project).map(|home| home.name)).await
 }
 
 /// Returns the directory with the files of all images.

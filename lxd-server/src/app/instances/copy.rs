@@ -1,6 +1,6 @@
 //! Copies of instances and snapshots, also of those of other members and in other pools.
 
-use crate::access::{Action, Entity, authorize};
+use crate::access::{Action, Object, authorize};
 use crate::app::data::original::Original;
 use crate::app::data::transfer::Purpose;
 use crate::app::model::locks::instance_lock;
@@ -38,7 +38,7 @@ impl Wanted {
             return Err(Error::invalid("Must specify a source instance"));
         }
         let project = if source.project.is_empty() { place.project } else { &source.project };
-        authorize(place.who, Action::View, Entity::Project(project))?;
+        authorize(place.who, Action::ManageBackups, &Object::instance(project, &source.source))?;
         let (name, snapshot) = match source.source.split_once('/') {
             Some((name, snapshot)) => (name, Some(snapshot.to_owned())),
             None => (source.source.as_str(), None),

@@ -1,5 +1,6 @@
 //! Logs of instances: that of liblxc, its configuration, and the recorded output of programs.
 
+use crate::access::{Action, Caller, Object, authorize};
 use crate::app::model::expand;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
@@ -59,7 +60,16 @@ pub async fn list_logs(ctx: &Context, project: &str, name: &str) -> Result<Vec<S
 }
 
 /// Returns a log of an instance of this member. It is empty before the first start.
-pub async fn read_log(ctx: &Context, project: &str, name: &str, file: &str) -> Result<Vec<u8>> {
+pub async fn read_log(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    file: &str,
+) -> Result<Vec<u8>> {
+    let action = if LIBLXC.contains(&file) { Action::ViewSecrets } else { Action::Exec };
+    authorize(who, action, &Object::instance(project, name))?;
+
     let path = directory(ctx, project, name).await?.entry(check(file)?);
     match tokio::fs::read(path).await {
         Err(error) if error.kind() == ErrorKind::NotFound && LIBLXC.contains(&file) => {

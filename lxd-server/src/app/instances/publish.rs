@@ -1,7 +1,7 @@
 //! Images of instances and snapshots.
 
 use super::{available_pool, lock_here, on_host};
-use crate::access::{Action, Entity, authorize};
+use crate::access::{Action, Object, authorize};
 use crate::app::data::transfer::{LocalVolume, read_volumes};
 use crate::app::images::{self, Alias, Upload};
 use crate::app::model::errors::host_error;
@@ -27,7 +27,7 @@ const COMPRESSION: &str = "images.compression_algorithm";
 pub async fn publish(ctx: &Context, place: Place<'_>, request: ImagesPost) -> Result<Operation> {
     let source = &request.source;
     let project = if source.project.is_empty() { place.project } else { &source.project };
-    authorize(place.who, Action::View, Entity::Project(project))?;
+    authorize(place.who, Action::ManageBackups, &Object::instance(project, &source.name))?;
     let (name, snapshot) = match source.name.split_once('/') {
         Some((name, snapshot)) => (name, Some(snapshot.to_owned())),
         None => (source.name.as_str(), None),

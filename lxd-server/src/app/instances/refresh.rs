@@ -3,7 +3,7 @@
 use super::copy::{Wanted, is_disk_of, require_kind};
 use super::snapshots::announce_deletion;
 use super::{admission, available_pool, require_name, task};
-use crate::access::Caller;
+use crate::access::{Action, Caller, Object, authorize};
 use crate::app::data::replacement::{Replacement, Supplier, compare};
 use crate::app::model::delete_protection;
 use crate::app::model::expand;
@@ -56,6 +56,8 @@ pub(super) async fn replace(
     has_snapshots: bool,
     mut original: Supplier<Saved>,
 ) -> Result<()> {
+    authorize(who, Action::Edit, &Object::instance(&copy.project, &copy.name))?;
+
     let id = copy.id;
     let objects = [data_lock(id.volume()), files_lock(id)];
     let replaced = ctx.jobs.run(ctx, "Refreshing instance", objects, async |job| {

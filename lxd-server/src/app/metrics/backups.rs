@@ -1,5 +1,6 @@
 //! Metrics of the snapshots, backups and restore tests of this member's instances and volumes.
 
+use super::Selection;
 use crate::app::protection;
 use crate::context::Context;
 use crate::error::Result;
@@ -29,10 +30,10 @@ const GAUGES: [Gauge; 4] = [
     ),
 ];
 
-/// Adds the objects of one project or of all.
-pub(super) async fn add(ctx: &Context, project: Option<&str>, text: &mut Text) -> Result<()> {
+/// Adds the objects of the selected projects.
+pub(super) async fn add(ctx: &Context, selection: &Selection, text: &mut Text) -> Result<()> {
     let mut all = protection::of_this_member(ctx).await?;
-    all.retain(|one| project.is_none_or(|name| one.project == name));
+    all.retain(|one| selection.includes(&one.project));
     for (name, help, value) in GAUGES {
         let samples = Vec::from_iter(all.iter().filter_map(|one| Some((one, value(one)?))));
         if !samples.is_empty() {

@@ -1,5 +1,6 @@
 //! Metrics of the running instances of this member, with the names that dashboards for LXD use.
 
+use super::Selection;
 use crate::context::Context;
 use crate::db::tables::instances::{self, Instance};
 use crate::error::{Error, ErrorContext, Result};
@@ -52,11 +53,11 @@ impl Usage {
     }
 }
 
-/// Adds the metrics of the running instances, of one project or of all.
-pub(super) async fn add(ctx: &Context, project: Option<&str>, text: &mut Text) -> Result<()> {
+/// Adds the metrics of the running instances of the selected projects.
+pub(super) async fn add(ctx: &Context, selection: &Selection, text: &mut Text) -> Result<()> {
     let node = ctx.node.id();
     let mut rows = ctx.db.read_local(|tx| instances::on_member(tx, node)).await?;
-    rows.retain(|row| project.is_none_or(|project| row.project == project));
+    rows.retain(|row| selection.includes(&row.project));
     let runtime = ctx.runtime.clone();
     let read = move || {
         let ids = Vec::from_iter(rows.iter().map(|row| row.id));

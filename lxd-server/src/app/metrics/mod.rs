@@ -7,6 +7,7 @@ mod tasks;
 
 use crate::access::{Action, Caller, Entity, not_authorized};
 use crate::app::model::member;
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::tables::config;
 use crate::db::tables::members::{self, Member, State};
@@ -19,37 +20,65 @@ use replicated_sqlite::Metrics;
 use shared_api::config::parse_bool;
 use shared_api::config::server::{METRICS_AUTHENTICATION, default};
 
-/// Checks that the caller may read metrics: administrators and metrics certificates, or everyone if
-/// `core.metrics_authentication` is off.
-pub async fn check_reader(ctx: &Context, caller: &Caller) -> Result<()> {
-    if caller.may(Action::ReadMetrics, Entity::Server) {
-        return Ok(());
-    }
-    let key = METRICS_AUTHENTICATION;
-    let value = ctx.db.read_local(|tx| config::get(tx, key)).await?;
-    match parse_bool(value.as_deref().unwrap_or(default(key))) {
-        Some(false) => Ok(()),
-        _ => Err(not_authorized()),
+/// The metrics that a request receives.
+pub struct Selection {
+    /// Whether the metrics of the member itself are included.
+    has_member: bool,
+    /// The projects whose objects are included, or `None` for all.
+    projects: Option<Vec<String>>,
+}
+
+impl Selection {
+    fn includes(&self, project: &str) -> bool {
+        self.projects.as_ref().is_none_or(|names| names.iter().any(|name| name == project))
     }
 }
 
-/// Returns all metrics of this member, with those of the instances of one project or of all.
-pub async fn text(ctx: &Context, project: Option<&str>) -> Result<String> {
+/// Returns the metrics that a caller may read, of one project or of all. Everyone reads all of them if
+/// `core.metrics_authentication` is off.
+///
+/// # Errors
+/// Forbidden if the caller may read none.
+pub async fn select(ctx: &Context, who: &Caller, project: Option<&str>) -> Result<Selection> {
+    let key = METRICS_AUTHENTICATION;
+    let value = ctx.db.read_local(|tx| config::get(tx, key)).await?;
+    let is_public = parse_bool(value.as_deref().unwrap_or(default(key))) == Some(false);
+    if is_public || who.may(Action::ReadMetrics, Entity::Server) {
+        return Ok(Selection {
+            has_member: true,
+            projects: project.map(|name| vec![name.to_owned()]),
+        });
+    }
+
+    let mut names =
+        ctx.db.read_local(|tx| projects::allowing(tx, who, Action::ReadMetrics)).await?;
+    names.retain(|name| project.is_none_or(|wanted| wanted == name));
+    if names.is_empty() {
+        return Err(not_authorized());
+    }
+    Ok(Selection { has_member: false, projects: Some(names) })
+}
+
+/// Returns the selected metrics of this member.
+pub async fn text(ctx: &Context, selection: &Selection) -> Result<String> {
     let members = ctx.db.read_local(members::list).await?;
     let replica = ctx.db.replica();
     let mut text = Text::default();
-    server(ctx, &mut text);
-    requests(ctx, &mut text);
-    tasks::add(ctx, &mut text);
-    raft(&mut text, &status_of(&replica), &members);
-    database(&mut text, &replica.metrics());
-    if member::is_clustered(ctx) {
-        online(&mut text, &members);
+    if selection.has_member {
+        server(ctx, &mut text);
+        requests(ctx, &mut text);
+        tasks::add(ctx, &mut text);
+        raft(&mut text, &status_of(&replica), &members);
+        database(&mut text, &replica.metrics());
+        if member::is_clustered(ctx) {
+            online(&mut text, &members);
+        }
+        usage(&mut text)?;
     }
-    usage(&mut text)?;
-    instances::add(ctx, project, &mut text).await?;
-    protection::add(ctx, project, &members, &mut text).await?;
-    backups::add(ctx, project, &mut text).await?;
+
+    instances::add(ctx, selection, &mut text).await?;
+    protection::add(ctx, selection, &members, &mut text).await?;
+    backups::add(ctx, selection, &mut text).await?;
     Ok(text.finish())
 }
 

@@ -1,5 +1,6 @@
 //! Metrics of the replicas and failovers of this member's instances.
 
+use super::Selection;
 use crate::app::protection::was_ready;
 use crate::app::replicas::costs;
 use crate::app::replicas::scope::{self, Scope};
@@ -10,15 +11,15 @@ use crate::error::Result;
 use crate::metrics::openmetrics::{Family, Text};
 use base::clock;
 
-/// Adds the protected instances of one project or of all.
+/// Adds the protected instances of the selected projects.
 pub(super) async fn add(
     ctx: &Context,
-    project: Option<&str>,
+    selection: &Selection,
     members: &[Member],
     text: &mut Text,
 ) -> Result<()> {
     let scopes = scope::own(ctx).await?;
-    let is_wanted = |scope: &&Scope| project.is_none_or(|name| scope.instance.row.project == name);
+    let is_wanted = |scope: &&Scope| selection.includes(&scope.instance.row.project);
     let scopes = Vec::from_iter(scopes.iter().filter(is_wanted));
     if scopes.is_empty() {
         return Ok(());

@@ -1,10 +1,10 @@
-//! The custom volumes and ACLs of `default` in the devices of other projects.
+//! The custom volumes and ACLs to which devices give access.
 //!
-//! A client without access to `default` only uses those that an administrator has given to the instance, or to a profile
-//! of its project.
+//! A client that may not edit them only uses those that someone else has given to the instance, or to a profile of its
+//! project.
 
 use super::projects::{self, DEFAULT};
-use crate::access::{Action, Caller, Entity};
+use crate::access::{Action, Caller, EntityType, Object};
 use crate::db::Tx;
 use crate::db::tables::scope::Scope;
 use crate::db::tables::{instances, profiles};
@@ -16,17 +16,11 @@ use std::fmt;
 
 const EGRESS_ACTION: &str = "security.acls.default.egress.action";
 
-/// The access that a device gives to something in the project `default`.
+/// The access that a device gives to a volume, or on a network of the project `default`.
 #[derive(Debug, PartialEq, Eq)]
 enum Grant {
-    Read {
-        pool: String,
-        volume: String,
-    },
-    Write {
-        pool: String,
-        volume: String,
-    },
+    Read(Object),
+    Write(Object),
     /// Rules that name the ACL match the interface.
     Acl {
         network: String,
@@ -46,10 +40,11 @@ pub fn check(
     instance: Option<InstanceId>,
     devices: &Devices,
 ) -> Result<()> {
-    if who.may(Action::Operate, Entity::Project(DEFAULT)) {
+    if who.is_admin() {
         return Ok(());
     }
-    let wanted = grants(tx, project, devices)?;
+    let mut wanted = grants(tx, project, devices)?;
+    wanted.retain(|grant| !grant.is_held_by(who));
     if wanted.is_empty() {
         return Ok(());
     }
@@ -66,6 +61,12 @@ pub fn check(
     }
 
     match wanted.iter().find(|grant| !given.contains(grant)) {
+        Some(Grant::Read(volume) | Grant::Write(volume)) if volume.project == project => {
+            Err(Error::forbidden(format_args!(
+                "Attaching the volume \"{}\" needs can_edit on it",
+                volume.name
+            )))
+        }
         Some(grant) => Err(Error::forbidden(format_args!(
             "Only clients with access to the project \"{DEFAULT}\" may {grant}"
         ))),
@@ -76,12 +77,12 @@ pub fn check(
 fn grants(tx: &mut Tx<'_>, project: &str, devices: &Devices) -> Result<Vec<Grant>> {
     let mut all = Vec::new();
 
-    if projects::owner(tx, project, VOLUMES)?.name == DEFAULT {
-        for (disk, pool, volume) in device::volumes(devices) {
-            all.push(Grant::Read { pool: pool.to_owned(), volume: volume.to_owned() });
-            if !Effective::disk(&devices[disk]).is_on(setting::disk::READONLY) {
-                all.push(Grant::Write { pool: pool.to_owned(), volume: volume.to_owned() });
-            }
+    let home = projects::owner(tx, project, VOLUMES)?.name;
+    for (disk, pool, name) in device::volumes(devices) {
+        let volume = Object::volume(&home, pool, name);
+        all.push(Grant::Read(volume.clone()));
+        if !Effective::disk(&devices[disk]).is_on(setting::disk::READONLY) {
+            all.push(Grant::Write(volume));
         }
     }
 
@@ -99,11 +100,26 @@ fn grants(tx: &mut Tx<'_>, project: &str, devices: &Devices) -> Result<Vec<Grant
     Ok(all)
 }
 
+impl Grant {
+    fn is_held_by(&self, who: &Caller) -> bool {
+        match self {
+            Self::Read(volume) | Self::Write(volume) => who.may(Action::Edit, volume),
+            Self::Acl { .. } | Self::OpenEgress { .. } => {
+                who.may(Action::Edit, &Object::all(EntityType::Instance, DEFAULT))
+            }
+        }
+    }
+}
+
 impl fmt::Display for Grant {
     fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
         match self {
-            Self::Read { volume, .. } => write!(formatter, "attach its volume \"{volume}\""),
-            Self::Write { volume, .. } => write!(formatter, "write to its volume \"{volume}\""),
+            Self::Read(Object { name: volume, .. }) => {
+                write!(formatter, "attach its volume \"{volume}\"")
+            }
+            Self::Write(Object { name: volume, .. }) => {
+                write!(formatter, "write to its volume \"{volume}\"")
+            }
             Self::Acl { name, .. } => write!(formatter, "assign its ACL \"{name}\""),
             Self::OpenEgress { network } => {
                 write!(formatter, "set {EGRESS_ACTION}=allow on its network \"{network}\"")

@@ -1,12 +1,12 @@
 //! The project of a request, and the project that owns its objects.
 
-use crate::access::{Action, Caller, Entity, authorize};
+use crate::access::{Action, Caller, Entity, EntityType, Object};
 use crate::db::tables::projects;
 use crate::db::{Database, Tx};
 use crate::error::{Error, Result};
 use base::id::ProjectId;
 use shared_api::config::Map;
-use shared_api::config::project::{PROFILES, has, is_restricted};
+use shared_api::config::project::{IMAGES, NETWORKS, PROFILES, VOLUMES, has, is_restricted};
 use shared_api::paths;
 pub use shared_api::projects::DEFAULT;
 
@@ -17,13 +17,20 @@ pub struct Place<'a> {
     pub who: &'a Caller,
 }
 
-impl Place<'_> {
-    /// Returns the project that owns the profiles. A restricted client needs access to it, too.
-    pub fn home(&self, tx: &mut Tx<'_>) -> Result<projects::Project> {
-        let home = home(tx, self.project)?;
-        authorize(self.who, Action::Operate, Entity::Project(&home.name))?;
-        Ok(home)
-    }
+/// Returns an object in the project that owns it, which is `default` if the named project lacks the feature for its kind.
+pub async fn at_home(db: &Database, object: Object) -> Result<Object> {
+    let feature = match object.kind {
+        _ if object.project == DEFAULT => return Ok(object),
+        EntityType::Image | EntityType::ImageAlias => IMAGES,
+        EntityType::Network | EntityType::NetworkAcl => NETWORKS,
+        EntityType::Profile => PROFILES,
+        EntityType::StorageVolume => VOLUMES,
+        EntityType::NetworkZone => return Ok(Object { project: DEFAULT.to_owned(), ..object }),
+        _ => return Ok(object),
+    };
+
+    let project = db.read(|tx| owner(tx, &object.project, feature)).await?.name;
+    Ok(Object { project, ..object })
 }
 
 /// Returns the project whose profiles a project uses: itself or `default`.
@@ -40,10 +47,10 @@ pub fn owner(tx: &mut Tx<'_>, name: &str, feature: &str) -> Result<projects::Pro
     find(tx, DEFAULT)
 }
 
-/// Returns the names of the projects that a caller may see.
-pub fn visible(tx: &mut Tx<'_>, who: &Caller) -> Result<Vec<String>> {
+/// Returns the names of the projects on which a caller may take an action.
+pub fn allowing(tx: &mut Tx<'_>, who: &Caller, action: Action) -> Result<Vec<String>> {
     let names = projects::list(tx)?.into_iter().map(|project| project.name);
-    Ok(names.filter(|name| who.sees(name)).collect())
+    Ok(names.filter(|name| who.may(action, Entity::Project(name))).collect())
 }
 
 /// Checks that a project exists.
@@ -75,11 +82,6 @@ pub(in crate::app) fn allows(config: &Map, kind: &str) -> bool {
 /// Returns the URL of an object in a project.
 pub fn url(path: String, project: &str) -> String {
     if project == DEFAULT { path } else { paths::with_query(&path, &[("project", project)]) }
-}
-
-/// Returns the percent-encoded name in the URL of a project, or `None` for the URLs of other objects.
-pub fn encoded_name(url: &str) -> Option<&str> {
-    url.strip_prefix(paths::PROJECTS)?.strip_prefix('/')
 }
 
 pub(in crate::app) fn id(tx: &mut Tx<'_>, name: &str) -> Result<ProjectId> {

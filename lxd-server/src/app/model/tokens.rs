@@ -43,6 +43,7 @@ pub fn operation(
         may_cancel: true,
         err: String::new(),
         location: ctx.events.location(),
+        requestor: None,
     }
 }
 

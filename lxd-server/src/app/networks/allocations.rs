@@ -2,7 +2,7 @@
 
 use super::leases;
 use super::scoped::{self, ByNetwork};
-use crate::access::Caller;
+use crate::access::{self, Action, Caller, EntityType};
 use crate::app::model::names::instance_url;
 use crate::app::model::policy::Policy;
 use crate::app::model::{expand, projects};
@@ -30,7 +30,7 @@ pub async fn list(
     let read = ctx.db.read(|tx| {
         let wanted = match project {
             Some(name) => projects::id(tx, name).map(|_| vec![name.to_owned()])?,
-            None => projects::visible(tx, who)?,
+            None => projects::allowing(tx, who, Action::View)?,
         };
         let networks = NETWORKS.list(tx)?;
         let mut seen = BTreeSet::new();
@@ -38,14 +38,20 @@ pub async fn list(
         for project in &wanted {
             let policy = Policy::of(tx, who, project)?;
             let scope = Scope::of(tx, project)?;
-            let rows = instances::list(tx, Some(project))?;
+            let mut rows = instances::list(tx, Some(project))?;
+            who.retain_visible(&mut rows, |row| access::Object::instance(project, &row.name));
             let instances = expand::expand_all(tx, rows)?;
             let instances = ByNetwork::new(&instances);
             for network in
                 networks.iter().filter(|network| policy.shows_network(name_of(&network.name)))
             {
+                let named =
+                    access::Object::new(EntityType::Network, project, name_of(&network.name));
                 // Instances of every project can be on a bridge of the host.
-                if scope.contains(&network.name) && seen.insert(network.id) {
+                if scope.contains(&network.name)
+                    && who.may(Action::View, &named)
+                    && seen.insert(network.id)
+                {
                     all.extend(of_network(tx, network)?);
                 }
                 all.extend(of_instances(project, &instances, network));

@@ -2,7 +2,7 @@
 
 use super::member_keys::effective;
 use super::{Networks, dns, scoped};
-use crate::access::Caller;
+use crate::access::{self, Caller};
 use crate::app::everywhere::ObjectKind;
 use crate::app::model::expand::{self, Expanded};
 use crate::context::Context;
@@ -30,7 +30,8 @@ pub async fn list(
         let network = Networks::RULES.find(tx, &key)?;
         let mut all = NETWORKS.list(tx)?;
         all.retain(|other| who.sees(Scope::of_key(&other.name).project()));
-        let rows = instances::list(tx, Some(project))?;
+        let mut rows = instances::list(tx, Some(project))?;
+        who.retain_visible(&mut rows, |row| access::Object::instance(project, &row.name));
         let instances = of_instances(&expand::expand_all(tx, rows)?, &network);
         Ok([gateways(&network), routers(&all, &network), instances].concat())
     });

@@ -2,7 +2,6 @@
 
 use super::ovn::uplinks::Uplink;
 use super::{Networks, ovn, zones};
-use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::everywhere::{self, ObjectKind};
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::projects;
@@ -49,18 +48,6 @@ pub async fn scope(ctx: &Context, project: &str) -> Result<Scope> {
 /// Returns the key of the network or ACL that a request names.
 pub async fn key(ctx: &Context, project: &str, name: &str) -> Result<String> {
     Ok(scope(ctx, project).await?.key(name))
-}
-
-/// Like [`scope`], for a request that changes a network or ACL. Its route needs [`Action::Operate`].
-///
-/// # Errors
-/// Forbidden: only administrators may change the objects of the default project.
-pub async fn scope_to_change(ctx: &Context, who: &Caller, project: &str) -> Result<Scope> {
-    let scope = scope(ctx, project).await?;
-    if scope.is_default() {
-        authorize(who, Action::Administer, Entity::Server)?;
-    }
-    Ok(scope)
 }
 
 /// Defines a network for one member. A pending logical network would escape the limits of its project.

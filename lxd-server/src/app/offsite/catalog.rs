@@ -2,7 +2,7 @@
 
 use super::access::Access;
 use super::lineage::Lineage;
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity};
 use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::Tx;
@@ -113,7 +113,7 @@ pub async fn list(
     project: Option<&str>,
 ) -> Result<Vec<Backup>> {
     let mut all = Access::open(ctx, target).await?.backups(ctx).await?;
-    all.retain(|backup| is_visible(who, backup));
+    all.retain(|backup| who.may(Action::Observe, entity(backup)));
 
     let lineage = visible_lineage(ctx, who).await?;
     for backup in &mut all {
@@ -154,11 +154,11 @@ pub(super) fn newest<'a>(all: impl IntoIterator<Item = &'a Entry>) -> Option<&'a
     all.into_iter().max_by_key(|entry| !entry.is_unchecked)
 }
 
-/// Returns whether a caller may read a backup, which contains profiles and volumes of the project of its time.
-pub(super) fn is_visible(who: &Caller, backup: &Backup) -> bool {
+/// Returns the entity whose permissions apply to a backup, which contains profiles and volumes of the project of its time.
+pub(super) fn entity(backup: &Backup) -> Entity<'_> {
     match backup.subject.kind {
-        Kind::Database => who.is_admin(),
-        Kind::Instance | Kind::Volume => who.sees(&backup.subject.project),
+        Kind::Database => Entity::Server,
+        Kind::Instance | Kind::Volume => Entity::Project(&backup.subject.project),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::access::Access;
 use super::catalog::{self, Entry};
 use super::lineage::Lineage;
-use crate::access::Caller;
+use crate::access::{Action, Caller};
 use crate::app::model::member::cluster_id;
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -49,7 +49,9 @@ pub(super) async fn select(
     }
 
     let mut all = access.entries(ctx, &[]).await?;
-    all.retain(|entry| !entry.is_partial && catalog::is_visible(who, &entry.backup));
+    all.retain(|entry| {
+        !entry.is_partial && who.may(Action::Operate, catalog::entity(&entry.backup))
+    });
     let lineage = catalog::visible_lineage(ctx, who).await?;
     Choice::new(&selector, &lineage, &cluster_id(ctx), replaced).among(all)
 }

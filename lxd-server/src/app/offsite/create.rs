@@ -8,11 +8,12 @@ use super::contents::{Contents, Item, LockedContents, View};
 use super::duties::{self, Occasion, Work};
 use super::manifest::{DATABASE, MANIFEST, Manifest};
 use super::{PROGRESS, announce, locks, report, shrinkage, unchecked, volume_of};
-use crate::access::{Action, Caller, Entity, authorize};
+use crate::access::{Action, Caller, Entity, Object, authorize};
 use crate::app::cluster;
 use crate::app::data::{backups, pause};
 use crate::app::model::member::cluster_id;
 use crate::app::model::{expand, member, projects};
+use crate::app::volumes;
 use crate::context::Context;
 use crate::db::new_id;
 use crate::db::tables::backup_records::{self, Duty, Key};
@@ -51,15 +52,17 @@ pub(super) async fn find(ctx: &Context, who: &Caller, subject: &Subject) -> Resu
         return authorize(who, Action::Administer, Entity::Server).map(|()| Item::Database);
     }
 
-    authorize(who, Action::Operate, Entity::Project(project))?;
     if *kind == Kind::Instance {
+        authorize(who, Action::ManageBackups, &Object::instance(project, name))?;
         let row = ctx.db.read(|tx| expand::find(tx, project, name)).await?.row;
         return Ok(Item::Instance(Box::new(row)));
     }
 
-    let mut all = ctx.db.read(|tx| volume_of(who, subject).find_all(tx)).await?.into_iter();
-    let row = all.find(|volume| volume.is_available_on(ctx.node.id()));
+    let mut all = ctx.db.read(|tx| volume_of(who, subject).find_all(tx)).await?;
+    who.retain_visible(&mut all, volumes::object);
+    let row = all.into_iter().find(|volume| volume.is_available_on(ctx.node.id()));
     let row = row.ok_or_else(|| Error::not_found("Storage pool volume not found"))?;
+    authorize(who, Action::ManageBackups, &volumes::object(&row))?;
     Ok(Item::Volume(Box::new(row)))
 }
 

@@ -38,7 +38,7 @@ pub use schedule::Schedules;
 
 pub use crate::app::instances::backups::lost::{Handover, hand_over, is_lost};
 
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity};
 use crate::app::model::names::instance_url;
 use crate::app::owned;
 use crate::app::volumes::{self, CUSTOM};
@@ -60,7 +60,7 @@ pub async fn owner(
 ) -> Result<Option<OtherMember>> {
     // The owner would reveal whether the object exists.
     match (subject.kind, target) {
-        _ if !who.sees(&subject.project) => Ok(None),
+        _ if !who.may(Action::View, Entity::Project(&subject.project)) => Ok(None),
         (Kind::Instance, _) => owned::instance_owner(ctx, &subject.project, &subject.name).await,
         (_, Some(target)) => lookup::by_target(ctx, target).await,
         (Kind::Volume, None) => volumes::volume_owner(ctx, volume_of(who, subject)).await,

@@ -16,7 +16,7 @@ pub use memory::{
 pub use placement::{place_instance, place_request};
 pub use reservations::Reservation;
 
-use crate::access::{Action, Caller, Entity};
+use crate::access::{Action, Caller, Object};
 use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::db::Tx;
@@ -42,9 +42,7 @@ pub async fn operation_owner(ctx: &Context, id: Uuid) -> Result<Option<OtherMemb
 /// Returns an operation of this member, unless the caller may not see it.
 pub fn visible_operation(ctx: &Context, id: Uuid, caller: &Caller) -> Option<Operation> {
     let project = ctx.operations.project(id);
-    let may_view = |project: String| caller.may(Action::View, Entity::Project(&project));
-    let is_visible = project.map_or(caller.is_admin(), may_view);
-    ctx.operations.get(id).ok().filter(|_| is_visible)
+    caller.view_of_operation(ctx.operations.get(id).ok()?, project.as_deref())
 }
 
 /// Returns the member that runs an instance, or `None` if it is this one or the instance does not exist.
@@ -69,7 +67,7 @@ pub async fn responding_owner(
 /// Returns the project and the name of the instance in a source such as `web` or `web/snap0`. An empty `project` is that
 /// of the request.
 ///
-/// Returns `None` if the caller may not see the project. This member then rejects the request, because forwarding would
+/// Returns `None` if the caller may not see the instance. This member then rejects the request, because forwarding would
 /// reveal whether the instance exists.
 pub fn source<'a>(
     place: Place<'a>,
@@ -78,7 +76,7 @@ pub fn source<'a>(
 ) -> Option<(&'a str, &'a str)> {
     let project = if project.is_empty() { place.project } else { project };
     let name = source.split('/').next().unwrap_or_default();
-    place.who.may(Action::View, Entity::Project(project)).then_some((project, name))
+    place.who.may(Action::View, &Object::instance(project, name)).then_some((project, name))
 }
 
 pub(in crate::app) async fn other_owner(

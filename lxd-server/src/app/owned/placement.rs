@@ -2,6 +2,7 @@
 
 use super::candidates::{self, Needs};
 use super::reservations::{self, Reservation, Wanted};
+use crate::access::{Action, Entity};
 use crate::app::model::policy::Policy;
 use crate::app::model::projects::Place;
 use crate::context::Context;
@@ -119,7 +120,10 @@ async fn choose(
         };
     }
     let policy = ctx.db.read(|tx| Policy::of(tx, place.who, place.project)).await?;
-    if target.is_some() && !place.who.is_admin() && !policy.allows(|rules| rules.allows_target()) {
+    if target.is_some()
+        && !place.who.may(Action::OverrideTarget, Entity::Server)
+        && !policy.allows(|rules| rules.allows_target())
+    {
         return Err(Error::forbidden("This project doesn't allow cluster member targeting"));
     }
     let group = target.and_then(|target| target.strip_prefix('@'));

@@ -6,7 +6,7 @@ use super::duties::Errors;
 use super::outlook::{Verdict, is_meant_to_fail_over};
 use super::plan::{self, IfTied, Step, seconds_since};
 use super::suspension::Leases;
-use crate::access::Caller;
+use crate::access::{Caller, Object};
 use crate::app::model::names::instance_url;
 use crate::app::model::{cache, projects};
 use crate::app::networks::floating;
@@ -34,7 +34,7 @@ pub async fn list(
     project: Option<&str>,
     name: Option<&str>,
 ) -> Result<Vec<Protection>> {
-    let is_wanted = |of: &str| project.is_none_or(|project| project == of) && who.sees(of);
+    let is_wanted = |of: &str| project.is_none_or(|project| project == of);
     let read = ctx.db.read(|tx| {
         project.map(|name| projects::id(tx, name)).transpose()?;
         let facts = Facts::read(tx, None)?;
@@ -44,11 +44,13 @@ pub async fn list(
             None => instances::list(tx, project)?,
         };
         rows.retain(|row| is_wanted(&row.project) && name.is_none_or(|name| row.name == name));
+        who.retain_visible(&mut rows, |row| Object::instance(&row.project, &row.name));
         if name.is_none() {
             let mut volumes = volumes::list(tx)?;
             volumes.retain(|volume| is_wanted(&volume.project));
+            who.retain_visible(&mut volumes, crate::app::volumes::object);
             others = facts.volumes(tx, volumes)?;
-            others.extend(facts.database().into_iter().filter(|_| who.is_admin()));
+            others.extend(facts.database().into_iter().filter(|_| who.sees_everything()));
         }
         let scopes = scope::of(tx, rows)?.into_iter();
         Ok((Vec::from_iter(scopes.map(|one| (facts.instance(&one.instance), one))), others))

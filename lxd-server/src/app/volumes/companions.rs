@@ -6,8 +6,8 @@
 use super::copy::gone;
 use super::create::{Draft, check_size};
 use super::data::{ReleaseVolume, VolumeData, pool_for, resize};
-use super::{CUSTOM, Consumer, Subject, attached, home, users};
-use crate::access::Caller;
+use super::{CUSTOM, Consumer, Subject, attached, users};
+use crate::access::{Caller, authorize_departure};
 use crate::app::data::claims::{self, User};
 use crate::app::data::moves::cancelled;
 use crate::app::data::original::Original;
@@ -80,7 +80,7 @@ pub(in crate::app) fn find(
                 "Storage volume \"{name}\" cannot move with the instance, because it is shared; detach it first"
             )));
         }
-        home(tx, who, &from.project)?;
+        authorize_departure(who, &super::object(&volume))?;
         let new = Subject { who, project: &to.project, pool, kind: CUSTOM, name };
         let project = Draft::place(tx, new, to.node)?;
         if all.iter().all(|one| one.original != volume.id) {

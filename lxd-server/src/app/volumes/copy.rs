@@ -2,6 +2,7 @@
 
 use super::create::{Draft, Origin, announce, build};
 use super::{Subject, given_or, one, task};
+use crate::access::{Action, authorize};
 use crate::app::data::original::Original;
 use crate::app::data::transfer::Purpose;
 use crate::app::model::locks::volume_lock;
@@ -65,6 +66,7 @@ pub(super) async fn find_source(
     let own = ctx.events.location();
     let found = ctx.db.read(|tx| {
         let mut found = original.find_all(tx)?;
+subject.who.retain_visible(&mut found, super::object);
         if !source.location.is_empty() {
             found.retain(|volume| volume.member == source.location);
         } else if found.iter().any(|volume| volume.member == own) {
@@ -77,7 +79,10 @@ pub(super) async fn find_source(
             ))
         })
     });
-    Ok((found.await?, snapshot))
+    let found = found.await?;
+
+    authorize(subject.who, Action::ManageBackups, &super::object(&found))?;
+    Ok((found, snapshot))
 }
 
 /// Receives a volume that moves to this member.

@@ -2,7 +2,7 @@
 
 use super::data::{ReleaseVolume, capacity, limit, quota, resize};
 use super::{Subject, copy, home, migration, pool, refresh, relocate};
-use crate::access::Caller;
+use crate::access::{Action, Caller, EntityType, Object, authorize};
 use crate::app::data::claims::{self, User};
 use crate::app::data::foreign::Foreign;
 use crate::app::data::original::Original;
@@ -140,6 +140,7 @@ impl Draft {
     pub(super) fn place(tx: &mut Tx<'_>, new: Subject<'_>, node: MemberId) -> Result<String> {
         let _: VolumeName = new.name.parse().map_err(Error::invalid)?;
         let project = home(tx, new.who, new.project)?;
+        authorize(new.who, Action::Create, &Object::all(EntityType::StorageVolume, &project))?;
         Policy::of(tx, new.who, &project)?.check_member(tx, node)?;
         let taken = new.find_all(tx)?;
         if taken.iter().any(|volume| volume.is_available_on(node)) {

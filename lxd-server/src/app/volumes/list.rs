@@ -36,10 +36,10 @@ pub async fn list(
         found.retain(|volume| {
             let project = if volume.kind == Kind::Custom { home.as_deref() } else { project };
             pool.is_none_or(|pool| pool == volume.pool)
-                && who.sees(&volume.project)
                 && of_type.is_none_or(|wanted| wanted == type_name(volume))
                 && project.is_none_or(|project| project == volume.project)
         });
+        who.retain_visible(&mut found, super::object);
         Ok((users(tx, &found)?, snapshots::of_volumes(tx, &found)?, found))
     });
     let (mut users, mut snapshots, found) = read.await?;

@@ -38,7 +38,7 @@ pub use snapshots::{
 };
 pub(in crate::app) use users::{Consumer, attach, check_attached};
 
-use crate::access::{Action, Caller, Entity, authorize};
+use crate::access::{Action, Caller, Entity, EntityType, Object, authorize};
 use crate::app::data::daemon_storage;
 use crate::app::model::policy::Policy;
 use crate::app::model::{projects, protect};
@@ -152,11 +152,24 @@ fn type_name(volume: &Volume) -> &'static str {
 
 /// Returns the project with the custom volumes of a project. A restricted client needs access to it, too.
 fn home(tx: &mut Tx<'_>, who: &Caller, project: &str) -> Result<String> {
-    let allowed = |name: &str| {
-        authorize(who, Action::Operate, Entity::Project(name)).map(|()| name.to_owned())
-    };
     // The error must not depend on whether a foreign project exists.
-    allowed(&projects::owner(tx, &allowed(project)?, VOLUMES)?.name)
+    authorize(who, Action::View, Entity::Project(project))?;
+
+    let home = projects::owner(tx, project, VOLUMES)?.name;
+    if home != project {
+        authorize(who, Action::View, &Object::all(EntityType::StorageVolume, &home))?;
+    }
+    Ok(home)
+}
+
+/// Returns the object whose permissions apply to a volume.
+pub(in crate::app) fn object(volume: &Volume) -> Object {
+    match volume.kind {
+        Kind::Custom => {
+            Object::volume(&volume.project, &volume.pool, &volume.name).at(&volume.member)
+        }
+        Kind::Container => Object::all(EntityType::StorageVolume, &volume.project),
+    }
 }
 
 /// Checks the keys that a request sets in a custom volume of a project.

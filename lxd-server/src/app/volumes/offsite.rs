@@ -4,7 +4,7 @@ use super::backups::forget_storage;
 use super::create::{Draft, Origin, announce, build};
 use super::data::{block_size, pool_for, quota};
 use super::{Subject, refresh, reload_named};
-use crate::access::Caller;
+use crate::access::{Action, Caller, authorize};
 use crate::app::data::download::Download;
 use crate::app::data::foreign::Foreign;
 use crate::app::data::replacement::{Replaced, Replacement, Supplier};
@@ -50,6 +50,7 @@ pub(in crate::app) async fn replace(
     saved: &volumes::Volume,
     files: Download,
 ) -> Result<()> {
+    authorize(who, Action::Edit, &super::object(present))?;
     check_fit(present, saved)?;
 
     let project = present.project.clone();

@@ -5,7 +5,7 @@ use super::data::{block_size, pool_for, quota, restore_size};
 use super::snapshots::announce_deletion;
 use super::users::require_stopped_users;
 use super::{Subject, reload_named, task};
-use crate::access::Caller;
+use crate::access::{Action, Caller, authorize};
 use crate::app::data::original::Original;
 use crate::app::data::replacement::{Replacement, Supplier, compare, without_data};
 use crate::app::data::transfer::Purpose;
@@ -32,7 +32,11 @@ pub(super) async fn find(
     }
     let found = ctx.db.read(|tx| subject.find_all(tx)).await?;
     let node = ctx.node.id();
-    Ok(found.into_iter().find(|volume| volume.node == node))
+    let copy = found.into_iter().find(|volume| volume.node == node);
+    if let Some(copy) = &copy {
+        authorize(subject.who, Action::Edit, &super::object(copy))?;
+    }
+    Ok(copy)
 }
 
 /// Replaces the files of a volume of this member by those of the original. It gets the snapshots that it lacks, and loses

@@ -8,6 +8,7 @@ use super::create::{Draft, announce};
 use super::data::VolumeData;
 use super::users::require_unused;
 use super::{RENAMED, Subject, given_or, reload, task};
+use crate::access::authorize_departure;
 use crate::app::data::moves::{Departure, Location, OldPlace, settle};
 use crate::app::model::links;
 use crate::app::model::locks::volume_lock;
@@ -45,6 +46,9 @@ pub async fn relocate(
     let new = Subject { pool: &pool, project: &project, name: &name, ..subject };
     let node = member.as_ref().map_or(ctx.node.id(), |member| member.id);
     let project = ctx.db.read(|tx| Draft::place(tx, new, node)).await?;
+    if project != row.project {
+        authorize_departure(subject.who, &super::object(&row))?;
+    }
     let is_renamed = member.is_none() && pool == row.pool && project == row.project;
     let Volume { description, config, is_block, is_iso, .. } = row.clone();
     let draft = Draft {

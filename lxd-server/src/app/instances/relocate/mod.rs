@@ -14,7 +14,7 @@ pub use send::MovingData;
 pub(in crate::app) use send::Relocation;
 
 use super::task;
-use crate::access::{Action, Entity, authorize};
+use crate::access::{Action, EntityType, Object, authorize, authorize_departure};
 use crate::app::data::transfer::no_live_migration;
 use crate::app::model::expand;
 use crate::app::model::names::instance_url;
@@ -110,12 +110,16 @@ pub async fn relocate(
     let new = Move::requested(ctx, &row, &request).await?;
     let devices = expand::with_pool(&devices, &devices, &new.pool).unwrap_or(devices);
     let project = new.overrides.project.clone().unwrap_or_else(|| row.project.clone());
+    if project != row.project {
+        authorize_departure(place.who, &Object::instance(&row.project, &row.name))?;
+        authorize(place.who, Action::Create, &Object::all(EntityType::Instance, &project))?;
+    }
+
     let scope = ctx.db.read(|tx| Scope::of(tx, &project)).await?;
     let mut needs =
         owned::Needs::of(row.kind, &scope, &config, &devices).with_architecture(row.architecture);
     needs.preferred = ctx.db.read_local(|tx| replicas::holders(tx, row.id)).await?;
     needs.leaves = Some(row.node);
-    authorize(place.who, Action::Operate, Entity::Project(&project))?;
     projects::check(&ctx.db, &project).await?;
 
     if target.is_some_and(|target| target.starts_with('@')) {

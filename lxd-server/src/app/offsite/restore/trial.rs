@@ -4,7 +4,7 @@ use super::Restore;
 use super::instance::{Attachment, Described, Fate, own_devices};
 use super::probe::probe;
 use super::surroundings::{self, Created, DiscardRestored};
-use crate::access::Caller;
+use crate::access::{Action, Caller, Entity, authorize};
 use crate::app::instances::backups::offsite::{self, DeleteTested};
 use crate::app::instances::state;
 use crate::app::model::projects::Place;
@@ -50,6 +50,7 @@ pub async fn test(
     target: &str,
     subject: &Subject,
 ) -> Result<Operation> {
+    authorize(who, Action::Operate, Entity::Project(&subject.project))?;
     let Item::Instance(row) = create::find(ctx, who, subject).await? else {
         return Err(Error::invalid("Only the backups of instances can be tested"));
     };

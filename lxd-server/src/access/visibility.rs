@@ -1,0 +1,165 @@
+//! The parts of lists, keys, operations and events that a caller may see.
+
+use shared_api::auth::{Entitlement, Right};
+use shared_api::config::Map;
+use shared_api::events::{Event, Kind, Lifecycle};
+use shared_api::instances::{InstanceFull, InstanceSnapshot};
+use shared_api::operations::{Class, Operation};
+use shared_api::projects::DEFAULT;
+
+use super::{Action, Caller, Entity, EntityType, Object};
+
+/// The beginnings of the keys of instances and profiles that usually hold passwords.
+const SECRET_KEYS: [&str; 6] = [
+    "cloud-init.",
+    "environment.",
+    "user.meta-data",
+    "user.network-config",
+    "user.user-data",
+    "user.vendor-data",
+];
+const HIDDEN: &str = "(hidden)";
+
+impl Caller {
+    /// Removes the items whose objects the caller may not view.
+    pub fn retain_visible<T>(&self, items: &mut Vec<T>, object: impl Fn(&T) -> Object) {
+        if !self.sees_everything() {
+            items.retain(|item| self.may(Action::Inspect, &object(item)));
+        }
+    }
+
+    /// Removes the URLs of objects that the caller may not view.
+    pub fn retain_urls(&self, urls: &mut Vec<String>) {
+        self.retain_visible(urls, |url| Object::containing(url));
+    }
+
+    /// Replaces the secrets in the keys of an instance or profile, unless the caller may read them.
+    pub fn hide_secrets<const N: usize>(&self, object: &Object, configs: [&mut Map; N]) {
+        // A joining server compares its profiles with those of the cluster.
+        if self.may(Action::ViewSecrets, object) || self.may(Action::Join, Entity::Server) {
+            return;
+        }
+
+        for (key, value) in configs.into_iter().flatten() {
+            if SECRET_KEYS.iter().any(|start| key.starts_with(start)) {
+                HIDDEN.clone_into(value);
+            }
+        }
+    }
+
+    /// Applies [`Self::hide_secrets`] to an instance and its snapshots.
+    pub fn hide_in_instance(&self, InstanceFull { instance, snapshots, .. }: &mut InstanceFull) {
+        let object = Object::instance(&instance.project, &instance.name);
+        self.hide_secrets(&object, [&mut instance.config, &mut instance.expanded_config]);
+        snapshots.iter_mut().flatten().for_each(|one| self.hide_in_snapshot(&object, one));
+    }
+
+    /// Applies [`Self::hide_secrets`] to a snapshot of an instance.
+    pub fn hide_in_snapshot(&self, instance: &Object, snapshot: &mut InstanceSnapshot) {
+        self.hide_secrets(instance, [&mut snapshot.config, &mut snapshot.expanded_config]);
+    }
+
+    /// Returns whether the caller has all rights of an entitlement on an object, by whichever permissions.
+    pub fn has(&self, entitlement: &Entitlement, object: &Object) -> bool {
+        let project =
+            if object.kind == EntityType::Project { &object.name } else { &object.project };
+        let has_right = |&Right { kind, action }: &Right| match kind == object.kind {
+            true => self.may(action, object),
+            false => self.may(action, &Object::all(kind, project)),
+        };
+
+        match (object.kind, entitlement.name.as_str()) {
+            (EntityType::Project, Entitlement::OPERATOR) => self.may(Action::Operate, object),
+            _ if entitlement.rights.is_empty() => self.is_admin(),
+            _ => entitlement.rights.iter().all(has_right),
+        }
+    }
+
+    /// Returns whether the caller has started an operation.
+    pub fn has_started(&self, operation: &Operation) -> bool {
+        let own = self.requestor();
+        operation.requestor.as_ref().is_some_and(|sender| {
+            sender.protocol == own.protocol && sender.username == own.username
+        })
+    }
+
+    /// Returns an operation of a project or of the server as the caller may see it, if at all.
+    pub fn view_of_operation(
+        &self,
+        mut operation: Operation,
+        project: Option<&str>,
+    ) -> Option<Operation> {
+        // Members collect operations for their clients, and filter them.
+        if self.has_started(&operation) || self.may(Action::Coordinate, Entity::Server) {
+            return Some(operation);
+        }
+        if operation.class == Class::Token {
+            return self.is_admin().then_some(operation);
+        }
+
+        let container = project.map_or(Entity::Server, Entity::Project);
+        if let Some(metadata) = &mut operation.metadata {
+            if !self.may(Action::Operate, container) {
+                metadata
+                    .retain(|key, _| !["command", "environment", "fds"].contains(&key.as_str()));
+            } else if operation.requestor.is_some() {
+                // Earlier releases name no requestor, who may then be the caller.
+                metadata.remove("fds");
+            }
+        }
+        self.may(Action::ViewOperations, container).then_some(operation)
+    }
+
+    /// Returns whether the caller may learn about the changes of an object.
+    pub fn sees_changes_of(&self, object: &Object) -> bool {
+        let container = match object.kind {
+            EntityType::Server | EntityType::StoragePool => {
+                return self.may(Action::ViewEvents, Entity::Server);
+            }
+            kind if kind.is_in_project() => Entity::Project(&object.project),
+            _ => Entity::Server,
+        };
+        self.may(Action::ViewEvents, container) || self.may(Action::View, object)
+    }
+
+    /// Returns an event as the caller may see it, if at all.
+    pub fn view_of_event(&self, mut event: Event) -> Option<Event> {
+        let project = Some(event.project.as_str()).filter(|name| !name.is_empty());
+        let has_sockets = !event.metadata["metadata"]["fds"].is_null();
+
+        let metadata = match event.kind {
+            _ if self.is_admin() && !has_sockets => return Some(event),
+            Kind::Operation => {
+                let operation = serde_json::from_value(event.metadata.take()).ok()?;
+                serde_json::to_value(self.view_of_operation(operation, project)?)
+            }
+            Kind::Lifecycle => {
+                let change = serde_json::from_value(event.metadata.take()).ok()?;
+                serde_json::to_value(self.view_of_change(change, project?)?)
+            }
+            Kind::Logging => return None,
+        };
+        Some(Event { metadata: metadata.ok()?, ..event })
+    }
+
+    fn view_of_change(&self, mut change: Lifecycle, project: &str) -> Option<Lifecycle> {
+        let mut object = Object::containing(&change.source);
+        if object.kind.is_in_project() {
+            project.clone_into(&mut object.project);
+        }
+
+        // The changes of the server are published in the default project, whose operators have always received them.
+        let is_about_access = change.source.starts_with("/1.0/auth/");
+        if self.may(Action::Operate, Entity::Project(project)) && !is_about_access {
+            return Some(change);
+        }
+
+        // The context can contain commands and the paths of files.
+        if let Some(context) = &mut change.context {
+            context.retain(|key, _| key == "old_name");
+        }
+        let is_followed =
+            project != DEFAULT && self.may(Action::ViewEvents, Entity::Project(project));
+        (is_followed || self.sees_changes_of(&object)).then_some(change)
+    }
+}

@@ -1,0 +1,115 @@
+//! `/1.0/images/aliases`.
+
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use shared_api::images::{
+    ImageAliasesEntry, ImageAliasesEntryPost, ImageAliasesEntryPut, ImageAliasesPost,
+};
+use shared_api::paths;
+
+use super::existing_project;
+use crate::access::{Action, Caller, EntityType, Object};
+use crate::app::images;
+use crate::app::model::projects;
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::http::etag::ETag;
+use crate::http::extract::{Body, Path, Query};
+use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::routing::{self, Router, Scope, get, post, put};
+
+/// Returns the routes of this module.
+pub(super) fn routes() -> Router {
+    let change_alias = put(put_alias).post(rename_alias);
+    Router::new(Scope::Project)
+        .hosted()
+        .route(paths::IMAGE_ALIASES, get(list_aliases).needs(Action::View).filtered())
+        .route(paths::IMAGE_ALIASES, post(create_alias).needs(Action::Create))
+        .route(paths::IMAGE_ALIAS, get(show_alias).needs(Action::Discover))
+        .route(paths::IMAGE_ALIAS, change_alias.needs(Action::Edit))
+        .route(paths::IMAGE_ALIAS, routing::delete(delete_alias).needs(Action::Delete))
+}
+
+async fn list_aliases(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
+    let project = query.project();
+    let mut all = images::list_aliases(&ctx.db, project).await?;
+    who.retain_visible(&mut all, |one| Object::new(EntityType::ImageAlias, project, &one.name));
+    if query.recursive() {
+        return Ok(Sync(all).into_response());
+    }
+    let urls = all.iter().map(|alias| alias_url(&alias.name, project));
+    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+}
+
+async fn create_alias(
+    who: Caller,
+    State(ctx): State<Context>,
+    query: Query,
+    Body(request): Body<ImageAliasesPost>,
+) -> Result<Created> {
+    let project = query.project();
+    images::create_alias(&ctx.db, project, &request).await?;
+    let location = alias_url(&request.name, project);
+    ctx.events.lifecycle_in(project, "image-alias-created", &location, &who, None);
+    Ok(Created { location })
+}
+
+async fn show_alias(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+) -> Result<Tagged<ImageAliasesEntry>> {
+    let project = existing_project(&ctx, &who, &query).await?;
+    let alias = images::get_alias(&ctx.db, project, &name).await?;
+    if !who.may(Action::View, &Object::new(EntityType::ImageAlias, project, &name)) {
+        let image = images::get(&ctx.db, project, &alias.target, true).await;
+        image.map_err(|_| Error::not_found("Image alias not found"))?;
+    }
+    let tag = ETag::of(&(&alias.description, &alias.target));
+    Ok(Tagged(alias, tag))
+}
+
+async fn put_alias(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    Body(request): Body<ImageAliasesEntryPut>,
+) -> Result<Empty> {
+    let project = query.project();
+    images::update_alias(&ctx.db, project, &name, &request).await?;
+    ctx.events.lifecycle_in(project, "image-alias-updated", alias_url(&name, project), &who, None);
+    Ok(Empty)
+}
+
+async fn rename_alias(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+    Body(request): Body<ImageAliasesEntryPost>,
+) -> Result<Created> {
+    let project = query.project();
+    images::rename_alias(&ctx.db, project, &name, &request.name).await?;
+    let location = alias_url(&request.name, project);
+    let old = [("old_name".to_owned(), name.into())].into_iter().collect();
+    ctx.events.lifecycle_in(project, "image-alias-renamed", &location, &who, Some(old));
+    Ok(Created { location })
+}
+
+async fn delete_alias(
+    who: Caller,
+    State(ctx): State<Context>,
+    Path(name): Path<String>,
+    query: Query,
+) -> Result<Empty> {
+    let project = query.project();
+    images::delete_alias(&ctx.db, project, &name).await?;
+    ctx.events.lifecycle_in(project, "image-alias-deleted", alias_url(&name, project), &who, None);
+    Ok(Empty)
+}
+
+fn alias_url(name: &str, project: &str) -> String {
+    projects::url(paths::image_alias(name), project)
+}
