@@ -13,7 +13,7 @@ use crate::app::networks::{self, Networks};
 use crate::app::notifications::Notifier;
 use crate::app::pools::{self, Pools};
 use crate::app::{actions, everywhere, images, instances, offsite, owned, volumes, warnings};
-use crate::app::{auth, environment, protection, replicas};
+use crate::app::{auth, domain_certificate, environment, protection, replicas};
 use crate::args::{self, Global, Witness};
 use crate::commands;
 use crate::context::{Context, Parts};
@@ -177,6 +177,8 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Serving, "replica-recovery", |_| cluster::ReplicaRecovery::default());
     all.add(ctx, Serving, "removal", |_| cluster::RemovalWatch::default());
     all.add(ctx, Serving, "cluster-certificate", cluster::CertificateSwitch::new);
+    all.add(ctx, Serving, "domain-certificate", domain_certificate::Presentation::new);
+    all.add(ctx, Ready, "acme-orders", domain_certificate::Orders::new);
     all.add(ctx, Serving, "key-rotation", cluster::KeyRotation::new);
     all.add(ctx, Serving, "cluster-log", |_| cluster::ChangeLog::default());
     all.add(ctx, Serving, "history", |_| cluster::history::Recorder);

@@ -1,6 +1,7 @@
 //! The LXD daemon: HTTP API, cluster membership and database, and the storage and networks of its host.
 
 pub mod access;
+pub mod acme;
 pub mod api;
 pub mod app;
 pub mod args;

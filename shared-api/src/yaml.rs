@@ -19,7 +19,8 @@ const LISTS: [&str; 4] = ["backups", "locations", "snapshots", "used_by"];
 const MAPS: [&str; 2] = ["disk", "network"];
 
 /// Fields whose text is a time, which has no quotes in YAML.
-const TIMES: [&str; 5] = ["created_at", "expires_at", "last_used_at", "updated_at", "uploaded_at"];
+const TIMES: [&str; 6] =
+    ["created_at", "expires_at", "last_used_at", "next_order_at", "updated_at", "uploaded_at"];
 
 /// Serialises a value as YAML.
 pub fn to_string<T: Serialize>(value: &T) -> String {

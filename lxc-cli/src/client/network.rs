@@ -8,6 +8,7 @@ use reqwest::Response;
 use reqwest::redirect::Policy;
 use rustls::ClientConfig;
 use shared_api::address::Address;
+use shared_api::domain_certificate::pinned_protocols;
 use shared_api::download::Proxies;
 
 use super::connection_errors::{ConnectionLost, Unreachable};
@@ -43,6 +44,10 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn new(tls: &ClientConfig, proxies: &Proxies) -> anyhow::Result<Self> {
+        // The domain certificate of a server changes with each renewal, so it cannot be pinned.
+        let mut tls = tls.clone();
+        tls.alpn_protocols = pinned_protocols();
+
         let client = |connect_max, stall_max, proxies: &Proxies| {
             let client = reqwest::Client::builder()
                 .tls_backend_preconfigured(tls.clone())

@@ -8,6 +8,7 @@ pub mod gzip;
 pub mod image;
 pub mod instance;
 pub mod kernel;
+pub mod lego;
 pub mod lxd_directory;
 pub mod movable_directory;
 pub mod network;

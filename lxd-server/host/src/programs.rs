@@ -47,7 +47,7 @@ pub struct Program {
     name: OsString,
     args: Vec<OsString>,
     /// Variables that are added to the environment. They are not part of errors.
-    env: Vec<(&'static str, String)>,
+    env: Vec<(String, String)>,
     /// The beginnings of the names of variables that it does not inherit.
     foreign: &'static [&'static str],
     isolation: Option<Box<Isolation>>,
@@ -116,8 +116,8 @@ impl Program {
 
     /// Adds an environment variable, which other users of the host cannot read.
     #[must_use]
-    pub fn env(mut self, name: &'static str, value: String) -> Self {
-        self.env.push((name, value));
+    pub fn env(mut self, name: &str, value: String) -> Self {
+        self.env.push((name.to_owned(), value));
         self
     }
 

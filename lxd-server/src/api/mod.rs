@@ -3,6 +3,7 @@
 mod auth;
 mod certificates;
 mod cluster;
+mod domain_certificate;
 mod events;
 mod guest;
 mod images;

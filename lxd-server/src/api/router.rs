@@ -12,10 +12,10 @@ use shared_api::instances::InstanceKind;
 use shared_api::paths;
 
 use super::{
-    auth, certificates, cluster, events, images, instances, internal, load_balancers, metadata,
-    metrics, network_acls, network_forwards, network_peers, networks, notifications, offsite,
-    operations, placement_groups, policies, profiles, projects, protection, resources, server,
-    storage_pools, storage_volumes, warnings, zones,
+    auth, certificates, cluster, domain_certificate, events, images, instances, internal,
+    load_balancers, metadata, metrics, network_acls, network_forwards, network_peers, networks,
+    notifications, offsite, operations, placement_groups, policies, profiles, projects, protection,
+    resources, server, storage_pools, storage_volumes, warnings, zones,
 };
 use crate::context::Context;
 use crate::error::Error;
@@ -80,6 +80,7 @@ pub(super) fn declarations() -> routing::Router {
         .merge(auth::routes())
         .merge(certificates::routes())
         .merge(cluster::routes())
+        .merge(domain_certificate::routes())
         .merge(events::routes())
         .merge(images::routes())
         .merge(instances::routes())

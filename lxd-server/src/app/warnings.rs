@@ -10,7 +10,7 @@ mod sizes;
 
 pub use obstacles::obstacles;
 
-use super::cluster;
+use super::{cluster, domain_certificate};
 use crate::app::model::member;
 use crate::app::model::problems;
 use crate::app::model::problems::unavailable;
@@ -44,6 +44,7 @@ const LEADER: &[&str] = &[
     health::OFFLINE,
     notification_targets::FAILING,
     NO_FILES,
+    domain_certificate::WARNING,
     fixed_addresses::WITHOUT_DHCP,
     ignored_keys::IGNORED_KEYS,
     placement::MISSING,
@@ -191,6 +192,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
     all.extend(Box::pin(super::instances::unknown_data(ctx)).await);
     if ctx.db.status().leads() {
         all.extend(expiring_certificate(ctx));
+        all.extend(domain_certificate::condition(ctx).await);
         all.extend(offline_members(ctx).await);
         all.extend(notification_targets::conditions(ctx).await);
         all.extend(images_without_files(ctx).await);

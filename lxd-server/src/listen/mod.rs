@@ -2,6 +2,7 @@
 //! task from its first byte, so stalled clients do not block others.
 
 mod capacity;
+mod challenge;
 mod connection;
 mod tls;
 mod unix;
@@ -23,6 +24,7 @@ use tokio_util::task::TaskTracker;
 
 pub(crate) use capacity::Admission;
 pub use capacity::network;
+pub use challenge::ChallengePort;
 pub use unix::{bind as bind_unix, bind_guests};
 
 use capacity::Capacity;

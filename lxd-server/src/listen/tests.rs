@@ -47,7 +47,7 @@ struct Server {
 fn server() -> Server {
     let key_pair = KeyPair::generate("n1", &[]).unwrap();
     let public = tls::public_server(&key_pair).unwrap();
-    let (acceptors, settings) = watch::channel(Acceptors { public, replica: None });
+    let (acceptors, settings) = watch::channel(Acceptors { public, replica: None, domain: None });
     let show = |Extension(peer): Extension<Peer>| async move {
         match peer {
             Peer::Unix { uid } => format!("uid {uid}"),
@@ -203,7 +203,7 @@ async fn the_certificate_is_replaced_without_rebinding() {
     let address = server.listen().await;
     let other = KeyPair::generate("cluster", &[]).unwrap();
     let public = tls::public_server(&other).unwrap();
-    server.acceptors.send_replace(Acceptors { public, replica: None });
+    server.acceptors.send_replace(Acceptors { public, replica: None, domain: None });
     assert!(open(address, server.client(), "lxd").await.is_err());
     let client = tls::pinned_client(&other.fingerprint, &server.key_pair).unwrap();
     assert!(open(address, client, "lxd").await.is_ok());

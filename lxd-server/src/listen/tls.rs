@@ -1,4 +1,4 @@
-//! The TLS port. ALPN distinguishes HTTP from connections between replicas.
+//! The TLS port. ALPN distinguishes HTTP from connections between replicas, and SNI selects the certificate.
 
 use std::collections::VecDeque;
 use std::io;
@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::server::{Acceptor, ClientHello};
+use shared_api::domain_certificate::PINNED_PROTOCOL;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -168,17 +169,26 @@ async fn handshake(stream: TcpStream, port: &Port) -> io::Result<Established> {
     // Keeps lost packets from stalling the handshake of a replica. The kind of connection is not known yet.
     rustix::net::sockopt::set_tcp_thin_linear_timeouts(&stream, true)?;
     let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
-    let replica = is_for_replica(&hello.client_hello());
+    let replica = offers(&hello.client_hello(), REPLICA_PROTOCOL);
     let acceptors = port.services.acceptors.borrow().clone();
     if replica {
         let settings = acceptors.replica.ok_or_else(|| io::Error::other("not in a cluster"))?;
         return Ok(Established::Replica(Box::new(hello.into_stream(settings).await?)));
     }
-    Ok(Established::Http(Box::new(hello.into_stream(acceptors.public).await?)))
+
+    let domain =
+        acceptors.domain.filter(|domain| is_for_domain(&hello.client_hello(), &domain.name));
+    let settings = domain.map_or(acceptors.public, |domain| domain.settings);
+    Ok(Established::Http(Box::new(hello.into_stream(settings).await?)))
 }
 
-fn is_for_replica(hello: &ClientHello<'_>) -> bool {
-    hello.alpn().is_some_and(|mut protocols| protocols.any(|name| name == REPLICA_PROTOCOL))
+fn is_for_domain(hello: &ClientHello<'_>, domain: &str) -> bool {
+    let is_named = hello.server_name().is_some_and(|name| name.eq_ignore_ascii_case(domain));
+    is_named && !offers(hello, PINNED_PROTOCOL)
+}
+
+fn offers(hello: &ClientHello<'_>, protocol: &[u8]) -> bool {
+    hello.alpn().is_some_and(|mut protocols| protocols.any(|name| name == protocol))
 }
 
 fn timeout_millis() -> u32 {

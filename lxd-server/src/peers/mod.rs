@@ -56,7 +56,7 @@ impl Node {
         let public = tls::public_server(&tls.public())?;
         let serving = replica.cluster.is_some().then(|| replica.clone());
         let acceptor = serving.as_ref().map(|replica| replica.keys().acceptor.clone());
-        let acceptors = watch::Sender::new(Acceptors { public, replica: acceptor });
+        let acceptors = watch::Sender::new(Acceptors { public, replica: acceptor, domain: None });
         Ok(Arc::new(Self {
             current: RwLock::new(replica),
             serving: RwLock::new(serving),
@@ -109,6 +109,11 @@ impl Node {
     /// Replaces the certificate of the API port, starting with the next handshake.
     pub fn set_public(&self, public: Arc<rustls::ServerConfig>) {
         self.acceptors.send_modify(|acceptors| acceptors.public = public);
+    }
+
+    /// Replaces or removes the domain certificate, starting with the next handshake.
+    pub fn set_domain(&self, domain: Option<tls::DomainAcceptor>) {
+        self.acceptors.send_modify(|acceptors| acceptors.domain = domain);
     }
 }
 

@@ -53,8 +53,7 @@ impl Remote {
     /// Returns the certificate that the server at `address` presents, without verifying it.
     pub async fn certificate_at(address: &str) -> Result<Vec<u8>> {
         let client = reqwest::Client::builder()
-            .tls_danger_accept_invalid_certs(true)
-            .tls_certs_only([])
+            .tls_backend_preconfigured(tls::unverified_client()?)
             .tls_info(true)
             .connect_timeout(limits::JOIN_CONNECT_TIMEOUT)
             .timeout(limits::JOIN_CONNECT_TIMEOUT)

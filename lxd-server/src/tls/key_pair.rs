@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use std::fmt;
 use std::path::Path;
 use std::time::Duration;
-use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 /// The lifetime of new certificates: ten years, as in LXD.
 const LIFETIME: Duration = Duration::from_secs(3652 * 24 * 60 * 60);
@@ -111,6 +111,15 @@ impl KeyPair {
     pub fn expires_at(&self) -> Option<Timestamp> {
         let (_, parsed) = X509Certificate::from_der(&self.der).ok()?;
         Timestamp::from_second(parsed.validity().not_after.timestamp()).ok()
+    }
+
+    /// Returns whether the certificate lists exactly this DNS name.
+    pub fn has_name(&self, name: &str) -> bool {
+        let Ok((_, parsed)) = X509Certificate::from_der(&self.der) else { return false };
+        let Ok(Some(names)) = parsed.subject_alternative_name() else { return false };
+
+        let mut names = names.value.general_names.iter();
+        names.any(|own| matches!(own, GeneralName::DNSName(own) if own.eq_ignore_ascii_case(name)))
     }
 
     pub(super) fn private_key(&self) -> PrivateKeyDer<'static> {

@@ -3,6 +3,7 @@
 //! TLS accepts any client certificate. Clients are authenticated by its fingerprint in `http/authentication.rs`.
 
 mod authority;
+mod chain;
 mod key_pair;
 mod port;
 mod replica_keys;
@@ -10,12 +11,13 @@ mod settings;
 mod verify;
 
 pub use authority::{Authority, Membership, member_key};
+pub use chain::Chain;
 pub use key_pair::{KeyPair, fingerprint};
-pub use port::{Acceptors, ReplicaHandler};
+pub use port::{Acceptors, DomainAcceptor, ReplicaHandler};
 pub use replica_keys::{ReplicaKeys, RotationStep};
 pub use settings::{
-    REPLICA_PROTOCOL, pinned_anonymous_client, pinned_client, public_server, replica_client,
-    replica_server,
+    REPLICA_PROTOCOL, domain_server, pinned_anonymous_client, pinned_client, public_server,
+    replica_client, replica_server, unverified_client,
 };
 
 use crate::error::{ErrorContext, Result};

@@ -15,6 +15,15 @@ pub struct Acceptors {
     pub public: Arc<ServerConfig>,
     /// Settings for streams between replicas, which ALPN selects. `None` on a standalone server.
     pub replica: Option<Arc<ServerConfig>>,
+    pub domain: Option<DomainAcceptor>,
+}
+
+/// The settings for HTTP with the domain certificate.
+#[derive(Clone)]
+pub struct DomainAcceptor {
+    /// The server name (SNI) that selects them.
+    pub name: String,
+    pub settings: Arc<ServerConfig>,
 }
 
 /// A handler of the streams that replicas of other members open.

@@ -104,7 +104,8 @@ impl AnyClient {
 /// A verifier that accepts only the server certificate with this fingerprint, regardless of its names.
 #[derive(Debug)]
 pub(super) struct Pinned {
-    pub(super) fingerprint: String,
+    /// `None` accepts any certificate.
+    pub(super) fingerprint: Option<String>,
     pub(super) provider: Arc<CryptoProvider>,
 }
 
@@ -117,7 +118,8 @@ impl ServerCertVerifier for Pinned {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if super::fingerprint(certificate) == self.fingerprint {
+        if self.fingerprint.as_ref().is_none_or(|pinned| *pinned == super::fingerprint(certificate))
+        {
             return Ok(ServerCertVerified::assertion());
         }
         Err(rustls::CertificateError::ApplicationVerificationFailure.into())

@@ -2,6 +2,7 @@
 //! are valid for each kind of object.
 
 pub mod acl;
+pub mod acme;
 mod check;
 pub mod device;
 pub mod effect;

@@ -3,9 +3,9 @@
 pub use super::keys::Scope;
 
 use super::check::{any, ensure, expiry, interface, parse_bool, seconds, uint32};
-use super::keys::Type::{Boolean, Integer, Size, Text};
+use super::keys::Type::{Boolean, Integer, OneOf, Size, Text};
 use super::keys::{Key, Suggestion, key, row};
-use super::{Map, oidc, ovn, setting};
+use super::{Map, acme, oidc, ovn, setting};
 use crate::address::Address;
 use crate::architecture::Architecture;
 
@@ -50,6 +50,30 @@ const OVN_SOCKET: &str = "unix:/var/run/ovn/ovnnb_db.sock";
 
 /// The keys of the server.
 pub const KEYS: &[Key] = &[
+    key(acme::AGREE_TOS, Boolean, "false", "Whether to accept the authority's terms and to order"),
+    key(acme::CA_URL, Text(acme::ca_url), acme::LETS_ENCRYPT, "Directory of the ACME authority"),
+    key(acme::CHALLENGE, OneOf(acme::CHALLENGES), "HTTP-01", "Proof of control over the domain"),
+    key(acme::DOMAIN, Text(acme::domain), "", "DNS name of the domain certificate"),
+    key(acme::EMAIL, Text(acme::email), "", "Contact for the ACME authority"),
+    key(
+        acme::HTTP_PORT,
+        Text(|value| acme::http_address(value).map(drop)),
+        ":80",
+        "Port of each member during an order with HTTP-01",
+    ),
+    key(acme::PROVIDER, Text(acme::provider), "", "DNS provider of lego, for DNS-01"),
+    key(
+        acme::PROVIDER_ENVIRONMENT,
+        Text(|value| acme::variables(value).map(drop)),
+        "",
+        "Lines of NAME=VALUE for the DNS provider (never shown)",
+    ),
+    key(
+        acme::PROVIDER_RESOLVERS,
+        Text(|value| acme::resolvers(value).map(drop)),
+        "",
+        "DNS servers with which lego checks its record",
+    ),
     key("backups.compression_algorithm", Text(compression), "gzip", "Compression of backups"),
     row(
         setting::server::CLUSTER_FAILOVER_TIME,
@@ -255,7 +279,6 @@ mod tests {
                 "unknown key; did you mean \"cluster.offline_threshold\"?",
             ),
             ("user", "x", "unknown key"),
-            ("acme.domain", "x", "unknown key"),
             ("images.auto_update_interval", "abc", "invalid integer"),
             ("images.auto_update_interval", "99999999999999999999", "invalid integer"),
             ("images.auto_update_cached", "maybe", "invalid boolean"),

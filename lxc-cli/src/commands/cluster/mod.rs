@@ -4,6 +4,7 @@ mod add;
 mod backup;
 mod disable;
 mod doctor;
+mod domain_certificate;
 mod edit;
 mod enable;
 mod evacuate;
@@ -56,6 +57,7 @@ enum Verb {
     Backup(backup::Arguments),
     Disable(disable::Arguments),
     Doctor(doctor::Arguments),
+    DomainCertificate(domain_certificate::Group),
     Edit(edit::Arguments),
     Enable(enable::Arguments),
     Evacuate(evacuate::Arguments),
@@ -90,6 +92,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
         Verb::Backup(arguments) => backup::run(ctx, arguments).await,
         Verb::Disable(arguments) => disable::run(ctx, arguments).await,
         Verb::Doctor(arguments) => doctor::run(ctx, arguments).await,
+        Verb::DomainCertificate(group) => domain_certificate::run(ctx, group).await,
         Verb::Edit(arguments) => edit::run(ctx, arguments).await,
         Verb::Enable(arguments) => enable::run(ctx, arguments).await,
         Verb::Evacuate(arguments) => evacuate::run(ctx, arguments).await,

@@ -231,7 +231,7 @@ pub(super) async fn complete(mut file: File, path: &Path) -> Result<(), Error> {
     file.sync_all().await.map_err(Error::file("write", path))
 }
 
-pub(crate) fn parse_proxies(proxies: &Proxies) -> Result<Vec<Proxy>, Error> {
+pub fn parse_proxies(proxies: &Proxies) -> Result<Vec<Proxy>, Error> {
     let mut parsed = Vec::new();
     for (scheme, text) in [("http", &proxies.http), ("https", &proxies.https)] {
         let Some(text) = text else { continue };
@@ -261,7 +261,7 @@ pub(super) fn malformed(url: &str, reason: &str) -> Error {
 }
 
 /// Returns the text of the innermost cause, which is the most specific one.
-pub(crate) fn root_cause(error: &reqwest::Error) -> String {
+pub fn root_cause(error: &reqwest::Error) -> String {
     let mut cause: &dyn StdError = error;
     while let Some(inner) = cause.source() {
         cause = inner;

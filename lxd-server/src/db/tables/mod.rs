@@ -14,6 +14,7 @@ pub mod cluster_certificate;
 pub mod config;
 pub mod deletions;
 pub(super) mod devices;
+pub mod domain_certificate;
 pub mod entities;
 pub mod evacuations;
 pub mod failovers;

@@ -17,7 +17,7 @@ struct Step {
 /// The probe of the step for virtual machines.
 const MACHINES: &str = "INSERT INTO images (type) SELECT 0 WHERE 0";
 
-const STEPS: [Step; 7] = [
+const STEPS: [Step; 8] = [
     Step {
         keys: &["replicas.", HEALING_THRESHOLD, REPLICAS_BANDWIDTH],
         probe: "INSERT INTO fences (node_id, number) SELECT 0, 0 WHERE 0",
@@ -39,6 +39,7 @@ const STEPS: [Step; 7] = [
     Step { keys: &[placement::GROUP], probe: "INSERT INTO placement_groups (id) SELECT 0 WHERE 0" },
     Step { keys: &["boot.mode", "security.csm"], probe: MACHINES },
     Step { keys: &["oidc."], probe: "INSERT INTO identities (id) SELECT 0 WHERE 0" },
+    Step { keys: &["acme."], probe: "INSERT INTO acme_order (one) SELECT 0 WHERE 0" },
 ];
 
 /// Returns an error if a configuration has keys that not all members know yet. The others would reject every later change
@@ -85,6 +86,7 @@ mod tests {
         let new = testing::database().await;
         let keys = |key: &str, value: &str| Map::from([(key.to_owned(), value.to_owned())]);
         for key in [
+            "acme.domain",
             "boot.autorestart",
             "oidc.issuer",
             "replicas.count",

@@ -4,6 +4,7 @@
 use super::accept;
 use crate::access::Caller;
 use crate::app::cluster::this_server::{MEMBERSHIP, replica};
+use crate::app::domain_certificate;
 use crate::app::model::{member, schema};
 use crate::context::Context;
 use crate::db::tables::{client_tokens, cluster_certificate, tokens};
@@ -37,9 +38,10 @@ pub async fn replace_certificate(
     schema::require_step(&ctx.db, schema::CERTIFICATE)?;
     let certificate = &request.cluster_certificate;
     let key = &request.cluster_certificate_key;
-    check(certificate, key)?;
+    let key_pair = check(certificate, key)?;
 
     let write = ctx.db.write("replace certificate", |tx| {
+        domain_certificate::check_cluster_certificate(tx, &key_pair)?;
         cluster_certificate::set(tx, certificate, key)?;
         void_tokens(tx)
     });
@@ -63,7 +65,7 @@ pub async fn replace_certificate(
     Ok(void)
 }
 
-fn check(certificate: &str, key: &str) -> Result<()> {
+fn check(certificate: &str, key: &str) -> Result<KeyPair> {
     let invalid = |what: &str| {
         Error::invalid(format_args!("The cluster certificate cannot be replaced: {what}"))
     };
@@ -72,7 +74,7 @@ fn check(certificate: &str, key: &str) -> Result<()> {
     // rustls rejects a key that does not match the certificate.
     tls::public_server(&key_pair)
         .map_err(|_| invalid("the key does not belong to the certificate"))?;
-    Ok(())
+    Ok(key_pair)
 }
 
 /// Deletes all unused tokens and cancels all joins.

@@ -16,7 +16,7 @@ use crate::access::Caller;
 use crate::app::cluster::shared;
 use crate::app::data::daemon_storage;
 use crate::app::model::member;
-use crate::app::{cluster, images};
+use crate::app::{cluster, domain_certificate, images};
 use crate::context::Context;
 use crate::db::tables::{auth_tokens, config, members};
 use crate::error::{Error, Result};
@@ -219,6 +219,9 @@ async fn store(
     omitted: OmittedKeys,
     keeps_password: bool,
 ) -> Result<()> {
+    let certificate = ctx.tls.public();
+    let local = ctx.local.config().await?;
+
     let write = ctx.db.finish_request(Ok(()), |tx| {
         let now = config::all(tx)?;
         let mut changes = requested.clone();
@@ -231,7 +234,8 @@ async fn store(
         if changes.contains_key(oidc::ISSUER) {
             auth_tokens::delete_of_provider(tx)?;
         }
-        config::set(tx, &changes)
+        config::set(tx, &changes)?;
+        domain_certificate::follow_keys(tx, &changes, &certificate, &local)
     });
     write.await
 }

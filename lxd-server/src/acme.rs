@@ -1,0 +1,160 @@
+//! Requests to a certificate authority with ACME (RFC 8555), for orders with the challenge HTTP-01.
+
+use crate::error::{Error, ErrorContext, Result};
+use crate::tls::Chain;
+use futures::future::BoxFuture;
+use host::image::download::{parse_proxies, root_cause};
+use http_body_util::Limited;
+use instant_acme::{
+    Account, AuthorizationHandle, AuthorizationStatus, BodyWrapper, BytesResponse, ChallengeType,
+    HttpClient, Identifier, Key, NewOrder, OrderStatus, RetryPolicy,
+};
+use reqwest::{Body, Client, ClientBuilder};
+use rustls::pki_types::PrivatePkcs8KeyDer;
+use shared_api::download::Proxies;
+use std::time::Duration;
+use tokio_util::bytes::Bytes;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// The pauses and the time limit while the authority validates or signs.
+const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_secs(180));
+
+/// An account at an authority, whose terms the operator has accepted.
+pub struct Customer<'a> {
+    pub ca_url: &'a str,
+    /// The contact, or empty.
+    pub email: &'a str,
+    /// A key from [`new_account_key`].
+    pub key: Vec<u8>,
+    pub proxies: Proxies,
+}
+
+/// An order for one name.
+pub struct Order(instant_acme::Order);
+
+/// Creates the private key of an account.
+pub fn new_account_key() -> Result<Vec<u8>> {
+    let (_, key) = Key::generate_pkcs8().context("create the key of an ACME account")?;
+    Ok(key.secret_pkcs8_der().to_vec())
+}
+
+/// Returns whether an answer belongs to the challenge with this token.
+pub fn is_answer(answer: &str, token: &str) -> bool {
+    answer.split_once('.').is_some_and(|(own, _)| own == token)
+}
+
+impl Customer<'_> {
+    /// Places an order. The authority finds the account by its key, or creates it.
+    pub async fn order(self, domain: &str) -> Result<Order> {
+        let der = PrivatePkcs8KeyDer::from(self.key);
+        let key =
+            Key::from_pkcs8_der(der.clone_key()).context("read the key of the ACME account")?;
+
+        let builder = Account::builder_with_http(Box::new(Http::new(&self.proxies)?));
+        let created = builder.create_from_key((key, der.into()), self.ca_url.to_owned()).await;
+        let (account, _) = created.map_err(|error| failure(error).prefix(self.ca_url))?;
+        if !self.email.is_empty() {
+            let contact = format!("mailto:{}", self.email);
+            account.update_contacts(&[&contact]).await.map_err(failure)?;
+        }
+
+        let names = [Identifier::Dns(domain.to_owned())];
+        account.new_order(&NewOrder::new(&names)).await.map(Order).map_err(failure)
+    }
+}
+
+impl Order {
+    /// Returns the text that the authority will fetch, or `None` if an earlier proof is still valid.
+    pub async fn answer(&mut self) -> Result<Option<String>> {
+        let mut all = self.0.authorizations();
+        let mut authorization = first(&mut all).await?;
+        if authorization.status == AuthorizationStatus::Valid {
+            return Ok(None);
+        }
+
+        let challenge = authorization.challenge(ChallengeType::Http01).ok_or_else(not_offered)?;
+        Ok(Some(challenge.key_authorization().as_str().to_owned()))
+    }
+
+    /// Asks the authority to fetch the answer, and waits for its verdict.
+    pub async fn validate(&mut self) -> Result<()> {
+        let mut all = self.0.authorizations();
+        let mut authorization = first(&mut all).await?;
+        let mut challenge =
+            authorization.challenge(ChallengeType::Http01).ok_or_else(not_offered)?;
+        challenge.set_ready().await.map_err(failure)?;
+
+        if self.0.poll_ready(&POLLING).await.map_err(failure)? == OrderStatus::Ready {
+            return Ok(());
+        }
+
+        // Some authorities only report the cause in the challenge.
+        let mut all = self.0.authorizations();
+        let mut authorization = first(&mut all).await?;
+        let state = authorization.refresh().await.map_err(failure)?;
+        Err(match state.challenges.iter().find_map(|challenge| challenge.error.clone()) {
+            Some(problem) => failure(problem.into()),
+            None => Error::internal("The authority has rejected the order without a reason"),
+        })
+    }
+
+    /// Returns a certificate for a new key.
+    pub async fn finish(mut self) -> Result<Chain> {
+        let key = self.0.finalize().await.map_err(failure)?;
+        let certificates = self.0.poll_certificate(&POLLING).await.map_err(failure)?;
+        Chain::from_pem(&certificates, &key)
+    }
+}
+
+/// A client that trusts the authorities of the host.
+struct Http(Client);
+
+impl Http {
+    fn new(proxies: &Proxies) -> Result<Self> {
+        let builder = Client::builder().https_only(true).timeout(REQUEST_TIMEOUT).no_proxy();
+        let proxies = parse_proxies(proxies).map_err(Error::invalid)?;
+
+        let builder = proxies.into_iter().fold(builder, ClientBuilder::proxy);
+        builder.build().map(Self).context("set up requests to the authority")
+    }
+}
+
+impl HttpClient for Http {
+    fn request(
+        &self,
+        request: hyper::Request<BodyWrapper<Bytes>>,
+    ) -> BoxFuture<'static, Result<BytesResponse, instant_acme::Error>> {
+        let client = self.0.clone();
+        let failed = |error: reqwest::Error| instant_acme::Error::Other(root_cause(&error).into());
+
+        Box::pin(async move {
+            let request = reqwest::Request::try_from(request.map(Body::wrap)).map_err(failed)?;
+            let response =
+                hyper::Response::<Body>::from(client.execute(request).await.map_err(failed)?);
+            Ok(response.map(|body| Limited::new(body, RESPONSE_BYTES_MAX)).into())
+        })
+    }
+}
+
+async fn first<'a>(
+    all: &'a mut instant_acme::Authorizations<'_>,
+) -> Result<AuthorizationHandle<'a>> {
+    all.next().await.ok_or_else(not_offered)?.map_err(failure)
+}
+
+fn not_offered() -> Error {
+    Error::internal("The authority does not offer HTTP-01 for this name")
+}
+
+fn failure(error: instant_acme::Error) -> Error {
+    match error {
+        instant_acme::Error::Api(instant_acme::Problem { detail: Some(detail), .. }) => {
+            Error::internal(format_args!("The authority reports: {detail}"))
+        }
+        instant_acme::Error::Json(error) => {
+            Error::internal("The response is not that of an ACME server").caused_by(error)
+        }
+        other => Error::internal(other),
+    }
+}

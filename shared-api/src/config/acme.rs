@@ -1,0 +1,144 @@
+//! The keys of the server for the domain certificate. Keys that LXD lacks have the names of Incus.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+use super::check::{Checked, ensure};
+use crate::address::Address;
+
+/// The beginning of the names of all these keys.
+pub const PREFIX: &str = "acme.";
+pub const AGREE_TOS: &str = "acme.agree_tos";
+pub const CA_URL: &str = "acme.ca_url";
+pub const CHALLENGE: &str = "acme.challenge";
+pub const DOMAIN: &str = "acme.domain";
+pub const EMAIL: &str = "acme.email";
+pub const HTTP_PORT: &str = "acme.http.port";
+pub const PROVIDER: &str = "acme.provider";
+pub const PROVIDER_ENVIRONMENT: &str = "acme.provider.environment";
+pub const PROVIDER_RESOLVERS: &str = "acme.provider.resolvers";
+
+/// The value of [`CHALLENGE`] for a proof by a record in DNS.
+pub const DNS_01: &str = "DNS-01";
+pub(super) const CHALLENGES: &[&str] = &["HTTP-01", DNS_01];
+pub(super) const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
+
+/// An environment variable for a DNS provider.
+#[derive(Clone)]
+pub struct Variable {
+    pub name: String,
+    pub value: String,
+}
+
+/// Parses `PORT`, `:PORT` or `IP:PORT`.
+pub fn http_address(value: &str) -> Result<SocketAddr, String> {
+    let address = match value.strip_prefix(':').unwrap_or(value).parse() {
+        Ok(port) => Some(SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), port)),
+        Err(_) => value.parse().ok(),
+    };
+
+    let address = address.filter(|address| address.port() != 0);
+    address.ok_or_else(|| "Expected a port from 1 to 65535, or IP:PORT".to_owned())
+}
+
+/// Parses lines of `NAME=VALUE`, as in a file for a shell. Errors contain no part of the text.
+pub fn variables(text: &str) -> Result<Vec<Variable>, String> {
+    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1_usize..);
+    let lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
+
+    lines
+        .map(|(line, number)| variable(line).ok_or(format!("Line {number} is not NAME=VALUE")))
+        .collect()
+}
+
+/// Parses a list of DNS servers with optional ports.
+pub fn resolvers(value: &str) -> Result<Vec<Address>, String> {
+    let entries = value.split(',').map(str::trim).filter(|entry| !entry.is_empty());
+    let parse = |entry| Address::with_default_port(entry, 53).map_err(|error| error.to_string());
+    entries.map(parse).collect()
+}
+
+pub(super) fn domain(value: &str) -> Checked {
+    let is_name = value.len() <= 253 && value.split('.').all(is_label);
+    ensure(is_name && value.parse::<IpAddr>().is_err(), || {
+        "Expected one DNS name, such as lxd.example.com".to_owned()
+    })
+}
+
+pub(super) fn ca_url(value: &str) -> Checked {
+    let server = value.strip_prefix("https://").and_then(|rest| rest.split('/').next());
+    let server = server.and_then(|server| server.parse::<Address>().ok());
+
+    let is_valid = server.is_some_and(|server| !server.is_wildcard())
+        && value.chars().all(|char| char.is_ascii_graphic() && !"\"<>@`".contains(char));
+    ensure(is_valid, || "Expected a URL that begins with https://".to_owned())
+}
+
+pub(super) fn email(value: &str) -> Checked {
+    // The address becomes a part of a URL, and of a path for lego.
+    let is_allowed = |char: char| char.is_ascii_alphanumeric() || "'+-.=_".contains(char);
+    let is_valid = value.split_once('@').is_some_and(|(user, host)| {
+        !user.is_empty() && user.chars().all(is_allowed) && domain(host).is_ok()
+    });
+    ensure(is_valid, || "Expected one mail address".to_owned())
+}
+
+pub(super) fn provider(value: &str) -> Checked {
+    ensure(is_label(value), || "Expected a code that \"lego dnshelp\" lists".to_owned())
+}
+
+fn is_label(text: &str) -> bool {
+    (1..=63).contains(&text.len())
+        && text.trim_matches('-') == text
+        && text.chars().all(|char| char.is_ascii_alphanumeric() || char == '-')
+}
+
+fn variable(line: &str) -> Option<Variable> {
+    let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=')?;
+    let name = name.trim();
+    if name.is_empty() || !name.chars().all(|char| char.is_ascii_alphanumeric() || char == '_') {
+        return None;
+    }
+
+    let value = value.trim();
+    let inside = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
+    let value = inside('"').or_else(|| inside('\'')).unwrap_or(value);
+    Some(Variable { name: name.to_owned(), value: value.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::server::checked;
+
+    #[test]
+    fn values_are_checked() {
+        let cases: [(&str, &[&str], &[&str]); 7] = [
+            (DOMAIN, &["LXD.example.com"], &["*.a.org", "a.org:8443", "a.org,b.org", "10.0.0.1"]),
+            (CA_URL, &["https://[::1]:14000/dir"], &["http://ca", "https://", "https://ca/a b"]),
+            (EMAIL, &["ops+lxd@example.com"], &["ops", "@a.org", "../a@b.org", "a@b.org,c@d.org"]),
+            (HTTP_PORT, &["8080", ":8080", "127.0.0.1:80"], &["0", "65536", "http"]),
+            (CHALLENGE, &[DNS_01], &["TLS-ALPN-01"]),
+            (PROVIDER, &["acme-dns"], &["--http", "a b"]),
+            (PROVIDER_RESOLVERS, &["10.0.0.1, ns.example.com:5353"], &["10.0.0.1:dns"]),
+        ];
+
+        for (key, valid, invalid) in cases {
+            for value in valid.iter().chain(invalid) {
+                assert_eq!(checked(key, value).is_ok(), valid.contains(value), "{key}={value}");
+            }
+        }
+    }
+
+    #[test]
+    fn variables_are_read_as_people_save_them() {
+        let read = variables("\u{feff}A=b==\r\n\r\n# note\r\nexport C = \"d e\"\r\n").unwrap();
+        let read = Vec::from_iter(read.iter().map(|one| [&*one.name, &*one.value]));
+        assert_eq!(read, [["A", "b=="], ["C", "d e"]]);
+    }
+
+    #[test]
+    fn errors_do_not_contain_variables() {
+        let error = checked(PROVIDER_ENVIRONMENT, "A=sekret\nsekret").unwrap_err().to_string();
+        assert!(error.contains("Line 2") && !error.contains("sekret"), "{error}");
+    }
+}
