@@ -108,6 +108,27 @@ async fn send(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) ->
 }
 
 #[tokio::test]
+async fn daemons_get_the_cluster_certificate_under_the_name_of_the_domain() {
+    const DOMAIN: &str = "lxd.example.test";
+    let server = server();
+    let address = server.listen().await;
+    let settings = tls::public_server(&KeyPair::generate(DOMAIN, &[]).unwrap()).unwrap();
+    let domain = tls::DomainAcceptor { name: DOMAIN.to_owned(), settings };
+    server.acceptors.send_modify(|acceptors| acceptors.domain = Some(domain));
+
+    let anonymous = tls::pinned_anonymous_client(&server.key_pair.fingerprint).unwrap();
+    for client in [server.client(), anonymous, tls::unverified_client().unwrap()] {
+        assert!(client.enable_sni, "proxies route by the name");
+        let stream = open(address, client, DOMAIN).await.unwrap();
+        assert_eq!(&stream.get_ref().1.peer_certificates().unwrap()[0], server.key_pair.der());
+    }
+
+    let mut other = server.client();
+    other.alpn_protocols.clear();
+    assert!(open(address, other, DOMAIN).await.is_err());
+}
+
+#[tokio::test]
 async fn stalled_clients_do_not_block_others() {
     let server = server();
     let address = server.listen().await;

@@ -29,8 +29,9 @@ const ACCESSORS: [&str; 14] = [
     "target.rs",
 ];
 /// The files of shared-api with constants for the names of keys.
-const CONSTANTS: [&str; 13] = [
+const CONSTANTS: [&str; 14] = [
     "../instances/identity.rs",
+    "acme.rs",
     "encryption.rs",
     "fan.rs",
     "instance.rs",

@@ -9,11 +9,12 @@ use roff::{Inline, Roff, bold, italic, line_break, roman};
 use crate::configuration;
 
 /// The pages of `man/guide` that operators need on a host without a network, and their man pages.
-const PAGES: [(&str, &str); 26] = [
+const PAGES: [(&str, &str); 27] = [
     ("getting-started.md", "lxd-getting-started"),
     ("forming-a-cluster.md", "lxd-clustering"),
     ("instances.md", "lxd-instances"),
     ("virtual-machines.md", "lxd-virtual-machines"),
+    ("certificates.md", "lxd-certificates"),
     ("images.md", "lxd-images"),
     ("storage.md", "lxd-storage"),
     ("networks.md", "lxd-networks"),

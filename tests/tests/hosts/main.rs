@@ -18,6 +18,7 @@ mod devices;
 mod dialogs;
 mod disk;
 mod doctor;
+mod domain_certificate;
 mod encryption;
 mod evacuation;
 mod events;

@@ -74,6 +74,11 @@ fn floating_addresses() -> Result<()> {
 }
 
 #[test]
+fn certificates() -> Result<()> {
+    run_in_cluster("certificates", 1)
+}
+
+#[test]
 fn projects() -> Result<()> {
     run_in_cluster("projects", 1)
 }
