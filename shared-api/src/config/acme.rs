@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use super::check::{Checked, ensure};
 use crate::address::Address;
+use crate::notifications::HIDDEN;
 
 /// The beginning of the names of all these keys.
 pub const PREFIX: &str = "acme.";
@@ -14,6 +15,7 @@ pub const DOMAIN: &str = "acme.domain";
 pub const EMAIL: &str = "acme.email";
 pub const HTTP_PORT: &str = "acme.http.port";
 pub const PROVIDER: &str = "acme.provider";
+/// The credentials for the DNS provider. They read as [`HIDDEN`], and setting that value keeps them.
 pub const PROVIDER_ENVIRONMENT: &str = "acme.provider.environment";
 pub const PROVIDER_RESOLVERS: &str = "acme.provider.resolvers";
 
@@ -84,6 +86,10 @@ pub(super) fn email(value: &str) -> Checked {
 
 pub(super) fn provider(value: &str) -> Checked {
     ensure(is_label(value), || "Expected a code that \"lego dnshelp\" lists".to_owned())
+}
+
+pub(super) fn environment(value: &str) -> Checked {
+    if value == HIDDEN { Ok(()) } else { variables(value).map(drop) }
 }
 
 fn is_label(text: &str) -> bool {

@@ -44,7 +44,7 @@ pub const HEALING_THRESHOLD: &str = setting::server::CLUSTER_HEALING_THRESHOLD.n
 pub const REPLICAS_BANDWIDTH: &str = setting::server::CLUSTER_REPLICAS_BANDWIDTH.name;
 
 /// The keys whose values must not appear in errors and diffs.
-pub const SECRETS: &[&str] = &[ovn::CLIENT_KEY, oidc::CLIENT_SECRET];
+pub const SECRETS: &[&str] = &[ovn::CLIENT_KEY, oidc::CLIENT_SECRET, acme::PROVIDER_ENVIRONMENT];
 
 const OVN_SOCKET: &str = "unix:/var/run/ovn/ovnnb_db.sock";
 
@@ -64,7 +64,7 @@ pub const KEYS: &[Key] = &[
     key(acme::PROVIDER, Text(acme::provider), "", "DNS provider of lego, for DNS-01"),
     key(
         acme::PROVIDER_ENVIRONMENT,
-        Text(|value| acme::variables(value).map(drop)),
+        Text(acme::environment),
         "",
         "Lines of NAME=VALUE for the DNS provider (never shown)",
     ),

@@ -34,6 +34,7 @@ fn only_clients_of_the_domain_get_an_uploaded_certificate() -> Result<()> {
     fails(upload("chain.crt leaf.key"), "Set acme.domain")?;
     run(first, &format!("lxc config set acme.ca_url=https://127.0.0.1:1 acme.domain={DOMAIN}"))?;
     fails(run(first, "lxc config set acme.domain=node1"), "separate name")?;
+    fails(run(first, "lxc config set 'acme.provider.environment=(hidden)'"), "no hidden value")?;
     fails(upload("chain.crt root.key"), "does not belong")?;
     fails(upload("root.crt root.key"), "alternative names")?;
     fails(upload("leaf.key chain.crt"), "PEM")?;

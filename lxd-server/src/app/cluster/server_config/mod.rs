@@ -21,8 +21,10 @@ use crate::context::Context;
 use crate::db::tables::{auth_tokens, config, members};
 use crate::error::{Error, Result};
 use serde_json::Value;
+use shared_api::config::acme::PROVIDER_ENVIRONMENT;
 use shared_api::config::server::{CLUSTER_ADDRESS, Scope, TRUST_PASSWORD, checked, scope};
 use shared_api::config::{Map, Values, oidc};
+use shared_api::notifications::HIDDEN;
 
 /// The effect of a request on keys that it omits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +42,7 @@ pub async fn current(ctx: &Context) -> Result<Values> {
     keys.extend(daemon_storage::keys(ctx));
     let shown = |(key, value): (String, String)| match key.as_str() {
         TRUST_PASSWORD => (key, Value::Bool(true)),
+        PROVIDER_ENVIRONMENT => (key, HIDDEN.into()),
         _ => (key, Value::String(value)),
     };
     Ok(keys.into_iter().map(shown).collect())
@@ -229,6 +232,12 @@ async fn store(
             if !(keeps_password && key == TRUST_PASSWORD) {
                 changes.entry(key.clone()).or_default();
             }
+        }
+        if let Some(value) = changes.get_mut(PROVIDER_ENVIRONMENT).filter(|value| *value == HIDDEN)
+        {
+            let missing =
+                "acme.provider.environment has no hidden value to keep; set its variables";
+            value.clone_from(now.get(PROVIDER_ENVIRONMENT).ok_or_else(|| Error::invalid(missing))?);
         }
         changes.retain(|key, value| now.get(key).map_or("", String::as_str) != value);
         if changes.contains_key(oidc::ISSUER) {
