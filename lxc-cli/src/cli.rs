@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::commands::{
-    alias, backup, cluster, config, file, image, info, instance, manpage, monitor, network,
+    alias, auth, backup, cluster, config, file, image, info, instance, manpage, monitor, network,
     notification, operation, placement_group, profile, project, protect, query, remote, storage,
-    version, warning,
+    version, warning, webui,
 };
 use crate::options;
 
@@ -57,6 +57,7 @@ macro_rules! commands {
 
 commands! {
     "alias" => Alias(alias::Group),
+    "auth" => Auth(auth::Group),
     "backup" => Backup(backup::Group),
     "cluster" => Cluster(cluster::Group),
     "config" => Config(config::Group),
@@ -97,6 +98,7 @@ commands! {
     "storage" => Storage(storage::Group),
     "version" => Version(version::Arguments),
     "warning" => Warning(warning::Group),
+    "webui" => Webui(webui::Arguments),
 }
 
 /// Parses a command line whose aliases are expanded.

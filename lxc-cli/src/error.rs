@@ -10,7 +10,7 @@ use crate::client::Unreachable;
 use crate::ui::Ui;
 
 /// Commands that are not suggested for mistyped ones, because they delete something.
-const DESTRUCTIVE: [&str; 11] = [
+const DESTRUCTIVE: [&str; 12] = [
     "delete",
     "detach",
     "detach-profile",
@@ -19,6 +19,7 @@ const DESTRUCTIVE: [&str; 11] = [
     "rebuild",
     "remove",
     "restore",
+    "revoke",
     "revoke-token",
     "rm",
     "unset",

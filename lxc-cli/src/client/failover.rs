@@ -194,7 +194,7 @@ fn is_for_any(request: &Request<'_>) -> bool {
     match path {
         paths::API => request.method == Method::GET || names_member,
         paths::PROTECTION_KEEP_RUNNING => names_member,
-        paths::CLUSTER => request.method == Method::GET,
+        paths::CLUSTER | "/ui/" => request.method == Method::GET,
         _ => path.starts_with("/1.0/"),
     }
 }

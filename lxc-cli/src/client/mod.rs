@@ -146,6 +146,14 @@ impl Client {
         self.project.as_deref().unwrap_or(DEFAULT)
     }
 
+    /// Returns the address of the member that responded last, or `None` for a unix socket.
+    pub(crate) fn address(&self) -> Option<Address> {
+        match &self.server {
+            Server::Socket { .. } => None,
+            Server::Network(failover) => Some(failover.address()),
+        }
+    }
+
     /// Adds the project and these pairs to a path, for objects that belong to a project.
     pub(crate) fn in_project(&self, path: &str, pairs: &[(&str, &str)]) -> String {
         self.in_other_project(path, None, pairs)

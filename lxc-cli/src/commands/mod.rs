@@ -1,6 +1,7 @@
 //! The commands, with a folder for each noun and a file for each verb.
 
 pub(crate) mod alias;
+pub(crate) mod auth;
 pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod config;
@@ -27,6 +28,7 @@ pub(crate) mod storage;
 mod tokens;
 pub(crate) mod version;
 pub(crate) mod warning;
+pub(crate) mod webui;
 
 use serde_yaml::Value;
 
@@ -36,6 +38,7 @@ use crate::context::Context;
 pub(crate) async fn run(ctx: &Context, command: Command) -> anyhow::Result<()> {
     match command {
         Command::Alias(group) => alias::run(ctx, group).await,
+        Command::Auth(group) => auth::run(ctx, group).await,
         Command::Backup(group) => backup::run(ctx, group).await,
         Command::Cluster(group) => cluster::run(ctx, group).await,
         Command::Config(group) => config::run(ctx, group).await,
@@ -76,6 +79,7 @@ pub(crate) async fn run(ctx: &Context, command: Command) -> anyhow::Result<()> {
         Command::Storage(group) => storage::run(ctx, group).await,
         Command::Version(arguments) => version::run(ctx, arguments).await,
         Command::Warning(group) => warning::run(ctx, group).await,
+        Command::Webui(arguments) => webui::run(ctx, arguments).await,
     }
 }
 

@@ -37,7 +37,10 @@ pub(super) enum Kind {
     DeviceType,
     Directory,
     Driver,
+    EntityType,
     File,
+    /// `method/name`.
+    Identity,
     Image,
     ImageAlias,
     ImageProperty,
@@ -59,6 +62,8 @@ pub(super) enum Kind {
     Path,
     /// `[project/]network`.
     PeerNetwork,
+    /// The name, entitlement or key that follows an entity type.
+    Permission,
     /// `pool/volume[/snapshot]`.
     PoolVolume,
     Remote,
@@ -81,6 +86,13 @@ const RULES: &[(&str, &str, Kind)] = &[
     ("alias add", "alias", Kind::Free),
     ("alias add", "target", Kind::Free),
     ("alias", "alias", Kind::Alias),
+    ("auth identity create", "method/name", Kind::Words(&["bearer/", "tls/"])),
+    ("auth", "entity-type", Kind::EntityType),
+    ("auth", "filter", Kind::Words(&["entity_type=", "project="])),
+    ("auth", "group", named(paths::AUTH_GROUPS)),
+    ("auth", "permission", Kind::Permission),
+    ("auth", "provider-group", named(paths::PROVIDER_GROUPS)),
+    ("auth", "session", list(paths::OIDC_SESSIONS, "uuid")),
     ("backup create", "instance", Kind::Instance),
     ("backup create", "pool/volume", Kind::PoolVolume),
     ("backup", "--cluster", Kind::BackupCluster),
@@ -184,6 +196,7 @@ const RULES: &[(&str, &str, Kind)] = &[
     ("", "link-target", Kind::Path),
     ("", "member", MEMBER),
     ("", "member:key=value", Kind::MemberPair),
+    ("", "method/name", Kind::Identity),
     ("", "network", named(paths::NETWORKS)),
     ("", "operation", Kind::Operation),
     ("", "option", Kind::DeviceKey),
@@ -248,7 +261,7 @@ pub(super) const fn named(path: &'static str) -> Kind {
     list(path, "name")
 }
 
-const fn list(path: &'static str, field: &'static str) -> Kind {
+pub(super) const fn list(path: &'static str, field: &'static str) -> Kind {
     Kind::List { path, field }
 }
 

@@ -1,6 +1,7 @@
 //! Shell completion. The scripts in `completions/` run `lxc __complete WORD…` with the words up to the cursor. Each
 //! line of the output is a candidate: its text, a tab, and a description.
 
+mod auth;
 mod backups;
 mod keys;
 mod kinds;

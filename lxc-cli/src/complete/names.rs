@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap_complete::engine::{PathCompleter, ValueCompleter};
 use serde_json::Value;
+use shared_api::auth::EntityType;
 use shared_api::volumes::CUSTOM;
 use shared_api::{config, paths};
 use tokio::time::timeout;
@@ -61,7 +62,9 @@ impl Names<'_> {
             Kind::DeviceType => plain(keys::device_types().map(|(name, _)| name)),
             Kind::Directory => PathCompleter::dir().complete(OsStr::new(current)),
             Kind::Driver => plain(config::pool::DRIVERS.iter().map(|driver| driver.name)),
+            Kind::EntityType => plain(EntityType::ALL.map(EntityType::name)),
             Kind::File => local_files(current),
+            Kind::Identity => self.identities()?,
             Kind::Image => self.images(current)?,
             Kind::ImageAlias => self.image_aliases()?,
             Kind::ImageProperty => self.image_properties()?,
@@ -77,6 +80,7 @@ impl Names<'_> {
             Kind::Pair => self.config_pairs(current)?,
             Kind::Path => self.files_of_earlier_instance(current)?,
             Kind::PeerNetwork => self.peer_networks(current)?,
+            Kind::Permission => self.permission(current)?,
             Kind::PoolVolume => self.pool_volumes(current)?,
             Kind::Remote => plain(self.ctx.settings()?.remotes().into_keys()),
             Kind::RulePair => self.pairs(keys::RULE_FIELDS, current)?,
@@ -153,7 +157,7 @@ impl Names<'_> {
         self.wait(SERVER_TIMEOUT, client.get(&client.in_project(path, &[])))
     }
 
-    fn list(&self, path: &str) -> anyhow::Result<Value> {
+    pub(super) fn list(&self, path: &str) -> anyhow::Result<Value> {
         // The profiles of a copy are those of its project.
         let is_of_copy = path == paths::PROFILES && self.line.has_source();
         self.list_in(path, self.line.option("target-project").filter(|_| is_of_copy))

@@ -35,7 +35,7 @@ fn any_member_reports_on_all_members() -> Result<()> {
     let history = "lxc cluster history --search profiles/p -f csv 2>&1";
     wait_for(second, history, "The changes of node4 are missing")?;
     Daemon::start_ready(last)?;
-    let complete = wait_for(second, history, ",node4,laptop (")?;
+    let complete = wait_for(second, history, ",node4,tls/laptop (")?;
     ensure!(complete.ends_with(",node1,root,profile-deleted,/1.0/profiles/p\n"), "{complete}");
 
     second.lxc(&["cluster", "remove", "node4"])?;

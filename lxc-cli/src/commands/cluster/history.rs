@@ -33,7 +33,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let query = [("limit", &*limit.to_string()), ("search", search.as_deref().unwrap_or_default())];
     let history: History = client.get(&paths::with_query(paths::CLUSTER_HISTORY, &query)).await?;
     let path = paths::with_query(paths::CERTIFICATES, &[("recursion", "1")]);
-    let trusted: Vec<Certificate> = client.get(&path).await?;
+    // The trust list only adds names to the changes of earlier releases.
+    let trusted: Vec<Certificate> = client.get(&path).await.unwrap_or_default();
     let row = |change: &Change| {
         let Change { timestamp, location, action, source, requestor } = change.clone();
         let time = timestamp.strftime("%Y/%m/%d %H:%M:%S%.3f UTC").to_string();
@@ -52,12 +53,15 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 
 /// Describes a client. Its fingerprint is always shown, because names in the trust list are not unique.
 fn user(requestor: &Requestor, trusted: &[Certificate]) -> String {
-    let Requestor { username, protocol, address, .. } = requestor;
+    let Requestor { username, protocol, address, identity } = requestor;
+    let identity = Some(identity).filter(|identity| !identity.is_empty());
     if protocol != "tls" {
-        return username.clone();
+        return identity.map_or_else(|| username.clone(), |name| format!("{name} at {address}"));
     }
-    match trusted.iter().find(|one| one.fingerprint.to_string() == *username) {
-        Some(one) => format!("{} ({username:.12}) at {address}", one.name),
+
+    let listed = trusted.iter().find(|one| one.fingerprint.to_string() == *username);
+    match identity.or(listed.map(|one| &one.name)) {
+        Some(name) => format!("{name} ({username:.12}) at {address}"),
         None => format!("{username:.12} at {address}"),
     }
 }

@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use shared_api::certificates::CertificatesPost;
 use shared_api::operations::Operation;
-use shared_api::paths;
+use shared_api::{paths, yaml};
 
 use super::tokens;
 use crate::context::Context;
@@ -59,7 +59,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let client = ctx.server(remote.as_deref())?;
     let mut request = CertificatesPost { kind, restricted, projects, ..Default::default() };
     if let Some(path) = certificate {
-        request.certificate = STANDARD.encode(read(&path)?);
+        request.certificate = STANDARD.encode(read_certificate(&path)?);
         let file = Path::new(&path).file_name().unwrap_or_default().to_string_lossy().into_owned();
         request.name = name.unwrap_or(file);
         return client.create(paths::CERTIFICATES, &request).await;
@@ -77,8 +77,9 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
 }
 
 /// Reads the first certificate of a PEM file.
-fn read(path: &str) -> anyhow::Result<CertificateDer<'static>> {
+pub(crate) fn read_certificate(path: &str) -> anyhow::Result<CertificateDer<'static>> {
     let pem = fs::read(path).with_context(|| format!("open {path}"))?;
-    let certificate = CertificateDer::from_pem_slice(&pem);
+    let text = yaml::decode(&pem).unwrap_or_else(|_| String::from_utf8_lossy(&pem).into_owned());
+    let certificate = CertificateDer::from_pem_slice(text.as_bytes());
     certificate.ok().with_context(|| format!("{path} contains no PEM certificate"))
 }

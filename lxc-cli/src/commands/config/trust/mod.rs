@@ -13,6 +13,7 @@ use clap::{Args, Subcommand};
 
 use crate::context::Context;
 use crate::table::ListArguments;
+pub(crate) use add::read_certificate;
 
 /// Manage trusted clients
 #[derive(Args)]

@@ -1,0 +1,73 @@
+//! `lxc auth …`
+
+mod group;
+mod identity;
+mod membership;
+mod oidc_session;
+mod permission;
+mod provider_group;
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use shared_api::paths;
+
+use crate::client::Client;
+use crate::context::Context;
+use crate::table::{self, Column, ListArguments};
+
+/// Manage identities, groups and permissions
+#[derive(Args)]
+pub(crate) struct Group {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand)]
+enum Verb {
+    Group(group::Group),
+    Identity(identity::Group),
+    IdentityProviderGroup(provider_group::Group),
+    OidcSession(oidc_session::Group),
+    Permission(permission::Group),
+}
+
+pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
+    match group.verb {
+        Verb::Group(group) => group::run(ctx, group).await,
+        Verb::Identity(group) => identity::run(ctx, group).await,
+        Verb::IdentityProviderGroup(group) => provider_group::run(ctx, group).await,
+        Verb::OidcSession(group) => oidc_session::run(ctx, group).await,
+        Verb::Permission(group) => permission::run(ctx, group).await,
+    }
+}
+
+/// Like [`Context::server`], for a server that has identities.
+async fn server(ctx: &Context, remote: Option<&str>) -> anyhow::Result<Client> {
+    supported(ctx.server(remote)?).await
+}
+
+/// Like [`Context::object`], for a server that has identities.
+async fn object(ctx: &Context, text: &str, kind: &str) -> anyhow::Result<(Client, String)> {
+    let (client, name) = ctx.object(text, kind)?;
+    Ok((supported(client).await?, name))
+}
+
+async fn supported(client: Client) -> anyhow::Result<Client> {
+    client.require("access_management", "identities and groups").await?;
+    Ok(client)
+}
+
+/// Prints the objects of a collection.
+async fn list<T: DeserializeOwned + Serialize>(
+    ctx: &Context,
+    arguments: &ListArguments,
+    path: &str,
+    columns: &[Column<T>],
+) -> anyhow::Result<()> {
+    let client = server(ctx, arguments.remote.as_deref()).await?;
+    let objects: Vec<T> = client.get(&paths::with_query(path, &[("recursion", "1")])).await?;
+
+    let rows = table::cells(columns, &objects);
+    Ok(ctx.ui.data(table::render_object(arguments.output.format, &objects, rows)?)?)
+}
