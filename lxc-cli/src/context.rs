@@ -1,13 +1,16 @@
 //! Global options, environment and settings, which all commands share.
 
 use std::cell::{Cell, OnceCell};
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, bail};
+use shared_api::auth::AuthMethod;
+use shared_api::fingerprint::Fingerprint;
 
 use crate::Environment;
 use crate::cli::Global;
-use crate::client::{self, Accept, Client};
+use crate::client::{self, BearerToken, Client, Credential, Renewal};
 use crate::remote::Resource;
 use crate::settings::{Remote, Settings};
 use crate::ui::Ui;
@@ -21,6 +24,7 @@ pub(crate) struct Context {
     settings: OnceCell<Settings>,
     /// Whether Ctrl-C is passed on instead of ending this program.
     pub(crate) forwards_signals: Cell<bool>,
+    pub(crate) renewal: Renewal,
 }
 
 impl Context {
@@ -34,6 +38,11 @@ impl Context {
             force_local,
             settings: OnceCell::new(),
             forwards_signals: Cell::new(false),
+            renewal: if io::stderr().is_terminal() {
+                Renewal::Interactive
+            } else {
+                Renewal::Silent
+            },
         }
     }
 
@@ -100,16 +109,24 @@ impl Context {
         if let Some(client) = self.local_client(remote)? {
             return Ok(client);
         }
-        let certificate = settings.server_certificate(name)?.ok_or_else(|| {
-            anyhow!(
+
+        let token = if remote.public { None } else { self.bearer_token()? };
+        let fingerprint = match (settings.server_certificate(name)?, &token) {
+            (Some(pem), _) => client::fingerprint(&pem)?,
+            (None, Some(token)) => token.server,
+            (None, None) => bail!(
                 "No certificate was accepted for the remote \"{name}\": remove it and add it again"
-            )
-        })?;
-        let identity = settings.identity()?;
+            ),
+        };
+        let credential = match token.filter(|token| token.server == fingerprint) {
+            Some(token) => Credential::Bearer(token.text),
+            None => self.stored_credential(name, remote, fingerprint)?,
+        };
+
         let server = client::Remote {
             url: &remote.address,
-            accept: Accept::only(&certificate)?,
-            identity: identity.as_ref(),
+            fingerprint,
+            credential,
             members: settings.members(name, &remote.address),
             proxies: &self.environment.proxies,
         };
@@ -122,6 +139,38 @@ impl Context {
         let path = path.trim_start_matches("//");
         let socket = if path.is_empty() { self.socket() } else { PathBuf::from(path) };
         Client::unix(socket, self.project_at(remote), self.ui).map(Some)
+    }
+
+    /// Returns the token in the environment.
+    pub(crate) fn bearer_token(&self) -> anyhow::Result<Option<BearerToken>> {
+        let token = self.environment.bearer_token.as_deref().map(BearerToken::parse);
+        token.transpose().context("Failed to read LXD_AUTH_BEARER_TOKEN")
+    }
+
+    fn stored_credential(
+        &self,
+        name: &str,
+        remote: &Remote,
+        server: Fingerprint,
+    ) -> anyhow::Result<Credential> {
+        let settings = self.settings()?;
+        Ok(match AuthMethod::named(&remote.auth_type).filter(|_| !remote.public) {
+            Some(AuthMethod::Bearer) => {
+                let tokens = settings.tokens(name, server)?.load()?.with_context(|| {
+                    format!(
+                        "The remote \"{name}\" needs a token of its server; \
+                         set LXD_AUTH_BEARER_TOKEN, or remove the remote and add it again"
+                    )
+                })?;
+                Credential::Bearer(tokens.token)
+            }
+            Some(AuthMethod::Oidc) => {
+                Credential::Session { file: settings.tokens(name, server)?, renewal: self.renewal }
+            }
+            Some(AuthMethod::Tls) | None => {
+                settings.identity()?.map_or(Credential::Anonymous, Credential::Certificate)
+            }
+        })
     }
 
     /// Returns the project of `--project`, or else the remote's current one. For a public remote, `--project` only

@@ -29,7 +29,7 @@ use crate::settings::Settings;
 use crate::ui::Ui;
 
 /// The environment variables that the client uses.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Environment {
     /// `LXD_DIR`: the daemon's directory, which contains its socket. The default is `/var/lib/lxd`.
     pub lxd_dir: Option<PathBuf>,
@@ -39,6 +39,8 @@ pub struct Environment {
     pub lxd_conf: Option<PathBuf>,
     /// `LXD_GLOBAL_CONF`: the directory with settings for all users. The default is `/etc/lxd`.
     pub lxd_global_conf: Option<PathBuf>,
+    /// `LXD_AUTH_BEARER_TOKEN`: replaces the credential of the remotes whose server has issued it.
+    pub bearer_token: Option<String>,
     /// `LXC_COMPLETION_TIMEOUT`: the seconds for which shell completion waits for a response.
     pub completion_timeout: Option<Duration>,
     /// `HOME`: the user's home directory.

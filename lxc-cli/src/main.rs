@@ -15,6 +15,7 @@ fn main() -> ExitCode {
         lxd_socket: path("LXD_SOCKET"),
         lxd_conf: path("LXD_CONF"),
         lxd_global_conf: path("LXD_GLOBAL_CONF"),
+        bearer_token: text("LXD_AUTH_BEARER_TOKEN"),
         completion_timeout: text("LXC_COMPLETION_TIMEOUT")
             .and_then(|seconds| seconds.parse().ok())
             .map(Duration::from_secs),

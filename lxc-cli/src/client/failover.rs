@@ -30,7 +30,7 @@ const UPDATE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Failover {
     /// Host and port of the remote's URL.
     own: Address,
-    network: Network,
+    pub(super) network: Network,
     /// Addresses of the cluster's members, in the order in which they are tried.
     addresses: RefCell<Vec<Address>>,
     members: Members,

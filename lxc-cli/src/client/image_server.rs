@@ -40,7 +40,7 @@ struct Download<'a> {
 impl ImageServer {
     pub(crate) fn new(url: &str, proxies: &Proxies) -> anyhow::Result<Self> {
         let http = reqwest::Client::builder()
-            .user_agent(concat!("lxc/", env!("CARGO_PKG_VERSION")))
+            .user_agent(super::USER_AGENT)
             .connect_timeout(CONNECT_TIMEOUT)
             .read_timeout(READ_TIMEOUT);
         let http = proxies::apply(http, proxies)?.build();

@@ -12,7 +12,7 @@ use shared_api::server::Server as Description;
 use shared_api::{extensions, paths};
 use tokio_tungstenite::tungstenite::Message;
 
-use super::{Client, Server, WebSocket};
+use super::{Client, WebSocket};
 
 /// The way in which data reaches another remote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -132,8 +132,8 @@ impl Waiting<'_> {
 async fn connect(waiting: &Side<'_>, active: &Side<'_>, mode: Mode) -> anyhow::Result<()> {
     let server = waiting.client.get::<Description>(paths::API).await?.environment;
     let mut addresses = server.addresses;
-    if let Server::Network(failover) = &waiting.client.server {
-        let known = failover.address().to_string();
+    if let Some(known) = waiting.client.address() {
+        let known = known.to_string();
         addresses.retain(|address| *address != known);
         addresses.insert(0, known);
     }

@@ -1,11 +1,14 @@
 //! Clients of a daemon: over its unix socket, or over the network.
 
+mod bearer;
 mod connection_errors;
 mod failover;
 mod image_server;
+mod login;
 pub(crate) mod migration;
 mod network;
 mod operations;
+mod provider;
 mod proxies;
 mod request;
 mod save;
@@ -18,6 +21,7 @@ use std::cell::Cell;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
+use futures::FutureExt;
 use reqwest::header::{CACHE_CONTROL, ETAG, IF_MATCH};
 use reqwest::{Method, Response, Upgraded};
 use serde::Serialize;
@@ -31,21 +35,26 @@ use shared_api::projects::DEFAULT;
 use shared_api::response::Failure;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
-use crate::settings::{Identity, Members};
+use crate::settings::Members;
 use crate::ui::Ui;
+pub(crate) use bearer::BearerToken;
 use connection_errors::ConnectionLost;
 pub(crate) use connection_errors::Unreachable;
 use failover::Failover;
 pub(crate) use image_server::ImageServer;
+use login::Login;
+pub(crate) use login::{Credential, Renewal};
 use network::Network;
 pub(crate) use operations::{Failed, handles_ctrl_c};
 pub(crate) use request::Raw;
-use request::{Body, Request};
+use request::{Body, Request, Route};
 pub(crate) use save::{save, save_unflushed};
-pub(crate) use tls::Accept;
+pub(crate) use tls::{Accept, fingerprint};
 pub(crate) use upgrade::WebSocket;
 use upgrade::{Protocol, UpgradeResponse};
 pub(crate) use upload::Upload;
+
+const USER_AGENT: &str = concat!("lxc/", env!("CARGO_PKG_VERSION"));
 
 pub(crate) struct Client {
     server: Server,
@@ -60,16 +69,16 @@ pub(crate) struct Client {
 
 enum Server {
     Socket { http: reqwest::Client, path: PathBuf },
-    Network(Failover),
+    Network { failover: Box<Failover>, login: Box<Login> },
 }
 
 /// A server on the network.
 pub(crate) struct Remote<'a> {
     /// `https://host:port`.
     pub(crate) url: &'a str,
-    pub(crate) accept: Accept,
-    /// The client's certificate.
-    pub(crate) identity: Option<&'a Identity>,
+    /// The certificate that the server must present before it receives the credential.
+    pub(crate) fingerprint: Fingerprint,
+    pub(crate) credential: Credential,
     /// The other members of the server's cluster.
     pub(crate) members: Members,
     pub(crate) proxies: &'a Proxies,
@@ -125,10 +134,15 @@ impl Client {
         let address: Address =
             authority.parse().with_context(|| format!("Invalid URL \"{}\"", remote.url))?;
         let base = format!("https://{address}");
-        let tls = tls::config(remote.accept, remote.identity, tls::Seen::default())?;
+
+        let accept = Accept::Only(remote.fingerprint);
+        let tls = tls::config(accept, remote.credential.certificate(), tls::Seen::default())?;
         let network = Network::new(&tls, remote.proxies)?;
-        let failover = Failover::new(address, network, remote.members, ui);
-        Ok(Self::new(Server::Network(failover), base, project, ui))
+        network.set_token(remote.credential.token()?);
+
+        let failover = Box::new(Failover::new(address, network, remote.members, ui));
+        let login = Box::new(Login::new(remote.credential, remote.proxies, ui));
+        Ok(Self::new(Server::Network { failover, login }, base, project, ui))
     }
 
     fn new(server: Server, base: String, project: Option<String>, ui: Ui) -> Self {
@@ -150,7 +164,7 @@ impl Client {
     pub(crate) fn address(&self) -> Option<Address> {
         match &self.server {
             Server::Socket { .. } => None,
-            Server::Network(failover) => Some(failover.address()),
+            Server::Network { failover, .. } => Some(failover.address()),
         }
     }
 
@@ -272,10 +286,12 @@ impl Client {
         self.ui.debug(format_args!("{} {}{path}", request.method, self.base));
         let response = match &self.server {
             Server::Socket { http, path: socket } => {
-                let response = request.open(http, &self.base, None).await;
+                let response = request.open(&self.local_route(http), None).await;
                 response.map_err(|error| socket_error(socket, error))?
             }
-            Server::Network(failover) => failover.download(&request).await?,
+            Server::Network { failover, login } => {
+                login.send(failover, || failover.download(&request)).boxed_local().await?
+            }
         };
         if !response.status().is_success() {
             let error = Raw::read(response).await?;
@@ -300,10 +316,12 @@ impl Client {
         self.ui.debug(format_args!("{protocol:?} {}{path}", self.base));
         let response = match &self.server {
             Server::Socket { http, path: socket } => {
-                let response = upgrade::open(http, &format!("{}{path}", self.base), protocol).await;
+                let response = upgrade::open(&self.local_route(http), path, protocol).await;
                 response.map_err(|error| socket_error(socket, error))?
             }
-            Server::Network(failover) => failover.upgrade(path, protocol).await?,
+            Server::Network { failover, login } => {
+                login.send(failover, || failover.upgrade(path, protocol)).boxed_local().await?
+            }
         };
         match response {
             UpgradeResponse::Open(stream) => Ok(stream),
@@ -318,10 +336,12 @@ impl Client {
         self.ui.debug(format_args!("{} {}{}", request.method, self.base, request.path));
         let response = match &self.server {
             Server::Socket { http, path } => {
-                let response = request.send(http, &self.base, None).await;
+                let response = request.send(&self.local_route(http), None).await;
                 response.map_err(|error| socket_error(path, error))?
             }
-            Server::Network(failover) => failover.exchange(&request).await?,
+            Server::Network { failover, login } => {
+                login.exchange(failover, &request).boxed_local().await?
+            }
         };
         self.ui.debug(format_args!("{}", response.status));
         if let Some(notice) = stale::notice(&response.headers)
@@ -329,10 +349,14 @@ impl Client {
         {
             self.ui.diagnose(format_args!("{notice}\n"))?;
         }
-        if let Server::Network(failover) = &self.server {
+        if let Server::Network { failover, .. } = &self.server {
             failover.update_members().await;
         }
         Ok(response)
+    }
+
+    fn local_route<'a>(&'a self, http: &'a reqwest::Client) -> Route<'a> {
+        Route { http, base: &self.base, token: None }
     }
 }
 

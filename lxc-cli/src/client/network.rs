@@ -1,6 +1,6 @@
 //! HTTPS to a server that has several addresses, such as the members of a cluster.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -13,7 +13,7 @@ use shared_api::download::Proxies;
 
 use super::connection_errors::{ConnectionLost, Unreachable};
 use super::proxies;
-use super::request::{Raw, Request};
+use super::request::{Raw, Request, Route};
 use super::upgrade::{self, Protocol, UpgradeResponse};
 
 /// Connect timeout of each address as long as others have not been tried.
@@ -40,6 +40,7 @@ pub(super) struct Network {
     streaming_proxied: Option<reqwest::Client>,
     /// Whether the last connection went through the proxy.
     needs_proxy: Cell<bool>,
+    token: RefCell<Option<String>>,
 }
 
 impl Network {
@@ -51,6 +52,7 @@ impl Network {
         let client = |connect_max, stall_max, proxies: &Proxies| {
             let client = reqwest::Client::builder()
                 .tls_backend_preconfigured(tls.clone())
+                .user_agent(super::USER_AGENT)
                 .redirect(Policy::none())
                 .connect_timeout(connect_max)
                 .tcp_keepalive(UNACKNOWLEDGED_MAX / 3)
@@ -73,7 +75,17 @@ impl Network {
             streaming: client(LONG_CONNECT_TIMEOUT, STREAM_STALL_MAX, direct)?,
             streaming_proxied: proxied(STREAM_STALL_MAX),
             needs_proxy: Cell::new(false),
+            token: RefCell::default(),
         })
+    }
+
+    /// Returns the token that requests carry.
+    pub(super) fn token(&self) -> Option<String> {
+        self.token.borrow().clone()
+    }
+
+    pub(super) fn set_token(&self, token: Option<String>) {
+        self.token.replace(token);
     }
 
     /// Sends a request to the first address that accepts a connection, and returns that address with the response.
@@ -86,10 +98,11 @@ impl Network {
         request: &Request<'_>,
         key: Option<&str>,
     ) -> anyhow::Result<(Raw, &'a Address)> {
-        let send = async |http: &reqwest::Client, base: String| {
+        let send = async |route: Route<'_>| {
             let proxied = self.streaming_proxied.as_ref().filter(|_| self.needs_proxy.get());
-            let http = if request.is_stream() { proxied.unwrap_or(&self.streaming) } else { http };
-            request.send(http, &base, key).await
+            let http =
+                if request.is_stream() { proxied.unwrap_or(&self.streaming) } else { route.http };
+            request.send(&Route { http, ..route }, key).await
         };
         self.first(addresses, send).await
     }
@@ -100,7 +113,7 @@ impl Network {
         addresses: &'a [Address],
         request: &Request<'_>,
     ) -> anyhow::Result<(Response, &'a Address)> {
-        self.first(addresses, async |http, base| request.open(http, &base, None).await).await
+        self.first(addresses, async |route| request.open(&route, None).await).await
     }
 
     /// Opens a WebSocket at the first address that accepts a connection. The errors are those of `exchange`.
@@ -110,22 +123,21 @@ impl Network {
         path: &str,
         protocol: Protocol,
     ) -> anyhow::Result<(UpgradeResponse, &'a Address)> {
-        let open = async |http: &reqwest::Client, base: String| {
-            upgrade::open(http, &format!("{base}{path}"), protocol).await
-        };
+        let open = async |route: Route<'_>| upgrade::open(&route, path, protocol).await;
         self.first(addresses, open).await
     }
 
-    /// Calls `send` with the URL of each address until one of them accepts a connection.
+    /// Calls `send` with the route to each address until one of them accepts a connection.
     async fn first<'a, T>(
         &self,
         addresses: &'a [Address],
-        send: impl AsyncFn(&reqwest::Client, String) -> reqwest::Result<T>,
+        send: impl AsyncFn(Route<'_>) -> reqwest::Result<T>,
     ) -> anyhow::Result<(T, &'a Address)> {
         let has_choice = addresses.len() > 1 || self.proxied.is_some();
         let short = Some(&self.short_timeout).filter(|_| has_choice && !self.needs_proxy.get());
         let rounds =
             [(short, false), (self.proxied.as_ref(), true), (Some(&self.long_timeout), false)];
+        let token = self.token();
         let mut failures = Vec::new();
         for (http, is_proxied) in rounds {
             let Some(http) = http else { continue };
@@ -134,7 +146,8 @@ impl Network {
                 failures.clear();
             }
             for address in addresses {
-                match send(http, format!("https://{address}")).await {
+                let base = format!("https://{address}");
+                match send(Route { http, base: &base, token: token.as_deref() }).await {
                     Ok(response) => return Ok((response, address)),
                     Err(error) if error.is_connect() => failures.push((address, error)),
                     Err(error) => return Err(ConnectionLost::new(address, error).into()),

@@ -2,10 +2,11 @@
 
 use anyhow::{Context as _, anyhow};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName};
-use reqwest::{Method, StatusCode};
+use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
+use shared_api::paths;
 use shared_api::response::{Kind, Response};
 
 use super::upload::Upload;
@@ -37,6 +38,26 @@ pub(crate) struct Raw {
     url: String,
 }
 
+/// The way to one server.
+#[derive(Clone, Copy)]
+pub(super) struct Route<'a> {
+    pub(super) http: &'a reqwest::Client,
+    /// The URL that paths are appended to.
+    pub(super) base: &'a str,
+    pub(super) token: Option<&'a str>,
+}
+
+impl Route<'_> {
+    pub(super) fn request(&self, method: Method, path: &str) -> RequestBuilder {
+        let request = self.http.request(method, format!("{}{path}", self.base));
+        // The server would reject the request for a new session because of the former one.
+        match self.token.filter(|_| path != paths::SESSIONS) {
+            Some(token) => request.bearer_auth(token),
+            None => request,
+        }
+    }
+}
+
 impl<'a> Request<'a> {
     pub(super) fn get(path: &'a str) -> Self {
         Self { method: Method::GET, path, header: None, body: Body::Empty }
@@ -51,30 +72,27 @@ impl<'a> Request<'a> {
         Ok(Self { method, path, header: None, body: Body::Json(body) })
     }
 
+    pub(super) fn is_upload(&self) -> bool {
+        matches!(self.body, Body::Upload(..))
+    }
+
     /// Returns whether the server reads the body at its own pace. Such a request cannot be repeated.
     pub(super) fn is_stream(&self) -> bool {
         matches!(self.body, Body::Upload(upload, _) if upload.is_stream())
     }
 
-    /// Sends the request to the server at `base`, optionally with an `Idempotency-Key`.
-    pub(super) async fn send(
-        &self,
-        http: &reqwest::Client,
-        base: &str,
-        key: Option<&str>,
-    ) -> reqwest::Result<Raw> {
-        Raw::read(self.open(http, base, key).await?).await
+    /// Sends the request, optionally with an `Idempotency-Key`.
+    pub(super) async fn send(&self, route: &Route<'_>, key: Option<&str>) -> reqwest::Result<Raw> {
+        Raw::read(self.open(route, key).await?).await
     }
 
     /// Sends the request and returns the response before its body was received.
     pub(super) async fn open(
         &self,
-        http: &reqwest::Client,
-        base: &str,
+        route: &Route<'_>,
         key: Option<&str>,
     ) -> reqwest::Result<reqwest::Response> {
-        let url = format!("{base}{}", self.path);
-        let mut request = http.request(self.method.clone(), &url);
+        let mut request = route.request(self.method.clone(), self.path);
         if let Some((name, value)) = &self.header {
             request = request.header(name, *value);
         }

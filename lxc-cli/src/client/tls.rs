@@ -22,13 +22,11 @@ pub(crate) enum Accept {
     Any,
 }
 
-impl Accept {
-    /// Accepts the first certificate of a PEM text.
-    pub(crate) fn only(pem: &str) -> anyhow::Result<Self> {
-        let certificate = CertificateDer::from_pem_slice(pem.as_bytes());
-        let certificate = certificate.ok().context("Invalid remote certificate")?;
-        Ok(Self::Only(Fingerprint::of(&certificate)))
-    }
+/// Returns the fingerprint of the first certificate of a PEM text.
+pub(crate) fn fingerprint(pem: &str) -> anyhow::Result<Fingerprint> {
+    let certificate = CertificateDer::from_pem_slice(pem.as_bytes());
+    let certificate = certificate.ok().context("Invalid remote certificate")?;
+    Ok(Fingerprint::of(&certificate))
 }
 
 /// The certificate of the last server that was accepted, DER. Responses do not have it if they came through a proxy.

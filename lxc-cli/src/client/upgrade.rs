@@ -1,11 +1,11 @@
 //! Connections that continue with another protocol after a request: WebSockets and SFTP.
 
 use reqwest::header::{CONNECTION, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
-use reqwest::{StatusCode, Upgraded};
+use reqwest::{Method, StatusCode, Upgraded};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 
-use super::request::Raw;
+use super::request::{Raw, Route};
 
 /// A WebSocket over any kind of connection.
 pub(crate) type WebSocket = WebSocketStream<Upgraded>;
@@ -24,13 +24,13 @@ pub(super) enum UpgradeResponse {
     Rejected(Raw),
 }
 
-/// Requests another protocol at this URL.
+/// Requests another protocol at this path.
 pub(super) async fn open(
-    http: &reqwest::Client,
-    url: &str,
+    route: &Route<'_>,
+    path: &str,
     protocol: Protocol,
 ) -> reqwest::Result<UpgradeResponse> {
-    let request = http.get(url).header(CONNECTION, "Upgrade");
+    let request = route.request(Method::GET, path).header(CONNECTION, "Upgrade");
     let request = match protocol {
         Protocol::WebSocket => request
             .header(UPGRADE, "websocket")

@@ -167,7 +167,7 @@ const RULES: &[(&str, &str, Kind)] = &[
     ("publish", "key=value", Kind::Server),
     ("query", "--request", Kind::Words(&["GET", "POST", "PUT", "PATCH", "DELETE"])),
     ("query", "path", Kind::Free),
-    ("remote", "--auth-type", Kind::Words(&["tls"])),
+    ("remote", "--auth-type", Kind::Words(&["tls", "oidc", "bearer"])),
     ("remote", "--protocol", Kind::Words(&["lxd", "simplestreams"])),
     ("restore", "snapshot", named(paths::INSTANCE_SNAPSHOTS)),
     ("storage volume attach", "device-name", Kind::Free),

@@ -16,6 +16,7 @@ use clap::Arg;
 use clap_complete::engine::{self, CompletionCandidate};
 
 use crate::cli;
+use crate::client::Renewal;
 use crate::context::Context;
 use crate::settings::Settings;
 use crate::ui::Ui;
@@ -45,7 +46,11 @@ fn print(mut words: Vec<OsString>, environment: Environment, ui: Ui) -> anyhow::
 
     let mut root = cli::command();
     let candidates = match Line::parse(&root, &words, &current) {
-        Some(line) => values(&Context::new(&line.global(), environment, ui), &line),
+        Some(line) => {
+            let mut ctx = Context::new(&line.global(), environment, ui);
+            ctx.renewal = Renewal::Never;
+            values(&ctx, &line)
+        }
         None => {
             let index = words.len();
             words.push(last);

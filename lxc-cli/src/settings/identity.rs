@@ -18,6 +18,7 @@ use crate::clock;
 const LIFETIME: Duration = Duration::from_secs(3652 * 24 * 60 * 60);
 
 /// A certificate and its private key, PEM. The debug format does not contain the key.
+#[derive(Clone)]
 pub(crate) struct Identity {
     pub(crate) certificate: String,
     pub(crate) key: String,

@@ -1,9 +1,10 @@
 //! The client's settings: remotes, the client's certificate, and the certificates of servers. Directory and formats are
-//! those of LXD's client, except for `members/`.
+//! those of LXD's client, except for `members/` and `tokens/`.
 
 mod file;
 mod identity;
 mod members;
+mod tokens;
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
@@ -12,10 +13,12 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
+use shared_api::fingerprint::Fingerprint;
 
 pub(crate) use file::{Remote, Remotes};
 pub(crate) use identity::Identity;
 pub(crate) use members::{KnownMembers, Members};
+pub(crate) use tokens::{RefreshToken, TokenFile, Tokens};
 
 use crate::Environment;
 
@@ -131,10 +134,15 @@ impl Settings {
         Members::load(self.directory.as_deref(), remote, url)
     }
 
+    /// Returns the file with the tokens of a remote whose server has this certificate.
+    pub(crate) fn tokens(&self, remote: &str, server: Fingerprint) -> anyhow::Result<TokenFile> {
+        Ok(TokenFile::new(self.create_directory()?, remote, server))
+    }
+
     /// Renames the files of a remote, or deletes them if there is no new name.
     pub(crate) fn move_files(&self, remote: &str, new_name: Option<&str>) -> anyhow::Result<()> {
         let directory = self.create_directory()?;
-        for path in [certificate_path, members::path] {
+        for path in [certificate_path, members::path, tokens::path, tokens::lock_path] {
             let old = path(directory, remote);
             let done = match new_name {
                 Some(name) => fs::rename(&old, path(directory, name)),

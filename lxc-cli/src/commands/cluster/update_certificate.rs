@@ -7,6 +7,7 @@ use reqwest::Method;
 use shared_api::cluster::{ClusterCertificatePut, VoidTokens};
 use shared_api::paths;
 
+use crate::client;
 use crate::context::Context;
 
 /// Update cluster certificate
@@ -44,8 +45,13 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let response = client.raw(Method::PUT, paths::CLUSTER_CERTIFICATE, Some(body)).await?;
     let invalidated: Option<VoidTokens> = response.metadata()?;
     let settings = ctx.settings()?;
-    if settings.server_certificate(&resource.remote)?.is_some() {
+    if let Some(former) = settings.server_certificate(&resource.remote)? {
         settings.accept(&resource.remote, &request.cluster_certificate)?;
+
+        let file = |pem: &str| settings.tokens(&resource.remote, client::fingerprint(pem)?);
+        if let Some(tokens) = file(&former)?.load()? {
+            file(&request.cluster_certificate)?.save(&tokens)?;
+        }
     }
     ctx.ui.note(format_args!(
         "Successfully updated cluster certificates for remote {}",

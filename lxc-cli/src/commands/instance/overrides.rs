@@ -8,7 +8,7 @@ use shared_api::profiles::Profile;
 use shared_api::storage::Pool;
 use shared_api::{paths, projects};
 
-use crate::client::Client;
+use crate::client::{Client, is_forbidden};
 use crate::pairs;
 
 #[derive(clap::Args)]
@@ -74,10 +74,12 @@ fn device(options: &[(&str, &str)]) -> Map {
 /// Returns the interface eth0 in a network, which may also be an interface of the host.
 async fn nic(client: &Client, network: &str) -> anyhow::Result<Map> {
     let path = client.in_project(&paths::network(network), &[]);
-    let found: Network = client
-        .get(&path)
-        .await
-        .map_err(|error| anyhow!("Failed loading network \"{network}\": {error}"))?;
+    let found: Network = match client.get(&path).await {
+        // A user may be allowed to use a network without viewing it, which the server decides.
+        Err(error) if is_forbidden(&error) => Network { managed: true, ..Network::default() },
+        found => found.map_err(|error| anyhow!("Failed loading network \"{network}\": {error}"))?,
+    };
+
     let mut nic = device(&[("type", "nic"), ("name", "eth0")]);
     nic.extend(match (found.managed, found.kind.as_str()) {
         (true, _) => device(&[("network", network)]),

@@ -1,13 +1,16 @@
 //! `lxc remote add`
 
-use anyhow::{Context as _, bail};
+mod login;
+
+use anyhow::{Context as _, bail, ensure};
 use shared_api::address::Address;
+use shared_api::auth::{AuthMethod, IdentityInfo};
 use shared_api::certificates::{AddToken, CertificatesPost};
 use shared_api::projects::Project;
 use shared_api::server::ServerUntrusted;
 use shared_api::{extensions, paths};
 
-use crate::client::{self, Accept, Client, ServerCertificate};
+use crate::client::{self, Accept, Client, Credential, ServerCertificate};
 use crate::context::Context;
 use crate::error::ErrorWithHint;
 use crate::settings::{Identity, Members, Remote};
@@ -28,7 +31,7 @@ pub(crate) struct Arguments {
     /// Accept the server's certificate without asking
     #[arg(long)]
     accept_certificate: bool,
-    /// Authentication type (only tls)
+    /// Authentication type: tls (default), oidc, or bearer with a token on standard input
     #[arg(long, value_name = "auth-type")]
     auth_type: Option<String>,
     /// Trust password of the server, or a token
@@ -40,6 +43,19 @@ pub(crate) struct Arguments {
     /// Only use the public images of the server, without being trusted by it
     #[arg(long)]
     public: bool,
+}
+
+impl Arguments {
+    fn method(&self) -> anyhow::Result<AuthMethod> {
+        let Some(name) = &self.auth_type else { return Ok(AuthMethod::Tls) };
+        AuthMethod::named(name).with_context(|| format!("Invalid authentication type: {name}"))
+    }
+
+    fn is_private_https(&self) -> bool {
+        !self.public
+            && self.protocol.as_deref() != Some("simplestreams")
+            && !super::url(&self.server).is_ok_and(|url| url.starts_with("unix:"))
+    }
 }
 
 /// Stores the remote only after the server has accepted the client.
@@ -54,21 +70,28 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     if let Some(existing) = ctx.settings()?.remote(&name) {
         bail!("Remote {name} exists as <{}>", existing.address);
     }
+    let method = arguments.method()?;
+    ensure!(
+        method == AuthMethod::Tls || token.is_none() && arguments.is_private_https(),
+        "Authentication type {} needs the address of a private LXD server",
+        method.name()
+    );
+
     match arguments.protocol.as_deref() {
         None | Some("lxd") => {}
         Some("simplestreams") => return add_images(ctx, &name, text),
         Some(other) => bail!("Invalid protocol: {other}"),
     }
-    if let Some(other) = arguments.auth_type.as_deref().filter(|kind| *kind != "tls") {
-        bail!("Invalid authentication type: {other}");
-    }
+
     let remote = match &token {
         Some(token) => by_token(ctx, &name, text, token).await?,
         None => {
             let url = super::url(text)?;
-            match url.starts_with("unix:") {
-                true => by_socket(ctx, url).await?,
-                false => by_address(ctx, &name, &url, &arguments).await?,
+            match method {
+                _ if url.starts_with("unix:") => by_socket(ctx, url).await?,
+                AuthMethod::Tls => by_address(ctx, &name, &url, &arguments).await?,
+                AuthMethod::Oidc => login::by_provider(ctx, &name, &url, &arguments).await?,
+                AuthMethod::Bearer => login::by_bearer(ctx, &name, &url, &arguments).await?,
             }
         }
     };
@@ -127,7 +150,12 @@ async fn by_token(
     )
     .await;
     let seen = seen.context("Failed to connect to any address in the token")?;
-    let new = New { ctx, url: format!("https://{}", seen.address), identity: &identity, seen };
+    let new = New {
+        ctx,
+        url: format!("https://{}", seen.address),
+        credential: Credential::Certificate(identity),
+        seen,
+    };
     let client = new.client(Members::default())?;
     if is_trusted(&client).await? {
         ctx.ui.remark("The server already trusts this client, so the token was not used")?;
@@ -147,16 +175,8 @@ async fn by_address(
     arguments: &Arguments,
 ) -> anyhow::Result<Remote> {
     let identity = identity(ctx)?;
-    let address: Address = url.trim_start_matches("https://").parse()?;
-    let seen = client::fetch_certificate(&[address], Accept::Any, &ctx.environment.proxies).await?;
-    // A certificate that was accepted for this name before is not confirmed again.
-    let known = ctx.settings()?.server_certificate(name)?;
-    let known = known.and_then(|pem| Accept::only(&pem).ok());
-    let is_known = matches!(known, Some(Accept::Only(known)) if known == seen.fingerprint);
-    if !is_known && !arguments.accept_certificate {
-        confirm(ctx, &seen).await?;
-    }
-    let new = New { ctx, url: url.to_owned(), identity: &identity, seen };
+    let seen = confirmed_certificate(ctx, name, url, arguments).await?;
+    let new = New { ctx, url: url.to_owned(), credential: Credential::Certificate(identity), seen };
     if arguments.public {
         return new.accepted(name, Remote { public: true, ..Remote::default() });
     }
@@ -206,6 +226,28 @@ fn explain(error: anyhow::Error, name: &str) -> anyhow::Error {
     ErrorWithHint { text: error.to_string(), hint }.into()
 }
 
+async fn certificate(ctx: &Context, url: &str) -> anyhow::Result<ServerCertificate> {
+    let address: Address = url.trim_start_matches("https://").parse()?;
+    client::fetch_certificate(&[address], Accept::Any, &ctx.environment.proxies).await
+}
+
+/// Returns the certificate of a server once the user has accepted it, now or earlier for the same name.
+async fn confirmed_certificate(
+    ctx: &Context,
+    name: &str,
+    url: &str,
+    arguments: &Arguments,
+) -> anyhow::Result<ServerCertificate> {
+    let seen = certificate(ctx, url).await?;
+    let known = ctx.settings()?.server_certificate(name)?;
+    let known = known.and_then(|pem| client::fingerprint(&pem).ok());
+
+    if known != Some(seen.fingerprint) && !arguments.accept_certificate {
+        confirm(ctx, &seen).await?;
+    }
+    Ok(seen)
+}
+
 async fn confirm(ctx: &Context, seen: &ServerCertificate) -> anyhow::Result<()> {
     ctx.ui.data(format_args!("Certificate fingerprint: {}\n", seen.fingerprint))?;
     let answer = ctx.ui.ask("ok (y/n/[fingerprint])? ").await?;
@@ -221,16 +263,19 @@ async fn confirm(ctx: &Context, seen: &ServerCertificate) -> anyhow::Result<()> 
 struct New<'a> {
     ctx: &'a Context,
     url: String,
-    identity: &'a Identity,
+    credential: Credential,
     seen: ServerCertificate,
 }
 
 impl New<'_> {
     fn client(&self, members: Members) -> anyhow::Result<Client> {
-        let accept = Accept::Only(self.seen.fingerprint);
-        let identity = Some(self.identity);
-        let proxies = &self.ctx.environment.proxies;
-        let server = client::Remote { url: &self.url, accept, identity, members, proxies };
+        let server = client::Remote {
+            url: &self.url,
+            fingerprint: self.seen.fingerprint,
+            credential: self.credential.clone(),
+            members,
+            proxies: &self.ctx.environment.proxies,
+        };
         Client::network(server, None, self.ctx.ui)
     }
 
@@ -238,6 +283,8 @@ impl New<'_> {
     async fn trusted(&self, name: &str, auth_type: &str) -> anyhow::Result<Remote> {
         let client = self.client(self.ctx.settings()?.members(name, &self.url))?;
         let project = project(self.ctx, &client).await?;
+        warn_without_permissions(self.ctx, &client).await?;
+
         let auth_type = auth_type.to_owned();
         self.accepted(name, Remote { auth_type, project, ..Remote::default() })
     }
@@ -264,6 +311,21 @@ fn identity(ctx: &Context) -> anyhow::Result<Identity> {
 async fn is_trusted(client: &Client) -> anyhow::Result<bool> {
     let server: ServerUntrusted = client.get(paths::API).await?;
     Ok(server.auth == "trusted")
+}
+
+/// Explains why a new identity will see nothing. Earlier releases have no identities.
+async fn warn_without_permissions(ctx: &Context, client: &Client) -> anyhow::Result<()> {
+    if let Ok(current) = client.get::<IdentityInfo>(paths::CURRENT_IDENTITY).await
+        && current.fine_grained
+        && current.effective_permissions.is_empty()
+    {
+        ctx.ui.diagnose(format_args!(
+            "You are logged in, but have no permissions yet. An administrator can grant them with:\n  \
+             lxc auth identity group add {}/{} GROUP\n",
+            current.identity.authentication_method, current.identity.id
+        ))?;
+    }
+    Ok(())
 }
 
 /// Returns the project that commands on the remote will use: `--project`, or else `default`, or else the first project
