@@ -6,6 +6,7 @@ mod commands;
 mod configuration;
 #[path = "../../../tests/lxd/differences.rs"]
 mod differences;
+mod entitlements;
 #[path = "../../../lxc-cli/tests/generated/examples.rs"]
 mod examples;
 mod extension_keys;

@@ -6,10 +6,10 @@ use std::path::Path;
 use pulldown_cmark::{Event, HeadingLevel, Options, Parser, Tag, TagEnd};
 use roff::{Inline, Roff, bold, italic, line_break, roman};
 
-use crate::configuration;
+use crate::{configuration, entitlements};
 
 /// The pages of `man/guide` that operators need on a host without a network, and their man pages.
-const PAGES: [(&str, &str); 27] = [
+const PAGES: &[(&str, &str)] = &[
     ("getting-started.md", "lxd-getting-started"),
     ("forming-a-cluster.md", "lxd-clustering"),
     ("instances.md", "lxd-instances"),
@@ -22,6 +22,9 @@ const PAGES: [(&str, &str); 27] = [
     ("ovn.md", "lxd-ovn"),
     ("placement.md", "lxd-placement"),
     ("projects.md", "lxd-projects"),
+    ("access.md", "lxd-access"),
+    ("single-sign-on.md", "lxd-single-sign-on"),
+    (entitlements::PAGE, "lxd-entitlements"),
     ("backups.md", "lxd-backups"),
     ("protection.md", "lxd-protection"),
     ("export-and-import.md", "lxd-export-and-import"),
@@ -44,11 +47,12 @@ pub(crate) fn pages(guide: &Path) -> BTreeMap<String, String> {
     let convert = |(source, name): (&str, &'static str)| {
         let text = match source {
             configuration::PAGE => configuration::page(),
+            entitlements::PAGE => entitlements::page(),
             _ => std::fs::read_to_string(guide.join(source)).expect("the page exists"),
         };
         (format!("{name}.7"), Page::new(name).convert(&text))
     };
-    PAGES.into_iter().map(convert).collect()
+    PAGES.iter().copied().map(convert).collect()
 }
 
 /// A man page while it is written.

@@ -84,6 +84,16 @@ fn projects() -> Result<()> {
 }
 
 #[test]
+fn access() -> Result<()> {
+    run_in_cluster("access", 1)
+}
+
+#[test]
+fn single_sign_on() -> Result<()> {
+    run_in_cluster("single-sign-on", 1)
+}
+
+#[test]
 fn export_and_import() -> Result<()> {
     run_in_cluster("export-and-import", 1)
 }
