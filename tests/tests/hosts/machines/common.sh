@@ -1,33 +1,6 @@
 # shellcheck shell=bash disable=SC2016
 # The functions of the scripts in this folder. They run on node1, and IMAGE is the folder of the small guest.
-set -eux
-cd "$(mktemp --directory --tmpdir="$HOME")" || exit
-
-# eventually COMMAND…: waits until a command succeeds.
-eventually() {
-    local - end=$((SECONDS + 400))
-    set +x
-    until "$@" 2>/dev/null; do
-        [ $SECONDS -lt $end ] || { "$@"; return; }
-        sleep 0.5
-    done
-}
-
-# prints PATTERN COMMAND…: checks the output of a command.
-prints() {
-    local - output
-    set +x
-    output=$("${@:2}") || return
-    grep -Eq -- "$1" <<<"$output" || { echo "Unexpected output: $output" >&2 && false; }
-}
-
-# rejected PATTERN COMMAND…: checks that a command fails with an error.
-rejected() {
-    local - output
-    set +x
-    ! output=$("${@:2}" 2>&1) || return
-    prints "$1" echo "$output"
-}
+. "$0/../checks.sh"
 
 # guest NAME LINE: runs a line of shell in an instance.
 guest() { lxc exec "$1" -- sh -ec "$2"; }
