@@ -26,6 +26,7 @@ pub const WITHOUT_SNAPSHOTS: &str = "without-snapshots";
 
 /// A backup that the owner of an instance keeps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceBackup {
     pub name: String,
     pub created_at: Timestamp,

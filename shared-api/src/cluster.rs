@@ -21,6 +21,7 @@ pub const WITNESS: &str = "witness";
 /// One member's view of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Cluster {
     /// Name of the member that sent the response.
     pub server_name: String,
@@ -73,6 +74,7 @@ pub struct VoidTokens {
 /// The value that a member-specific key of a pool or network has on one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct MemberConfigKey {
     /// `storage-pool` or `network`.
     pub entity: String,
@@ -115,6 +117,7 @@ impl MemberConfigKey {
 /// A cluster member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Member {
     #[serde(deserialize_with = "null::as_default")]
     pub roles: Vec<String>,
@@ -181,6 +184,7 @@ pub struct MemberPost {
 /// The state of a member and its host.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct MemberState {
     pub sysinfo: SystemInfo,
     #[serde(deserialize_with = "null::as_default")]
@@ -192,6 +196,7 @@ pub struct MemberState {
 /// The load and the memory of a host. Memory is in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct SystemInfo {
     /// Seconds since the host was started.
     pub uptime: i64,
@@ -209,6 +214,7 @@ pub struct SystemInfo {
 /// The conditions for a member to work.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Health {
     /// The version of the daemon.
     pub version: String,
@@ -223,13 +229,13 @@ pub struct Health {
     /// Names of the members to which its database has no connection.
     pub disconnected: Vec<String>,
     /// The number of committed log entries that each member lacks, by name. Only the leader reports it.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub lag: BTreeMap<String, u64>,
     /// The end of the certificate that the member presents to clients.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_expires_at: Option<Timestamp>,
     /// The background tasks by name. Only administrators receive them, and earlier releases have none.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tasks: BTreeMap<String, TaskStatus>,
 }
 
@@ -248,6 +254,7 @@ pub struct MemberStatePost {
 /// (extension `clustering_evacuation_plan`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct EvacuationStep {
     pub name: String,
     pub project: String,
@@ -287,6 +294,7 @@ pub struct MembersPost {
 /// A group of cluster members. Each member is in at least one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct ClusterGroup {
     pub description: String,
     /// Names of members, sorted.
@@ -323,6 +331,7 @@ pub struct ClusterGroupsPost {
 
 /// A join token. It admits a single member with this name.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct JoinToken {
     pub server_name: String,
     /// Fingerprint of the cluster's certificate.
@@ -336,6 +345,7 @@ pub struct JoinToken {
 /// A [`JoinToken`] in the metadata of the operation that created it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct JoinTokenMetadata {
     pub addresses: Vec<String>,
     pub expires_at: Timestamp,

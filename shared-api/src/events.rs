@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 /// An event.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Event {
     #[serde(rename = "type")]
     pub kind: Kind,
@@ -22,6 +23,7 @@ pub struct Event {
 /// The type of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS), ts(rename = "EventKind"))]
 pub enum Kind {
     Operation,
     Logging,
@@ -31,20 +33,22 @@ pub enum Kind {
 /// The creation, change or deletion of an object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Lifecycle {
     /// The type of the change, such as `profile-created`.
     pub action: String,
     /// URL of the object, including its project.
     pub source: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context: Option<Map<String, Value>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requestor: Option<Requestor>,
 }
 
 /// The latest changes of a cluster. LXD does not have this type (extension `cluster_history`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct History {
     /// The changes, oldest first.
     pub changes: Vec<Change>,
@@ -55,6 +59,7 @@ pub struct History {
 /// A recorded [`Lifecycle`] event without its context, which can contain secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Change {
     pub timestamp: Timestamp,
     /// Name of the member that made the change.
@@ -67,6 +72,7 @@ pub struct Change {
 /// The sender of the request that caused an event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Requestor {
     pub username: String,
     /// `unix`, `tls`, `oidc`, `bearer` or `cluster`.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// A problem and its solution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Finding {
     pub problem: String,
     /// One line for each command, with the member on which to run it.

@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 /// The SHA-256 of a certificate's DER, or of the files of an image. Its text form is 64 lower-case hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
+#[cfg_attr(test, derive(ts_rs::TS), ts(type = "string"))]
 pub struct Fingerprint([u8; 32]);
 
 /// The error for a text that is not a valid [`Fingerprint`].

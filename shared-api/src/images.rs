@@ -11,6 +11,7 @@ use crate::null;
 
 /// An image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Image {
     pub auto_update: bool,
     #[serde(default, deserialize_with = "config::lenient")]
@@ -45,6 +46,7 @@ pub struct Image {
 /// An alias as part of an image.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct ImageAlias {
     pub name: String,
     pub description: String,
@@ -53,6 +55,7 @@ pub struct ImageAlias {
 /// The server that an image was downloaded from.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct ImageSource {
     pub alias: String,
     pub certificate: String,

@@ -23,6 +23,7 @@ pub const NEVER: Timestamp = Timestamp::constant(-62_135_596_800, 0);
 
 /// An instance.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Instance {
     pub architecture: String,
     #[serde(default, deserialize_with = "config::lenient")]
@@ -58,6 +59,7 @@ pub struct Instance {
 
 /// An instance with its state, snapshots and backups, as `recursion=2` returns it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceFull {
     #[serde(flatten)]
     pub instance: Instance,
@@ -277,6 +279,7 @@ pub struct InstanceConsolePost {
 
 /// The current state of an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceState {
     /// Text for `status_code`.
     pub status: String,
@@ -295,6 +298,7 @@ pub struct InstanceState {
 
 /// The usage of a disk device.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceStateDisk {
     /// Bytes.
     pub usage: i64,
@@ -302,6 +306,7 @@ pub struct InstanceStateDisk {
 
 /// The memory usage of an instance, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceStateMemory {
     pub usage: i64,
     pub usage_peak: i64,
@@ -311,6 +316,7 @@ pub struct InstanceStateMemory {
 
 /// The CPU usage of an instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceStateCpu {
     /// Nanoseconds.
     pub usage: i64,
@@ -318,6 +324,7 @@ pub struct InstanceStateCpu {
 
 /// A network interface of an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceStateNetwork {
     #[serde(deserialize_with = "null::as_default")]
     pub addresses: Vec<InstanceStateNetworkAddress>,
@@ -335,6 +342,7 @@ pub struct InstanceStateNetwork {
 
 /// An address of a network interface.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceStateNetworkAddress {
     /// `inet` or `inet6`.
     pub family: String,
@@ -348,6 +356,7 @@ pub struct InstanceStateNetworkAddress {
 /// The counters of a network interface.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceStateNetworkCounters {
     pub bytes_received: i64,
     pub bytes_sent: i64,
@@ -361,6 +370,7 @@ pub struct InstanceStateNetworkCounters {
 
 /// A snapshot of an instance.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct InstanceSnapshot {
     /// The zero time (`0001-01-01T00:00:00Z`) means never.
     pub expires_at: Timestamp,

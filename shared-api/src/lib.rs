@@ -47,7 +47,11 @@ pub mod tasks;
 pub mod terminal;
 pub mod token;
 pub mod upgrades;
+pub mod usage;
 pub mod volumes;
 pub mod warnings;
 pub mod yaml;
 pub mod zones;
+
+#[cfg(test)]
+mod tests;

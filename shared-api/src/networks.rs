@@ -10,6 +10,7 @@ use crate::null;
 /// A network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Network {
     #[serde(deserialize_with = "config::lenient")]
     pub config: Map,
@@ -122,6 +123,7 @@ pub struct NetworkStateBridge {
 /// An address that is in use on a network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct NetworkLease {
     pub hostname: String,
     pub hwaddr: String,

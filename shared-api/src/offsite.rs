@@ -22,6 +22,7 @@ pub const WARNINGS: &str = "warnings";
 /// A repository for backups. Restricted clients only see its name and description.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Target {
     pub name: String,
     pub description: String,
@@ -90,6 +91,7 @@ pub struct Reach {
 /// The kind of object in a backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS), ts(rename = "BackupKind"))]
 pub enum Kind {
     /// An instance with its attached volumes.
     #[default]
@@ -114,6 +116,7 @@ impl Kind {
 /// An object as requests and backups name it. Fields that do not apply to its kind are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Subject {
     #[serde(rename = "type")]
     pub kind: Kind,
@@ -137,6 +140,7 @@ impl fmt::Display for Subject {
 /// A backup, which is one snapshot of the repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Backup {
     /// The id of restic's snapshot.
     pub id: String,
@@ -156,7 +160,7 @@ pub struct Backup {
     /// The reason why it may be incomplete or inconsistent, or empty.
     pub warning: String,
     /// The present names of the instance or volume, if it was renamed or moved since.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<Subject>,
 }
 
@@ -224,6 +228,7 @@ pub struct FilesPost {
 /// A file in a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct File {
     pub path: String,
     /// `file`, `directory`, `symlink` or `special`.
@@ -239,6 +244,7 @@ pub struct File {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum FileKind {
     #[default]
     File,

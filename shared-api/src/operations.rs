@@ -10,6 +10,7 @@ use crate::events::Requestor;
 
 /// The state of an operation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Operation {
     pub id: Uuid,
     pub class: Class,
@@ -39,6 +40,7 @@ pub type ByStatus = BTreeMap<String, Vec<Operation>>;
 /// The class of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Class {
     Task,
     Websocket,
@@ -49,6 +51,7 @@ pub enum Class {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u16", into = "u16")]
 #[repr(u16)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(type = "number"))]
 pub enum StatusCode {
     OperationCreated = 100,
     Started = 101,

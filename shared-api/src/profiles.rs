@@ -8,6 +8,7 @@ use crate::null;
 /// A profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Profile {
     #[serde(deserialize_with = "config::lenient")]
     pub config: Map,

@@ -13,6 +13,7 @@ pub const DEFAULT: &str = "default";
 /// A project.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Project {
     #[serde(deserialize_with = "config::lenient")]
     pub config: Map,

@@ -13,6 +13,7 @@ use crate::volumes::CUSTOM;
 /// A named set of keys for snapshots, replicas and backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Policy {
     pub name: String,
     pub description: String,
@@ -50,6 +51,7 @@ impl From<Policy> for PolicyPut {
 /// The protection of an instance, of a custom volume, or of the database by one target. Fields that do not apply are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Protection {
     #[serde(rename = "type")]
     pub kind: Kind,
@@ -81,20 +83,20 @@ pub struct Protection {
     /// Whether the cluster would try an automatic failover. The instance then stops when its member loses the quorum.
     pub guarded: bool,
     /// The end of the suspension through which a guarded instance keeps running, and does not fail over.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspended_until: Option<Timestamp>,
     /// The reason why the instance cannot fail over, or empty. It follows from the configuration, not from an outage.
     pub obstacle: String,
     /// The result of a dry run. It is missing if the instance has an obstacle or is not meant to fail over.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readiness: Option<Readiness>,
     /// The reason why the instance does not run although it should, or empty.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub outage: String,
     /// The reasons why it is not ready, and conditions such as a late round. They do not include the obstacle.
     pub problems: Vec<String>,
     /// The reasons why its forwards and floating addresses would not survive the loss of their member.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forward_problems: Vec<String>,
     pub replicas: Vec<Replica>,
     pub last_failover: Option<Failover>,
@@ -118,6 +120,7 @@ impl Protection {
 /// Whether an instance would survive the loss of its member now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Readiness {
     Ready,
     /// No problem is known, but a member has not answered.
@@ -129,6 +132,7 @@ pub enum Readiness {
 /// A time in the past.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Moment {
     pub date: Timestamp,
     /// The seconds since then.
@@ -138,6 +142,7 @@ pub struct Moment {
 /// A copy of an instance's data on another member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Replica {
     pub member: String,
     pub online: bool,
@@ -152,6 +157,7 @@ pub struct Replica {
 /// A past failover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Failover {
     pub date: Timestamp,
     /// The names of the former and the new member.
@@ -164,10 +170,10 @@ pub struct Failover {
     /// Whether the former member has yet to deliver its newer data.
     pub pending: bool,
     /// The reason why the instance has arrived without an address, or empty.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub problem: String,
     /// The custom volumes that the replica lacked. They were detached, and have stayed on the former member.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<String>,
 }
 
@@ -199,6 +205,7 @@ pub struct FailoverPost {
 /// The outcome that a failover would have for an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct PlannedFailover {
     pub project: String,
     pub name: String,
@@ -211,10 +218,10 @@ pub struct PlannedFailover {
     /// The reason why the instance stays down, or empty.
     pub reason: String,
     /// The reason why the instance may not start or work on its new member, or empty. It does not prevent the failover.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub problem: String,
     /// The custom volumes that the replica lacks, and that the failover therefore detaches.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<String>,
 }
 
@@ -229,6 +236,7 @@ pub struct SuspendPost {
 /// The outcome of a request to suspend or resume automatic failovers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Suspension {
     /// The end of the suspension, or `None` if failovers were resumed.
     pub until: Option<Timestamp>,

@@ -11,6 +11,7 @@ use crate::null;
 /// The server, as trusted clients see it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Server {
     /// `null` for a restricted certificate.
     pub config: Option<Values>,
@@ -22,13 +23,13 @@ pub struct Server {
     pub public: bool,
     pub auth_methods: Vec<String>,
     /// Whether the client has presented a certificate.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<bool>,
     /// The user of the unix socket, or the fingerprint of the client's certificate.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub auth_user_name: String,
     /// `unix` or `tls`.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub auth_user_method: String,
     pub environment: Environment,
 }
@@ -67,6 +68,7 @@ pub struct ServerPut {
 /// The software and host of a server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Environment {
     /// `host:port` of each address that the API is bound to.
     pub addresses: Vec<String>,
@@ -77,7 +79,7 @@ pub struct Environment {
     pub certificate_fingerprint: String,
     pub driver: String,
     pub driver_version: String,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "null::as_default")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "null::as_default")]
     pub instance_types: Vec<String>,
     pub firewall: String,
     pub kernel: String,
@@ -98,7 +100,7 @@ pub struct Environment {
     /// The version of LXD whose API the server provides.
     pub server_version: String,
     /// The version of the daemon itself. LXD does not have it.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub server_release: String,
     /// Storage drivers in use, separated by ` | `.
     pub storage: String,
@@ -109,6 +111,7 @@ pub struct Environment {
 /// A supported storage driver.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct StorageDriver {
     pub name: String,
     pub version: String,

@@ -7,6 +7,7 @@ use crate::config::{self, Map};
 /// A storage pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Pool {
     #[serde(deserialize_with = "config::lenient")]
     pub config: Map,
@@ -20,7 +21,7 @@ pub struct Pool {
     /// Names of the members on which the pool is defined.
     pub locations: Option<Vec<String>>,
     /// Names of the members that cannot use the pool. LXD does not have this field.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unavailable_on: Vec<String>,
 }
 
@@ -89,6 +90,7 @@ pub struct MissingVolume {
 /// The space of a storage pool on one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct PoolResources {
     /// Bytes.
     pub space: Usage,
@@ -97,6 +99,7 @@ pub struct PoolResources {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS), ts(rename = "StorageUsage"))]
 pub struct Usage {
     pub used: u64,
     pub total: u64,

@@ -9,6 +9,7 @@ const FAILING_MAX: i64 = 60;
 /// The runs of a background task since its daemon started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct TaskStatus {
     /// The number of runs that have ended, with any outcome.
     pub runs: u64,
@@ -17,16 +18,16 @@ pub struct TaskStatus {
     /// The number of restarts after a panic.
     pub panics: u64,
     /// The end of the latest run that did not panic.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_run: Option<Timestamp>,
     /// The time since which all runs have failed, for other reasons than an outage of the database or of a member.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_since: Option<Timestamp>,
     /// The latest error. It stays when later runs succeed.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_error: String,
     /// The message of the latest panic.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_panic: String,
 }
 

@@ -28,6 +28,7 @@ pub fn is_disk(content_type: &str) -> bool {
 /// A storage volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Volume {
     #[serde(deserialize_with = "config::lenient")]
     pub config: Map,
@@ -48,7 +49,7 @@ pub struct Volume {
     /// Always [`NEVER`], as in LXD 5.0.
     pub created_at: Timestamp,
     /// Name of its pool. Only lists of all pools have it.
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub pool: String,
 }
 
@@ -174,6 +175,7 @@ pub struct VolumeStateUsage {
 
 /// A snapshot of a custom volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct VolumeSnapshot {
     #[serde(default)]
     pub description: String,

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A warning.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Warning {
     pub status: Status,
     pub uuid: String,
@@ -34,6 +35,7 @@ pub struct WarningPut {
 /// The status of a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Status {
     New = 1,
     Acknowledged = 2,
@@ -44,6 +46,7 @@ pub enum Status {
 /// The severity of a warning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Severity {
     #[default]
     Low = 1,

@@ -9,6 +9,7 @@ use crate::null;
 /// An entitlement on one object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Permission {
     pub entity_type: String,
     pub url: String,
@@ -18,6 +19,7 @@ pub struct Permission {
 /// A possible permission, and the groups that have it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct PermissionInfo {
     pub entity_type: String,
     pub url: String,
@@ -29,6 +31,7 @@ pub struct PermissionInfo {
 /// A set of identities with the same permissions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct AuthGroup {
     pub name: String,
     pub description: String,
@@ -70,6 +73,7 @@ pub struct AuthGroupPost {
 /// A group of the identity provider, or a request to create one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct IdentityProviderGroup {
     pub name: String,
     /// The groups to which its members belong.

@@ -35,6 +35,7 @@ impl AuthMethod {
 /// A person or program that the cluster knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Identity {
     pub authentication_method: String,
     /// Such as `Client certificate (pending)` or `OIDC client`.
@@ -46,13 +47,14 @@ pub struct Identity {
     #[serde(deserialize_with = "null::as_default")]
     pub groups: Vec<String>,
     pub tls_certificate: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Timestamp>,
 }
 
 /// The identity of the caller, with all its rights.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct IdentityInfo {
     #[serde(flatten)]
     pub identity: Identity,
@@ -109,6 +111,7 @@ pub struct IdentityBearerTokenPost {
 /// A new bearer token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct IdentityBearerToken {
     pub token: String,
 }

@@ -19,6 +19,7 @@ pub struct LoginLinksPost {
 /// The secret of a link that opens one session.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct LoginLink {
     pub secret: String,
     pub expires_at: Timestamp,
@@ -38,6 +39,7 @@ pub struct SessionsPost {
 /// A new session.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Session {
     /// The value for `Authorization: Bearer`.
     pub token: String,

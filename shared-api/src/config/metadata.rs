@@ -9,6 +9,7 @@ use crate::auth::{Entitlement, EntityType};
 
 /// The keys of all kinds of objects.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Metadata {
     /// The groups of keys by kind of object.
     pub configs: BTreeMap<String, BTreeMap<&'static str, Group>>,
@@ -18,6 +19,7 @@ pub struct Metadata {
 
 /// The entitlements of one kind of object.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct EntityDescription {
     /// Whether each object belongs to a project.
     pub project_specific: bool,
@@ -26,6 +28,7 @@ pub struct EntityDescription {
 
 /// The name and the effect of an entitlement.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct EntitlementDescription {
     pub name: &'static str,
     pub description: &'static str,
@@ -33,14 +36,16 @@ pub struct EntitlementDescription {
 
 /// Related keys. Each map has a single entry.
 #[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Group {
     pub keys: Vec<BTreeMap<&'static str, Description>>,
 }
 
 /// The description of a key. Its texts are Markdown.
 #[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Description {
-    #[serde(skip_serializing_if = "String::is_empty")]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub defaultdesc: String,
     pub longdesc: String,
     /// `global` or `local`.

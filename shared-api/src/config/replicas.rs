@@ -18,6 +18,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The way in which a failover begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS))]
 pub enum Mode {
     #[default]
     Automatic,

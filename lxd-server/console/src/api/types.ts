@@ -1,0 +1,1150 @@
+// Generated from shared-api by `UPDATE=1 cargo nextest run --workspace --lib typescript`.
+
+/**
+ * A set of identities with the same permissions.
+ */
+export type AuthGroup = { name: string, description: string, permissions: Array<Permission>,
+/**
+ * The ids of its members, by authentication method.
+ */
+identities: { [key in string]: Array<string> }, identity_provider_groups: Array<string>, };
+
+/**
+ * A backup, which is one snapshot of the repository.
+ */
+export type Backup = {
+/**
+ * The id of restic's snapshot.
+ */
+id: string, created_at: string,
+/**
+ * The bytes of its files.
+ */
+size: number,
+/**
+ * Whether a schedule has made it. Keep rules only delete such backups.
+ */
+scheduled: boolean,
+/**
+ * The id of the cluster that has written it.
+ */
+cluster: string,
+/**
+ * The id of the instance or volume in that cluster, or 0.
+ */
+object: number,
+/**
+ * The name of the member that has written it.
+ */
+location: string,
+/**
+ * The reason why it may be incomplete or inconsistent, or empty.
+ */
+warning: string,
+/**
+ * The present names of the instance or volume, if it was renamed or moved since.
+ */
+current?: Subject | null, type: BackupKind,
+/**
+ * In a request, an empty project stands for that of its URL.
+ */
+project: string,
+/**
+ * The storage pool of a volume.
+ */
+pool: string, name: string, };
+
+/**
+ * The kind of object in a backup.
+ */
+export type BackupKind = "instance" | "volume" | "database";
+
+/**
+ * A recorded [`Lifecycle`] event without its context, which can contain secrets.
+ */
+export type Change = { timestamp: string,
+/**
+ * Name of the member that made the change.
+ */
+location: string, action: string, source: string, requestor: Requestor, };
+
+/**
+ * The class of an operation.
+ */
+export type Class = "task" | "websocket" | "token";
+
+/**
+ * One member's view of the cluster.
+ */
+export type Cluster = {
+/**
+ * Name of the member that sent the response.
+ */
+server_name: string, enabled: boolean,
+/**
+ * The member-specific keys that a new member has to choose.
+ */
+member_config: Array<MemberConfigKey>, };
+
+/**
+ * A group of cluster members. Each member is in at least one group.
+ */
+export type ClusterGroup = { description: string,
+/**
+ * Names of members, sorted.
+ */
+members: Array<string>, name: string, };
+
+/**
+ * The description of a key. Its texts are Markdown.
+ */
+export type Description = { defaultdesc?: string, longdesc: string,
+/**
+ * `global` or `local`.
+ */
+scope: string, shortdesc: string,
+/**
+ * `bool`, `integer` or `string`.
+ */
+type: string, };
+
+/**
+ * The software and host of a server.
+ */
+export type Environment = {
+/**
+ * `host:port` of each address that the API is bound to.
+ */
+addresses: Array<string>, architectures: Array<string>,
+/**
+ * The certificate of the API in PEM.
+ */
+certificate: string,
+/**
+ * SHA-256 of the certificate in hex.
+ */
+certificate_fingerprint: string, driver: string, driver_version: string, instance_types?: Array<string>, firewall: string, kernel: string, kernel_architecture: string, kernel_features: { [key in string]: string }, kernel_version: string, lxc_features: { [key in string]: string }, os_name: string, os_version: string, project: string, server: string, server_clustered: boolean, server_event_mode: string, server_name: string, server_pid: number,
+/**
+ * The version of LXD whose API the server provides.
+ */
+server_version: string,
+/**
+ * The version of the daemon itself. LXD does not have it.
+ */
+server_release?: string,
+/**
+ * Storage drivers in use, separated by ` | `.
+ */
+storage: string, storage_version: string, storage_supported_drivers: Array<StorageDriver>, };
+
+/**
+ * An instance of a member, and the action that an evacuation of the member takes for it. LXD does not have this type
+ * (extension `clustering_evacuation_plan`).
+ */
+export type EvacuationStep = { name: string, project: string,
+/**
+ * `migrate`, `stop`, or `none` if the instance stays as it is.
+ */
+action: string,
+/**
+ * The member to which the instance moves, or empty.
+ */
+target: string,
+/**
+ * Bytes of its files without snapshots, or `None` if they could not be measured.
+ */
+size: number | null,
+/**
+ * The reason why the instance does not move, a warning about its move, or empty.
+ */
+reason: string, };
+
+/**
+ * An event.
+ */
+export type Event = { type: EventKind, timestamp: string,
+/**
+ * An operation, a [`Lifecycle`] or a [`Logging`], depending on `kind`.
+ */
+metadata: JsonValue,
+/**
+ * Name of the member on which it happened.
+ */
+location?: string, project?: string, };
+
+/**
+ * The type of an event.
+ */
+export type EventKind = "operation" | "logging" | "lifecycle";
+
+/**
+ * A past failover.
+ */
+export type Failover = { date: string,
+/**
+ * The names of the former and the new member.
+ */
+from: string, to: string,
+/**
+ * The upper bound of the seconds of data that the new member lacks.
+ */
+loss: number,
+/**
+ * The snapshot with the newer data of the former member. It is empty until such a snapshot exists.
+ */
+snapshot: string,
+/**
+ * Whether the former member has yet to deliver its newer data.
+ */
+pending: boolean,
+/**
+ * The reason why the instance has arrived without an address, or empty.
+ */
+problem?: string,
+/**
+ * The custom volumes that the replica lacked. They were detached, and have stayed on the former member.
+ */
+lacks?: Array<string>, };
+
+/**
+ * A file in a backup.
+ */
+export type File = { path: string,
+/**
+ * `file`, `directory`, `symlink` or `special`.
+ */
+type: FileKind, size: number,
+/**
+ * The permission bits, as in `chmod`.
+ */
+mode: number, uid: number, gid: number, modified_at: string, };
+
+export type FileKind = "file" | "directory" | "symlink" | "special";
+
+/**
+ * A problem and its solution.
+ */
+export type Finding = { problem: string,
+/**
+ * One line for each command, with the member on which to run it.
+ */
+solution: string, };
+
+/**
+ * The SHA-256 of a certificate's DER, or of the files of an image. Its text form is 64 lower-case hex digits.
+ */
+export type Fingerprint = string;
+
+/**
+ * Related keys. Each map has a single entry.
+ */
+export type Group = { keys: Array<{ [key in string]: Description }>, };
+
+/**
+ * The conditions for a member to work.
+ */
+export type Health = {
+/**
+ * The version of the daemon.
+ */
+version: string,
+/**
+ * The time on the member's clock.
+ */
+time: string,
+/**
+ * The time at which the daemon was started, on the same clock.
+ */
+started: string,
+/**
+ * Bytes on the disk with the database.
+ */
+disk: StorageUsage,
+/**
+ * Bytes, without caches.
+ */
+memory: StorageUsage,
+/**
+ * Names of the members to which its database has no connection.
+ */
+disconnected: Array<string>,
+/**
+ * The number of committed log entries that each member lacks, by name. Only the leader reports it.
+ */
+lag?: { [key in string]: number },
+/**
+ * The end of the certificate that the member presents to clients.
+ */
+certificate_expires_at?: string | null,
+/**
+ * The background tasks by name. Only administrators receive them, and earlier releases have none.
+ */
+tasks?: { [key in string]: TaskStatus }, };
+
+/**
+ * The latest changes of a cluster. LXD does not have this type (extension `cluster_history`).
+ */
+export type History = {
+/**
+ * The changes, oldest first.
+ */
+changes: Array<Change>,
+/**
+ * Names of the members that did not report their changes.
+ */
+missing: Array<string>, };
+
+/**
+ * A person or program that the cluster knows.
+ */
+export type Identity = { authentication_method: string,
+/**
+ * Such as `Client certificate (pending)` or `OIDC client`.
+ */
+type: string,
+/**
+ * A fingerprint, an email address or a UUID.
+ */
+id: string, name: string, groups: Array<string>, tls_certificate: string, expires_at?: string | null, };
+
+/**
+ * A new bearer token.
+ */
+export type IdentityBearerToken = { token: string, };
+
+/**
+ * The identity of the caller, with all its rights.
+ */
+export type IdentityInfo = {
+/**
+ * The groups of the identity, and those to which its groups at the identity provider map.
+ */
+effective_groups: Array<string>, effective_permissions: Array<Permission>,
+/**
+ * Whether the rights come from groups instead of the trust list or the unix socket.
+ */
+fine_grained: boolean, authentication_method: string,
+/**
+ * Such as `Client certificate (pending)` or `OIDC client`.
+ */
+type: string,
+/**
+ * A fingerprint, an email address or a UUID.
+ */
+id: string, name: string, groups: Array<string>, tls_certificate: string, expires_at?: string | null, };
+
+/**
+ * A group of the identity provider, or a request to create one.
+ */
+export type IdentityProviderGroup = { name: string,
+/**
+ * The groups to which its members belong.
+ */
+groups: Array<string>, };
+
+/**
+ * An image.
+ */
+export type Image = { auto_update: boolean, properties: { [key in string]: string },
+/**
+ * Whether clients that are not trusted may read it.
+ */
+public: boolean, expires_at: string, profiles: Array<string>, aliases: Array<ImageAlias>, architecture: string,
+/**
+ * Whether it was downloaded for an instance.
+ */
+cached: boolean, filename: string, fingerprint: string,
+/**
+ * Bytes of all its files.
+ */
+size: number, update_source?: ImageSource | null, type: string, created_at: string,
+/**
+ * The zero time (`0001-01-01T00:00:00Z`) if it was never used.
+ */
+last_used_at: string, uploaded_at: string,
+/**
+ * Only set in lists of all projects.
+ */
+project?: string, };
+
+/**
+ * An alias as part of an image.
+ */
+export type ImageAlias = { name: string, description: string, };
+
+/**
+ * The server that an image was downloaded from.
+ */
+export type ImageSource = { alias: string, certificate: string,
+/**
+ * `lxd` or `simplestreams`.
+ */
+protocol: string, server: string, image_type: string, };
+
+/**
+ * An instance.
+ */
+export type Instance = { architecture: string, config: { [key in string]: string }, devices: { [key in string]: { [key in string]: string } }, ephemeral: boolean, profiles: Array<string>, stateful: boolean, description: string, created_at: string,
+/**
+ * The configuration of its profiles, in order, and then its own.
+ */
+expanded_config?: { [key in string]: string }, expanded_devices?: { [key in string]: { [key in string]: string } }, name: string,
+/**
+ * Text for `status_code`.
+ */
+status: string, status_code: StatusCode, last_used_at: string,
+/**
+ * Name of the member that runs the instance, or `none` on a standalone server.
+ */
+location: string, type: string, project: string, };
+
+/**
+ * A backup that the owner of an instance keeps.
+ */
+export type InstanceBackup = { name: string, created_at: string,
+/**
+ * The zero time (`0001-01-01T00:00:00Z`) means never.
+ */
+expires_at: string,
+/**
+ * Whether the snapshots are missing.
+ */
+instance_only: boolean, container_only: boolean,
+/**
+ * Whether the backup can only be restored to a pool of the same driver.
+ */
+optimized_storage: boolean, };
+
+/**
+ * An instance with its state, snapshots and backups, as `recursion=2` returns it.
+ */
+export type InstanceFull = { backups: Array<InstanceBackup> | null,
+/**
+ * `None` if the member is offline.
+ */
+state: InstanceState | null, snapshots: Array<InstanceSnapshot> | null, architecture: string, config: { [key in string]: string }, devices: { [key in string]: { [key in string]: string } }, ephemeral: boolean, profiles: Array<string>, stateful: boolean, description: string, created_at: string,
+/**
+ * The configuration of its profiles, in order, and then its own.
+ */
+expanded_config?: { [key in string]: string }, expanded_devices?: { [key in string]: { [key in string]: string } }, name: string,
+/**
+ * Text for `status_code`.
+ */
+status: string, status_code: StatusCode, last_used_at: string,
+/**
+ * Name of the member that runs the instance, or `none` on a standalone server.
+ */
+location: string, type: string, project: string, };
+
+/**
+ * A snapshot of an instance.
+ */
+export type InstanceSnapshot = {
+/**
+ * The zero time (`0001-01-01T00:00:00Z`) means never.
+ */
+expires_at: string, architecture: string, config: { [key in string]: string }, created_at: string, devices: { [key in string]: { [key in string]: string } }, ephemeral: boolean, expanded_config: { [key in string]: string }, expanded_devices: { [key in string]: { [key in string]: string } }, last_used_at: string,
+/**
+ * Its name without the instance's.
+ */
+name: string, profiles: Array<string>, stateful: boolean,
+/**
+ * Bytes, or −1 if the storage driver does not support it.
+ */
+size: number, };
+
+/**
+ * The current state of an instance.
+ */
+export type InstanceState = {
+/**
+ * Text for `status_code`.
+ */
+status: string, status_code: StatusCode,
+/**
+ * The usage of disk devices, if their driver supports it.
+ */
+disk: { [key in string]: InstanceStateDisk } | null, memory: InstanceStateMemory,
+/**
+ * The interfaces by their names in the instance. `None` if it is stopped.
+ */
+network: { [key in string]: InstanceStateNetwork } | null,
+/**
+ * Id of the first process on the host, or 0.
+ */
+pid: number,
+/**
+ * Number of processes.
+ */
+processes: number, cpu: InstanceStateCpu, };
+
+/**
+ * The CPU usage of an instance.
+ */
+export type InstanceStateCpu = {
+/**
+ * Nanoseconds.
+ */
+usage: number, };
+
+/**
+ * The usage of a disk device.
+ */
+export type InstanceStateDisk = {
+/**
+ * Bytes.
+ */
+usage: number, };
+
+/**
+ * The memory usage of an instance, in bytes.
+ */
+export type InstanceStateMemory = { usage: number, usage_peak: number, swap_usage: number, swap_usage_peak: number, };
+
+/**
+ * A network interface of an instance.
+ */
+export type InstanceStateNetwork = { addresses: Array<InstanceStateNetworkAddress>, counters: InstanceStateNetworkCounters, hwaddr: string,
+/**
+ * Name of the other end on the host, if there is one.
+ */
+host_name: string, mtu: number,
+/**
+ * `up` or `down`.
+ */
+state: string,
+/**
+ * `broadcast` or `loopback`.
+ */
+type: string, };
+
+/**
+ * An address of a network interface.
+ */
+export type InstanceStateNetworkAddress = {
+/**
+ * `inet` or `inet6`.
+ */
+family: string, address: string,
+/**
+ * The length of the prefix.
+ */
+netmask: string,
+/**
+ * `global`, `link` or `local`.
+ */
+scope: string, };
+
+/**
+ * The counters of a network interface.
+ */
+export type InstanceStateNetworkCounters = { bytes_received: number, bytes_sent: number, packets_received: number, packets_sent: number, errors_received: number, errors_sent: number, packets_dropped_outbound: number, packets_dropped_inbound: number, };
+
+/**
+ * A join token. It admits a single member with this name.
+ */
+export type JoinToken = { server_name: string,
+/**
+ * Fingerprint of the cluster's certificate.
+ */
+fingerprint: Fingerprint,
+/**
+ * `host:port` of each member that was online when the token was created.
+ */
+addresses: Array<string>, secret: string, expires_at: string, };
+
+/**
+ * A [`JoinToken`] in the metadata of the operation that created it.
+ */
+export type JoinTokenMetadata = { addresses: Array<string>, expiresAt: string, fingerprint: Fingerprint, secret: string, serverName: string, };
+
+export type JsonValue = number | string | boolean | Array<JsonValue> | { [key in string]: JsonValue } | null;
+
+/**
+ * The creation, change or deletion of an object.
+ */
+export type Lifecycle = {
+/**
+ * The type of the change, such as `profile-created`.
+ */
+action: string,
+/**
+ * URL of the object, including its project.
+ */
+source: string, context?: { [key in string]: JsonValue } | null, requestor?: Requestor | null, };
+
+/**
+ * The secret of a link that opens one session.
+ */
+export type LoginLink = { secret: string, expires_at: string,
+/**
+ * Whether the cluster has no quorum, so that the session can only read, and only at this member.
+ */
+read_only: boolean, };
+
+/**
+ * A cluster member.
+ */
+export type Member = { roles: Array<string>, failure_domain: string, description: string, config: { [key in string]: string }, groups: Array<string>, server_name: string, url: string,
+/**
+ * Whether it holds a replica of the database.
+ */
+database: boolean,
+/**
+ * `Online`, `Offline` or `Evacuated`.
+ */
+status: string, message: string, architecture: string, };
+
+/**
+ * The value that a member-specific key of a pool or network has on one member.
+ */
+export type MemberConfigKey = {
+/**
+ * `storage-pool` or `network`.
+ */
+entity: string, name: string, key: string, value: string,
+/**
+ * The question to ask, such as `"source" property for storage pool "local"`.
+ */
+description: string, };
+
+/**
+ * The state of a member and its host.
+ */
+export type MemberState = { sysinfo: SystemInfo, storage_pools: { [key in string]: PoolResources },
+/**
+ * LXD does not have this field.
+ */
+health: Health, };
+
+/**
+ * The keys of all kinds of objects.
+ */
+export type Metadata = {
+/**
+ * The groups of keys by kind of object.
+ */
+configs: { [key in string]: { [key in string]: Group } },
+/**
+ * LXD's fine-grained permissions, which this server does not have.
+ */
+entities: { [key in string]: string }, };
+
+/**
+ * The way in which a failover begins.
+ */
+export type Mode = "automatic" | "manual";
+
+/**
+ * A time in the past.
+ */
+export type Moment = { date: string,
+/**
+ * The seconds since then.
+ */
+age: number, };
+
+/**
+ * A network.
+ */
+export type Network = { config: { [key in string]: string }, description: string, name: string,
+/**
+ * `bridge`, or the type of an unmanaged interface.
+ */
+type: string,
+/**
+ * URLs of the objects that use the network. `null` for some unmanaged interfaces.
+ */
+used_by: Array<string> | null, managed: boolean,
+/**
+ * `Created`, `Pending`, `Errored` or `Unknown`. Empty if unmanaged.
+ */
+status: string,
+/**
+ * Names of the members on which the network is defined. `null` if unmanaged.
+ */
+locations: Array<string> | null, };
+
+/**
+ * An address that is in use on a network.
+ */
+export type NetworkLease = { hostname: string, hwaddr: string, address: string,
+/**
+ * `dynamic`, `gateway` or `static`.
+ */
+type: string,
+/**
+ * Name of the member with the instance. Empty for gateways.
+ */
+location: string, };
+
+/**
+ * The state of an operation.
+ */
+export type Operation = { id: string, class: Class, description: string, created_at: string, updated_at: string,
+/**
+ * Text for `status_code`.
+ */
+status: string, status_code: StatusCode,
+/**
+ * URLs of the affected objects, by kind.
+ */
+resources: { [key in string]: Array<string> | null } | null, metadata: { [key in string]: JsonValue } | null, may_cancel: boolean,
+/**
+ * The error, if the operation failed.
+ */
+err: string,
+/**
+ * Name of the member that runs the operation, or `none` on a standalone server.
+ */
+location: string, };
+
+/**
+ * An entitlement on one object.
+ */
+export type Permission = { entity_type: string, url: string, entitlement: string, };
+
+/**
+ * A possible permission, and the groups that have it.
+ */
+export type PermissionInfo = { entity_type: string, url: string, entitlement: string, groups: Array<string>, };
+
+/**
+ * The outcome that a failover would have for an instance.
+ */
+export type PlannedFailover = { project: string, name: string,
+/**
+ * The name of the new member. It is empty if the instance stays down.
+ */
+target: string,
+/**
+ * Whether the instance starts there. A stopped instance only changes its member.
+ */
+starts: boolean,
+/**
+ * The age of the replica in seconds.
+ */
+loss: number,
+/**
+ * The reason why the instance stays down, or empty.
+ */
+reason: string,
+/**
+ * The reason why the instance may not start or work on its new member, or empty. It does not prevent the failover.
+ */
+problem?: string,
+/**
+ * The custom volumes that the replica lacks, and that the failover therefore detaches.
+ */
+lacks?: Array<string>, };
+
+/**
+ * A named set of keys for snapshots, replicas and backups.
+ */
+export type Policy = { name: string, description: string, config: { [key in string]: string },
+/**
+ * The URLs of the projects, profiles, instances and volumes that set `protect.policy` to its name.
+ */
+used_by: Array<string>, };
+
+/**
+ * A storage pool.
+ */
+export type Pool = { config: { [key in string]: string }, description: string, name: string, driver: string,
+/**
+ * URLs of the objects that use the pool. `null` for a pending pool in a list.
+ */
+used_by: Array<string> | null,
+/**
+ * `Created`, `Pending`, `Errored` or `Unknown`.
+ */
+status: string,
+/**
+ * Names of the members on which the pool is defined.
+ */
+locations: Array<string> | null,
+/**
+ * Names of the members that cannot use the pool. LXD does not have this field.
+ */
+unavailable_on?: Array<string>, };
+
+/**
+ * The space of a storage pool on one member.
+ */
+export type PoolResources = {
+/**
+ * Bytes.
+ */
+space: StorageUsage, inodes: StorageUsage, };
+
+/**
+ * A profile.
+ */
+export type Profile = { config: { [key in string]: string }, description: string, devices: { [key in string]: { [key in string]: string } }, name: string,
+/**
+ * URLs of the instances that use it.
+ */
+used_by: Array<string>, };
+
+/**
+ * A project.
+ */
+export type Project = { config: { [key in string]: string }, description: string, name: string,
+/**
+ * URLs of the objects in the project.
+ */
+used_by: Array<string>, };
+
+/**
+ * The protection of an instance, of a custom volume, or of the database by one target. Fields that do not apply are empty.
+ */
+export type Protection = { type: BackupKind, project: string,
+/**
+ * The storage pool of a volume.
+ */
+pool: string, name: string,
+/**
+ * The name of its member.
+ */
+location: string,
+/**
+ * The name of its policy.
+ */
+policy: string,
+/**
+ * The name of the target of its scheduled backups.
+ */
+target: string,
+/**
+ * Whether it is an instance without scheduled snapshots, replicas and scheduled backups, or before its first backup.
+ */
+unprotected: boolean, last_snapshot: Moment | null,
+/**
+ * The start of its newest backup in any target.
+ */
+last_backup: Moment | null,
+/**
+ * The start of its latest successful restore test.
+ */
+last_test: Moment | null,
+/**
+ * Failed and late backups, tests and prunes, and keys that cannot take effect.
+ */
+backup_problems: Array<string>,
+/**
+ * The value of `replicas.count`.
+ */
+count: number,
+/**
+ * The value of `replicas.interval` in seconds.
+ */
+interval: number,
+/**
+ * The value of `replicas.failover`.
+ */
+failover: Mode,
+/**
+ * Whether the cluster would try an automatic failover. The instance then stops when its member loses the quorum.
+ */
+guarded: boolean,
+/**
+ * The end of the suspension through which a guarded instance keeps running, and does not fail over.
+ */
+suspended_until?: string | null,
+/**
+ * The reason why the instance cannot fail over, or empty. It follows from the configuration, not from an outage.
+ */
+obstacle: string,
+/**
+ * The result of a dry run. It is missing if the instance has an obstacle or is not meant to fail over.
+ */
+readiness?: Readiness | null,
+/**
+ * The reason why the instance does not run although it should, or empty.
+ */
+outage?: string,
+/**
+ * The reasons why it is not ready, and conditions such as a late round. They do not include the obstacle.
+ */
+problems: Array<string>,
+/**
+ * The reasons why its forwards and floating addresses would not survive the loss of their member.
+ */
+forward_problems?: Array<string>, replicas: Array<Replica>, last_failover: Failover | null, };
+
+/**
+ * Whether an instance would survive the loss of its member now.
+ */
+export type Readiness = "ready" | "not-checked" | "not-ready";
+
+/**
+ * A copy of an instance's data on another member.
+ */
+export type Replica = { member: string, online: boolean,
+/**
+ * The latest time at which the instance had the data of the replica. It is `None` until the first round has ended.
+ */
+taken_at: string | null,
+/**
+ * The seconds since then.
+ */
+age: number | null,
+/**
+ * The error of the latest round, or empty.
+ */
+error: string, };
+
+/**
+ * The sender of the request that caused an event.
+ */
+export type Requestor = { username: string,
+/**
+ * `unix`, `tls`, `oidc`, `bearer` or `cluster`.
+ */
+protocol: string,
+/**
+ * `host:port`, or `@` for the Unix socket.
+ */
+address: string,
+/**
+ * The client as `lxc auth` names it, such as `tls/laptop`. LXD does not have it.
+ */
+identity?: string, };
+
+/**
+ * The server, as trusted clients see it.
+ */
+export type Server = {
+/**
+ * `null` for a restricted certificate.
+ */
+config: { [key in string]: JsonValue } | null, api_extensions: Array<string>, api_status: string, api_version: string,
+/**
+ * `trusted`.
+ */
+auth: string, public: boolean, auth_methods: Array<string>,
+/**
+ * Whether the client has presented a certificate.
+ */
+client_certificate?: boolean | null,
+/**
+ * The user of the unix socket, or the fingerprint of the client's certificate.
+ */
+auth_user_name?: string,
+/**
+ * `unix` or `tls`.
+ */
+auth_user_method?: string, environment: Environment, };
+
+/**
+ * A new session.
+ */
+export type Session = {
+/**
+ * The value for `Authorization: Bearer`.
+ */
+token: string, expires_at: string, read_only: boolean, };
+
+/**
+ * The severity of a warning.
+ */
+export type Severity = "low" | "moderate" | "high";
+
+/**
+ * The status of a warning.
+ */
+export type Status = "new" | "acknowledged" | "resolved";
+
+/**
+ * The status of an operation or response.
+ */
+export type StatusCode = number;
+
+/**
+ * A supported storage driver.
+ */
+export type StorageDriver = { Name: string, Version: string, Remote: boolean, };
+
+export type StorageUsage = { used: number, total: number, };
+
+/**
+ * An object as requests and backups name it. Fields that do not apply to its kind are empty.
+ */
+export type Subject = { type: BackupKind,
+/**
+ * In a request, an empty project stands for that of its URL.
+ */
+project: string,
+/**
+ * The storage pool of a volume.
+ */
+pool: string, name: string, };
+
+/**
+ * The outcome of a request to suspend or resume automatic failovers.
+ */
+export type Suspension = {
+/**
+ * The end of the suspension, or `None` if failovers were resumed.
+ */
+until: string | null,
+/**
+ * The members that may still have their former lease, with the reasons.
+ */
+unconfirmed: { [key in string]: string }, };
+
+/**
+ * The load and the memory of a host. Memory is in bytes.
+ */
+export type SystemInfo = {
+/**
+ * Seconds since the host was started.
+ */
+uptime: number,
+/**
+ * Over 1, 5 and 15 minutes.
+ */
+load_averages: Array<number>, total_ram: number, free_ram: number, shared_ram: number, buffered_ram: number, total_swap: number, free_swap: number, processes: number, };
+
+/**
+ * A repository for backups. Restricted clients only see its name and description.
+ */
+export type Target = { name: string, description: string,
+/**
+ * The location in restic's syntax, without a password.
+ */
+url: string, config: { [key in string]: string }, used_by: Array<string>, };
+
+/**
+ * The runs of a background task since its daemon started.
+ */
+export type TaskStatus = {
+/**
+ * The number of runs that have ended, with any outcome.
+ */
+runs: number,
+/**
+ * The number of runs that have returned an error.
+ */
+failures: number,
+/**
+ * The number of restarts after a panic.
+ */
+panics: number,
+/**
+ * The end of the latest run that did not panic.
+ */
+last_run?: string | null,
+/**
+ * The time since which all runs have failed, for other reasons than an outage of the database or of a member.
+ */
+failing_since?: string | null,
+/**
+ * The latest error. It stays when later runs succeed.
+ */
+last_error?: string,
+/**
+ * The message of the latest panic.
+ */
+last_panic?: string, };
+
+/**
+ * The usage of an instance or a member.
+ */
+export type Usage = {
+/**
+ * The usual time between consecutive samples in seconds. Periods without measurements have no samples.
+ */
+interval: number,
+/**
+ * The samples, oldest first.
+ */
+samples: Array<UsageSample>, };
+
+/**
+ * The average usage during a period.
+ */
+export type UsageSample = {
+/**
+ * The end of the period, in seconds since 1970.
+ */
+time: number,
+/**
+ * Number of busy cores.
+ */
+cpu: number,
+/**
+ * Memory in bytes.
+ */
+memory: number,
+/**
+ * Incoming traffic in bytes per second.
+ */
+received: number,
+/**
+ * Outgoing traffic in bytes per second.
+ */
+sent: number, };
+
+/**
+ * A storage volume.
+ */
+export type Volume = { config: { [key in string]: string }, description: string,
+/**
+ * In lists, the name of a snapshot is `volume/snapshot`.
+ */
+name: string,
+/**
+ * `custom` or `container`.
+ */
+type: string,
+/**
+ * URLs of the instances and profiles that use it.
+ */
+used_by: Array<string>,
+/**
+ * Name of its member, or `none` on a standalone server.
+ */
+location: string,
+/**
+ * `filesystem`.
+ */
+content_type: string, project: string,
+/**
+ * Always [`NEVER`], as in LXD 5.0.
+ */
+created_at: string,
+/**
+ * Name of its pool. Only lists of all pools have it.
+ */
+pool?: string, };
+
+/**
+ * A snapshot of a custom volume.
+ */
+export type VolumeSnapshot = { description: string,
+/**
+ * `None` or the zero time means never.
+ */
+expires_at: string | null,
+/**
+ * In lists, the name of the volume and a slash come first.
+ */
+name: string, config: { [key in string]: string }, content_type: string, created_at: string, };
+
+/**
+ * A warning.
+ */
+export type Warning = { status: Status, uuid: string,
+/**
+ * Name of the member that reports it, or `none` on a standalone server.
+ */
+location: string, project: string, type: string,
+/**
+ * Number of times that the condition has occurred.
+ */
+count: number, first_seen_at: string, last_seen_at: string, last_message: string, severity: Severity,
+/**
+ * URL of the object, or empty.
+ */
+entity_url: string, };

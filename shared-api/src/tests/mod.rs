@@ -1,0 +1,3 @@
+//! Tests that cover the types of all modules.
+
+mod typescript;
