@@ -29,6 +29,7 @@ pub const CERTIFICATE: &str = "/1.0/certificates/{fingerprint}";
 pub const CLUSTER: &str = "/1.0/cluster";
 pub const CLUSTER_BACKUP: &str = "/1.0/cluster/backup";
 pub const CLUSTER_CERTIFICATE: &str = "/1.0/cluster/certificate";
+pub const CLUSTER_DOCTOR: &str = "/1.0/cluster/doctor";
 pub const CLUSTER_GROUPS: &str = "/1.0/cluster/groups";
 pub const CLUSTER_GROUP: &str = "/1.0/cluster/groups/{name}";
 pub const CLUSTER_KEYS: &str = "/1.0/cluster/keys";

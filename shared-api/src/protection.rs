@@ -103,6 +103,16 @@ pub struct Protection {
 }
 
 impl Protection {
+    /// Returns the name of an instance, or a description of another object.
+    pub fn label(&self) -> String {
+        let Self { pool, name, target, .. } = self;
+        match self.kind {
+            Kind::Instance => name.clone(),
+            Kind::Volume => format!("{pool}/{name} (volume)"),
+            Kind::Database => format!("Database ({target})"),
+        }
+    }
+
     /// Returns the URL of the instance or volume, or that of the target for the database.
     pub fn url(&self) -> String {
         let Self { project, pool, name, location, target, .. } = self;
@@ -242,4 +252,13 @@ pub struct Suspension {
     pub until: Option<Timestamp>,
     /// The members that may still have their former lease, with the reasons.
     pub unconfirmed: Map,
+}
+
+/// Describes the loss of a failover. It is an upper bound, so it is not rounded to larger units.
+pub fn describe_loss(seconds: u64) -> String {
+    match seconds {
+        0 => "none".to_owned(),
+        1 => "at most 1 second".to_owned(),
+        _ => format!("at most {seconds} seconds"),
+    }
 }

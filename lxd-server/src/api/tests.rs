@@ -15,6 +15,7 @@ use tower::ServiceExt;
 mod access;
 mod access_table;
 mod browsers;
+mod doctor;
 mod groups;
 mod joins;
 mod metrics;

@@ -5,6 +5,7 @@ pub mod actions;
 pub mod auth;
 pub mod cluster;
 pub mod data;
+pub mod doctor;
 pub mod domain_certificate;
 pub mod environment;
 pub mod events;

@@ -8,6 +8,7 @@ mod clients;
 mod clones;
 mod configuration;
 mod delete_protection;
+mod doctor;
 mod entitlements;
 mod evacuation;
 mod failed_moves;

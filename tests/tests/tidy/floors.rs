@@ -68,6 +68,7 @@ const HOUSES: &[House] = &[
         floors: &[
             "actions",
             "metrics",
+            "doctor",
             "notifications",
             "warnings",
             "operations",

@@ -7,7 +7,7 @@ use reqwest::Method;
 use shared_api::instances::{
     Instance, InstanceFull, InstanceSnapshot, InstanceState, InstanceStateNetwork,
 };
-use shared_api::protection::{Failover, Moment, Protection};
+use shared_api::protection::{Failover, Moment, Protection, describe_loss};
 use shared_api::{extensions, paths};
 
 use super::human;
@@ -115,7 +115,7 @@ fn protection(text: &mut String, protection: &Protection) -> std::fmt::Result {
         return Ok(());
     };
     writeln!(text, "  Last failover: {}, from {from} to {to}", minute(*date))?;
-    writeln!(text, "  Data lost: {}", protect::loss(*loss))?;
+    writeln!(text, "  Data lost: {}", describe_loss(*loss))?;
     for volume in lacks {
         writeln!(text, "  Detached volume: {volume} (missing in the replica)")?;
     }

@@ -4,7 +4,7 @@ use anyhow::{Context as _, bail, ensure};
 use clap::ArgGroup;
 use shared_api::operations::Operation;
 use shared_api::paths;
-use shared_api::protection::{FailoverPost, PlannedFailover};
+use shared_api::protection::{FailoverPost, PlannedFailover, describe_loss};
 
 use crate::client::Client;
 use crate::context::Context;
@@ -76,7 +76,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     for one in outcome.iter().filter(|one| !stays_down(one)) {
         let PlannedFailover { name, target, starts, loss, .. } = one;
         let verb = if *starts && one.problem.is_empty() { "started on" } else { "moved to" };
-        let loss = super::loss(*loss);
+        let loss = describe_loss(*loss);
         ctx.ui.note(format_args!("Instance {name} {verb} {target} (loss: {loss})"))?;
         if !one.problem.is_empty() {
             ctx.ui.remark(format_args!(
@@ -159,9 +159,9 @@ fn rows(plan: &[PlannedFailover]) -> Rows {
         }
         let (action, loss) = match (stays_down(one), starts) {
             (true, _) => ("STAY DOWN", String::new()),
-            (false, _) if !problem.is_empty() => ("AT RISK", super::loss(loss)),
-            (false, true) => ("START", super::loss(loss)),
-            (false, false) => ("MOVE", super::loss(loss)),
+            (false, _) if !problem.is_empty() => ("AT RISK", describe_loss(loss)),
+            (false, true) => ("START", describe_loss(loss)),
+            (false, false) => ("MOVE", describe_loss(loss)),
         };
         vec![name, project, action.to_owned(), target, loss, reason]
     };

@@ -123,15 +123,6 @@ pub(super) async fn of_all_projects(client: &Client) -> anyhow::Result<Vec<Prote
     client.get(&paths::with_query(paths::PROTECTION, &[("all-projects", "true")])).await
 }
 
-/// Returns the name of an instance, or a description of another object.
-pub(super) fn name(Protection { kind, pool, name, target, .. }: &Protection) -> String {
-    match kind {
-        Kind::Instance => name.clone(),
-        Kind::Volume => format!("{pool}/{name} (volume)"),
-        Kind::Database => format!("Database ({target})"),
-    }
-}
-
 /// Returns the way in which an instance would fail over now.
 pub(super) fn state(protection: &Protection) -> &'static str {
     match protection {
@@ -161,15 +152,6 @@ pub(super) fn replica(replica: &Replica) -> String {
     let age = replica.age.map(|age| format!("{} old", clock::duration(age)));
     let offline = if replica.online { "" } else { ", offline" };
     format!("{} ({}{offline})", replica.member, age.as_deref().unwrap_or("incomplete"))
-}
-
-/// Describes the loss of a failover. It is an upper bound, so it is not rounded to larger units.
-pub(super) fn loss(seconds: u64) -> String {
-    match seconds {
-        0 => "none".to_owned(),
-        1 => "at most 1 second".to_owned(),
-        _ => format!("at most {seconds} seconds"),
-    }
 }
 
 async fn check_supported(client: &Client) -> anyhow::Result<()> {

@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use shared_api::paths;
-use shared_api::protection::{Failover, Moment, Protection};
+use shared_api::protection::{Failover, Moment, Protection, describe_loss};
 
 use crate::clock;
 use crate::context::Context;
@@ -42,7 +42,7 @@ const UNKNOWN: Exit = Exit(3);
 
 const COLUMNS: [Column<Protection>; 11] = [
     ('e', "PROJECT", |one| one.project.clone()),
-    ('n', "NAME", super::name),
+    ('n', "NAME", Protection::label),
     ('L', "LOCATION", |one| one.location.clone()),
     ('P', "POLICY", |one| one.policy.clone()),
     ('S', "SNAPSHOT", |one| age(one.last_snapshot)),
@@ -117,7 +117,7 @@ fn age(moment: Option<Moment>) -> String {
 }
 
 fn failover(Failover { date, from, loss, lacks, .. }: &Failover) -> String {
-    let mut text = format!("{} from {from}\nLoss: {}", clock::minute(*date), super::loss(*loss));
+    let mut text = format!("{} from {from}\nLoss: {}", clock::minute(*date), describe_loss(*loss));
     text.extend(lacks.iter().map(|volume| format!("\nDetached: {volume}")));
     text
 }

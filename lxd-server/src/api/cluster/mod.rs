@@ -1,5 +1,6 @@
 //! `/1.0/cluster`: creating, joining and disabling a cluster, its certificate, its keys and its backups.
 
+mod doctor;
 mod groups;
 mod history;
 mod members;
@@ -35,6 +36,7 @@ pub(super) fn routes() -> Router {
         // Only the leader knows which database replicas are up to date.
         .route(paths::CLUSTER_ROLES, get(roles).needs(Action::View).at(Owner::Leader))
         .merge(groups::routes())
+        .merge(doctor::routes())
         .merge(history::routes())
         .merge(members::routes())
         .merge(tunnels::routes())

@@ -1,14 +1,14 @@
 //! Tests of the checks with facts of broken clusters.
 
 use jiff::{Timestamp, ToSpan};
-use shared_api::cluster::{Health, Member, MemberState};
-use shared_api::protection::{Failover, Protection, Replica};
-use shared_api::storage::Usage;
-use shared_api::tasks::TaskStatus;
-use shared_api::warnings::{Severity, Status, Warning};
 
 use super::checks::check;
 use super::{Facts, Instance, Observed, Unobserved};
+use crate::cluster::{Health, Member, MemberState};
+use crate::protection::{Failover, Protection, Replica};
+use crate::storage::Usage;
+use crate::tasks::TaskStatus;
+use crate::warnings::{Severity, Status, Warning};
 
 const NOW: Timestamp = Timestamp::constant(1_797_840_000, 0);
 
@@ -36,20 +36,15 @@ fn healthy() -> Facts {
         tunnels: Default::default(),
         members: names.map(member).into(),
         states: names.map(observed).into(),
-        certificate: certificate(3653),
+        certificate_end: Some(in_days(3653)),
         warnings: Vec::new(),
         instances: Vec::new(),
         protection: Vec::new(),
     }
 }
 
-/// Returns a certificate that ends this number of days after [`NOW`].
-fn certificate(days: i64) -> String {
-    let key = rcgen::KeyPair::generate().unwrap();
-    let mut params = rcgen::CertificateParams::new(["lxd".to_owned()]).unwrap();
-    let end = NOW + (days * 24).hours();
-    params.not_after = std::time::SystemTime::from(end).into();
-    params.self_signed(&key).unwrap().pem()
+fn in_days(days: i64) -> Timestamp {
+    NOW + (days * 24).hours()
 }
 
 fn state<'a>(facts: &'a mut Facts, name: &str) -> &'a mut Observed {
@@ -80,7 +75,7 @@ fn a_standalone_server_is_checked_by_its_warnings() {
     let mut facts = Facts { members: Vec::new(), states: [].into(), ..healthy() };
     assert_eq!(problems(&facts), [""; 0]);
     facts.warnings.push(Warning {
-        kind: shared_api::health::DISK.to_owned(),
+        kind: crate::health::DISK.to_owned(),
         severity: Severity::High,
         status: Status::New,
         entity_url: "/1.0/cluster/members/none".to_owned(),
@@ -144,13 +139,13 @@ fn differences_between_members_are_reported() {
 fn full_disks_and_old_certificates_are_reported() {
     let mut facts = healthy();
     state(&mut facts, "node2").state.health.disk.used = 95;
-    facts.certificate = certificate(29);
+    facts.certificate_end = Some(in_days(29));
     let expected = [
         "The disk with the database of node2 is 95 % full",
         "The certificate of the cluster expires on 2027-01-19",
     ];
     assert_eq!(problems(&facts), expected);
-    facts.certificate = certificate(-1);
+    facts.certificate_end = Some(in_days(-1));
     assert_eq!(problems(&facts)[1], "The certificate of the cluster expired on 2026-12-20");
 }
 

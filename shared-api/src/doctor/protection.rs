@@ -1,15 +1,13 @@
 //! The checks of replicas, failovers and backups.
 
 use jiff::{SignedDuration, Timestamp};
-use shared_api::finding::Finding;
-use shared_api::health::{BACKUP_TARGET, BACKUPS, FAILED_OVER, NOT_PROTECTED};
-use shared_api::offsite::Kind;
-use shared_api::protection::{Failover, Protection};
-use shared_api::warnings::{Status, Warning};
 
 use super::Facts;
-use crate::clock;
-use crate::commands::protect;
+use crate::finding::Finding;
+use crate::health::{BACKUP_TARGET, BACKUPS, FAILED_OVER, NOT_PROTECTED};
+use crate::offsite::Kind;
+use crate::protection::{Failover, Protection, describe_loss};
+use crate::warnings::{Status, Warning};
 
 /// The types of the warnings that these checks replace.
 pub(super) const WARNINGS: [&str; 4] = [NOT_PROTECTED, FAILED_OVER, BACKUPS, BACKUP_TARGET];
@@ -80,7 +78,7 @@ fn backup_problem(one: &Protection, text: &str) -> Finding {
     let status = (*kind != Kind::Database)
         .then(|| format!("Check its policy and backups: lxc protect status --project {project}"));
     let steps = Vec::from_iter(status.into_iter().chain(check));
-    Finding::new(format!("{}: {text}", protect::name(one)), steps.join("\n"))
+    Finding::new(format!("{}: {text}", one.label()), steps.join("\n"))
 }
 
 fn failover(facts: &Facts, one: &Protection, last: &Failover) -> Finding {
@@ -100,8 +98,8 @@ fn failover(facts: &Facts, one: &Protection, last: &Failover) -> Finding {
         format!("To clear this finding: lxc warning acknowledge {}", warning.uuid)
     };
     steps.extend(warning(facts, one, FAILED_OVER).map(clear));
-    let date = clock::minute(last.date);
-    let loss = protect::loss(last.loss);
+    let date = last.date.strftime("%Y/%m/%d %H:%M UTC");
+    let loss = describe_loss(last.loss);
     let problem = format!("{name} failed over from {from} to {to} on {date} (loss: {loss})");
     Finding::new(problem, steps.join("\n"))
 }

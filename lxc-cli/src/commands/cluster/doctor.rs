@@ -1,24 +1,17 @@
 //! `lxc cluster doctor`
 
-mod checks;
-mod protection;
-#[cfg(test)]
-mod tests;
-
-use std::collections::BTreeMap;
-
 use anyhow::ensure;
 use clap::ValueEnum;
 use futures::future::join_all;
-use serde::Deserialize;
-use shared_api::cluster::{Cluster, Member, MemberState};
-use shared_api::config::{self, Devices, Map};
+use jiff::Timestamp;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use shared_api::cluster::{Cluster, Member};
+use shared_api::doctor::{self, Facts, Observed, Unobserved};
 use shared_api::finding::TunnelReport;
-use shared_api::projects::Project;
-use shared_api::protection::Protection;
 use shared_api::server::Server;
-use shared_api::warnings::Warning;
 use shared_api::{extensions, paths};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::client::{Client, is_missing};
 use crate::commands::protect;
@@ -48,48 +41,6 @@ enum Format {
     Json,
 }
 
-/// The facts that are checked.
-struct Facts {
-    /// The members, of which a standalone server has none.
-    members: Vec<Member>,
-    /// The state of each member by name.
-    states: BTreeMap<String, Result<Observed, Unobserved>>,
-    /// The certificate of the cluster in PEM.
-    certificate: String,
-    warnings: Vec<Warning>,
-    instances: Vec<Instance>,
-    projects: Vec<Project>,
-    protection: Vec<Protection>,
-    tunnels: TunnelReport,
-}
-
-/// The part of an instance that is needed.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Instance {
-    name: String,
-    project: String,
-    location: String,
-    #[serde(deserialize_with = "config::lenient")]
-    expanded_config: Map,
-    #[serde(deserialize_with = "config::lenient_devices")]
-    expanded_devices: Devices,
-}
-
-struct Observed {
-    state: MemberState,
-    /// Seconds by which the member's clock is ahead of the clock of this machine.
-    ahead: i64,
-}
-
-/// The reason why the state of a member is unknown.
-enum Unobserved {
-    /// The member runs the first release, which does not have the route.
-    FirstRelease,
-    /// The request failed with this error.
-    Failed(String),
-}
-
 pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<()> {
     let client = ctx.server(arguments.remote.as_deref())?;
     let facts = collect(&client).await?;
@@ -97,7 +48,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         ctx.ui.diagnose(format_args!("Not checked: {subject}\n"))?;
     }
 
-    let findings = checks::check(&facts, clock::now());
+    let findings = doctor::check(&facts, clock::now());
     match arguments.format {
         Format::Json => ctx.ui.data(json::line(&findings)?)?,
         Format::Text if findings.is_empty() => ctx.ui.note("No problems found")?,
@@ -106,6 +57,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     if findings.is_empty() { Ok(()) } else { Err(Exit(1).into()) }
 }
 
+/// Collects the facts with requests that earlier releases also serve.
 async fn collect(client: &Client) -> anyhow::Result<Facts> {
     let server: Server = client.get(paths::API).await?;
     ensure!(
@@ -120,10 +72,7 @@ async fn collect(client: &Client) -> anyhow::Result<Facts> {
     };
     let states = members.iter().map(async |member| {
         let state = client.get(&paths::cluster_member_state(&member.server_name)).await;
-        let observed = state.map(|state: MemberState| {
-            let ahead = state.health.time.as_second() - clock::now().as_second();
-            Observed { state, ahead }
-        });
+        let observed = state.map(|state| Observed::new(state, clock::now()));
         let observed = observed.map_err(|error| match is_missing(&error) {
             true => Unobserved::FirstRelease,
             false => Unobserved::Failed(error.to_string()),
@@ -139,7 +88,7 @@ async fn collect(client: &Client) -> anyhow::Result<Facts> {
         states: join_all(states).await.into_iter().collect(),
         tunnels: tunnels(client, &members).await,
         members,
-        certificate: server.environment.certificate,
+        certificate_end: end_of(&server.environment.certificate),
         projects: client.get(&all(paths::PROJECTS)).await?,
         warnings: client.get(&all(paths::WARNINGS)).await?,
         instances: client.get(&paths::with_query(paths::INSTANCES, &instances)).await?,
@@ -158,4 +107,11 @@ async fn tunnels(client: &Client, members: &[Member]) -> TunnelReport {
         let unchecked = vec![format!("the tunnels between the members ({reason})")];
         TunnelReport { findings: Vec::new(), unchecked }
     })
+}
+
+/// Returns the time at which a certificate in PEM expires.
+fn end_of(certificate: &str) -> Option<Timestamp> {
+    let der = CertificateDer::from_pem_slice(certificate.as_bytes()).ok()?;
+    let (_, parsed) = X509Certificate::from_der(&der).ok()?;
+    Timestamp::from_second(parsed.validity().not_after.timestamp()).ok()
 }

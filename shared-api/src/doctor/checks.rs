@@ -3,26 +3,23 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-use shared_api::cluster::Member;
-use shared_api::config::project::{NETWORKS, has};
-use shared_api::finding::Finding;
-use shared_api::health::{self, DISK_MAX, LAG_MAX, percent};
-use shared_api::instances::identity;
-use shared_api::paths;
-use shared_api::projects::DEFAULT;
-use shared_api::upgrades::version_numbers;
-use shared_api::warnings::{Severity, Status, Warning};
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::{Facts, Observed, Unobserved, protection};
+use crate::cluster::Member;
+use crate::config::project::{NETWORKS, has};
+use crate::finding::Finding;
+use crate::health::{self, DISK_MAX, LAG_MAX, percent};
+use crate::instances::identity;
+use crate::paths;
+use crate::projects::DEFAULT;
+use crate::upgrades::version_numbers;
+use crate::warnings::{Severity, Status, Warning};
 
 /// Number of characters of a fingerprint that identify an image.
 const FINGERPRINT_SHOWN: usize = 12;
 
 /// Returns all problems, the most important ones first.
-pub(super) fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
+pub fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::from_iter(majority(facts));
     findings.extend(facts.members.iter().filter_map(|member| availability(facts, member)));
     findings.extend(facts.members.iter().filter_map(evacuated));
@@ -31,7 +28,7 @@ pub(super) fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
     findings.extend(replication(facts));
     findings.extend(clocks(facts));
     findings.extend(versions(facts));
-    findings.extend(expiry(&facts.certificate, now));
+    findings.extend(facts.certificate_end.and_then(|end| expiry(end, now)));
     findings.extend(facts.members.iter().flat_map(|member| tasks(facts, &member.server_name)));
     findings.extend(duplicates(facts));
     findings.extend(protection::check(facts, now));
@@ -188,10 +185,7 @@ fn versions(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Reports a certificate that has expired or will expire soon.
-fn expiry(certificate: &str, now: Timestamp) -> Option<Finding> {
-    let der = CertificateDer::from_pem_slice(certificate.as_bytes()).ok()?;
-    let (_, parsed) = X509Certificate::from_der(&der).ok()?;
-    let end = Timestamp::from_second(parsed.validity().not_after.timestamp()).ok()?;
+fn expiry(end: Timestamp, now: Timestamp) -> Option<Finding> {
     Some(Finding::new(
         format!("The certificate of the cluster {}", health::expiry(end, now)?),
         "Create a new one, and accept it on the clients: lxc cluster update-certificate cluster.crt cluster.key",

@@ -1,0 +1,70 @@
+//! The checks of `lxc cluster doctor` and `/1.0/cluster/doctor`, which each collect the facts themselves.
+
+mod checks;
+mod protection;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::Deserialize;
+
+use crate::cluster::{Member, MemberState};
+use crate::config::{self, Devices, Map};
+use crate::finding::TunnelReport;
+use crate::projects::Project;
+use crate::protection::Protection;
+use crate::warnings::Warning;
+pub use checks::check;
+
+/// The facts that are checked.
+pub struct Facts {
+    /// The members, of which a standalone server has none.
+    pub members: Vec<Member>,
+    /// The state of each member by name.
+    pub states: BTreeMap<String, Result<Observed, Unobserved>>,
+    /// The end of the certificate of the cluster.
+    pub certificate_end: Option<Timestamp>,
+    pub warnings: Vec<Warning>,
+    pub instances: Vec<Instance>,
+    pub projects: Vec<Project>,
+    pub protection: Vec<Protection>,
+    pub tunnels: TunnelReport,
+}
+
+/// The part of an instance that is needed.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Instance {
+    pub name: String,
+    pub project: String,
+    pub location: String,
+    #[serde(deserialize_with = "config::lenient")]
+    pub expanded_config: Map,
+    #[serde(deserialize_with = "config::lenient_devices")]
+    pub expanded_devices: Devices,
+}
+
+/// The answer of a member.
+pub struct Observed {
+    pub state: MemberState,
+    /// Seconds by which the member's clock is ahead of the clock of this machine.
+    pub ahead: i64,
+}
+
+/// The reason why the state of a member is unknown.
+pub enum Unobserved {
+    /// The member runs the first release, which does not have the route.
+    FirstRelease,
+    /// The request failed with this error.
+    Failed(String),
+}
+
+impl Observed {
+    /// Returns the observation of a state that has arrived at the time `now`.
+    pub fn new(state: MemberState, now: Timestamp) -> Self {
+        let ahead = state.health.time.as_second() - now.as_second();
+        Self { state, ahead }
+    }
+}
