@@ -13,7 +13,7 @@ use crate::app::networks::{self, Networks};
 use crate::app::notifications::Notifier;
 use crate::app::pools::{self, Pools};
 use crate::app::{actions, everywhere, images, instances, offsite, owned, volumes, warnings};
-use crate::app::{auth, domain_certificate, environment, protection, replicas};
+use crate::app::{auth, domain_certificate, environment, protection, replicas, usage};
 use crate::args::{self, Global, Witness};
 use crate::commands;
 use crate::context::{Context, Parts};
@@ -200,6 +200,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Serving, tasks::FLOATING_ADDRESSES, floating::FloatingAddresses::new);
     all.add(ctx, Mounted, tasks::DNS_NAMES, networks::dns::Names::new);
     all.add(ctx, Serving, "free-memory", |_| owned::MemorySurvey);
+    all.add(ctx, Ready, "usage", |_| usage::Sampler::default());
     all.add(ctx, Ready, "usb-devices", instances::UsbHotplug::new);
     all.add(ctx, Ready, tasks::AUTOSTART, |_| instances::LateStarts);
     all.add(ctx, Ready, "abandoned-instances", |_| instances::AbandonedInstances);

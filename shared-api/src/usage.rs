@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ts_rs::TS))]
 pub struct Usage {
-    /// The longest time between consecutive samples in seconds. Nothing was measured during a longer gap.
+    /// The usual time between consecutive samples in seconds. Periods without measurements have no samples.
     pub interval: u32,
     /// The samples, oldest first.
     pub samples: Vec<UsageSample>,

@@ -30,6 +30,7 @@ mod router;
 mod server;
 mod storage_pools;
 mod storage_volumes;
+mod usage;
 mod warnings;
 mod web_interface;
 mod zones;

@@ -15,7 +15,7 @@ use super::{
     auth, certificates, cluster, domain_certificate, events, images, instances, internal,
     load_balancers, metadata, metrics, network_acls, network_forwards, network_peers, networks,
     notifications, offsite, operations, placement_groups, policies, profiles, projects, protection,
-    resources, server, storage_pools, storage_volumes, warnings, zones,
+    resources, server, storage_pools, storage_volumes, usage, warnings, zones,
 };
 use crate::context::Context;
 use crate::error::Error;
@@ -104,6 +104,7 @@ pub(super) fn declarations() -> routing::Router {
         .merge(storage_pools::routes())
         .merge(storage_volumes::routes())
         .merge(notifications::routes())
+        .merge(usage::routes())
         .merge(warnings::routes())
         .merge(zones::routes())
 }

@@ -26,5 +26,6 @@ pub mod profiles;
 pub mod projects;
 pub mod protection;
 pub mod replicas;
+pub mod usage;
 pub mod volumes;
 pub mod warnings;

@@ -56,6 +56,7 @@ mod shutdowns;
 mod snapshots;
 mod streams;
 mod substitutes;
+mod usage;
 mod volumes;
 
 pub(crate) use member::loopback;

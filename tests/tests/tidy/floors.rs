@@ -69,6 +69,7 @@ const HOUSES: &[House] = &[
             "actions",
             "metrics",
             "doctor",
+            "usage",
             "notifications",
             "warnings",
             "operations",

@@ -6,10 +6,12 @@ mod disks;
 mod ids;
 mod memory;
 mod pci;
+mod reading;
 mod system;
 mod usb;
 
 use ids::Ids;
+pub use reading::Reading;
 use shared_api::resources::{Card, Memory, Resources, UsbDevice};
 use std::fs;
 use std::path::Path;
