@@ -17,8 +17,6 @@ use crate::frames;
 use crate::spec::{Device, Devices, Disk};
 
 pub(crate) const SOCKET: &str = "/run/control";
-/// QEMU's socket for SPICE.
-pub(crate) const SCREEN: &str = "/tmp/screen";
 
 /// The time in which a new supervisor opens its socket.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -103,17 +101,6 @@ impl Call {
     }
 }
 
-/// Opens a connection of the SPICE protocol to the machine in a sandbox.
-pub fn open_screen(sandbox: &Running) -> Result<UnixStream> {
-    connect(sandbox, SCREEN).map_err(|error| match error.kind() {
-        ErrorKind::NotFound => Error::new(
-            ErrorKind::Unsupported,
-            "QEMU was started without SPICE; install qemu-system-modules-spice and restart the instance",
-        ),
-        _ => error,
-    })
-}
-
 /// Returns the error of an action on a device.
 pub(crate) fn failed(verb: &str, device: &str, error: &Error) -> Error {
     Error::other(format!("Failed to {verb} device \"{device}\": {error}"))
@@ -131,7 +118,8 @@ fn wait_for_socket(sandbox: &Running) -> Result<UnixStream> {
     }
 }
 
-fn connect(sandbox: &Running, path: &str) -> Result<UnixStream> {
+/// Connects to a socket in a sandbox.
+pub(crate) fn connect(sandbox: &Running, path: &str) -> Result<UnixStream> {
     let file = sandbox.open_file(path, OFlags::PATH | OFlags::NOFOLLOW)?;
     UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd()))
 }

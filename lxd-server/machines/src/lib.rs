@@ -11,10 +11,12 @@ mod port;
 mod process;
 mod relay;
 mod role;
+mod screen;
 pub mod spec;
 mod state;
 mod supervisor;
 
-pub use control::{Request, open_screen};
+pub use control::Request;
 pub use role::{Role, Work};
+pub use screen::ScreenProtocol;
 pub use state::{Report, State};

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use base::id::InstanceId;
 use containers::{Container, Exec, FileTree, Running};
-use machines::Work;
+use machines::{ScreenProtocol, Work};
 use tokio::net::UnixStream;
 
 use super::console::{Consoles, OpenConsole};
@@ -59,10 +59,10 @@ impl Access {
         self.agent().map(drop)
     }
 
-    /// Opens a connection of the SPICE protocol to a machine.
-    pub async fn open_screen(&self) -> io::Result<UnixStream> {
+    /// Opens a connection to the screen of a machine.
+    pub async fn open_screen(&self, protocol: ScreenProtocol) -> io::Result<UnixStream> {
         let sandbox = self.running()?.clone();
-        let socket = tokio::task::spawn_blocking(move || machines::open_screen(&sandbox)).await??;
+        let socket = tokio::task::spawn_blocking(move || protocol.connect(&sandbox)).await??;
         socket.set_nonblocking(true)?;
         UnixStream::from_std(socket)
     }

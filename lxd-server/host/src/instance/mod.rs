@@ -38,6 +38,7 @@ pub use host_names::is_generated_host_name;
 pub(super) use ids::unshift;
 pub use liblxc::Liblxc;
 pub use machine::Hypervisor;
+pub use machines::ScreenProtocol;
 pub use metadata::{defer_templates, pending as pending_templates};
 pub use program::{Exit, Program as Command, Remote, Streams};
 pub use proxies::{Listener, listeners};

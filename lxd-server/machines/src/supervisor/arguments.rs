@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{link, services};
 use crate::spec::{self, Hardware, Uefi};
-use crate::{control, port};
+use crate::{ScreenProtocol, port};
 
 /// The names of further serial ports, by which older images and those of Incus recognise their host.
 const OTHER_PORTS: [&str; 2] = ["org.linuxcontainers.lxd", "org.linuxcontainers.incus"];
@@ -98,8 +98,10 @@ impl Arguments {
         self.add("-display", "none");
         self.add("-device", "virtio-vga");
         self.add("-device", "usb-tablet");
+        self.add("-vnc", format!("unix:{}", ScreenProtocol::Vnc.socket()));
         if hardware.has_spice {
-            self.add("-spice", format!("unix=on,addr={},disable-ticketing=on", control::SCREEN));
+            let socket = ScreenProtocol::Spice.socket();
+            self.add("-spice", format!("unix=on,addr={socket},disable-ticketing=on"));
         }
     }
 

@@ -1,13 +1,13 @@
 //! Consoles of instances.
 
 use super::streams::{self, obey, receive, send};
-use super::{require_here, task};
+use super::{require_here, screen, task};
 use crate::app::model::expand;
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
 use crate::operations::Metadata;
 use crate::operations::sockets::Socket;
-use host::instance::{Access, Streams};
+use host::instance::{Access, ScreenProtocol, Streams};
 use serde_json::Value;
 use shared_api::instances::InstanceConsolePost;
 use shared_api::operations::Operation;
@@ -23,7 +23,8 @@ pub async fn open_console(
 ) -> Result<Operation> {
     match request.kind.as_str() {
         "" | "console" => {}
-        "vga" => return super::screen::open(ctx, project, name).await,
+        "vga" => return screen::open(ctx, project, name, ScreenProtocol::Spice).await,
+        "vnc" => return screen::open(ctx, project, name, ScreenProtocol::Vnc).await,
         other => return Err(Error::invalid(format_args!("Unknown console type \"{other}\""))),
     }
     let id = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row.id;

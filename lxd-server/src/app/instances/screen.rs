@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::error::{Error, ErrorContext, Result};
 use crate::operations::sockets::Socket;
 use futures::{FutureExt, StreamExt};
-use host::instance::Access;
+use host::instance::{Access, ScreenProtocol};
 use shared_api::operations::Operation;
 use tokio_util::sync::CancellationToken;
 
@@ -15,7 +15,12 @@ use tokio_util::sync::CancellationToken;
 const CHANNELS_MAX: usize = 32;
 
 /// Connects a client with the screen of a running machine of this member, until it closes the control socket.
-pub(super) async fn open(ctx: &Context, project: &str, name: &str) -> Result<Operation> {
+pub(super) async fn open(
+    ctx: &Context,
+    project: &str,
+    name: &str,
+    protocol: ScreenProtocol,
+) -> Result<Operation> {
     let row = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?.row;
     if !row.kind.needs_hypervisor() {
         return Err(Error::invalid("VGA console is only supported by virtual machines"));
@@ -25,7 +30,7 @@ pub(super) async fn open(ctx: &Context, project: &str, name: &str) -> Result<Ope
     }
 
     let access = ctx.runtime.access(row.id).context("open the console")?;
-    access.open_screen().await.map_err(Error::invalid)?;
+    access.open_screen(protocol).await.map_err(Error::invalid)?;
     let ended = ctx.runtime.end(row.id).context("open the console")?;
 
     let task = task("Showing console", project, name);
@@ -38,7 +43,7 @@ pub(super) async fn open(ctx: &Context, project: &str, name: &str) -> Result<Ope
             require_here(&ctx, row.id, &row.project).await?;
 
             tokio::select! {
-                () = channels.for_each_concurrent(CHANNELS_MAX, |one| serve(&access, one).boxed()) => {}
+                () = channels.for_each_concurrent(CHANNELS_MAX, |one| serve(&access, protocol, one).boxed()) => {}
                 () = async { while control.incoming.next().await.is_some() {} } => {}
                 _ = ended => {}
             }
@@ -47,9 +52,9 @@ pub(super) async fn open(ctx: &Context, project: &str, name: &str) -> Result<Ope
     })
 }
 
-async fn serve(access: &Access, client: Socket) {
+async fn serve(access: &Access, protocol: ScreenProtocol, client: Socket) {
     // The machine may just have ended.
-    let Ok(screen) = access.open_screen().await else { return };
+    let Ok(screen) = access.open_screen(protocol).await else { return };
     let (output, input) = screen.into_split();
     let never = CancellationToken::new();
 

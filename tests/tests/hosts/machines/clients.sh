@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2016
-# Debian's lxc and pylxd launch and use a machine, and both command-line clients reach its screen.
+# Debian's lxc and pylxd launch and use a machine, and clients reach its screen with SPICE and VNC.
 /usr/bin/lxc launch demo:vm old --vm -c security.csm=true -c limits.memory=256MiB --target node2
 eventually /usr/bin/lxc exec old -- true
 echo pushed >file
@@ -23,6 +23,33 @@ for client in lxc /usr/bin/lxc; do
     prints REDQREDQ cat answers
     rm answers
 done
+
+timeout 100 /usr/bin/python3 - "$(lxc query -X POST -d '{"type": "vnc"}' /1.0/instances/old/console)" <<'END'
+import json, os, queue, struct, sys
+from ws4py.client.threadedclient import WebSocketClient
+operation = json.loads(sys.argv[1])
+received = queue.Queue()
+
+def connect(name):
+    socket = WebSocketClient(f"ws+unix://{os.environ['LXD_DIR']}/unix.socket")
+    socket.resource = f"/1.0/operations/{operation['id']}/websocket?secret={operation['metadata']['fds'][name]}"
+    socket.received_message = lambda message: [received.put(byte) for byte in message.data]
+    socket.connect()
+    return socket
+
+def read(length):
+    return bytes(received.get() for _ in range(length))
+
+screen = connect("0")
+control = connect("control")
+assert read(12) == b"RFB 003.008\n"
+screen.send(b"RFB 003.008\n", binary=True)
+assert read(2) == b"\1\1", "no password is needed"
+screen.send(b"\1\1", binary=True)
+status, width, height = struct.unpack(">IHH", read(8))
+assert status == 0 and width >= 640 and height >= 400
+control.close()
+END
 /usr/bin/lxc stop old
 
 fingerprint=$(lxc config get old volatile.base_image)
