@@ -1,0 +1,121 @@
+// The dialog of every action: its form, its command, its progress and its errors.
+
+import type { ComponentChildren, JSX } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { events } from "../api/events";
+import { Store, useStore } from "../lib/store";
+import { navigate, route } from "../state/route";
+import { Button } from "../ui/button";
+import { Code } from "../ui/code";
+import { Busy, Notice } from "../ui/status";
+import { notify } from "../ui/toasts";
+import { type Action, type Form, runSteps } from "./action";
+
+const current = new Store<JSX.Element | null>(null);
+
+export function Dialogs(): JSX.Element | null {
+  return useStore(current);
+}
+
+interface ActionButtonProps<V, R> {
+  action: Action<V, R>;
+  look?: "primary" | "danger";
+  label?: string;
+}
+
+export function ActionButton<V, R>({ action, look, label }: ActionButtonProps<V, R>): JSX.Element {
+  return (
+    <Button look={look} onClick={() => current.set(<Dialog key={Symbol()} action={action} />)}>
+      {label ?? action.verb}
+    </Button>
+  );
+}
+
+function Dialog<V, R>({ action }: { action: Action<V, R> }): JSX.Element {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [values, setValues] = useState(action.initial);
+  const [progress, setProgress] = useState("");
+  const [errors, setErrors] = useState<string[]>([]);
+  const [done, setDone] = useState<string[]>([]);
+  const [result, setResult] = useState<ComponentChildren>();
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    dialog.current?.querySelector<HTMLElement>("input, select, footer button")?.focus();
+    return route.subscribe(() => dialog.current?.close());
+  }, []);
+
+  // Another attempt only repeats the steps that have not succeeded.
+  const steps = action.steps(values).filter((step) => !done.includes(step.command));
+  const loss = action.destroys?.(values);
+  const close = (): void => dialog.current?.close();
+  const bind: Form<V>["bind"] = (name) => ({
+    value: values[name],
+    onChange: (value) => setValues((former) => ({ ...former, [name]: value })),
+  });
+
+  const submit = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    setErrors([]);
+    setProgress("Working…");
+    const outcome = await runSteps(steps, action.independent ?? false, setProgress);
+    const isOpen = dialog.current?.open;
+    setProgress("");
+    setErrors(outcome.errors);
+    setDone([...done, ...outcome.done]);
+
+    for (const problem of [...outcome.warnings, ...(isOpen ? [] : outcome.errors)]) {
+      notify("warning", `${action.title}: ${problem}`);
+    }
+    if (outcome.errors.length === 0 && action.result) {
+      setResult(action.result(outcome.result as R, values));
+    } else if (outcome.errors.length === 0) {
+      notify("good", `Done: ${action.title}`);
+      close();
+      if (isOpen && action.next) {
+        navigate(action.next);
+      }
+    }
+
+    // Some callers may change objects without receiving their events.
+    setTimeout(() => events.set({ type: "reset" }));
+  };
+
+  return (
+    <dialog ref={dialog} aria-labelledby="dialog-title" onClose={() => current.set(null)}>
+      <form onSubmit={submit}>
+        <h2 id="dialog-title">{action.title}</h2>
+        <div class="stack">
+          {result ?? (
+            <>
+              {action.description && <p class="muted">{action.description}</p>}
+              {action.form && (
+                <fieldset class="stack" disabled={progress !== ""}>
+                  {action.form({ values, bind })}
+                </fieldset>
+              )}
+              {loss && <Notice tone="warning">{loss} This cannot be undone.</Notice>}
+              {steps.length > 0 && <Code text={steps.map((step) => step.command).join("\n")} />}
+            </>
+          )}
+        </div>
+        <footer class="stack">
+          {errors.length > 0 && <Notice tone="bad">{errors.join("\n")}</Notice>}
+          {progress && <Busy>{progress}</Busy>}
+          <div class="row end">
+            <Button onClick={close}>
+              {progress ? "Continue in the background" : result ? "Close" : "Cancel"}
+            </Button>
+            {!result && (
+              <Button
+                look={loss ? "danger" : "primary"}
+                disabled={progress !== "" || steps.length === 0}
+              >
+                {action.verb}
+              </Button>
+            )}
+          </div>
+        </footer>
+      </form>
+    </dialog>
+  );
+}

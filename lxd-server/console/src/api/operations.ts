@@ -1,0 +1,76 @@
+import { messageOf } from "../lib/format";
+import { path } from "../lib/url";
+import { type ApiRequest, call, openSocket, read } from "./client";
+import { events } from "./events";
+import type { Operation } from "./types";
+
+const SUCCESS = 200;
+const POLL_MS = 2000;
+
+export type Report = (progress: string) => void;
+
+/** Returns the progress that an operation reports, or an empty text. */
+export function progressOf(operation: Operation): string {
+  const entries = Object.entries(operation.metadata ?? {});
+  return String(entries.find(([key]) => key.endsWith("_progress"))?.[1] ?? "");
+}
+
+/** Sends a request and waits for its task. Returns the metadata of the response or the operation. */
+export async function perform(request: ApiRequest, report?: Report): Promise<unknown> {
+  const reply = await call<Operation>(request);
+  if (!reply.isOperation) {
+    return reply.data;
+  }
+
+  let operation = reply.data;
+  let delayMs = 50;
+  while (operation.class === "task" && operation.status_code < SUCCESS) {
+    report?.(progressOf(operation) || operation.description);
+    operation = (await nextEvent(operation.id, delayMs)) ?? (await poll(operation.id));
+    delayMs = Math.min(3 * delayMs, POLL_MS);
+  }
+
+  if (operation.status_code > SUCCESS) {
+    throw new Error(operation.err || operation.status);
+  }
+  return operation.metadata;
+}
+
+export interface Channels {
+  data: WebSocket;
+  control: WebSocket;
+}
+
+/** Starts a terminal or a screen, and connects to its operation. */
+export async function openChannels(address: string, body: object): Promise<Channels> {
+  const { data: operation } = await call<Operation>({ method: "POST", url: address, body });
+  const secrets = operation.metadata?.fds as Record<"0" | "control", string>;
+  const open = (secret: string): WebSocket =>
+    openSocket(path`/1.0/operations/${operation.id}/websocket?secret=${secret}`);
+  return { control: open(secrets.control), data: open(secrets[0]) };
+}
+
+// Requests to `wait` would occupy the few connections that a browser opens to one server.
+function nextEvent(id: string, timeoutMs: number): Promise<Operation | undefined> {
+  return new Promise((resolve) => {
+    const finish = (operation?: Operation): void => {
+      clearTimeout(timer);
+      unsubscribe();
+      resolve(operation);
+    };
+    const timer = setTimeout(() => finish(), timeoutMs);
+    const unsubscribe = events.subscribe((event) => {
+      if (event.type === "operation" && event.metadata.id === id) {
+        finish(event.metadata);
+      }
+    });
+  });
+}
+
+async function poll(id: string): Promise<Operation> {
+  try {
+    return (await read<Operation>(path`/1.0/operations/${id}`)).data;
+  } catch (error) {
+    throw new Error(`The operation has started, but its result is unknown: ${messageOf(error)}`);
+  }
+}

@@ -1,0 +1,102 @@
+// The editable part of an object, and the comparison and merging of its versions.
+
+import type { Permission } from "../api/types";
+import { type Flags, lxc } from "../lib/command";
+
+export type Config = Record<string, string>;
+export type Devices = Record<string, Config>;
+
+export interface Draft {
+  description?: string;
+  failure_domain?: string;
+  public?: boolean;
+  auto_update?: boolean;
+  profiles?: string[];
+  groups?: string[];
+  config?: Config;
+  properties?: Config;
+  devices?: Devices;
+  permissions?: Permission[];
+  [field: string]: unknown;
+}
+
+/** The words with which `lxc` names an object, as in `lxc NOUN edit OPERANDS FLAGS`. */
+export interface CommandName {
+  noun: string;
+  operands: string[];
+  flags?: Flags;
+}
+
+export interface Difference {
+  path: string[];
+  /** The new value, or `undefined` for a removed one. */
+  value: unknown;
+}
+
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+export function pick(object: Draft, fields: string[]): Draft {
+  return Object.fromEntries(
+    fields.filter((field) => field in object).map((field) => [field, object[field]]),
+  );
+}
+
+export function without<T>(map: Record<string, T>, name: string): Record<string, T> {
+  return Object.fromEntries(Object.entries(map).filter(([key]) => key !== name));
+}
+
+export function differences(before: unknown, after: unknown, path: string[] = []): Difference[] {
+  if (isRecord(before) && isRecord(after)) {
+    return Object.keys({ ...before, ...after }).flatMap((key) =>
+      differences(before[key], after[key], [...path, key]),
+    );
+  }
+  return isSame(before, after) ? [] : [{ path, value: after }];
+}
+
+/** Applies the changes from `base` to `mine` to `theirs`. If both have changed a value, `mine` wins. */
+export function merge<T>(base: T, mine: T, theirs: T): T {
+  if (isRecord(base) && isRecord(mine) && isRecord(theirs)) {
+    const entries = Object.keys({ ...theirs, ...mine }).map((key) => [
+      key,
+      merge(base[key], mine[key], theirs[key]),
+    ]);
+    return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+  }
+  if (isSame(base, mine)) {
+    return theirs;
+  }
+
+  if (Array.isArray(base) && Array.isArray(mine) && Array.isArray(theirs)) {
+    const kept = mine.filter((item) => contains(theirs, item) || !contains(base, item));
+    const added = theirs.filter((item) => !contains(base, item) && !contains(mine, item));
+    return [...kept, ...added] as T;
+  }
+  return mine;
+}
+
+/** Returns `set` and `unset` commands if only keys have changed, and otherwise `edit`. */
+export function editCommand({ noun, operands, flags }: CommandName, changes: Difference[]): string {
+  if (
+    changes.length === 0 ||
+    changes.some(({ path }) => path[0] !== "config" || path.length !== 2)
+  ) {
+    return lxc(`${noun} edit`, operands, flags);
+  }
+
+  const line = ({ path: [, key = ""], value }: Difference): string =>
+    value
+      ? lxc(`${noun} set`, [...operands, `${key}=${value}`], flags)
+      : lxc(`${noun} unset`, [...operands, key], flags);
+  return changes.map(line).join("\n");
+}
+
+function isSame(a: unknown, b: unknown): boolean {
+  return JSON.stringify(a) === JSON.stringify(b);
+}
+
+function contains(list: unknown[], item: unknown): boolean {
+  return list.some((other) => differences(other, item).length === 0);
+}

@@ -1,0 +1,52 @@
+// The server's descriptions of configuration keys.
+
+import type { Description, Metadata } from "../api/types";
+import { useQuery } from "../state/query";
+
+/** A part of `/1.0/metadata/configuration`. */
+export interface KeyTable {
+  object: string;
+  group?: string;
+  only?: RegExp;
+}
+
+export interface KeyHelp {
+  name: string;
+  text: string;
+  fallback: string;
+}
+
+export function useMetadata(): Metadata | undefined {
+  return useQuery<Metadata>("/1.0/metadata/configuration", { every: 3600 }).data;
+}
+
+export function useKeyHelp(table: KeyTable | undefined): KeyHelp[] {
+  const data = useMetadata();
+  if (!data || !table) {
+    return [];
+  }
+
+  return Object.entries(data.configs[table.object] ?? {})
+    .filter(([group]) => group === (table.group ?? group))
+    .flatMap(([, { keys }]) => keys.flatMap((key) => Object.entries(key)))
+    .filter(([name]) => table.only?.test(name) ?? true)
+    .map(([name, key]) => describe(name, key));
+}
+
+/** Returns the help for a key, which may belong to a family such as `user.*`. */
+export function findHelp(all: KeyHelp[], key: string): KeyHelp | undefined {
+  return (
+    all.find(({ name }) => name === key) ??
+    all.find(({ name }) => name.endsWith("*") && key.startsWith(name.slice(0, -1)))
+  );
+}
+
+function describe(name: string, key: Description): KeyHelp {
+  const values = key.longdesc || (key.type === "bool" ? "Either true or false." : "");
+  const text = `${key.shortdesc.replace(/\.?$/, ".")} ${values}`;
+  return {
+    name,
+    text: text.replaceAll("`", ""),
+    fallback: key.defaultdesc?.replaceAll("`", "") ?? "",
+  };
+}

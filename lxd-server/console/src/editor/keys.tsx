@@ -1,0 +1,154 @@
+import type { JSX } from "preact";
+import { useId, useLayoutEffect, useState } from "preact/hooks";
+import { matches } from "../lib/format";
+import { Button, IconButton } from "../ui/button";
+import { type Binding, Search } from "../ui/fields";
+import { type Config, without } from "./document";
+import { findHelp, type KeyHelp, type KeyTable, useKeyHelp } from "./help";
+import type { Inherited } from "./inheritance";
+
+/** The keys that the server maintains. Only the YAML shows them. */
+const INTERNAL = /^(volatile|image)\./;
+
+interface KeysProps extends Binding<Config> {
+  table?: KeyTable;
+  inherited?: Inherited<string>;
+  readOnly: boolean;
+}
+
+/** Edits keys, with their descriptions and inherited values. */
+export function Keys({ value, onChange, table, inherited = {}, readOnly }: KeysProps): JSX.Element {
+  const id = useId();
+  const help = useKeyHelp(table);
+  const [added, setAdded] = useState<{ key: string }>();
+  useLayoutEffect(() => document.getElementById(`${id}-${added?.key}`)?.focus(), [id, added]);
+
+  const keys = Object.keys({ ...inherited, ...value })
+    .filter((key) => !INTERNAL.test(key) || key === added?.key)
+    .sort();
+  const add = (key: string): void => {
+    onChange({ ...value, [key]: value[key] ?? inherited[key]?.value ?? "" });
+    setAdded({ key });
+  };
+
+  const row = (key: string): JSX.Element => {
+    const own = value[key];
+    const parent = inherited[key];
+    const text = own ?? parent?.value ?? "";
+    const about = findHelp(help, key);
+
+    return (
+      <div key={key} class="key">
+        <div>
+          <label for={`${id}-${key}`}>{key}</label>
+          <small>{about?.text}</small>
+        </div>
+        <div>
+          <textarea
+            id={`${id}-${key}`}
+            rows={Math.min(text.split("\n").length, 12)}
+            value={text}
+            placeholder={about?.fallback}
+            readOnly={readOnly || own === undefined}
+            spellcheck={false}
+            onInput={(event) => onChange({ ...value, [key]: event.currentTarget.value })}
+          />
+          {parent && (
+            <small>
+              {own === undefined ? "Inherited" : `Overrides ${parent.value}`} from {parent.source}
+            </small>
+          )}
+        </div>
+        {!readOnly &&
+          (own === undefined ? (
+            <Button onClick={() => add(key)}>Override</Button>
+          ) : (
+            <IconButton
+              icon="close"
+              label={`Remove ${key}`}
+              onClick={() => onChange(without(value, key))}
+            />
+          ))}
+      </div>
+    );
+  };
+
+  return (
+    <>
+      {keys.length === 0 && <p class="muted">No keys are set, so the defaults apply.</p>}
+      {keys.map(row)}
+      {!readOnly && (
+        <KeyFinder
+          help={help.filter(({ name }) => !keys.includes(name) && !INTERNAL.test(name))}
+          onPick={add}
+        />
+      )}
+    </>
+  );
+}
+
+function KeyFinder({
+  help,
+  onPick,
+}: {
+  help: KeyHelp[];
+  onPick: (key: string) => void;
+}): JSX.Element {
+  const [search, setSearch] = useState<string>();
+  const id = useId();
+  const isOpen = search !== undefined;
+  const focus = (): void => document.getElementById(id)?.querySelector("input")?.focus();
+  useLayoutEffect(focus, [isOpen]);
+  if (!isOpen) {
+    return (
+      <div>
+        <Button onClick={() => setSearch("")}>Add key</Button>
+      </div>
+    );
+  }
+
+  const typed = search.trim();
+  const found = help.filter(({ name, text }) => matches(`${name} ${text}`, typed));
+  if (/^\S*[^\s.]$/.test(typed) && !found.some(({ name }) => name === typed)) {
+    found.push({
+      name: typed,
+      text: findHelp(help, typed)?.text ?? "Add a key with this name.",
+      fallback: "",
+    });
+  }
+
+  const pick = (name: string): void => {
+    if (name.includes("*")) {
+      setSearch(name.split("*")[0]);
+      focus();
+    } else {
+      setSearch(undefined);
+      onPick(name);
+    }
+  };
+
+  return (
+    <div id={id} class="finder">
+      <div class="row">
+        <Search label="Search keys" value={search} onChange={setSearch} />
+        <IconButton
+          icon="close"
+          label="Close the list of keys"
+          onClick={() => setSearch(undefined)}
+        />
+      </div>
+      <ul>
+        {found.map(({ name, text, fallback }) => (
+          <li key={name}>
+            <button type="button" onClick={() => pick(name)}>
+              <code>{name}</code>{" "}
+              <small>
+                {text} {fallback && `Default: ${fallback}`}
+              </small>
+            </button>
+          </li>
+        ))}
+      </ul>
+    </div>
+  );
+}

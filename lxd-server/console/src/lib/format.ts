@@ -1,0 +1,57 @@
+const UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+
+/** The text of a missing value. */
+export const NONE = "–";
+
+export function bytes(size: number): string {
+  const power = Math.min(Math.floor(Math.log2(Math.max(size, 1)) / 10), UNITS.length - 1);
+  return `${Number((size / 1024 ** power).toFixed(1))} ${UNITS[power]}`;
+}
+
+export function duration(seconds: number): string {
+  if (seconds < 120) {
+    return `${Math.max(0, Math.floor(seconds))} s`;
+  }
+  if (seconds < 2 * 3600) {
+    return `${Math.floor(seconds / 60)} min`;
+  }
+  if (seconds < 48 * 3600) {
+    return `${Math.floor(seconds / 3600)} h`;
+  }
+  return `${Math.floor(seconds / 86400)} days`;
+}
+
+/** Formats a timestamp in local time. The API's zero time means never. */
+export function date(timestamp: string | null | undefined): string {
+  const time = Date.parse(timestamp ?? "");
+  return time > 0
+    ? new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" })
+    : NONE;
+}
+
+export function count(amount: number, noun: string): string {
+  return `${amount.toLocaleString("en")} ${noun}${amount === 1 ? "" : "s"}`;
+}
+
+/** Turns a name such as `instance-failed-over` into words. */
+export function sentence(name: string): string {
+  return name.charAt(0).toUpperCase() + name.slice(1).replace(/[-_]/g, " ");
+}
+
+/** Returns the name of an object, with its project unless that is the default. */
+export function qualified({ name, project }: { name: string; project?: string }): string {
+  return project && project !== "default" ? `${name} (${project})` : name;
+}
+
+/** Returns whether a text contains every word of a search, in any case. */
+export function matches(text: string, search: string): boolean {
+  const lower = text.toLowerCase();
+  return search
+    .toLowerCase()
+    .split(/\s+/)
+    .every((word) => lower.includes(word));
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,194 @@
+import type { JSX } from "preact";
+import type { Action, Step } from "../../actions/action";
+import { ActionButton } from "../../actions/dialog";
+import type { Identity, IdentityBearerToken, LoginLink } from "../../api/types";
+import { lxc } from "../../lib/command";
+import { date } from "../../lib/format";
+import { encodeToken } from "../../lib/token";
+import { path } from "../../lib/url";
+import { useList } from "../../state/lists";
+import { can, canAdminister } from "../../state/rights";
+import { Code } from "../../ui/code";
+import { type Option, Select, TextField } from "../../ui/fields";
+import { GroupsPicker } from "../../ui/pickers";
+import type { Kind } from "../resources/kind";
+import { ACCESS_TABS } from "../tabs";
+import { MembershipForm } from "./groups";
+
+const METHODS: Option[] = [
+  { value: "bearer", label: "Bearer token" },
+  { value: "tls", label: "Client certificate" },
+];
+const EXPIRY_HINT = "Such as 12H, 90d or 1y.";
+
+export const identities: Kind<Identity> = {
+  section: "identities",
+  title: "Identities",
+  noun: "identity",
+  icon: "person",
+  tabs: ACCESS_TABS,
+  summary: "People and programs receive permissions through their groups.",
+  advice:
+    "Users of single sign-on appear after their first login. All others need an identity with a token or a certificate.",
+  useList: () => useList("/1.0/auth/identities", /^(identity|certificate|auth-group)-/),
+  name: nameOf,
+  id: (identity) => [identity.authentication_method, identity.id],
+  url: (identity) => path`/1.0/auth/identities/${identity.authentication_method}/${identity.id}`,
+  command: (identity) => ({ noun: "auth identity", operands: [nameOf(identity)] }),
+  columns: [
+    { title: "Type", text: ({ type }) => type, kind: "detail" },
+    { title: "Groups", text: ({ groups }) => groups.join(", ") },
+    { title: "Expires", cell: (identity) => date(identity.expires_at), kind: "detail" },
+  ],
+  Details: Credentials,
+  fields: ["groups"],
+  form: (props, { type }) =>
+    type.includes("restricted") ? (
+      <p>
+        The rights of this certificate come from the trust list. Change them with{" "}
+        <code>lxc config trust edit</code>.
+      </p>
+    ) : (
+      <MembershipForm {...props} />
+    ),
+  loss: "Its tokens and sessions stop working at once.",
+  createEntitlement: "can_create_identities",
+  Create: () => <ActionButton look="primary" label="Create identity" action={create} />,
+};
+
+function nameOf({ authentication_method: method, name, id }: Identity): string {
+  return `${method}/${method === "oidc" ? id : name || id}`;
+}
+
+function Credentials({ item }: { item: Identity }): JSX.Element {
+  return (
+    <div class="row">
+      {canAdminister() && !item.type.includes("pending") && (
+        <ActionButton action={loginLink(item)} />
+      )}
+      {item.authentication_method === "bearer" && can(item, "can_edit") && (
+        <>
+          <ActionButton action={issue(item.name)} />
+          <ActionButton look="danger" action={revoke(item.name)} />
+        </>
+      )}
+    </div>
+  );
+}
+
+const create: Action<
+  { name: string; method: string; groups: string[]; expiry: string },
+  IdentityBearerToken | object
+> = {
+  title: "Create an identity",
+  verb: "Create",
+  initial: { name: "", method: "bearer", groups: [], expiry: "90d" },
+  form: ({ values, bind }) => (
+    <>
+      <div class="grid">
+        <TextField label="Name" required {...bind("name")} />
+        <Select label="Logs in with" options={METHODS} {...bind("method")} />
+      </div>
+      {values.method === "bearer" && (
+        <TextField label="Valid for" hint={EXPIRY_HINT} required {...bind("expiry")} />
+      )}
+      <GroupsPicker {...bind("groups")} />
+    </>
+  ),
+  steps: ({ name, method, groups, expiry }) => [
+    {
+      command: lxc("auth identity create", [`${method}/${name}`], { group: groups }),
+      request: {
+        method: "POST",
+        url: path`/1.0/auth/identities/${method}`,
+        body:
+          method === "tls"
+            ? { name, groups, token: true }
+            : { name, groups, type: "Client token bearer" },
+      },
+    },
+    ...(method === "bearer" ? [issueStep(name, expiry)] : []),
+  ],
+  result: (result) =>
+    "token" in result ? (
+      showToken(result)
+    ) : (
+      <>
+        <p>
+          On the client, run <code>lxc remote add NAME TOKEN</code> with this token. It works once.
+        </p>
+        <Code label="Trust token" text={encodeToken(result)} />
+      </>
+    ),
+};
+
+function issue(name: string): Action<{ expiry: string }, IdentityBearerToken> {
+  return {
+    title: `Issue a token for bearer/${name}`,
+    verb: "Issue token",
+    initial: { expiry: "90d" },
+    form: ({ bind }) => (
+      <TextField label="Valid for" hint={EXPIRY_HINT} required {...bind("expiry")} />
+    ),
+    destroys: () => `The present token of bearer/${name} stops working.`,
+    steps: ({ expiry }) => [issueStep(name, expiry)],
+    result: showToken,
+  };
+}
+
+function issueStep(name: string, expiry: string): Step {
+  return {
+    command: lxc("auth identity token issue", [`bearer/${name}`], { expiry }),
+    request: {
+      method: "POST",
+      url: path`/1.0/auth/identities/bearer/${name}/token`,
+      body: { expiry },
+    },
+  };
+}
+
+function showToken({ token }: IdentityBearerToken): JSX.Element {
+  return (
+    <>
+      <p>Copy the token now. It cannot be shown again.</p>
+      <Code label="Bearer token" text={token} />
+    </>
+  );
+}
+
+function revoke(name: string): Action {
+  return {
+    title: `Revoke the token of bearer/${name}`,
+    verb: "Revoke token",
+    initial: {},
+    destroys: () => `The token of bearer/${name} stops working.`,
+    steps: () => [
+      {
+        command: lxc("auth identity token revoke", [`bearer/${name}`]),
+        request: { method: "DELETE", url: path`/1.0/auth/identities/bearer/${name}/token` },
+      },
+    ],
+  };
+}
+
+function loginLink(item: Identity): Action<object, LoginLink> {
+  const identity = nameOf(item);
+  return {
+    title: `Create a login link for ${identity}`,
+    verb: "Create login link",
+    initial: {},
+    description: "The link opens this console with the permissions of the identity.",
+    steps: () => [
+      {
+        command: lxc("webui", [], { identity }),
+        request: { method: "POST", url: "/1.0/auth/login-links", body: { identity } },
+      },
+    ],
+    result: ({ secret, expires_at }) => (
+      <>
+        <p>The link works once, until {date(expires_at)}.</p>
+        <Code label="Login link" text={`${location.origin}/ui/#login=${secret}`} />
+      </>
+    ),
+  };
+}

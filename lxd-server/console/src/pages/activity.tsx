@@ -1,0 +1,176 @@
+// Running operations, and the history of changes.
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { Action } from "../actions/action";
+import { ActionButton } from "../actions/dialog";
+import { everywhere } from "../api/client";
+import { progressOf } from "../api/operations";
+import type { Change, History, Operation } from "../api/types";
+import { lxc } from "../lib/command";
+import { date, matches, sentence } from "../lib/format";
+import { path, url } from "../lib/url";
+import { isClustered } from "../state/lists";
+import { mapResult, type Result, useQuery } from "../state/query";
+import { canAdminister, canObserve } from "../state/rights";
+import { Search } from "../ui/fields";
+import { Card, Page } from "../ui/layout";
+import { objectName } from "../ui/links";
+import { Busy, Empty, Loaded } from "../ui/status";
+import { Table } from "../ui/table";
+
+const HISTORY_LIMIT = 1000;
+
+export function ActivityPage(): JSX.Element {
+  return (
+    <Page title="Activity" summary="Work in progress, and who changed what.">
+      <Operations />
+      {canObserve() && <HistoryTable />}
+    </Page>
+  );
+}
+
+export function useOperations(kind: Operation["class"]): Result<Operation[]> {
+  const result = useQuery<Partial<Record<string, Operation[]>>>(everywhere("/1.0/operations"), {
+    on: /^operation$/,
+  });
+  return mapResult(result, ({ running = [], pending = [] }) =>
+    [...running, ...pending].filter((operation) => operation.class === kind),
+  );
+}
+
+export function Operations(): JSX.Element {
+  const item = (operation: Operation): JSX.Element => (
+    <li key={operation.id} class="row between">
+      <div>
+        {titleOf(operation)}
+        <Busy>{progressOf(operation) || `Since ${date(operation.created_at)}`}</Busy>
+      </div>
+      {operation.may_cancel && canAdminister() && <ActionButton action={cancel(operation)} />}
+    </li>
+  );
+
+  return (
+    <Card title="Running operations">
+      <Loaded result={useOperations("task")}>
+        {(all) =>
+          all.length === 0 ? (
+            <p class="muted">No operations are running.</p>
+          ) : (
+            <ul class="list">{all.map(item)}</ul>
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}
+
+export function RecentChanges(): JSX.Element {
+  return (
+    <Card title="Recent changes" actions={<a href="/ui/activity">Show all</a>}>
+      <Loaded result={useHistory(6)}>
+        {({ changes, missing }) => (
+          <>
+            {changes.length === 0 && <p class="muted">Nothing has changed yet.</p>}
+            <ul class="list">
+              {changes.map((change) => (
+                <li key={keyOf(change)} class="row between">
+                  <span>
+                    {sentence(change.action)} <strong>{objectName(change.source)}</strong>
+                  </span>
+                  <small>
+                    {authorOf(change)} · {date(change.timestamp)}
+                  </small>
+                </li>
+              ))}
+            </ul>
+            <Missing members={missing} />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function HistoryTable(): JSX.Element {
+  const [search, setSearch] = useState("");
+  const isFound = (change: Change): boolean =>
+    matches(`${change.action} ${change.source} ${authorOf(change)} ${change.location}`, search);
+
+  return (
+    <Card
+      title="History"
+      actions={<Search label="Search changes" value={search} onChange={setSearch} />}
+    >
+      <Loaded result={useHistory(HISTORY_LIMIT)}>
+        {({ changes, missing }) => (
+          <>
+            <Missing members={missing} />
+            {changes.length === HISTORY_LIMIT && (
+              <small>
+                These are the latest {HISTORY_LIMIT} changes.{" "}
+                <code>lxc cluster history --search</code> also finds older ones.
+              </small>
+            )}
+            <Table
+              label="History"
+              rows={changes.filter(isFound)}
+              rowKey={keyOf}
+              empty={<Empty icon="clock" title="No changes found" />}
+              columns={[
+                { title: "Time", cell: (change) => date(change.timestamp) },
+                { title: "Change", text: (change) => sentence(change.action) },
+                { title: "Object", text: (change) => objectName(change.source) },
+                { title: "By", text: authorOf },
+                isClustered() && {
+                  title: "Member",
+                  text: (change) => change.location,
+                  kind: "detail",
+                },
+              ]}
+            />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Missing({ members }: { members: string[] }): JSX.Element | null {
+  return members.length > 0 ? (
+    <p class="outdated">The changes of {members.join(", ")} are missing.</p>
+  ) : null;
+}
+
+/** Returns the latest changes, newest first. */
+function useHistory(limit: number): Result<History> {
+  const result = useQuery<History>(url("/1.0/cluster/history", { limit }), { on: /ed(-over)?$/ });
+  return mapResult(result, (history) => ({ ...history, changes: [...history.changes].reverse() }));
+}
+
+function keyOf(change: Change): string {
+  return `${change.timestamp} ${change.action} ${change.source}`;
+}
+
+function authorOf({ requestor }: Change): string {
+  return requestor.identity || requestor.username;
+}
+
+function titleOf(operation: Operation): string {
+  const [source] = Object.values(operation.resources ?? {}).flat();
+  return source ? `${operation.description} ${objectName(source)}` : operation.description;
+}
+
+function cancel(operation: Operation): Action {
+  return {
+    title: `Cancel "${titleOf(operation)}"`,
+    verb: "Cancel operation",
+    initial: {},
+    steps: () => [
+      {
+        command: lxc("operation delete", [operation.id]),
+        request: { method: "DELETE", url: path`/1.0/operations/${operation.id}` },
+      },
+    ],
+  };
+}

@@ -1,0 +1,101 @@
+// The consequences of the loss of a member, from the server's dry run of a failover.
+
+import type { ComponentChildren, JSX } from "preact";
+import type { Member, PlannedFailover } from "../../api/types";
+import { lxc } from "../../lib/command";
+import { count } from "../../lib/format";
+import { url } from "../../lib/url";
+import { instanceKey } from "../../state/instances";
+import { useMembers, useProtection } from "../../state/lists";
+import { useQuery } from "../../state/query";
+import { canObserve } from "../../state/rights";
+import { Code } from "../../ui/code";
+import { Card } from "../../ui/layout";
+import { InstanceLink } from "../../ui/links";
+import { Badge, Loaded, Notice } from "../../ui/status";
+import { Table } from "../../ui/table";
+import { spareVoters } from "./quorum";
+
+export function FailurePlan({
+  member,
+  actions,
+}: {
+  member: Member;
+  actions?: ComponentChildren;
+}): JSX.Element {
+  const name = member.server_name;
+  const keepsQuorum = spareVoters(useMembers().data ?? [], name) >= 0;
+
+  return (
+    <Card
+      title={member.status === "Offline" ? `While ${name} is offline` : `If ${name} failed now`}
+      actions={actions}
+    >
+      {keepsQuorum ? (
+        <p>The other members keep the quorum.</p>
+      ) : (
+        <Notice tone="warning">
+          Without {name}, the cluster has no quorum. It accepts no changes, nothing fails over, and
+          instances with automatic failover stop on all members.
+        </Notice>
+      )}
+      {keepsQuorum && canObserve() && <Outcomes member={name} />}
+    </Card>
+  );
+}
+
+function Outcomes({ member }: { member: string }): JSX.Element {
+  const plan = useQuery<PlannedFailover[]>(url("/1.0/protection/failover", { member }), {
+    on: /^instance-/,
+    every: 10,
+  });
+  const protection = useProtection();
+  const automatic = new Set(
+    protection.data?.filter((one) => one.guarded && !one.suspended_until).map(instanceKey),
+  );
+
+  const outcome = (step: PlannedFailover): JSX.Element => {
+    if (!step.target) {
+      return <Badge tone="bad">Stays down</Badge>;
+    }
+
+    const text = `${step.starts ? "Restarts on" : "Moves to"} ${step.target}`;
+    return automatic.has(instanceKey(step)) ? (
+      <Badge tone={step.problem ? "warning" : "good"}>{text}</Badge>
+    ) : (
+      <Badge tone="warning">
+        {text}
+        {protection.data && " by command"}
+      </Badge>
+    );
+  };
+
+  return (
+    <>
+      <Loaded result={plan}>
+        {(steps) => (
+          <Table
+            label="Failover plan"
+            rows={steps}
+            rowKey={instanceKey}
+            pageSize={10}
+            empty={<p class="muted">No instances are affected.</p>}
+            columns={[
+              { title: "Instance", cell: (step) => <InstanceLink instance={step} /> },
+              { title: "Outcome", cell: outcome },
+              { title: "Details", cell: details },
+            ]}
+          />
+        )}
+      </Loaded>
+      <Code text={lxc("protect failover", [], { member, "dry-run": true })} />
+    </>
+  );
+}
+
+function details({ target, loss, reason, problem, lacks = [] }: PlannedFailover): string {
+  const data = loss > 0 ? `Loses at most ${count(loss, "second")} of data` : "Loses no data";
+  return [target && data, reason, problem, ...lacks.map((volume) => `Loses the volume ${volume}`)]
+    .filter(Boolean)
+    .join(". ");
+}

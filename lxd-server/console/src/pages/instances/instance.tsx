@@ -1,0 +1,120 @@
+import type { JSX } from "preact";
+import { ActionButton } from "../../actions/dialog";
+import { hasStatus } from "../../api/client";
+import type { Instance } from "../../api/types";
+import { Editor } from "../../editor/editor";
+import { type DraftProps, StandardForm } from "../../editor/form";
+import { useInheritance } from "../../editor/inheritance";
+import {
+  type InstanceName,
+  instanceUrl,
+  type ListedInstance,
+  useInstance,
+} from "../../state/instances";
+import { useHosts, useProject } from "../../state/lists";
+import { can } from "../../state/rights";
+import { NotFound, Page } from "../../ui/layout";
+import { instancePage } from "../../ui/links";
+import { ProfilesPicker } from "../../ui/pickers";
+import { Loaded, Status } from "../../ui/status";
+import { Backups } from "../protection/backups";
+import { InstanceButtons, move } from "./actions";
+import { Screen, Terminal } from "./display";
+import { Logs } from "./logs";
+import { Snapshots } from "./snapshots";
+import { Summary } from "./summary";
+
+interface Tab {
+  id: string;
+  label: string;
+  View: (props: { instance: ListedInstance }) => JSX.Element;
+}
+
+export function InstancePage({ tab, ...name }: InstanceName & { tab: string }): JSX.Element {
+  const result = useInstance(name);
+  return hasStatus(result.error, 404) ? (
+    <NotFound />
+  ) : (
+    <Loaded result={result}>{(instance) => <Frame instance={instance} tab={tab} />}</Loaded>
+  );
+}
+
+function Frame({ instance, tab }: { instance: ListedInstance; tab: string }): JSX.Element {
+  const tabs = useTabs(instance);
+  const View = tabs.find(({ id }) => id === tab)?.View ?? Summary;
+  const mayMove = useHosts().length > 1 && can(instance, "can_edit") && instance.status !== "Error";
+
+  return (
+    <Page
+      title={instance.name}
+      summary={instance.description}
+      parent={{ label: "Instances", href: "/ui/instances" }}
+      status={
+        <>
+          <Status status={instance.status} />
+          {instance.project !== "default" && <span class="tag">{instance.project}</span>}
+        </>
+      }
+      actions={
+        <>
+          {mayMove && <ActionButton action={move(instance)} />}
+          <InstanceButtons instances={[instance]} />
+        </>
+      }
+      tabs={tabs.map(({ id, label }) => ({ label, href: instancePage(instance, id) }))}
+    >
+      <View instance={instance} />
+    </Page>
+  );
+}
+
+function useTabs(instance: Instance): Tab[] {
+  const project = useProject(instance.project);
+  const hasConsole = can(instance, "can_access_console");
+  return [
+    { id: "", label: "Summary", View: Summary },
+    { id: "configuration", label: "Configuration", View: Configuration },
+    can(instance, "can_exec") && { id: "terminal", label: "Terminal", View: Terminal },
+    hasConsole &&
+      instance.type === "virtual-machine" && { id: "screen", label: "Screen", View: Screen },
+    { id: "snapshots", label: "Snapshots", View: Snapshots },
+    can(project, "viewer") && { id: "backups", label: "Backups", View: Backups },
+    hasConsole && { id: "log", label: "Log", View: Logs },
+  ].filter((tab) => tab !== false);
+}
+
+function Configuration({ instance }: { instance: Instance }): JSX.Element {
+  return (
+    <Editor
+      url={instanceUrl(instance)}
+      fields={[
+        "description",
+        "profiles",
+        "config",
+        "devices",
+        "architecture",
+        "ephemeral",
+        "stateful",
+      ]}
+      command={{ noun: "config", operands: [instance.name], flags: { project: instance.project } }}
+      readOnly={!can(instance, "can_edit")}
+      form={(props) => <InstanceForm {...props} instance={instance} />}
+    />
+  );
+}
+
+function InstanceForm({ instance, ...props }: DraftProps & { instance: Instance }): JSX.Element {
+  return (
+    <StandardForm
+      {...props}
+      table={{ object: "instance" }}
+      inheritance={useInheritance(instance, props.draft)}
+    >
+      <ProfilesPicker
+        project={instance.project}
+        value={props.draft.profiles ?? []}
+        onChange={(profiles) => props.change({ profiles })}
+      />
+    </StandardForm>
+  );
+}

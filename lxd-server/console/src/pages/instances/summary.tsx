@@ -1,0 +1,86 @@
+import type { JSX } from "preact";
+import { ActionButton } from "../../actions/dialog";
+import type { Protection } from "../../api/types";
+import { bytes, count, date } from "../../lib/format";
+import { url } from "../../lib/url";
+import { instanceUrl, type ListedInstance } from "../../state/instances";
+import { isClustered } from "../../state/lists";
+import { useQuery } from "../../state/query";
+import { can } from "../../state/rights";
+import { Card, Facts } from "../../ui/layout";
+import { MemberLink } from "../../ui/links";
+import { Loaded, Notice } from "../../ui/status";
+import { protect } from "../protection/actions";
+import { ageOf, failoverOf, problemsOf, replicasOf } from "../protection/verdict";
+import { Graphs } from "../usage/graphs";
+import { addressesOf, typeOf } from "./facts";
+
+export function Summary({ instance }: { instance: ListedInstance }): JSX.Element {
+  const { name, project, config, state } = instance;
+  const protection = useQuery<Protection[]>(url("/1.0/protection", { instance: name, project }), {
+    on: /^(instance|offsite)-/,
+    every: 10,
+  });
+  const memory = state?.memory.usage ?? 0;
+
+  return (
+    <>
+      <Card title="Details">
+        <Facts
+          facts={{
+            Type: `${typeOf(instance)}, ${instance.architecture}`,
+            Image: config["image.description"],
+            Member: isClustered() && <MemberLink name={instance.location} />,
+            Profiles: instance.profiles.join(", "),
+            Addresses: addressesOf(instance).join("\n"),
+            Memory: memory > 0 ? bytes(memory) : "",
+            Created: date(instance.created_at),
+            "Last started": date(instance.last_used_at),
+          }}
+        />
+      </Card>
+      <Graphs url={instanceUrl(instance, "/usage")} />
+      <Card
+        title="Protection"
+        actions={
+          can(instance, "can_edit") && (
+            <ActionButton label="Choose policy" action={protect(instance)} />
+          )
+        }
+      >
+        <Loaded result={protection}>{([one]) => one && <ProtectionFacts one={one} />}</Loaded>
+      </Card>
+    </>
+  );
+}
+
+function ProtectionFacts({ one }: { one: Protection }): JSX.Element {
+  const last = one.last_failover;
+  return (
+    <>
+      {one.unprotected && (
+        <Notice tone="warning">
+          This instance has no scheduled snapshots, replicas or backups.
+        </Notice>
+      )}
+      {problemsOf(one).map((problem) => (
+        <Notice key={problem} tone="warning">
+          {problem}
+        </Notice>
+      ))}
+      <Facts
+        facts={{
+          Policy: one.policy,
+          "Last snapshot": ageOf(one.last_snapshot),
+          "Last backup": ageOf(one.last_backup),
+          "Last restore test": ageOf(one.last_test),
+          Failover: isClustered() && failoverOf(one),
+          Replicas: isClustered() && replicasOf(one),
+          "Last failover": last
+            ? `${date(last.date)} from ${last.from}\nLost at most ${count(last.loss, "second")}`
+            : false,
+        }}
+      />
+    </>
+  );
+}

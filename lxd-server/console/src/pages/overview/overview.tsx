@@ -1,0 +1,82 @@
+import type { JSX } from "preact";
+import { ActionButton } from "../../actions/dialog";
+import type { Protection } from "../../api/types";
+import { instanceKey } from "../../state/instances";
+import { isClustered, useProject, useProtection } from "../../state/lists";
+import { can, canObserve } from "../../state/rights";
+import { Card, Page } from "../../ui/layout";
+import { InstanceLink } from "../../ui/links";
+import { Loaded } from "../../ui/status";
+import { Operations, RecentChanges } from "../activity";
+import { ServerCapacity } from "../cluster/capacity";
+import { LaunchButton } from "../instances/launch";
+import { protect } from "../protection/actions";
+import { Doctor } from "./doctor";
+import { Members } from "./members";
+import { Tiles } from "./tiles";
+
+const UNPROTECTED_MAX = 5;
+
+export function OverviewPage(): JSX.Element {
+  return (
+    <Page title="Overview" actions={<LaunchButton />}>
+      <Tiles />
+      {isClustered() ? <Members /> : <ServerCapacity />}
+      <div class="grid halves">
+        <div class="stack">
+          {canObserve() && <Doctor />}
+          <Unprotected />
+        </div>
+        <div class="stack">
+          <Operations />
+          {canObserve() && <RecentChanges />}
+        </div>
+      </div>
+    </Page>
+  );
+}
+
+function Unprotected(): JSX.Element {
+  const list = (all: Protection[]): JSX.Element => {
+    const unprotected = all.filter((one) => one.unprotected);
+    if (unprotected.length === 0) {
+      return (
+        <p class="muted">
+          {all.some((one) => one.type === "instance")
+            ? "Every instance has scheduled snapshots, replicas or backups."
+            : "No instances exist yet."}
+        </p>
+      );
+    }
+
+    return (
+      <>
+        <p class="muted">These have no scheduled snapshots, replicas or backups.</p>
+        <ul class="list">
+          {unprotected.slice(0, UNPROTECTED_MAX).map((one) => (
+            <UnprotectedItem key={instanceKey(one)} instance={one} />
+          ))}
+          {unprotected.length > UNPROTECTED_MAX && (
+            <li class="muted">and {unprotected.length - UNPROTECTED_MAX} more</li>
+          )}
+        </ul>
+      </>
+    );
+  };
+
+  return (
+    <Card title="Unprotected instances" actions={<a href="/ui/protection">Show protection</a>}>
+      <Loaded result={useProtection()}>{list}</Loaded>
+    </Card>
+  );
+}
+
+function UnprotectedItem({ instance }: { instance: Protection }): JSX.Element {
+  const project = useProject(instance.project);
+  return (
+    <li class="row between">
+      <InstanceLink instance={instance} />
+      {can(project, "operator") && <ActionButton action={protect(instance)} />}
+    </li>
+  );
+}

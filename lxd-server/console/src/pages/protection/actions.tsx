@@ -1,0 +1,161 @@
+import type { JSX } from "preact";
+import type { Action } from "../../actions/action";
+import type { Backup } from "../../api/types";
+import { type Flags, lxc } from "../../lib/command";
+import { date, qualified } from "../../lib/format";
+import { path, url } from "../../lib/url";
+import { type InstanceName, instanceUrl } from "../../state/instances";
+import { usePolicies } from "../../state/lists";
+import { type Binding, Checkbox, TextField } from "../../ui/fields";
+import { MemberPicker, PolicyPicker, PoolPicker } from "../../ui/pickers";
+import { Notice } from "../../ui/status";
+import { describePolicy } from "./settings";
+import { subjectName } from "./verdict";
+
+/** A backup with the name of its target. */
+export interface StoredBackup extends Backup {
+  target: string;
+}
+
+interface Restore {
+  name: string;
+  replace: boolean;
+  start: boolean;
+  pool: string;
+  member: string;
+}
+
+/** Returns the `source` with which requests select a backup. */
+export function selector({ type, project, pool, name, id }: Backup): object {
+  return { type, project, pool, name, id };
+}
+
+export function targetUrl(
+  { target, project }: { target: string; project?: string },
+  part: string,
+): string {
+  return url(path`/1.0/backup-targets/${target}/${part}`, { project });
+}
+
+export function restoreCommand(backup: StoredBackup, destination: string, flags: Flags): string {
+  const { target, type, pool, name, project, id } = backup;
+  const volume = type === "volume" && `${pool}/${name}`;
+  return lxc("backup restore", volume ? [target, destination] : [target, name, destination], {
+    volume,
+    id: id.slice(0, 8),
+    ...flags,
+    project,
+  });
+}
+
+export function protect(instance: InstanceName): Action<{ policy: string }> {
+  return {
+    title: `Protect ${qualified(instance)}`,
+    verb: "Protect",
+    initial: { policy: "" },
+    form: ({ bind }) => <PolicyChoice {...bind("policy")} />,
+    steps: ({ policy }) =>
+      policy
+        ? [
+            {
+              command: lxc("config set", [instance.name, `protect.policy=${policy}`], {
+                project: instance.project,
+              }),
+              request: {
+                method: "PATCH",
+                url: instanceUrl(instance),
+                body: { config: { "protect.policy": policy } },
+              },
+            },
+          ]
+        : [],
+  };
+}
+
+function PolicyChoice(props: Binding<string>): JSX.Element {
+  const policies = usePolicies().data;
+  const chosen = policies?.find(({ name }) => name === props.value);
+  if (policies?.length === 0) {
+    return (
+      <Notice tone="neutral">
+        No policies exist yet. Administrators create them under <a href="/ui/policies">Policies</a>.
+      </Notice>
+    );
+  }
+  return <PolicyPicker {...props} hint={chosen && describePolicy(chosen)} />;
+}
+
+export function backUp({ name, project }: InstanceName, target: string): Action {
+  return {
+    title: `Back up ${qualified({ name, project })} to ${target}`,
+    verb: "Back up",
+    initial: {},
+    description: "The backup includes the attached volumes. Keep rules do not delete it.",
+    steps: () => [
+      {
+        command: lxc("backup create", [target, name], { project }),
+        request: {
+          method: "POST",
+          url: targetUrl({ target, project }, "backups"),
+          body: { type: "instance", name },
+        },
+      },
+    ],
+  };
+}
+
+export function restoreBackup(backup: StoredBackup): Action<Restore> {
+  const isInstance = backup.type === "instance";
+  const present = backup.current ?? backup;
+
+  return {
+    title: `Restore ${subjectName(backup)}`,
+    verb: "Restore",
+    description: `From the backup of ${date(backup.created_at)} in ${backup.target}.`,
+    initial: {
+      name: `${backup.name}-restored`,
+      replace: false,
+      start: false,
+      pool: "",
+      member: "",
+    },
+    form: ({ values, bind }) => (
+      <>
+        <Checkbox
+          label={`Replace ${subjectName(present)}`}
+          hint={`Otherwise, a new ${backup.type} is created.`}
+          {...bind("replace")}
+        />
+        {!values.replace && <TextField label="New name" required {...bind("name")} />}
+        <div class="grid">
+          <MemberPicker blank="Automatic" {...bind("member")} />
+          {!values.replace && <PoolPicker blank="As in the backup" {...bind("pool")} />}
+        </div>
+        {isInstance && <Checkbox label="Start the instance" {...bind("start")} />}
+      </>
+    ),
+    destroys: ({ replace }) =>
+      replace &&
+      `This overwrites the present data and configuration of ${subjectName(present)}${isInstance ? " and of its attached volumes" : ""}.`,
+    steps: ({ replace, start, member: target, ...copy }) => {
+      const { name, pool } = replace ? present : copy;
+      const { project } = present;
+      return [
+        {
+          command: restoreCommand(backup, name, {
+            replace,
+            start,
+            storage: pool,
+            target,
+            "target-project": project !== backup.project && project,
+          }),
+          request: {
+            method: "POST",
+            url: url(targetUrl({ ...backup, project }, "restore"), { target }),
+            body: { source: selector(backup), name, pool, replace, start },
+          },
+        },
+      ];
+    },
+  };
+}

@@ -1,0 +1,106 @@
+// The actions on a file of a backup.
+
+import type { Action } from "../../actions/action";
+import { send } from "../../api/client";
+import type { Report } from "../../api/operations";
+import type { File } from "../../api/types";
+import { lxc, quote } from "../../lib/command";
+import { bytes, date, qualified } from "../../lib/format";
+import { url } from "../../lib/url";
+import { instanceUrl } from "../../state/instances";
+import { TextField } from "../../ui/fields";
+import { restoreCommand, type StoredBackup, selector, targetUrl } from "./actions";
+
+const SAVE_TIME_MS = 60_000;
+
+export function baseName(path: string): string {
+  return path.slice(path.lastIndexOf("/") + 1);
+}
+
+export function modeOf({ mode }: File): string {
+  return `0${mode.toString(8).padStart(3, "0")}`;
+}
+
+export function download(backup: StoredBackup, file: File): Action {
+  const name = baseName(file.path) + (file.type === "directory" ? ".tar" : "");
+  const request = async (report: Report): Promise<void> => {
+    const link = document.createElement("a");
+    link.href = URL.createObjectURL(await fetchFile(backup, file, report));
+    link.download = name;
+    link.click();
+    setTimeout(() => URL.revokeObjectURL(link.href), SAVE_TIME_MS);
+  };
+
+  return {
+    title: `Download ${file.path}`,
+    verb: "Download",
+    initial: {},
+    description: `The browser saves ${name} when all data has arrived. For several gigabytes, use the command.`,
+    steps: () => [
+      { command: `${restoreCommand(backup, "-", { file: file.path })} >${quote(name)}`, request },
+    ],
+  };
+}
+
+export function restoreFile(
+  backup: StoredBackup,
+  file: File,
+): Action<{ name: string; path: string }> {
+  const { name: present, project } = backup.current ?? backup;
+  const owner = { uid: String(file.uid), gid: String(file.gid), mode: modeOf(file) };
+  const headers = {
+    "X-LXD-type": "file",
+    "X-LXD-uid": owner.uid,
+    "X-LXD-gid": owner.gid,
+    "X-LXD-mode": owner.mode,
+    "X-LXD-modify-perm": "uid,gid,mode",
+  };
+
+  return {
+    title: `Restore ${file.path}`,
+    verb: "Restore",
+    description: `Writes the version of ${date(backup.created_at)}, with its owner and mode, into an existing directory.`,
+    initial: { name: present, path: file.path },
+    form: ({ bind }) => (
+      <div class="grid">
+        <TextField label="Instance" required {...bind("name")} />
+        <TextField label="Path" required {...bind("path")} />
+      </div>
+    ),
+    destroys: ({ name, path }) =>
+      `This overwrites ${path} in ${qualified({ name, project })}, if it exists.`,
+    steps: ({ name, path }) => [
+      {
+        command: `${restoreCommand(backup, "-", { file: file.path })} |\n${lxc("file push", ["-", name + path.replace(/^\/?/, "/")], { ...owner, project })}`,
+        // A failed download must not truncate the present file, so the upload waits for all data.
+        request: async (report) =>
+          send({
+            method: "POST",
+            url: url(instanceUrl({ name, project }, "/files"), { path }),
+            headers,
+            body: await fetchFile(backup, file, report),
+          }),
+      },
+    ],
+  };
+}
+
+async function fetchFile(backup: StoredBackup, { path }: File, report: Report): Promise<Blob> {
+  const response = await send({
+    method: "POST",
+    url: targetUrl(backup, "download"),
+    body: { source: selector(backup), path },
+  });
+  let received = 0;
+  const counter = new TransformStream<Uint8Array, Uint8Array>({
+    transform: (chunk, output) => {
+      received += chunk.length;
+      report(`${bytes(received)} received`);
+      output.enqueue(chunk);
+    },
+  });
+
+  // With this type, the browser never renders the file of an instance.
+  const headers = { "Content-Type": "application/octet-stream" };
+  return new Response(response.body?.pipeThrough(counter), { headers }).blob();
+}

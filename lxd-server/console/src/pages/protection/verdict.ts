@@ -1,0 +1,62 @@
+// The status of protection in words, with the rules of `lxc protect status`.
+
+import type { Moment, Protection, Subject } from "../../api/types";
+import { date, duration, qualified } from "../../lib/format";
+
+export function subjectName(
+  subject: Pick<Subject, "type" | "name" | "project"> & { pool?: string },
+): string {
+  if (subject.type === "database") {
+    return "Cluster database";
+  }
+  return subject.type === "volume" ? `${subject.pool}/${qualified(subject)}` : qualified(subject);
+}
+
+export function failoverOf(one: Protection): string {
+  if (one.type !== "instance") {
+    return "";
+  }
+
+  const rules = {
+    Impossible: one.obstacle,
+    "Not ready": one.readiness === "not-ready",
+    "Not checked": one.readiness === "not-checked",
+    Suspended: one.suspended_until,
+    Automatic: one.guarded,
+    Manual: one.failover === "manual",
+    Off: one.count === 0,
+  };
+  return Object.entries(rules).find(([, applies]) => applies)?.[0] ?? "Not ready";
+}
+
+/** Returns every reason why the protection cannot be reported as fine. */
+export function problemsOf(one: Protection): string[] {
+  const problems = [
+    one.outage && `It should be running: ${one.outage}`,
+    one.obstacle,
+    one.problems,
+    one.backup_problems,
+    one.forward_problems,
+    one.suspended_until && `Failovers are suspended until ${date(one.suspended_until)}`,
+  ]
+    .flat()
+    .filter((text): text is string => Boolean(text));
+
+  const failover = failoverOf(one);
+  return problems.length === 0 && failover.startsWith("Not")
+    ? [`The failover is ${failover.toLowerCase()}`]
+    : problems;
+}
+
+export function ageOf(moment: Moment | null | undefined): string {
+  return moment ? `${duration(moment.age)} ago` : "";
+}
+
+export function replicasOf({ replicas }: Protection): string {
+  return replicas
+    .map(
+      ({ member, age, online }) =>
+        `${member}, ${typeof age === "number" ? `${duration(age)} old` : "incomplete"}${online ? "" : ", offline"}`,
+    )
+    .join("\n");
+}

@@ -1,0 +1,62 @@
+import type { JSX } from "preact";
+import type { Address } from "../lib/url";
+import { groups, providerGroups } from "../pages/access/groups";
+import { identities } from "../pages/access/identities";
+import { ActivityPage } from "../pages/activity";
+import { ClusterPage } from "../pages/cluster/list";
+import { MemberPage } from "../pages/cluster/member";
+import { InstancePage } from "../pages/instances/instance";
+import { InstancesPage } from "../pages/instances/list";
+import { OverviewPage } from "../pages/overview/overview";
+import { BackupsPage } from "../pages/protection/backups";
+import { BackupPage } from "../pages/protection/browser";
+import { policies, targets } from "../pages/protection/settings";
+import { ProtectionPage } from "../pages/protection/status";
+import { images } from "../pages/resources/images";
+import { networks } from "../pages/resources/networks";
+import { Resource } from "../pages/resources/pages";
+import { profiles, projects } from "../pages/resources/projects";
+import { pools, volumes } from "../pages/resources/storage";
+import { NotFound } from "../ui/layout";
+
+export function pageFor({ segments, project }: Address): JSX.Element {
+  const [section = "", name, part = ""] = segments;
+  switch (section) {
+    case "":
+      return <OverviewPage />;
+    case "instances":
+      return name ? <InstancePage name={name} project={project} tab={part} /> : <InstancesPage />;
+    case "cluster":
+      return name ? <MemberPage name={name} tab={part} /> : <ClusterPage />;
+    case "protection":
+      return <ProtectionPage />;
+    case "backups":
+      return name ? <BackupPage target={name} id={part} /> : <BackupsPage />;
+    case "activity":
+      return <ActivityPage />;
+    case policies.section:
+      return <Resource kind={policies} />;
+    case targets.section:
+      return <Resource kind={targets} />;
+    case pools.section:
+      return <Resource kind={pools} />;
+    case volumes.section:
+      return <Resource kind={volumes} />;
+    case networks.section:
+      return <Resource kind={networks} />;
+    case images.section:
+      return <Resource kind={images} />;
+    case profiles.section:
+      return <Resource kind={profiles} />;
+    case projects.section:
+      return <Resource kind={projects} />;
+    case identities.section:
+      return <Resource kind={identities} />;
+    case groups.section:
+      return <Resource kind={groups} />;
+    case providerGroups.section:
+      return <Resource kind={providerGroups} />;
+    default:
+      return <NotFound />;
+  }
+}

@@ -1,0 +1,142 @@
+// The list of all instances. An event only causes a read of the instance that it names.
+
+import { hasStatus, read } from "../api/client";
+import type { ApiEvent } from "../api/events";
+import type { Instance, InstanceFull } from "../api/types";
+import { useStore } from "../lib/store";
+import { parseAddress, path, url } from "../lib/url";
+import { Query, type Result, useQuery } from "./query";
+import { withRights } from "./rights";
+
+const ENTITLEMENTS = [
+  "can_edit",
+  "can_delete",
+  "can_update_state",
+  "can_exec",
+  "can_access_console",
+  "can_manage_snapshots",
+  "can_manage_backups",
+];
+/** The number of changed instances above which one read of the list is cheaper. */
+const PATCH_MAX = 25;
+/** Addresses appear some time after a start, without an event. */
+const ADDRESS_DELAYS_MS = [3000, 15_000];
+
+export interface InstanceName {
+  name: string;
+  project: string;
+}
+
+/** An instance whose state may not have arrived yet. */
+export type ListedInstance = Instance & Partial<Pick<InstanceFull, "state">>;
+
+export function instanceUrl({ name, project }: InstanceName, below = ""): string {
+  return url(path`/1.0/instances/${name}` + below, { project });
+}
+
+/** Returns the URL of an instance with its state, its snapshots and the caller's rights. */
+function fullInstanceUrl(instance: InstanceName): string {
+  return withRights(url(instanceUrl(instance), { recursion: 1 }), ENTITLEMENTS);
+}
+
+export function instanceKey({ name, project }: InstanceName): string {
+  return `${project}/${name}`;
+}
+
+class InstanceList extends Query<ListedInstance[]> {
+  private needsAll = true;
+  private readonly changed = new Map<string, InstanceName>();
+
+  override refresh(): void {
+    this.needsAll = true;
+    super.refresh();
+  }
+
+  protected override onEvent(event: ApiEvent): void {
+    super.onEvent(event);
+    if (event.type === "operation" && event.metadata.status === "Success") {
+      for (const source of event.metadata.resources?.instances ?? []) {
+        this.touch(source);
+      }
+    }
+
+    if (event.type === "lifecycle") {
+      const { action, source } = event.metadata;
+      this.touch(source);
+      for (const delay of /started|failed-over/.test(action) ? ADDRESS_DELAYS_MS : []) {
+        setTimeout(() => this.touch(source), delay);
+      }
+    }
+  }
+
+  protected override async load(): Promise<Result<ListedInstance[]>> {
+    const { data, error } = this.value;
+    const changed = [...this.changed.values()];
+    const needsAll = this.needsAll || error || changed.length > PATCH_MAX;
+    this.changed.clear();
+    this.needsAll = false;
+
+    if (!data) {
+      // The first read leaves out the states, which take most of the time.
+      this.refresh();
+      return readAll(1);
+    }
+    return needsAll ? readAll(2) : patch(data, changed).catch(() => readAll(2));
+  }
+
+  private touch(source: string): void {
+    const { segments, project } = parseAddress(source);
+    const [collection, name] = segments;
+    if (collection === "instances" && name) {
+      this.changed.set(instanceKey({ name, project }), { name, project });
+      void this.schedule();
+    }
+  }
+}
+
+const list = new InstanceList("/1.0/instances", { on: /^instance-renamed/, every: 60 });
+
+export function useInstances(): Result<ListedInstance[]> {
+  return useStore(list);
+}
+
+export function useInstance(name: InstanceName): Result<ListedInstance> {
+  const load = async (address: string): Promise<Result<ListedInstance>> => {
+    try {
+      return await read(address);
+    } catch (error) {
+      // The list also has the instances of members that do not respond.
+      const all = hasStatus(error, 503) ? await readAll(1) : {};
+      const data = all.data?.find((one) => instanceKey(one) === instanceKey(name));
+      if (!data) {
+        throw error;
+      }
+      return { data };
+    }
+  };
+  return useQuery(fullInstanceUrl(name), { on: /^instance-/, every: 10, load });
+}
+
+function readAll(recursion: number): Promise<Result<ListedInstance[]>> {
+  return read(withRights(url("/1.0/instances", { recursion, "all-projects": true }), ENTITLEMENTS));
+}
+
+async function patch(
+  known: ListedInstance[],
+  changed: InstanceName[],
+): Promise<Result<ListedInstance[]>> {
+  const all = new Map(known.map((instance) => [instanceKey(instance), instance]));
+  const update = async (name: InstanceName): Promise<void> => {
+    try {
+      all.set(instanceKey(name), (await read<InstanceFull>(fullInstanceUrl(name))).data);
+    } catch (error) {
+      if (!hasStatus(error, 403, 404)) {
+        throw error;
+      }
+      all.delete(instanceKey(name));
+    }
+  };
+
+  await Promise.all(changed.map(update));
+  return { data: [...all.values()] };
+}

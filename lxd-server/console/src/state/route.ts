@@ -1,0 +1,59 @@
+// Navigation without reloads. Pages use plain links.
+
+import { useEffect } from "preact/hooks";
+import { Store, useStore } from "../lib/store";
+import { type Address, parseAddress } from "../lib/url";
+
+export const route = new Store(location.pathname + location.search);
+let hasUnsavedChanges = false;
+
+export function useRoute(): Address {
+  return parseAddress(useStore(route));
+}
+
+export function navigate(address: string): void {
+  if (address !== route.value && mayLeave()) {
+    history.pushState(null, "", address);
+    route.set(address);
+    scrollTo(0, 0);
+  }
+}
+
+/** Asks before the user leaves a page with unsaved changes. */
+export function useLeaveGuard(isDirty: boolean): void {
+  useEffect(() => {
+    hasUnsavedChanges = isDirty;
+    return () => {
+      hasUnsavedChanges = false;
+    };
+  }, [isDirty]);
+}
+
+function mayLeave(): boolean {
+  return !hasUnsavedChanges || confirm("Discard your unsaved changes?");
+}
+
+addEventListener("beforeunload", (event) => {
+  if (hasUnsavedChanges) {
+    event.preventDefault();
+  }
+});
+
+addEventListener("popstate", () => {
+  const address = location.pathname + location.search;
+  if (address === route.value || mayLeave()) {
+    route.set(address);
+  } else {
+    history.pushState(null, "", route.value);
+  }
+});
+
+addEventListener("click", (event) => {
+  const link = event.target instanceof Element ? event.target.closest("a") : null;
+  const address = link?.getAttribute("href");
+  const hasModifier = event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
+  if (address?.startsWith("/ui/") && !hasModifier) {
+    event.preventDefault();
+    navigate(address);
+  }
+});

@@ -1,0 +1,39 @@
+import type { JSX } from "preact";
+import { Store, useStore } from "../lib/store";
+import { IconButton } from "./button";
+import { Notice, type Tone } from "./status";
+
+const VISIBLE_MS = 4000;
+
+interface Toast {
+  tone: Tone;
+  text: string;
+}
+
+const toasts = new Store<Toast[]>([]);
+
+/** Shows a message. Only reports of success disappear automatically. */
+export function notify(tone: Tone, text: string): void {
+  const toast = { tone, text };
+  toasts.set([...toasts.value.filter((other) => other.text !== text), toast]);
+  if (tone === "good") {
+    setTimeout(() => dismiss(toast), VISIBLE_MS);
+  }
+}
+
+function dismiss(toast: Toast): void {
+  toasts.set(toasts.value.filter((other) => other !== toast));
+}
+
+export function Toasts(): JSX.Element {
+  return (
+    <div class="toasts" aria-live="polite">
+      {useStore(toasts).map((toast) => (
+        <Notice key={toast.text} tone={toast.tone}>
+          {toast.text}
+          <IconButton icon="close" label="Dismiss" onClick={() => dismiss(toast)} />
+        </Notice>
+      ))}
+    </div>
+  );
+}
