@@ -321,7 +321,7 @@ pub fn is_socket_activated() -> bool {
     std::env::var_os("LISTEN_FDS").is_some()
 }
 
-/// Returns the folder with the files of the web interface: `LXD_UI`.
+/// Returns the folder with a web interface that replaces the console: `LXD_UI`.
 #[allow(clippy::disallowed_methods, reason = "only this file reads the environment")]
 pub fn web_interface() -> Option<PathBuf> {
     std::env::var_os("LXD_UI").filter(|folder| !folder.is_empty()).map(PathBuf::from)

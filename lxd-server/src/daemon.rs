@@ -146,9 +146,7 @@ async fn serve(ctx: Context, group: Option<&str>) -> Result<Context> {
     };
     let router = api::only_metrics(services.router.clone());
     ctx.metrics_listeners.start(Services { router, replica: None, ..services.clone() });
-    if let Some(folder) = args::web_interface() {
-        services.router = api::with_web_interface(services.router, folder);
-    }
+    services.router = api::with_web_interface(services.router, args::web_interface());
     ctx.listeners.start(services);
     ctx.listeners.serve_unix(bind_unix(&dir.join("unix.socket"), group)?);
     let guests = Guests::default();

@@ -17,3 +17,9 @@ on 1 'test "$(lxc cluster list --format csv | grep -c ONLINE)" = 3'
 on 1 'lxc exec web -- grep "^MemTotal: *65536 kB" /proc/meminfo'
 on 3 'test -s /etc/ssl/certs/ca-certificates.crt'
 on 1 'lxc cluster doctor'
+
+# The hosts have neither Node nor the checkout.
+fetch() { curl --silent --show-error --fail --insecure --noproxy '*' "https://10.0.0.$1:8443/ui/$2"; }
+script=$(fetch 1 '' | grep -o '[^/"]*\.js\b' | head -n 1)
+fetch 2 "${script:?The console has no page}" >/dev/null
+[[ $(fetch 3 licenses.txt) = *@novnc/novnc/LICENSE* ]]

@@ -42,7 +42,7 @@ fn walk(folder: &Path, prefix: &str, files: &mut Vec<File>) {
         let entry = entry.expect("entries can be read");
         let name = entry.file_name().into_string().expect("names are UTF-8");
         let path = format!("{prefix}{name}");
-        if matches!(path.as_str(), ".git" | "target") {
+        if matches!(path.as_str(), ".git" | "target") || name == "node_modules" {
             continue;
         }
         if entry.file_type().expect("types can be read").is_dir() {

@@ -70,6 +70,22 @@ pub(crate) fn dependencies(files: &[File]) -> Vec<String> {
     violations
 }
 
+/// Rejects download addresses in the lock files of npm, which would tie all builds to one registry.
+pub(crate) fn downloads(files: &[File]) -> Vec<String> {
+    let locks = files.iter().filter(|file| file.path.ends_with("package-lock.json"));
+    locks
+        .filter(|file| file.text.contains("\"resolved\":"))
+        .map(|file| format!("{}: run npm install --omit-lockfile-registry-resolved", file.path))
+        .collect()
+}
+
+#[test]
+fn download_addresses_are_rejected() {
+    use crate::check;
+    check(downloads, "a/package-lock.json", r#""resolved": "https://example.com/a.tgz""#, 1);
+    check(downloads, "a/package-lock.json", r#""integrity": "sha512-a""#, 0);
+}
+
 #[test]
 fn banned_dependencies_are_rejected() {
     use crate::check;

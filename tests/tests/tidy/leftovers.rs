@@ -18,10 +18,14 @@ const WORDS: &[&str] = &[
     concat!("sub", "agent"),
 ];
 
+/// Files whose hashes or standard text can contain any word.
+const NOT_WRITTEN: [&str; 3] = ["Cargo.lock", "package-lock.json", "LICENSE"];
+
 /// Rejects unfinished code, disabled tests and paths of a development machine.
 pub(crate) fn words(files: &[File]) -> Vec<String> {
     let mut violations = Vec::new();
-    for file in files.iter().filter(|file| file.path != "Cargo.lock" && file.path != "LICENSE") {
+    let is_written = |file: &&File| !NOT_WRITTEN.iter().any(|name| file.path.ends_with(name));
+    for file in files.iter().filter(is_written) {
         for (index, line) in file.text.lines().enumerate() {
             for word in WORDS.iter().filter(|word| line.contains(**word)) {
                 violations.push(format!("{}:{}: {word}", file.path, index + 1));

@@ -47,6 +47,7 @@ fn the_repository_is_tidy() {
         layers::spawns,
         layout::top_level,
         layout::dependencies,
+        layout::downloads,
         layout::generated,
         leftovers::words,
         leftovers::sleeps,

@@ -5,15 +5,17 @@ use crate::files::File;
 const FILE_LINES_MAX: usize = 500;
 const HEADER_LINES_MAX: usize = 5;
 const ARCHITECTURE_LINES_MAX: usize = 300;
-/// The only generated file with the ending of a written one.
-const GENERATED: &str = "man/guide/configuration.md";
+/// The generated files with the endings of written ones.
+const GENERATED: [&str; 2] = ["man/guide/configuration.md", "lxd-server/console/src/api/types.ts"];
 
 /// Limits the length of files that are not generated.
 pub(crate) fn files(files: &[File]) -> Vec<String> {
-    let written = [".rs", ".sql", ".md", ".toml", ".sh"];
+    let written = [".rs", ".sql", ".md", ".toml", ".sh", ".ts", ".tsx", ".css"];
     let mut violations = Vec::new();
-    let is_written =
-        |file: &&File| written.iter().any(|end| file.path.ends_with(end)) && file.path != GENERATED;
+    let is_written = |file: &&File| {
+        written.iter().any(|end| file.path.ends_with(end))
+            && !GENERATED.contains(&file.path.as_str())
+    };
     for file in files.iter().filter(is_written) {
         let lines = file.text.lines().count();
         let limit =

@@ -27,7 +27,7 @@ async fn with_page() -> (Server, tempfile::TempDir) {
         symlink(path(target), path(link)).unwrap();
     }
     let server = server().await;
-    (Server { router: with_web_interface(server.router, path("ui")), ..server }, outer)
+    (Server { router: with_web_interface(server.router, Some(path("ui"))), ..server }, outer)
 }
 
 async fn get_with(server: &Server, url: &str, headers: &[(&str, &str)]) -> TestResponse {

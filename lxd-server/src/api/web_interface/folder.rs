@@ -1,26 +1,21 @@
-//! `/ui/`: the files of a web interface such as lxd-ui. They are public, because they include the login page.
+//! The files in the folder `LXD_UI`, such as those of lxd-ui.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use axum::middleware::{self, Next};
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use shared_api::paths;
 use tokio::fs::{self, File};
 use tokio_util::io::ReaderStream;
 
+use super::{FILE, INDEX, START, media_type};
 use crate::error::{Error, Result};
 use crate::http::etag::ETag;
 use crate::http::extract;
-
-const START: &str = "/ui/";
-/// The page for all paths that name no file. Its script shows the view that belongs to the path.
-const INDEX: &str = "index.html";
 
 /// The headers of each file. Other sites must not show the pages in a frame, where users could be tricked into clicks.
 const HEADERS: [(HeaderName, &str); 4] = [
@@ -30,28 +25,15 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (header::X_FRAME_OPTIONS, "SAMEORIGIN"),
 ];
 
-/// Adds the web interface in `folder` to the API.
-pub fn with_web_interface(api: Router, folder: PathBuf) -> Router {
+/// Returns the routes for the files in a folder.
+pub(super) fn routes(folder: PathBuf) -> Router {
     if !folder.join(INDEX).is_file() {
         tracing::warn!(folder = %folder.display(), "The folder in LXD_UI has no {INDEX}");
     }
     Router::new()
-        .route("/ui", get(async || Redirect::temporary(START)))
         .route(START, get(index))
-        .route("/ui/{*path}", get(file))
+        .route(FILE, get(file))
         .with_state(Arc::<Path>::from(folder))
-        .fallback_service(api)
-        .layer(middleware::from_fn(redirect_browsers))
-}
-
-/// Middleware: leads browsers from `/` to the web interface. All of them have "Gecko" in their name.
-async fn redirect_browsers(request: Request, next: Next) -> Response {
-    let agent = request.headers().get(header::USER_AGENT).and_then(|agent| agent.to_str().ok());
-    let is_browser = agent.is_some_and(|agent| agent.contains("Gecko"));
-    if is_browser && request.method() == Method::GET && request.uri().path() == paths::ROOT {
-        return Redirect::temporary(START).into_response();
-    }
-    next.run(request).await
 }
 
 async fn index(State(folder): State<Arc<Path>>, headers: HeaderMap) -> Result<Response> {
@@ -94,27 +76,4 @@ async fn send(folder: &Path, name: &str, request: &HeaderMap) -> Option<Response
     ];
     let body = Body::from_stream(ReaderStream::new(File::open(&path).await.ok()?));
     Some((HEADERS, content, body).into_response())
-}
-
-fn media_type(name: &str) -> &'static str {
-    let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
-    match extension.to_ascii_lowercase().as_str() {
-        "css" => "text/css; charset=utf-8",
-        "gif" => "image/gif",
-        "htm" | "html" => "text/html; charset=utf-8",
-        "ico" => "image/vnd.microsoft.icon",
-        "jpeg" | "jpg" => "image/jpeg",
-        "js" | "mjs" => "text/javascript; charset=utf-8",
-        "json" | "map" => "application/json",
-        "png" => "image/png",
-        "svg" => "image/svg+xml",
-        "ttf" => "font/ttf",
-        "txt" => "text/plain; charset=utf-8",
-        "wasm" => "application/wasm",
-        "webmanifest" => "application/manifest+json",
-        "webp" => "image/webp",
-        "woff" => "font/woff",
-        "woff2" => "font/woff2",
-        _ => "application/octet-stream",
-    }
 }
