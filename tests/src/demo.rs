@@ -3,9 +3,12 @@
 use std::{
     env,
     fs::{self, File},
-    net::Ipv4Addr,
+    io,
+    net::{Ipv4Addr, SocketAddr, TcpListener},
+    os::fd::{AsFd, OwnedFd},
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
+    process::Stdio,
     time::Instant,
 };
 
@@ -23,11 +26,12 @@ use crate::{
     mail_server::Mailbox,
     namespace::{Life, Namespace},
     ovn::{self, Parent},
-    program, rack,
+    program, rack, relay,
     wait::wait_until,
 };
 
 const MEMBERS: u8 = 3;
+const API_PORT: u16 = 8443;
 /// The network that [`add_ovn`] creates.
 pub const OVN_NETWORK: &str = "ovn0";
 
@@ -49,6 +53,8 @@ struct State {
     /// Whether the hosts run OVN.
     #[serde(default)]
     has_ovn: bool,
+    /// The address on this machine that leads to the members.
+    relay: Option<SocketAddr>,
 }
 
 /// Creates the hosts and the cluster, and reports each member to `progress`. If this fails, only the log of the first
@@ -117,6 +123,27 @@ pub fn switch(folder: &Path) -> Result<Namespace> {
     Ok(Namespace::existing(State::running(folder)?.entries[0].init))
 }
 
+/// Returns a new link that opens the web console in a browser of this machine.
+pub fn login_link(folder: &Path) -> Result<String> {
+    let state = State::running(folder)?;
+    let relay = state.relay.context("this demo has no web console; start it again")?;
+
+    // The relay prefers the same member. Without a quorum, no other would accept the link.
+    let member = state.entries[1..].iter().find(|entry| entry.is_running());
+    let member = member.context("all hosts are powered off")?;
+    let link = state.host(folder, member).lxc(&["webui"])?;
+
+    let (_, fragment) = link.trim().split_once('#').context("lxc webui has printed no link")?;
+    Ok(format!("https://{relay}/ui/#{fragment}"))
+}
+
+/// Relays connections to the members. The standard input of this process is the listening socket.
+pub fn run_relay() -> Result<()> {
+    let listener = io::stdin().as_fd().try_clone_to_owned()?;
+    let members = (1..=MEMBERS).map(|number| SocketAddr::from((address(number), API_PORT)));
+    relay::run(listener.into(), &Vec::from_iter(members))
+}
+
 /// Returns the mail that the hosts have sent to their switch. This waits for the first one.
 pub fn mail(folder: &Path) -> Result<Vec<String>> {
     State::running(folder)?;
@@ -180,11 +207,17 @@ fn reap_children() {
 /// Creates the hosts and the cluster. Each host is recorded immediately, so that `down` finds it after an interruption.
 fn form(folder: &Path, flavour: Flavour, progress: impl Fn(&str)) -> Result<()> {
     fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
-    let mut state = State { flavour, entries: Vec::new(), has_ovn: false };
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("listen on loopback")?;
+    let relay = Some(listener.local_addr()?);
+    let mut state = State { flavour, entries: Vec::new(), has_ovn: false, relay };
+
     let switch = Namespace::create(Life::Detached, rack::SWITCH, &[rack::SWITCH_ADDRESS])?;
     state.add(folder, "switch", Ipv4Addr::UNSPECIFIED, &switch)?;
-    serve_images(folder, &switch)?;
+    serve(folder, &switch, "relay", OwnedFd::from(listener).into())?;
+    serve(folder, &switch, "images", Stdio::null())?;
+    image_server::wait_ready(&folder.join("images"))?;
     Mailbox::in_folder(folder).serve(&switch)?;
+
     let mut hosts: Vec<Host> = Vec::new();
     for number in 1..=MEMBERS {
         let begin = Instant::now();
@@ -201,15 +234,20 @@ fn form(folder: &Path, flavour: Flavour, progress: impl Fn(&str)) -> Result<()> 
     cluster::wait_online(&hosts[0], hosts.len())
 }
 
-/// Starts the image server as a process of the switch, so that it ends with the demo.
-fn serve_images(folder: &Path, switch: &Namespace) -> Result<()> {
-    let log = File::create(folder.join("images.log")).context("create the image server's log")?;
+/// Runs a hidden command of this program as a process of the switch, so that it ends with the demo.
+fn serve(folder: &Path, switch: &Namespace, name: &str, input: Stdio) -> Result<()> {
+    let log = File::create(folder.join(format!("{name}.log"))).context("create a server's log")?;
     let mut server = program::command(env::current_exe().context("find the running program")?);
-    server.arg("--folder").arg(folder).arg("serve-images").stdout(log.try_clone()?).stderr(log);
+    server.arg("--folder").arg(folder).arg(format!("serve-{name}"));
+    server.stdin(input).stdout(log.try_clone()?).stderr(log);
+
     // Ctrl-C in the terminal of the demo must not reach the server.
     server.process_group(0);
-    switch.spawn(&mut server)?;
-    image_server::wait_ready(&folder.join("images"))
+    switch.spawn(&mut server).map(drop)
+}
+
+fn address(number: u8) -> Ipv4Addr {
+    Ipv4Addr::new(10, 0, 0, number)
 }
 
 impl Entry {
@@ -246,7 +284,7 @@ impl State {
     /// Creates the namespaces of a host, records them and connects them to the switch.
     fn boot(&mut self, folder: &Path, switch: &Namespace, number: u8) -> Result<Host> {
         let name = format!("node{number}");
-        let address = Ipv4Addr::new(10, 0, 0, number);
+        let address = address(number);
         let mut host =
             Host::create(&name, address, self.flavour, folder.join(&name), Life::Detached)?;
         host.emulate_machines();

@@ -51,6 +51,8 @@ enum Action {
     },
     /// Open a shell on a host
     Shell { host: String },
+    /// Print a new link that opens the web console in a browser of this machine
+    Webui,
     /// Cut the power of a host: its processes die at once, and its files remain
     PowerOff { host: String },
     /// Boot a host that is powered off
@@ -67,6 +69,9 @@ enum Action {
     /// Serve images to the hosts, as a process of their switch
     #[command(hide = true)]
     ServeImages,
+    /// Relay connections from this machine to the members, as a process of their switch
+    #[command(hide = true)]
+    ServeRelay,
 }
 
 /// An image that is only created on request.
@@ -97,6 +102,10 @@ fn main() -> Result<ExitCode> {
         Action::Shell { host } => run(&demo::host(&folder, &host)?, &["bash".into()]),
         Action::PowerOff { host } => demo::power_off(&folder, &host).map(|()| ExitCode::SUCCESS),
         Action::PowerOn { host } => demo::power_on(&folder, &host).map(|()| ExitCode::SUCCESS),
+        Action::Webui => {
+            println!("{}", demo::login_link(&folder)?);
+            Ok(ExitCode::SUCCESS)
+        }
         Action::Mail => {
             print!("{}", demo::mail(&folder)?.join("\n"));
             Ok(ExitCode::SUCCESS)
@@ -112,6 +121,7 @@ fn main() -> Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Action::Ovn => add_ovn(&folder).map(|()| ExitCode::SUCCESS),
+        Action::ServeRelay => demo::run_relay().map(|()| ExitCode::SUCCESS),
         Action::ServeImages => {
             let folder = folder.join("images");
             for image in image::existing() {
@@ -149,6 +159,17 @@ fn up(folder: &Path, flavour: Flavour) -> Result<()> {
         folder.display(),
         backups = demo::backups(folder).display()
     );
+
+    if flavour == Flavour::Ours {
+        match demo::login_link(folder) {
+            Ok(link) => println!(
+                "\nOpen the web console, and accept the self-signed certificate of the cluster:\n\n\
+                 {link}\n\n\
+                 The link works once, for five minutes. ./tests/demo webui prints another."
+            ),
+            Err(error) => eprintln!("\nThe web console is not available: {error:#}"),
+        }
+    }
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use tests::{daemon::LIMIT, flavour::Flavour, keep, program, rack::Rack, wait::wait_until};
 
 #[test]
@@ -10,6 +10,9 @@ fn the_demo_starts_and_stops() -> Result<()> {
     let Demo(folder) = &Demo(keep::create()?.join("demo"));
     let up = demo(folder, &["up"])?;
     ensure!(up.matches("ONLINE").count() == 3, "{up}");
+    let link = up.lines().find(|line| line.starts_with("https://127.0.0.1:"));
+    let link = link.context("the demo prints a link to the console, whose build needs Node")?;
+    open_console(link)?;
     ensure!(demo(folder, &["up"]).is_err(), "the demo is already running");
     let token = demo(folder, &["exec", "node2", "lxc", "cluster", "add", "node4"])?;
     ensure!(token.starts_with("Member node4 join token:\n"), "{token}");
@@ -31,6 +34,7 @@ fn the_demo_starts_and_stops() -> Result<()> {
         demo(folder, &["exec", "node2", "sh", "-c", "lxc exec db -- ping -c 1 -W 1 web"]).is_err()
     );
     ensure!(demo(folder, &["up"]).is_err(), "the other hosts are still running");
+    open_console(demo(folder, &["webui"])?.trim())?;
     demo(folder, &["power-on", "node1"])?;
     ensure!(demo(folder, &["power-on", "node1"]).is_err(), "node1 is already powered on");
     wait_until("the instance runs again", LIMIT, || {
@@ -38,6 +42,7 @@ fn the_demo_starts_and_stops() -> Result<()> {
     })?;
     demo(folder, &["down"])?;
     ensure!(!folder.exists());
+    ensure!(open_console(link).is_err(), "the relay has ended");
     ensure!(demo(folder, &["exec", "node1", "true"]).is_err(), "the demo is stopped");
     keep::remove(folder.parent().unwrap_or(folder))
 }
@@ -54,6 +59,14 @@ fn a_failed_start_reports_its_cause() -> Result<()> {
         "{output}"
     );
     rack.finish()
+}
+
+/// Fetches the page of a login link from this machine.
+fn open_console(link: &str) -> Result<()> {
+    let mut curl = program::command("curl");
+    let page = program::stdout(curl.args(["--insecure", "--fail-with-body", link]), "")?;
+    ensure!(link.contains("/ui/#login=") && page.contains("<script"), "{page}");
+    Ok(())
 }
 
 /// The folder of a demo, which is stopped when the test ends.
