@@ -1,5 +1,6 @@
 //! A cluster with many members, instances and networks, compared with a tenth of it.
 
+mod console;
 mod fill;
 
 use std::time::Instant;
@@ -32,6 +33,8 @@ const ROWS: &[Row] = &[
 ];
 /// The rows for the small cluster with further stopped instances.
 const CROWDED: &[Row] = &[Row::CrowdedLaunch];
+/// The rows of the web console, which use the small cluster with further stopped instances, too.
+const CONSOLE: &[Row] = &[Row::ConsoleBytes, Row::ConsoleList];
 /// Number of instances that determines the members, networks and running instances for these rows.
 const SMALL: u32 = 250;
 /// The rows for the processor time and the traffic of the leader, and those of another member.
@@ -78,6 +81,14 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
         on_new_rack(flavour, objects, |rack| {
             measure_crowded(rack, objects, size, report)
                 .inspect_err(|error| report.fail(flavour, CROWDED, size, error))
+        })?;
+    }
+
+    for size in report.sizes(CONSOLE) {
+        let objects = Size::of(report.scaled(SMALL))?.with_instances(report.scaled(size));
+        on_new_rack(flavour, objects, |rack| {
+            console::measure(rack, objects, size, report)
+                .inspect_err(|error| report.fail(flavour, CONSOLE, size, error))
         })?;
     }
     Ok(())

@@ -41,6 +41,7 @@ pub(crate) enum Unit {
     Percent,
     Mebibytes,
     Megabytes,
+    Kilobytes,
     KilobytesPerSecond,
 }
 
@@ -109,6 +110,7 @@ impl Unit {
             Self::Percent => " %",
             Self::Mebibytes => " MiB",
             Self::Megabytes => " MB",
+            Self::Kilobytes => " kB",
             Self::KilobytesPerSecond => " kB/s",
         };
         number(value) + suffix

@@ -152,6 +152,8 @@ pub(crate) enum Row {
     ScaleMemberTraffic,
     ScaleMemory,
     CrowdedLaunch,
+    ConsoleBytes,
+    ConsoleList,
     // Growth
     CoreForm,
     Core1,

@@ -2,7 +2,7 @@
 
 use super::{
     Line, Row,
-    Unit::{self, KilobytesPerSecond, Mebibytes, Ms, Percent},
+    Unit::{self, Kilobytes, KilobytesPerSecond, Mebibytes, Ms, Percent},
     When::{Growth, Named},
     line,
 };
@@ -26,6 +26,13 @@ pub(super) const LINES: &[Line] = &[
     scale(Row::ScaleLeaderTraffic, KilobytesPerSecond, "idle leader: traffic, {} instances"),
     scale(Row::ScaleMemberTraffic, KilobytesPerSecond, "other idle member: traffic, {} instances"),
     scale(Row::ScaleMemory, Mebibytes, "memory of a member (PSS), {} instances"),
+    line(Row::ConsoleBytes, Growth, Kilobytes, "web console: compressed files of the first page")
+        .sizes(&[2500])
+        .limit(200.0),
+    line(Row::ConsoleList, Growth, Ms, "web console: list of {} instances in Chromium")
+        .sizes(&[2500])
+        .plain("`lxc list`")
+        .within(2.0),
     largest(Row::ScaleList, Ms, "`lxc list`, {} instances"),
     largest(Row::ScaleNetworks, Ms, "`lxc network list`, {} instances"),
     largest(Row::ScaleMembers, Ms, "`lxc cluster list`, {} instances"),
