@@ -361,4 +361,6 @@ pub const ALL: &[&str] = &[
     FAILOVER_TIME,
     "network_floating_addresses",
     NOTIFICATIONS,
+    "domain_certificate",
+    "web_console",
 ];

@@ -261,9 +261,7 @@ async fn find_unknown(
 
 fn trust_list_age_max(method: &Method, rule: Option<Rule>) -> Duration {
     // A GET request can open a session that changes files.
-    let is_change = rule
-        .and_then(|rule| rule.action)
-        .is_some_and(|action| !action.is_reading() && action != Action::Administer);
+    let is_change = rule.is_some_and(|rule| rule.action == Some(Action::ConnectSftp));
     match *method {
         Method::GET | Method::OPTIONS if !is_change => limits::TRUST_LIST_AGE_MAX_READS,
         _ if rule.is_some_and(|rule| rule.is_for_sessions) => limits::TRUST_LIST_AGE_MAX_READS,

@@ -165,10 +165,7 @@ impl Arrival {
 
     /// Returns whether this member forwards the request for its caller. Requests of members are served here.
     async fn may_be_forwarded(&mut self, owner: Owner) -> bool {
-        // Only this member knows that a session is read-only.
-        let is_read_only = self.who.principal().is_some_and(|principal| principal.is_read_only);
         match owner {
-            _ if is_read_only && !self.parts.method.is_safe() => false,
             Owner::OperationSocket => true,
             Owner::MetricsTarget if !self.who.may(Action::Inspect, Entity::Server) => {
                 !self.parts.headers.contains_key(FORWARDED_ADDRESS)

@@ -235,6 +235,10 @@ async fn differences(
 
     let mut wrong = Vec::new();
     for (method, path, certificates, roles) in TABLE {
+        if path.contains("{method}") {
+            // A viewer may learn that an identity is missing. The request fails if this one still exists.
+            server.send_line(r#"POST /1.0/auth/identities/bearer {"name":"nope"}"#).await;
+        }
         let error = send(server, &remote(Some(&key_pair)), method, &fill_in(path)).await.error();
         if admits(certificates, roles) == (error == (403, "not authorized".to_owned())) {
             wrong.push(format!("{method} {path} by {name}: {error:?}"));
@@ -262,7 +266,12 @@ async fn create(server: &Server, collection: &str, body: Value) {
 
 /// Sends a request that changes nothing, even if it is admitted.
 async fn send(server: &Server, peer: &Peer, method: &str, url: &str) -> TestResponse {
-    let body = if ["GET", "DELETE"].contains(&method) { "" } else { "!" };
+    let body = match method {
+        "GET" | "DELETE" => "",
+        // These use cases check the caller, so the body has to reach them.
+        _ if url.starts_with("/1.0/auth/") => "{}",
+        _ => "!",
+    };
     let mut response = server.send(peer, method.parse().unwrap(), url, body).await;
     if !response.text.starts_with('{') {
         // Metrics, and the error for event requests without a WebSocket, are not JSON.
