@@ -109,6 +109,20 @@ scope: string, shortdesc: string,
 type: string, };
 
 /**
+ * The name and the effect of an entitlement.
+ */
+export type EntitlementDescription = { name: string, description: string, };
+
+/**
+ * The entitlements of one kind of object.
+ */
+export type EntityDescription = {
+/**
+ * Whether each object belongs to a project.
+ */
+project_specific: boolean, entitlements: Array<EntitlementDescription>, };
+
+/**
  * The software and host of a server.
  */
 export type Environment = {
@@ -626,9 +640,9 @@ export type Metadata = {
  */
 configs: { [key in string]: { [key in string]: Group } },
 /**
- * LXD's fine-grained permissions, which this server does not have.
+ * The possible permissions by entity type.
  */
-entities: { [key in string]: string }, };
+entities: { [key in string]: EntityDescription }, };
 
 /**
  * The way in which a failover begins.
@@ -697,7 +711,11 @@ err: string,
 /**
  * Name of the member that runs the operation, or `none` on a standalone server.
  */
-location: string, };
+location: string,
+/**
+ * The client that has started the operation.
+ */
+requestor?: Requestor | null, };
 
 /**
  * An entitlement on one object.
