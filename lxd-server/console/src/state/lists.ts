@@ -52,10 +52,9 @@ export function useHosts(): Member[] {
 }
 
 export function useProjects(): Result<Project[]> {
-  return useQuery(
-    withRights("/1.0/projects?recursion=1", [...CHANGE, ...CREATE, "operator", "viewer"]),
-    { on: /^project-/ },
-  );
+  return useQuery(withRights("/1.0/projects?recursion=1", [...CHANGE, ...CREATE, "operator"]), {
+    on: /^project-/,
+  });
 }
 
 export function useProject(name: string): Project | undefined {

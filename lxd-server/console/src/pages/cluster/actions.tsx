@@ -9,7 +9,8 @@ import { encodeToken } from "../../lib/token";
 import { path, url } from "../../lib/url";
 import { instanceKey } from "../../state/instances";
 import { useQuery } from "../../state/query";
-import { canAdminister } from "../../state/rights";
+import { can } from "../../state/rights";
+import { caller } from "../../state/session";
 import { Code } from "../../ui/code";
 import { Checkbox, type Option, Select, TextField } from "../../ui/fields";
 import { Loaded } from "../../ui/status";
@@ -61,8 +62,8 @@ export const addMember: Action<
     return (
       <>
         <p>
-          Run <code>{witness ? "lxd witness" : "lxd init"}</code> on {serverName}, and join the
-          cluster with this token. It expires on {date(expiresAt)}.
+          Run <code>{witness ? "lxd witness --token-file FILE" : "lxd init"}</code> on {serverName},
+          and join the cluster with this token. It expires on {date(expiresAt)}.
         </p>
         <Code label="Join token" text={encodeToken(token)} />
       </>
@@ -86,7 +87,11 @@ export function revokeToken(name: string, operation: string): Action {
 }
 
 export function MaintenanceButton({ member }: { member: Member }): JSX.Element | null {
-  if (!canAdminister() || member.status === "Offline" || member.roles.includes("witness")) {
+  if (
+    !can(caller().server, "can_edit") ||
+    member.status === "Offline" ||
+    member.roles.includes("witness")
+  ) {
     return null;
   }
   return member.status === "Evacuated" ? (

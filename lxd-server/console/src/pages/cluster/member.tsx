@@ -4,7 +4,7 @@ import { Editor } from "../../editor/editor";
 import { StandardForm } from "../../editor/form";
 import { path, url } from "../../lib/url";
 import { isClustered, useMembers } from "../../state/lists";
-import { can, canObserve } from "../../state/rights";
+import { can } from "../../state/rights";
 import { caller } from "../../state/session";
 import { TextField } from "../../ui/fields";
 import { Card, Facts, NotFound, Page } from "../../ui/layout";
@@ -64,9 +64,7 @@ function Summary({ member }: { member: Member }): JSX.Element {
           <Capacity member={member} />
         </Card>
       </div>
-      {member.status !== "Offline" && canObserve() && (
-        <Graphs url={path`/1.0/cluster/members/${name}/usage`} />
-      )}
+      {member.status !== "Offline" && <Graphs url={path`/1.0/cluster/members/${name}/usage`} />}
       <FailurePlan member={member} />
     </>
   );

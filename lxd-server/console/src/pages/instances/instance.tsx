@@ -11,7 +11,7 @@ import {
   type ListedInstance,
   useInstance,
 } from "../../state/instances";
-import { useHosts, useProject } from "../../state/lists";
+import { useHosts } from "../../state/lists";
 import { can } from "../../state/rights";
 import { NotFound, Page } from "../../ui/layout";
 import { instancePage } from "../../ui/links";
@@ -40,7 +40,7 @@ export function InstancePage({ tab, ...name }: InstanceName & { tab: string }): 
 }
 
 function Frame({ instance, tab }: { instance: ListedInstance; tab: string }): JSX.Element {
-  const tabs = useTabs(instance);
+  const tabs = tabsOf(instance);
   const View = tabs.find(({ id }) => id === tab)?.View ?? Summary;
   const mayMove = useHosts().length > 1 && can(instance, "can_edit") && instance.status !== "Error";
 
@@ -68,8 +68,7 @@ function Frame({ instance, tab }: { instance: ListedInstance; tab: string }): JS
   );
 }
 
-function useTabs(instance: Instance): Tab[] {
-  const project = useProject(instance.project);
+function tabsOf(instance: Instance): Tab[] {
   const hasConsole = can(instance, "can_access_console");
   return [
     { id: "", label: "Summary", View: Summary },
@@ -78,7 +77,7 @@ function useTabs(instance: Instance): Tab[] {
     hasConsole &&
       instance.type === "virtual-machine" && { id: "screen", label: "Screen", View: Screen },
     { id: "snapshots", label: "Snapshots", View: Snapshots },
-    can(project, "viewer") && { id: "backups", label: "Backups", View: Backups },
+    { id: "backups", label: "Backups", View: Backups },
     hasConsole && { id: "log", label: "Log", View: Logs },
   ].filter((tab) => tab !== false);
 }

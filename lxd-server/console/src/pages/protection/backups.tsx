@@ -45,7 +45,7 @@ export function Backups({ instance }: { instance?: Instance }): JSX.Element {
   const [target, setTarget] = useState("");
   const [search, setSearch] = useState("");
   const backups = useBackups(target);
-  const project = useProject(instance?.project ?? "");
+
   const isShown = (one: Backup): boolean =>
     instance
       ? one.type === "instance" && instanceKey(one.current ?? one) === instanceKey(instance)
@@ -70,7 +70,7 @@ export function Backups({ instance }: { instance?: Instance }): JSX.Element {
       <div class="row between toolbar">
         {!instance && <Search label="Search backups" value={search} onChange={setSearch} />}
         <TargetPicker value={target} onChange={setTarget} />
-        {instance && can(project, "operator") && (
+        {instance && can(instance, "can_manage_backups") && (
           <ActionButton look="primary" label="Back up now" action={backUp(instance, target)} />
         )}
       </div>
