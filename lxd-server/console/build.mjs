@@ -33,4 +33,13 @@ for (const [file, { entryPoint, inputs }] of Object.entries(metafile.outputs)) {
   const source = entryPoint ?? Object.keys(inputs)[0];
   page = page.replace(`"/${source}"`, `"/ui/${basename(file)}"`);
 }
+
+const main = Object.values(metafile.outputs).find(
+  ({ entryPoint }) => entryPoint === "src/main.tsx",
+);
+const preloads = main.imports
+  .filter(({ kind }) => kind === "import-statement")
+  .map(({ path }) => `<link rel="modulepreload" href="/ui/${basename(path)}">`);
+page = page.replace("</head>", `${preloads.join("")}</head>`);
+
 await writeFile(join(outdir, "index.html"), page);

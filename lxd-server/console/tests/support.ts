@@ -93,7 +93,7 @@ export async function submit(dialog: Locator): Promise<void> {
     .getByRole("figure", { name: "Command line" })
     .locator("pre")
     .innerText();
-  sh(`lxc() { command lxc "$@" --help; }\n${command.replace(/ >\S+$| \|$/gm, "")}`);
+  sh(`lxc() { command lxc "$@" --help; }\n${command.replace(/ >\S+$/, "")}`);
 
   await dialog.locator("[type=submit]").click();
   await expect(button(dialog, "Continue in the background")).toBeHidden(SLOW);
@@ -153,6 +153,7 @@ export async function inspect(page: Page, name: string): Promise<void> {
     expect
       .soft(await page.evaluate(() => document.documentElement.scrollWidth), name)
       .toBeLessThanOrEqual(width);
+    await page.evaluate(() => scrollTo(0, 0));
     await page.screenshot({
       path: test.info().outputPath(`${name}-${colorScheme}.png`),
       fullPage: true,

@@ -47,6 +47,8 @@ function Dialog<V, R>({ action }: { action: Action<V, R> }): JSX.Element {
   // Another attempt only repeats the steps that have not succeeded.
   const steps = action.steps(values).filter((step) => !done.includes(step.command));
   const loss = action.destroys?.(values);
+  // A result such as a token can only be shown once.
+  const mustStay = progress !== "" && action.result !== undefined;
   const close = (): void => dialog.current?.close();
   const bind: Form<V>["bind"] = (name) => ({
     value: values[name],
@@ -81,7 +83,12 @@ function Dialog<V, R>({ action }: { action: Action<V, R> }): JSX.Element {
   };
 
   return (
-    <dialog ref={dialog} aria-labelledby="dialog-title" onClose={() => current.set(null)}>
+    <dialog
+      ref={dialog}
+      aria-labelledby="dialog-title"
+      onCancel={(event) => mustStay && event.preventDefault()}
+      onClose={() => current.set(null)}
+    >
       <form onSubmit={submit}>
         <h2 id="dialog-title">{action.title}</h2>
         <div class="stack">
@@ -102,7 +109,7 @@ function Dialog<V, R>({ action }: { action: Action<V, R> }): JSX.Element {
           {errors.length > 0 && <Notice tone="bad">{errors.join("\n")}</Notice>}
           {progress && <Busy>{progress}</Busy>}
           <div class="row end">
-            <Button onClick={close}>
+            <Button disabled={mustStay} onClick={close}>
               {progress ? "Continue in the background" : result ? "Close" : "Cancel"}
             </Button>
             {!result && (

@@ -1,4 +1,4 @@
-// The state of an editor. An edit keeps the ETag of the version with which it has begun.
+// The state of an editor. An edit keeps the version with which it has begun.
 
 import { useState } from "preact/hooks";
 import { hasStatus, read } from "../api/client";
@@ -66,20 +66,9 @@ export function useEditing(address: string, live: Version): Editing {
   };
 
   const save = async (): Promise<void> => {
-    try {
-      await perform({
-        method: "PUT",
-        url: address,
-        body: parsed(),
-        headers: { "If-Match": base.etag },
-      });
-    } catch (failure) {
-      if (!hasStatus(failure, 412)) {
-        throw failure;
-      }
-
-      const { data, etag } = await read<Draft>(address);
-      setEdit({ base, draft, text, theirs: { draft: pick(data, Object.keys(base.draft)), etag } });
+    const concurrent = await replace(address, base, parsed());
+    if (concurrent) {
+      setEdit({ base, draft, text, theirs: concurrent });
       return;
     }
 
@@ -109,4 +98,28 @@ export function useEditing(address: string, live: Version): Editing {
     ),
     discard: attempt(() => setEdit(undefined)),
   };
+}
+
+/** Saves a draft, or returns the version that has replaced its base in the meantime. */
+async function replace(address: string, base: Version, body: Draft): Promise<Version | undefined> {
+  const current = async (): Promise<Version> => {
+    const { data, etag } = await read<Draft>(address);
+    return { draft: pick(data, Object.keys(base.draft)), etag };
+  };
+
+  // This comparison also covers fields that are not part of the ETag.
+  const before = await current();
+  if (differences(base.draft, before.draft).length > 0) {
+    return before;
+  }
+
+  try {
+    await perform({ method: "PUT", url: address, body, headers: { "If-Match": before.etag } });
+    return undefined;
+  } catch (failure) {
+    if (!hasStatus(failure, 412)) {
+      throw failure;
+    }
+    return current();
+  }
 }

@@ -10,6 +10,9 @@ import type { Inherited } from "./inheritance";
 /** The keys that the server maintains. Only the YAML shows them. */
 const INTERNAL = /^(volatile|image)\./;
 
+/** The keys whose values can have several lines. */
+const MULTILINE = /^(cloud-init|environment|raw|user)\./;
+
 interface KeysProps extends Binding<Config> {
   table?: KeyTable;
   inherited?: Inherited<string>;
@@ -51,6 +54,11 @@ export function Keys({ value, onChange, table, inherited = {}, readOnly }: KeysP
             placeholder={about?.fallback}
             readOnly={readOnly || own === undefined}
             spellcheck={false}
+            onKeyDown={(event) => {
+              if (event.key === "Enter" && !MULTILINE.test(key)) {
+                event.preventDefault();
+              }
+            }}
             onInput={(event) => onChange({ ...value, [key]: event.currentTarget.value })}
           />
           {parent && (

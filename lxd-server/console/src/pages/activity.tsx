@@ -75,9 +75,7 @@ export function RecentChanges(): JSX.Element {
             <ul class="list">
               {changes.map((change) => (
                 <li key={keyOf(change)} class="row between">
-                  <span>
-                    {sentence(change.action)} <strong>{objectName(change.source)}</strong>
-                  </span>
+                  {summaryOf(change)}
                   <small>
                     {authorOf(change)} · {date(change.timestamp)}
                   </small>
@@ -119,8 +117,7 @@ function HistoryTable(): JSX.Element {
               empty={<Empty icon="clock" title="No changes found" />}
               columns={[
                 { title: "Time", cell: (change) => date(change.timestamp) },
-                { title: "Change", text: (change) => sentence(change.action) },
-                { title: "Object", text: (change) => objectName(change.source) },
+                { title: "Change", text: (change) => change.action, cell: summaryOf },
                 { title: "By", text: authorOf },
                 isClustered() && {
                   title: "Member",
@@ -146,6 +143,14 @@ function Missing({ members }: { members: string[] }): JSX.Element | null {
 function useHistory(limit: number): Result<History> {
   const result = useQuery<History>(url("/1.0/cluster/history", { limit }), { on: /ed(-over)?$/ });
   return mapResult(result, (history) => ({ ...history, changes: [...history.changes].reverse() }));
+}
+
+function summaryOf({ action, source }: Change): JSX.Element {
+  return (
+    <span>
+      {sentence(action)} <strong>{objectName(source)}</strong>
+    </span>
+  );
 }
 
 function keyOf(change: Change): string {

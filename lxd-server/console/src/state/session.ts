@@ -6,6 +6,7 @@ import type { IdentityInfo, Server, Session } from "../api/types";
 import { messageOf } from "../lib/format";
 import { Store } from "../lib/store";
 import { url } from "../lib/url";
+import { notify } from "../ui/toasts";
 
 const READ_ONLY_KEY = "lxd.read-only";
 /** The reason for a logout, which has to survive the reload. */
@@ -64,6 +65,12 @@ export async function startSession(): Promise<void> {
     });
   }
   await enter(problem);
+  if (problem && session.value.phase === "active") {
+    notify(
+      "warning",
+      `${problem.replace(/\.?$/, ".")} You are logged in as ${caller().identity.name}.`,
+    );
+  }
 }
 
 export async function logInWithToken(token: string): Promise<void> {

@@ -77,16 +77,17 @@ interface MeterProps {
   label: string;
   used: number;
   total: number;
-  /** The caption, if the numbers are not bytes. */
-  text?: string;
 }
 
-export function Meter({ label, used, total, text }: MeterProps): JSX.Element {
+/** Shows the used part of a number of bytes. */
+export function Meter({ label, used, total }: MeterProps): JSX.Element {
   const percent = Math.min(100, (100 * used) / Math.max(total, 1));
   return (
     <div class="meter">
       <span>{label}</span>
-      <span>{text ?? `${bytes(used)} of ${bytes(total)}`}</span>
+      <span>
+        {bytes(used)} of {bytes(total)}
+      </span>
       <div class="track">
         <div class={percent >= 90 ? "full" : ""} style={{ width: `${percent}%` }} />
       </div>

@@ -71,9 +71,21 @@ test("an edit shows inherited values, and never overwrites a concurrent one", as
   await expect(yaml).toHaveValue(text);
   await inspect(page, "conflict");
 
+  // The second change arrives between the console's comparison and its request.
+  await page.route("**/1.0/instances/edited?*", (route) => {
+    if (route.request().method() === "PUT") {
+      sh("lxc config set edited user.late=yes");
+    }
+    return route.continue();
+  });
+  await button(page, "Merge").click();
+  await button(page, "Save").click();
+  await expect(page.getByRole("alert")).toContainText("user.late");
+  await page.unrouteAll();
+
   await button(page, "Merge").click();
   await save(page);
-  expect(sh("lxc list edited -f csv -c limits.memory,user.owner")).toBe("2GiB,ops");
+  expect(sh("lxc list edited -f csv -c limits.memory,user.owner,user.late")).toBe("2GiB,ops,yes");
 });
 
 test("a terminal runs commands, and a snapshot and a move keep its files", async ({ page }) => {

@@ -112,7 +112,7 @@ function evacuate(member: string): Action<{ mode: string; shown?: string }> {
       <>
         <Select
           label="Instances"
-          blank="As their key cluster.evacuate says"
+          blank="As configured in cluster.evacuate"
           options={MODES}
           {...bind("mode")}
         />

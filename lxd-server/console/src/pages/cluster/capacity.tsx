@@ -34,14 +34,13 @@ export function Capacity({ member }: { member: Member }): JSX.Element {
         storage_pools,
       }) => (
         <>
-          {cores !== undefined && (
-            <Meter
-              label="Load"
-              used={load}
-              total={cores}
-              text={`${load.toFixed(1)} on ${count(cores, "core")}`}
-            />
-          )}
+          <div class="meter">
+            <span>Load</span>
+            <span>
+              {load.toFixed(1)}
+              {cores !== undefined && ` on ${count(cores, "core")}`}
+            </span>
+          </div>
           <Meter label="Memory" {...health.memory} />
           {Object.entries(storage_pools).map(([name, { space }]) => (
             <Meter key={name} label={`Pool ${name}`} {...space} />

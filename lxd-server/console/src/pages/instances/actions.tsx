@@ -44,7 +44,7 @@ export function move(instance: Instance): Action<{ target: string }> {
     form: ({ bind }) => <MemberPicker except={location} {...bind("target")} />,
     steps: ({ target }) => [
       {
-        command: lxc("move", [name], { target, project }),
+        command: lxc("move", [name], { target, stateless: status === "Running", project }),
         request: {
           method: "POST",
           url: url(instanceUrl(instance), { target }),

@@ -14,9 +14,9 @@ import {
 import { useHosts } from "../../state/lists";
 import { can } from "../../state/rights";
 import { NotFound, Page } from "../../ui/layout";
-import { instancePage } from "../../ui/links";
+import { instancePage, MemberLink } from "../../ui/links";
 import { ProfilesPicker } from "../../ui/pickers";
-import { Loaded, Status } from "../../ui/status";
+import { Loaded, Notice, Status } from "../../ui/status";
 import { Backups } from "../protection/backups";
 import { InstanceButtons, move } from "./actions";
 import { Screen, Terminal } from "./display";
@@ -42,7 +42,11 @@ export function InstancePage({ tab, ...name }: InstanceName & { tab: string }): 
 function Frame({ instance, tab }: { instance: ListedInstance; tab: string }): JSX.Element {
   const tabs = tabsOf(instance);
   const View = tabs.find(({ id }) => id === tab)?.View ?? Summary;
-  const mayMove = useHosts().length > 1 && can(instance, "can_edit") && instance.status !== "Error";
+  const hosts = useHosts();
+  const isOffline = hosts.some(
+    (host) => host.server_name === instance.location && host.status === "Offline",
+  );
+  const mayMove = hosts.length > 1 && can(instance, "can_edit") && instance.status !== "Error";
 
   return (
     <Page
@@ -63,6 +67,12 @@ function Frame({ instance, tab }: { instance: ListedInstance; tab: string }): JS
       }
       tabs={tabs.map(({ id, label }) => ({ label, href: instancePage(instance, id) }))}
     >
+      {isOffline && (
+        <Notice tone="bad">
+          This instance is unavailable, because its member <MemberLink name={instance.location} />{" "}
+          is offline.
+        </Notice>
+      )}
       <View instance={instance} />
     </Page>
   );

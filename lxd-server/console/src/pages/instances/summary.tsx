@@ -39,7 +39,7 @@ export function Summary({ instance }: { instance: ListedInstance }): JSX.Element
           }}
         />
       </Card>
-      <Graphs url={instanceUrl(instance, "/usage")} />
+      {instance.status !== "Error" && <Graphs url={instanceUrl(instance, "/usage")} />}
       <Card
         title="Protection"
         actions={

@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { Member } from "../../api/types";
 import { count } from "../../lib/format";
 import { path } from "../../lib/url";
@@ -16,6 +16,12 @@ export function Members(): JSX.Element {
   const instances = useInstances().data;
   const [chosen, setChosen] = useState("");
   const selected = result.data?.find((member) => member.server_name === chosen);
+
+  // On a phone, the plan begins below all members.
+  const plan = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    plan.current?.scrollIntoView({ block: "nearest" });
+  }, [chosen]);
 
   const item = (member: Member): JSX.Element => {
     const name = member.server_name;
@@ -52,10 +58,12 @@ export function Members(): JSX.Element {
         <Loaded result={result}>{(members) => <ul class="grid">{members.map(item)}</ul>}</Loaded>
       </Card>
       {selected && (
-        <FailurePlan
-          member={selected}
-          actions={<a href={path`/ui/cluster/${chosen}`}>Open {chosen}</a>}
-        />
+        <div ref={plan}>
+          <FailurePlan
+            member={selected}
+            actions={<a href={path`/ui/cluster/${chosen}`}>Open {chosen}</a>}
+          />
+        </div>
       )}
     </>
   );

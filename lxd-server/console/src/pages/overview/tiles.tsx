@@ -28,12 +28,7 @@ export function Tiles(): JSX.Element {
   return (
     <div class="grid tiles">
       {isClustered() && (
-        <Tile
-          title="Members and quorum"
-          href="/ui/cluster"
-          result={members}
-          summarize={ofMembers}
-        />
+        <Tile title="Quorum" href="/ui/cluster" result={members} summarize={ofMembers} />
       )}
       <Tile
         title="Instances"
@@ -84,12 +79,12 @@ function ofMembers(members: Member[]): Summary {
     return { figure, tone: "bad", note: "No quorum" };
   }
   if (spare === 0) {
-    return { figure, tone: "warning", note: "No voter may fail" };
+    return { figure, tone: "warning", note: "No redundancy" };
   }
   return {
     figure,
     tone: online === members.length ? "good" : "warning",
-    note: `${count(spare, "voter")} may fail`,
+    note: `Survives ${count(spare, "failure")}`,
   };
 }
 

@@ -47,6 +47,7 @@ export function restoreFile(
   file: File,
 ): Action<{ name: string; path: string }> {
   const { name: present, project } = backup.current ?? backup;
+  const copy = `${baseName(file.path)}.restored`;
   const owner = { uid: String(file.uid), gid: String(file.gid), mode: modeOf(file) };
   const headers = {
     "X-LXD-type": "file",
@@ -71,7 +72,10 @@ export function restoreFile(
       `This overwrites ${path} in ${qualified({ name, project })}, if it exists.`,
     steps: ({ name, path }) => [
       {
-        command: `${restoreCommand(backup, "-", { file: file.path })} |\n${lxc("file push", ["-", name + path.replace(/^\/?/, "/")], { ...owner, project })}`,
+        command: [
+          restoreCommand(backup, copy, { file: file.path }),
+          lxc("file push", [copy, name + path.replace(/^\/?/, "/")], { ...owner, project }),
+        ].join(" &&\n"),
         // A failed download must not truncate the present file, so the upload waits for all data.
         request: async (report) =>
           send({

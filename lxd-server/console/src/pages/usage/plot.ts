@@ -20,6 +20,7 @@ export interface Quantity {
 /** Draws a graph, and returns the function that removes it. */
 export function plot(element: HTMLElement, usage: Usage, quantity: Quantity): () => void {
   const { fields, format, least, isBinary } = quantity;
+  const latest = usage.samples.at(-1);
   const axis: uPlot.Axis = {
     stroke: color(element, "muted"),
     font: `11px ${getComputedStyle(element).fontFamily}`,
@@ -32,7 +33,10 @@ export function plot(element: HTMLElement, usage: Usage, quantity: Quantity): ()
       width: 1.5,
       stroke: color(element, index === 0 ? "accent" : "good"),
       fill: index === 0 ? color(element, "accent-soft") : undefined,
-      value: (_, value) => (value === null ? NONE : format(value)),
+      value: (_, value, _series, point) => {
+        const shown = point === null ? latest?.[field] : value;
+        return typeof shown === "number" ? format(shown) : NONE;
+      },
     }),
   );
 
@@ -40,7 +44,7 @@ export function plot(element: HTMLElement, usage: Usage, quantity: Quantity): ()
     {
       width: element.clientWidth,
       height: HEIGHT,
-      series: [{ value: (_, time) => (time === null ? NONE : clock(time)) }, ...series],
+      series: [{ value: (_, time) => clock(time ?? latest?.time ?? 0) }, ...series],
       scales: {
         x: { range: (_, min, max) => [Math.min(min, max - SPAN_MIN_SECONDS), max] },
         y: { range: (_, _min, max) => [0, Math.max(1.1 * max, least)] },
