@@ -13,8 +13,10 @@ test("a shell receives quoted words unchanged", () => {
   expect(String(output)).toBe(`${words.join("|")}|`);
 });
 
-test("commands leave out defaults, and names never become options", () => {
-  expect(lxc("stop", ["web"], { force: false, project: "default" })).toBe("lxc stop web");
+test("commands name their project, and names never become options", () => {
+  expect(lxc("stop", ["web"], { force: false, project: "default" })).toBe(
+    "lxc stop web --project default",
+  );
   expect(lxc("profile delete", ["-a"], { project: "-b" })).toBe(
     "lxc profile delete --project=-b -- -a",
   );

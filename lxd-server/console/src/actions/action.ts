@@ -1,12 +1,15 @@
 // The description of an action, and the execution of its steps.
 
 import type { ComponentChildren } from "preact";
-import type { ApiRequest } from "../api/client";
+import { type ApiRequest, hasStatus } from "../api/client";
 import { perform, type Report } from "../api/operations";
 import { messageOf } from "../lib/format";
 import type { Binding } from "../ui/fields";
 
 const PARALLEL_STEPS = 8;
+
+/** The idempotency keys of the requests whose response was lost. */
+const unanswered = new Map<string, string>();
 
 /** A request, with the command that has the same effect. */
 export interface Step {
@@ -14,6 +17,8 @@ export interface Step {
   request: ApiRequest | ((report: Report) => Promise<unknown>);
   /** The name that precedes the progress and the error of this step. */
   subject?: string;
+  /** The sentence that follows the error of this step. */
+  advice?: string;
 }
 
 export interface Form<V> {
@@ -58,7 +63,7 @@ export async function runSteps(
   const queue = steps.values();
 
   const work = async (): Promise<void> => {
-    for (const { command, request, subject } of queue) {
+    for (const { command, request, subject, advice } of queue) {
       const prefix = subject ? `${subject}: ` : "";
       const show: Report = (text) =>
         report(
@@ -70,13 +75,13 @@ export async function runSteps(
       try {
         outcome.result = await (typeof request === "function"
           ? request(show)
-          : perform(request, show));
+          : performOnce(request, show));
         outcome.done.push(command);
         outcome.warnings.push(
           ...((outcome.result as { warnings?: string[] } | null)?.warnings ?? []),
         );
       } catch (error) {
-        outcome.errors.push(prefix + messageOf(error));
+        outcome.errors.push(`${prefix}${messageOf(error)}\n${advice ?? ""}`.trim());
         if (!independent) {
           return;
         }
@@ -86,4 +91,20 @@ export async function runSteps(
 
   await Promise.all(Array.from({ length: independent ? PARALLEL_STEPS : 1 }, work));
   return outcome;
+}
+
+/** Sends a request so that repeating it after a lost response has no second effect. */
+async function performOnce(request: ApiRequest, report: Report): Promise<unknown> {
+  const id = JSON.stringify(request);
+  const key = unanswered.get(id) ?? crypto.randomUUID();
+  unanswered.delete(id);
+
+  try {
+    return await perform({ ...request, headers: { "Idempotency-Key": key } }, report);
+  } catch (error) {
+    if (hasStatus(error, 0, 503)) {
+      unanswered.set(id, key);
+    }
+    throw error;
+  }
 }

@@ -1,10 +1,11 @@
 import { messageOf } from "../lib/format";
 import { path } from "../lib/url";
-import { type ApiRequest, call, openSocket, read } from "./client";
+import { type ApiRequest, call, hasStatus, openSocket, read } from "./client";
 import { events } from "./events";
 import type { Operation } from "./types";
 
 const SUCCESS = 200;
+const POLL_ATTEMPTS = 15;
 const POLL_MS = 2000;
 
 export type Report = (progress: string) => void;
@@ -67,10 +68,13 @@ function nextEvent(id: string, timeoutMs: number): Promise<Operation | undefined
   });
 }
 
-async function poll(id: string): Promise<Operation> {
+async function poll(id: string, attempts: number = POLL_ATTEMPTS): Promise<Operation> {
   try {
     return (await read<Operation>(path`/1.0/operations/${id}`)).data;
   } catch (error) {
+    if (attempts > 1 && hasStatus(error, 0, 503)) {
+      return (await nextEvent(id, POLL_MS)) ?? poll(id, attempts - 1);
+    }
     throw new Error(`The operation has started, but its result is unknown: ${messageOf(error)}`);
   }
 }

@@ -100,3 +100,8 @@ function isSame(a: unknown, b: unknown): boolean {
 function contains(list: unknown[], item: unknown): boolean {
   return list.some((other) => differences(other, item).length === 0);
 }
+
+/** Returns whether the value of a key means true. */
+export function isOn(value: string | undefined): boolean {
+  return /^(true|yes|on|1)$/i.test(value ?? "");
+}

@@ -25,7 +25,7 @@ export function filled(config: Record<string, string>): Record<string, string> {
 }
 
 function option(name: string, value: Flags[string]): string[] {
-  if (!value || (name === "project" && value === "default")) {
+  if (!value) {
     return [];
   }
   if (value === true) {

@@ -38,8 +38,8 @@ export function ConnectionBanner(): JSX.Element | null {
   if (caller().isReadOnly) {
     return (
       <Notice tone="warning">
-        This session can only read, because it began without a quorum. Run <code>lxc webui</code>{" "}
-        for a new link.
+        This session can only read, because it began without a quorum or during an upgrade. Run{" "}
+        <code>lxc webui</code> for a new link.
       </Notice>
     );
   }

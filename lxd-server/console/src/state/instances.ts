@@ -101,20 +101,7 @@ export function useInstances(): Result<ListedInstance[]> {
 }
 
 export function useInstance(name: InstanceName): Result<ListedInstance> {
-  const load = async (address: string): Promise<Result<ListedInstance>> => {
-    try {
-      return await read(address);
-    } catch (error) {
-      // The list also has the instances of members that do not respond.
-      const all = hasStatus(error, 503) ? await readAll(1) : {};
-      const data = all.data?.find((one) => instanceKey(one) === instanceKey(name));
-      if (!data) {
-        throw error;
-      }
-      return { data };
-    }
-  };
-  return useQuery(fullInstanceUrl(name), { on: /^instance-/, every: 10, load });
+  return useQuery(fullInstanceUrl(name), { on: /^instance-/, every: 10 });
 }
 
 function readAll(recursion: number): Promise<Result<ListedInstance[]>> {

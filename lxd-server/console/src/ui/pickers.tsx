@@ -24,7 +24,9 @@ export function MemberPicker({
   ...rest
 }: PickerProps & { except?: string }): JSX.Element | null {
   const members = useHosts().filter(
-    (member) => member.status === "Online" && member.server_name !== except,
+    // A chosen member that fails must not be replaced silently.
+    ({ status, server_name }) =>
+      (status === "Online" || server_name === rest.value) && server_name !== except,
   );
   return isClustered() ? (
     <Select label="Member" options={members.map((member) => member.server_name)} {...rest} />

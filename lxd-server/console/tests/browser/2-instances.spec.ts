@@ -147,3 +147,19 @@ test("the screen of a machine shows its picture", async ({ page }) => {
   await link(page, "Summary").click();
   sh("lxc delete --force machine");
 });
+
+test("an action that is repeated after a lost response takes effect once", async ({ page }) => {
+  sh("lxc init --empty once");
+  await visit(page, "instances/once/snapshots");
+  await page.route(
+    "**/snapshots?project=default",
+    (route) => route.fetch().then(() => route.abort()),
+    { times: 1 },
+  );
+  const dialog = await begin(page, "Create snapshot");
+  await button(dialog, "Create").click();
+  await expect(dialog).toContainText("does not respond");
+
+  await submit(dialog);
+  expect(sh("lxc list once -f csv -c S")).toBe("1");
+});

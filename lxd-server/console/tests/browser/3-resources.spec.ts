@@ -110,3 +110,14 @@ test("a backup is browsed, and a file and the instance are restored", async ({ p
   await submit(dialog);
   expect(content("wiki")).toBe("first");
 });
+
+test("the deletion of a shared volume names its owner", async ({ page }) => {
+  sh(
+    "lxc project create guest -c features.storage.volumes=false; lxc storage volume create local common --target node2",
+  );
+  await visit(page, "volumes?project=guest");
+  await link(page, "common").click();
+  await expect(await begin(page, "Delete")).toContainText(
+    "local/common on node2 of the project default",
+  );
+});

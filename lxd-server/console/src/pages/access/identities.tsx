@@ -7,6 +7,7 @@ import { date } from "../../lib/format";
 import { encodeToken } from "../../lib/token";
 import { path } from "../../lib/url";
 import { useList } from "../../state/lists";
+import { mapResult } from "../../state/query";
 import { can, canAdminister } from "../../state/rights";
 import { Code } from "../../ui/code";
 import { type Option, Select, TextField } from "../../ui/fields";
@@ -30,7 +31,11 @@ export const identities: Kind<Identity> = {
   summary: "People and programs receive permissions through their groups.",
   advice:
     "Users of single sign-on appear after their first login. All others need an identity with a token or a certificate.",
-  useList: () => useList("/1.0/auth/identities", /^(identity|certificate|auth-group)-/),
+  useList: () =>
+    mapResult(
+      useList<Identity>("/1.0/auth/identities", /^(identity|certificate|auth-group)-/),
+      (all) => all.filter(({ type }) => type !== "Server certificate"),
+    ),
   name: nameOf,
   id: (identity) => [identity.authentication_method, identity.id],
   url: (identity) => path`/1.0/auth/identities/${identity.authentication_method}/${identity.id}`,
@@ -63,7 +68,7 @@ function nameOf({ authentication_method: method, name, id }: Identity): string {
 function Credentials({ item }: { item: Identity }): JSX.Element {
   return (
     <div class="row">
-      {canAdminister() && !item.type.includes("pending") && (
+      {canAdminister() && !/pending|Metrics/.test(item.type) && (
         <ActionButton action={loginLink(item)} />
       )}
       {item.authentication_method === "bearer" && can(item, "can_edit") && (
@@ -177,7 +182,8 @@ function loginLink(item: Identity): Action<object, LoginLink> {
     title: `Create a login link for ${identity}`,
     verb: "Create login link",
     initial: {},
-    description: "The link opens this console with the permissions of the identity.",
+    description:
+      "The link opens this console with the permissions of the identity. Its session ends when yours does.",
     steps: () => [
       {
         command: lxc("webui", [], { identity }),

@@ -7,7 +7,7 @@ import { isCurrent, type Result } from "../../state/query";
 import { canObserve } from "../../state/rights";
 import { Badge, type Tone } from "../../ui/status";
 import { spareVoters } from "../cluster/quorum";
-import { problemsOf } from "../protection/verdict";
+import { hasCopy, problemsOf } from "../protection/verdict";
 import { useDoctor } from "./doctor";
 
 interface Summary {
@@ -108,6 +108,9 @@ function ofProtection(all: Protection[]): Summary {
   }
   if (unprotected > 0) {
     return { figure, tone: "warning", note: `${unprotected} unprotected` };
+  }
+  if (!instances.every(hasCopy)) {
+    return { figure, tone: "neutral", note: "First copy pending" };
   }
   return instances.length > 0
     ? { figure, tone: "good", note: "All protected" }

@@ -10,7 +10,7 @@ import { InstanceLink } from "../../ui/links";
 import { Badge, Empty, Loaded } from "../../ui/status";
 import { type Column, Table } from "../../ui/table";
 import { PROTECTION_TABS } from "../tabs";
-import { ageOf, failoverOf, problemsOf, replicasOf, subjectName } from "./verdict";
+import { ageOf, failoverOf, hasCopy, problemsOf, replicasOf, subjectName } from "./verdict";
 
 export function ProtectionPage(): JSX.Element {
   const result = useProtection();
@@ -103,6 +103,9 @@ function Verdict({ one, isChecked }: { one: Protection; isChecked: boolean }): J
     return <Badge tone="neutral">Not checked</Badge>;
   }
 
-  const hasCopy = one.last_backup || one.last_snapshot || one.replicas.length > 0 || one.guarded;
-  return hasCopy ? <Badge tone="good">Protected</Badge> : <Badge tone="neutral">No copy yet</Badge>;
+  return hasCopy(one) ? (
+    <Badge tone="good">Protected</Badge>
+  ) : (
+    <Badge tone="neutral">No copy yet</Badge>
+  );
 }

@@ -60,3 +60,13 @@ export function replicasOf({ replicas }: Protection): string {
     )
     .join("\n");
 }
+
+/** Returns whether a schedule has already had an effect. */
+export function hasCopy(one: Protection): boolean {
+  return Boolean(
+    one.last_backup ||
+      one.last_snapshot ||
+      one.readiness === "ready" ||
+      one.replicas.some((replica) => replica.taken_at),
+  );
+}

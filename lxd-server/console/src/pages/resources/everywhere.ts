@@ -16,6 +16,9 @@ export function createEverywhere(
       ...step(keys.perMember, server_name),
       subject: server_name,
     })),
-    step(keys.shared),
+    {
+      ...step(keys.shared),
+      advice: "It remains in the list. To change the keys of its members, delete it there first.",
+    },
   ];
 }

@@ -22,7 +22,7 @@ export const images: Kind<Image> = {
   title: "Images",
   noun: "image",
   icon: "layers",
-  inProject: true,
+  feature: "features.images",
   summary: "Instances are created from images.",
   advice: "An image is stored here when it is downloaded, or first used by an instance.",
   useList: useImages,
@@ -82,7 +82,7 @@ function download(project: string): Action<{ image: ImageChoice; alias: string; 
           lxc("image copy", [source, "local:"], {
             alias,
             vm,
-            "target-project": project !== "default" && project,
+            "target-project": project,
           }),
         ),
         request: {

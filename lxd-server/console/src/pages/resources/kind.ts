@@ -21,13 +21,15 @@ export interface Kind<T> {
   advice: string;
   icon: IconName;
   tabs?: Destination[];
-  /** Whether the objects belong to projects. The project is then added to URLs and commands. */
-  inProject?: boolean;
+  /** For objects of projects, the key without which a project uses those of `default`. */
+  feature?: string;
 
   useList: (project: string) => Result<T[]>;
   name: (item: T) => string;
   /** The segments of the object's page, if its name is not unique. */
   id?: (item: T) => string[];
+  /** The name in warnings, if `name` is not unique. */
+  fullName?: (item: T) => string;
   url: (item: T) => string;
   command: (item: T) => CommandName;
   columns: Column<T>[];

@@ -15,7 +15,7 @@ export const networks: Kind<Network> = {
   title: "Networks",
   noun: "network",
   icon: "network",
-  inProject: true,
+  feature: "features.networks",
   summary: "Managed networks connect instances.",
   advice: "A bridge gives instances addresses, names and access to the outside.",
   useList: useNetworks,

@@ -4,9 +4,10 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { Action } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
+import { isOn } from "../../editor/document";
 import { Editor } from "../../editor/editor";
 import { lxc } from "../../lib/command";
-import { matches, qualified } from "../../lib/format";
+import { matches } from "../../lib/format";
 import { url } from "../../lib/url";
 import { names, useHosts, useProject, useProjects } from "../../state/lists";
 import { can } from "../../state/rights";
@@ -15,7 +16,7 @@ import { caller } from "../../state/session";
 import { Search, Select } from "../../ui/fields";
 import { Card, Facts, NotFound, Page } from "../../ui/layout";
 import { objectName } from "../../ui/links";
-import { Empty, Loaded } from "../../ui/status";
+import { Empty, Loaded, Notice } from "../../ui/status";
 import { type Column, contents, Table } from "../../ui/table";
 import type { Item, Kind } from "./kind";
 
@@ -35,7 +36,7 @@ export function Resource<T extends Item>({ kind }: { kind: Kind<T> }): JSX.Eleme
   const projects = useProjects();
   const available = names(projects);
   const fallback = available.includes("default") ? "default" : (available[0] ?? "default");
-  const project = kind.inProject ? (params.get("project") ?? fallback) : "";
+  const project = kind.feature ? (params.get("project") ?? fallback) : "";
 
   return (
     <Loaded result={{ ...projects, error: !projects.data && projects.error }}>
@@ -53,7 +54,8 @@ export function Resource<T extends Item>({ kind }: { kind: Kind<T> }): JSX.Eleme
 function List<T extends Item>({ kind, project }: Scope<T>): JSX.Element {
   const result = kind.useList(project);
   const projects = names(useProjects());
-  const owner = useProject(project) ?? caller().server;
+  const owner = useOwner({ kind, project });
+  const container = useProject(owner) ?? caller().server;
   const [search, setSearch] = useState("");
 
   const plural = kind.title.toLowerCase();
@@ -80,14 +82,20 @@ function List<T extends Item>({ kind, project }: Scope<T>): JSX.Element {
       title={kind.title}
       summary={kind.summary}
       tabs={kind.tabs}
-      actions={can(owner, kind.createEntitlement) && <kind.Create project={project} />}
+      actions={can(container, kind.createEntitlement) && <kind.Create project={owner} />}
     >
+      {owner !== project && (
+        <Notice tone="neutral">
+          The project {project} uses the {plural} of the project default. Changes affect all
+          projects that share them.
+        </Notice>
+      )}
       <Card>
         <div class="row toolbar">
           {Boolean(result.data?.length) && (
             <Search label={`Search ${plural}`} value={search} onChange={setSearch} />
           )}
-          {kind.inProject && projects.length > 1 && (
+          {kind.feature && projects.length > 1 && (
             <Select
               label="Project"
               options={projects}
@@ -132,6 +140,7 @@ function Lookup<T extends Item>({ kind, project, id }: Scope<T> & { id: string[]
 }
 
 function Detail<T extends Item>({ kind, project, item }: Scope<T> & { item: T }): JSX.Element {
+  const owner = useOwner({ kind, project });
   const hosts = useHosts().map((member) => member.server_name);
   const target = useRoute().params.get("target") ?? "";
   const command = kind.command(item);
@@ -143,10 +152,19 @@ function Detail<T extends Item>({ kind, project, item }: Scope<T> & { item: T })
   return (
     <Page
       title={kind.name(item)}
-      status={project && <span class="tag">Project {project}</span>}
+      status={
+        project && (
+          <span class="tag">
+            Project {owner}
+            {owner !== project && `, shared with ${project}`}
+          </span>
+        )
+      }
       parent={{ label: kind.title, href: url(`/ui/${kind.section}`, { project }) }}
       actions={
-        mayDelete && <ActionButton look="danger" action={deletion({ kind, project }, item)} />
+        mayDelete && (
+          <ActionButton look="danger" action={deletion({ kind, project: owner }, item)} />
+        )
       }
     >
       <Card>
@@ -177,13 +195,14 @@ function Detail<T extends Item>({ kind, project, item }: Scope<T> & { item: T })
 
 function deletion<T>({ kind, project }: Scope<T>, item: T): Action {
   const { noun, operands, flags } = kind.command(item);
-  const subject = `${kind.noun} ${qualified({ name: kind.name(item), project })}`;
+  const subject = `${kind.noun} ${(kind.fullName ?? kind.name)(item)}`;
   return {
     title: `Delete ${subject}`,
     verb: "Delete",
     initial: {},
     next: url(`/ui/${kind.section}`, { project }),
-    destroys: () => `This deletes the ${subject}. ${kind.loss ?? ""}`,
+    destroys: () =>
+      `This deletes the ${subject}${project && ` of the project ${project}`}. ${kind.loss ?? ""}`,
     steps: () => [
       {
         command: lxc(`${noun} ${kind.deleteVerb ?? "delete"}`, operands, { ...flags, project }),
@@ -191,6 +210,12 @@ function deletion<T>({ kind, project }: Scope<T>, item: T): Action {
       },
     ],
   };
+}
+
+/** Returns the project that owns the objects which a project sees. */
+function useOwner<T>({ kind, project }: Scope<T>): string {
+  const config = useProject(project)?.config;
+  return kind.feature && config && !isOn(config[kind.feature]) ? "default" : project;
 }
 
 function idOf<T>(kind: Kind<T>, item: T): string[] {

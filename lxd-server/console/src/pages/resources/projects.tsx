@@ -3,7 +3,7 @@
 import type { Action, Step } from "../../actions/action";
 import { ActionButton } from "../../actions/dialog";
 import type { Profile, Project } from "../../api/types";
-import { type Devices, without } from "../../editor/document";
+import { type Devices, isOn, without } from "../../editor/document";
 import { StandardForm } from "../../editor/form";
 import { assignments, lxc } from "../../lib/command";
 import { path, url } from "../../lib/url";
@@ -17,7 +17,7 @@ export const profiles: Kind<Profile> = {
   title: "Profiles",
   noun: "profile",
   icon: "sliders",
-  inProject: true,
+  feature: "features.profiles",
   summary: "Instances inherit keys and devices from their profiles.",
   advice: "A profile holds the settings that several instances share.",
   useList: useProfiles,
@@ -48,7 +48,7 @@ export const projects: Kind<Project> = {
   columns: [
     {
       title: "Restricted",
-      text: ({ config }) => (/^(true|yes|on|1)$/i.test(config.restricted ?? "") ? "Yes" : "No"),
+      text: ({ config }) => (isOn(config.restricted) ? "Yes" : "No"),
     },
     USED_BY,
   ],

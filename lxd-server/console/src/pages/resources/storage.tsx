@@ -60,7 +60,7 @@ export const volumes: Kind<Volume> = {
   noun: "volume",
   icon: "storage",
   tabs: STORAGE_TABS,
-  inProject: true,
+  feature: "features.storage.volumes",
   summary: "Custom volumes keep data independently of instances.",
   advice: "An instance uses a volume through a disk device in its configuration.",
   useList: (project) =>
@@ -68,6 +68,8 @@ export const volumes: Kind<Volume> = {
       all.filter(({ name }) => !name.includes("/")),
     ),
   name: ({ name }) => name,
+  fullName: (volume) =>
+    [`${volume.pool}/${volume.name}`, memberOf(volume)].filter(Boolean).join(" on "),
   id: (volume) => [volume.pool ?? "", volume.name, memberOf(volume)].filter(Boolean),
   url: (volume) =>
     url(path`/1.0/storage-pools/${volume.pool ?? ""}/volumes/custom/${volume.name}`, {
