@@ -22,6 +22,14 @@ pub struct TunnelReport {
     pub unchecked: Vec<String>,
 }
 
+impl TunnelReport {
+    /// Returns the report of a measurement that has failed as a whole.
+    pub fn failed(reason: &str) -> Self {
+        let unchecked = vec![format!("the tunnels between the members ({reason})")];
+        Self { findings: Vec::new(), unchecked }
+    }
+}
+
 impl Finding {
     pub fn new(problem: impl Into<String>, solution: impl Into<String>) -> Self {
         Self { problem: problem.into(), solution: solution.into() }

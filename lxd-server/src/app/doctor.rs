@@ -4,40 +4,62 @@ use crate::access::Caller;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::networks::probe;
 use crate::app::{cluster, projects, protection, warnings};
-use crate::context::Context;
+use crate::context::{Context, FeatureState};
 use crate::db::tables::instances;
 use crate::db::{Tx, staleness};
 use crate::error::{Error, Kind, Result};
 use crate::peers::lookup;
+use base::id::MemberId;
 use base::{clock, limits};
 use futures::future::join_all;
 use shared_api::cluster::MemberState;
 use shared_api::doctor::{self, Facts, Instance, Observed, Unobserved};
-use shared_api::finding::Finding;
+use shared_api::finding::{Finding, TunnelReport};
 use shared_api::paths;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+/// Time for which a measurement of the tunnels is reused, because each open console asks after every change.
+const TUNNELS_AGE_MAX: Duration = Duration::from_secs(60);
+/// The text in place of the error of a task.
+const HIDDEN: &str = "(only administrators see the error)";
+
 /// Returns the problems of all members and projects, the most important ones first. Needs no quorum.
-pub async fn findings(ctx: &Context) -> Result<Vec<Finding>> {
-    let (facts, stale) = staleness::allow(Duration::MAX, Box::pin(collect(ctx))).await;
+pub async fn findings(ctx: &Context, who: &Caller) -> Result<Vec<Finding>> {
+    let (facts, stale) = staleness::allow(Duration::MAX, Box::pin(collect(ctx, who))).await;
     if let Some(stale) = stale {
         // A request with `max-stale` gets the usual headers. For others, the findings name the missing quorum.
         let _ = staleness::use_stale_data(stale.age, Error::unavailable(stale.reason));
     }
 
-    Ok(doctor::check(&facts?, clock::now()))
+    let facts = facts?;
+    let mut findings = doctor::check(&facts, clock::now());
+    findings.extend(doctor::unchecked(&facts));
+    Ok(findings)
 }
 
-async fn collect(ctx: &Context) -> Result<Facts> {
+#[derive(Default)]
+struct State(Mutex<Option<MeasuredTunnels>>);
+
+impl FeatureState for State {}
+
+struct MeasuredTunnels {
+    report: TunnelReport,
+    taken: Instant,
+    /// The other members that were connected.
+    members: Vec<MemberId>,
+}
+
+async fn collect(ctx: &Context, who: &Caller) -> Result<Facts> {
     let members = if ctx.node.is_clustered() { cluster::members(ctx).await? } else { Vec::new() };
     let names = Vec::from_iter(members.iter().map(|member| member.server_name.clone()));
 
     // Each of these can wait for a silent member.
     let (states, tunnels, protection) = tokio::join!(
-        join_all(names.iter().map(|name| observe(ctx, name))),
-        Box::pin(probe::report(ctx)),
-        Box::pin(protection::list(ctx, &Caller::Daemon, None, None)),
+        join_all(names.iter().map(|name| observe(ctx, who, name))),
+        Box::pin(tunnels(ctx)),
+        Box::pin(protection::list(ctx, who, None, None)),
     );
 
     Ok(Facts {
@@ -47,18 +69,41 @@ async fn collect(ctx: &Context) -> Result<Facts> {
         instances: ctx.db.read(all_instances).await?,
         projects: projects::list(&ctx.db).await?,
         protection: protection?,
-        // A failed measurement does not prevent the other checks.
-        tunnels: tunnels.unwrap_or_default(),
+        tunnels: tunnels?,
         certificate_end: ctx.tls.public().expires_at(),
     })
 }
 
-async fn observe(ctx: &Context, name: &str) -> Result<Observed, Unobserved> {
-    match state(ctx, name).await {
-        Ok(state) => Ok(Observed::new(state, clock::now())),
-        Err(error) if error.kind == Kind::NotFound => Err(Unobserved::FirstRelease),
-        Err(error) => Err(Unobserved::Failed(error.message)),
+/// Returns a recent measurement of the tunnels between the members that are connected now.
+async fn tunnels(ctx: &Context) -> Result<TunnelReport> {
+    let mut latest = ctx.state::<State>().0.lock().await;
+    let members = Vec::from_iter(lookup::answering(ctx).await?.iter().map(|member| member.id));
+    if let Some(latest) = &*latest
+        && latest.members == members
+        && latest.taken.elapsed() < TUNNELS_AGE_MAX
+    {
+        return Ok(latest.report.clone());
     }
+
+    let report =
+        probe::report(ctx).await.unwrap_or_else(|error| TunnelReport::failed(&error.message));
+    *latest = Some(MeasuredTunnels { report: report.clone(), taken: Instant::now(), members });
+    Ok(report)
+}
+
+async fn observe(ctx: &Context, who: &Caller, name: &str) -> Result<Observed, Unobserved> {
+    let mut state = state(ctx, name).await.map_err(|error| match error.kind {
+        Kind::NotFound => Unobserved::FirstRelease,
+        _ => Unobserved::Failed(error.message),
+    })?;
+
+    if !who.is_admin() {
+        for task in state.health.tasks.values_mut() {
+            HIDDEN.clone_into(&mut task.last_error);
+            HIDDEN.clone_into(&mut task.last_panic);
+        }
+    }
+    Ok(Observed::new(state, clock::now()))
 }
 
 async fn state(ctx: &Context, name: &str) -> Result<MemberState> {

@@ -36,6 +36,21 @@ pub fn check(facts: &Facts, now: Timestamp) -> Vec<Finding> {
     findings
 }
 
+/// Reports the tunnels that were not measured although all members respond. A silent member has its own finding.
+pub fn unchecked(facts: &Facts) -> Vec<Finding> {
+    if facts.states.values().any(Result::is_err) {
+        return Vec::new();
+    }
+
+    let finding = |subject: &String| {
+        Finding::new(
+            format!("Not checked: {subject}"),
+            "Remove the cause, and measure again: lxc cluster doctor",
+        )
+    };
+    facts.tunnels.unchecked.iter().map(finding).collect()
+}
+
 /// Reports a cluster without a majority of its voters.
 fn majority(facts: &Facts) -> Option<Finding> {
     let has_role = |member: &Member, role: &str| member.roles.iter().any(|one| one == role);

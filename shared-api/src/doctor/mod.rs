@@ -16,7 +16,7 @@ use crate::finding::TunnelReport;
 use crate::projects::Project;
 use crate::protection::Protection;
 use crate::warnings::Warning;
-pub use checks::check;
+pub use checks::{check, unchecked};
 
 /// The facts that are checked.
 pub struct Facts {

@@ -2,9 +2,10 @@
 
 use jiff::{Timestamp, ToSpan};
 
-use super::checks::check;
+use super::checks::{check, unchecked};
 use super::{Facts, Instance, Observed, Unobserved};
 use crate::cluster::{Health, Member, MemberState};
+use crate::finding::TunnelReport;
 use crate::protection::{Failover, Protection, Replica};
 use crate::storage::Usage;
 use crate::tasks::TaskStatus;
@@ -59,6 +60,15 @@ fn problems(facts: &Facts) -> Vec<String> {
 fn a_healthy_cluster_has_no_problems() {
     // The clock of the client's machine does not matter.
     assert_eq!(problems(&healthy()), [""; 0]);
+}
+
+#[test]
+fn unmeasured_tunnels_are_reported_unless_a_member_is_silent() {
+    let mut facts = Facts { tunnels: TunnelReport::failed("busy"), ..healthy() };
+    assert_eq!(unchecked(&facts)[0].problem, "Not checked: the tunnels between the members (busy)");
+
+    facts.states.insert("node3".to_owned(), Err(Unobserved::Failed("timeout".to_owned())));
+    assert!(unchecked(&facts).is_empty());
 }
 
 #[test]

@@ -104,8 +104,7 @@ async fn tunnels(client: &Client, members: &[Member]) -> TunnelReport {
     client.get(paths::CLUSTER_TUNNELS).await.unwrap_or_else(|error| {
         let reason =
             if is_missing(&error) { "earlier release".to_owned() } else { error.to_string() };
-        let unchecked = vec![format!("the tunnels between the members ({reason})")];
-        TunnelReport { findings: Vec::new(), unchecked }
+        TunnelReport::failed(&reason)
     })
 }
 

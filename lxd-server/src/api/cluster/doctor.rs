@@ -1,6 +1,6 @@
 //! `/1.0/cluster/doctor`: the problems of the cluster and their solutions.
 
-use crate::access::Action;
+use crate::access::{Action, Caller};
 use crate::app::doctor;
 use crate::context::Context;
 use crate::error::Result;
@@ -15,6 +15,6 @@ pub(super) fn routes() -> Router {
     Router::new(Scope::Server).route(paths::CLUSTER_DOCTOR, get(findings).needs(Action::Observe))
 }
 
-async fn findings(State(ctx): State<Context>) -> Result<Sync<Vec<Finding>>> {
-    doctor::findings(&ctx).await.map(Sync)
+async fn findings(who: Caller, State(ctx): State<Context>) -> Result<Sync<Vec<Finding>>> {
+    doctor::findings(&ctx, &who).await.map(Sync)
 }
