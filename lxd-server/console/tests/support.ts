@@ -178,3 +178,14 @@ export const LISTS = [
   "projects",
 ];
 export const ACCESS_LISTS = ["identities", "groups", "provider-groups"];
+
+/** Returns a list that receives all failed requests. */
+export function watchFailures(page: Page): string[] {
+  const failures: string[] = [];
+  page.on("response", (response) => {
+    if (response.status() >= 400) {
+      failures.push(`${response.status()} ${response.url()}`);
+    }
+  });
+  return failures;
+}

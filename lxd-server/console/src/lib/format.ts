@@ -55,3 +55,13 @@ export function matches(text: string, search: string): boolean {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Abbreviates a fingerprint or a UUID, and returns other names as they are. */
+export function shortId(name: string): string {
+  return name.replace(/^([0-9a-f]{12})[0-9a-f]{52}$|^([0-9a-f]{8})-[0-9a-f-]{27}$/, "$1$2");
+}
+
+/** Removes the nanoseconds and the timestamp from the server's reports of a missing heartbeat. */
+export function withoutPrecision(message: string): string {
+  return message.replace(/(No heartbeat for \w+)\.\d+s \([^)]*\)/, "$1s");
+}

@@ -8,7 +8,7 @@ import { everywhere } from "../api/client";
 import { progressOf } from "../api/operations";
 import type { Change, History, Operation } from "../api/types";
 import { lxc } from "../lib/command";
-import { date, matches, sentence } from "../lib/format";
+import { date, matches, sentence, shortId } from "../lib/format";
 import { path, url } from "../lib/url";
 import { isClustered } from "../state/lists";
 import { mapResult, type Result, useQuery } from "../state/query";
@@ -23,11 +23,19 @@ const HISTORY_LIMIT = 1000;
 
 export function ActivityPage(): JSX.Element {
   return (
-    <Page title="Activity" summary="Work in progress, and who changed what.">
+    <Page
+      title="Activity"
+      summary={hasHistory() ? "Work in progress, and who changed what." : "Work in progress."}
+    >
       <Operations />
-      {canObserve() && <HistoryTable />}
+      {hasHistory() && <HistoryTable />}
     </Page>
   );
+}
+
+/** Returns whether the caller can read a history. Only clusters have one. */
+export function hasHistory(): boolean {
+  return isClustered() && canObserve();
 }
 
 export function useOperations(kind: Operation["class"]): Result<Operation[]> {
@@ -119,7 +127,7 @@ function HistoryTable(): JSX.Element {
                 { title: "Time", cell: (change) => date(change.timestamp) },
                 { title: "Change", text: (change) => change.action, cell: summaryOf },
                 { title: "By", text: authorOf },
-                isClustered() && {
+                {
                   title: "Member",
                   text: (change) => change.location,
                   kind: "detail",
@@ -148,7 +156,8 @@ function useHistory(limit: number): Result<History> {
 function summaryOf({ action, source }: Change): JSX.Element {
   return (
     <span>
-      {sentence(action)} <strong>{objectName(source)}</strong>
+      {sentence(action)}{" "}
+      {source !== "/1.0/auth/login-links" && <strong>{objectName(source)}</strong>}
     </span>
   );
 }
@@ -158,7 +167,7 @@ function keyOf(change: Change): string {
 }
 
 function authorOf({ requestor }: Change): string {
-  return requestor.identity || requestor.username;
+  return requestor.identity || shortId(requestor.username);
 }
 
 function titleOf(operation: Operation): string {

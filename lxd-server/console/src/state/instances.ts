@@ -1,6 +1,6 @@
 // The list of all instances. An event only causes a read of the instance that it names.
 
-import { hasStatus, read } from "../api/client";
+import { everywhere, hasStatus, read } from "../api/client";
 import type { ApiEvent } from "../api/events";
 import type { Instance, InstanceFull } from "../api/types";
 import { useStore } from "../lib/store";
@@ -17,6 +17,8 @@ const ENTITLEMENTS = [
   "can_manage_snapshots",
   "can_manage_backups",
 ];
+/** The first read leaves out states and rights, which take most of the time. */
+const OUTLINE = everywhere("/1.0/instances");
 /** The number of changed instances above which one read of the list is cheaper. */
 const PATCH_MAX = 25;
 /** Addresses appear some time after a start, without an event. */
@@ -44,8 +46,14 @@ export function instanceKey({ name, project }: InstanceName): string {
 }
 
 class InstanceList extends Query<ListedInstance[]> {
+  private prefetched?: Promise<Result<ListedInstance[]> | undefined>;
   private needsAll = true;
   private readonly changed = new Map<string, InstanceName>();
+
+  /** Begins the first read while the caller is still being identified. */
+  prefetch(): void {
+    this.prefetched = read<Instance[]>(OUTLINE).catch(() => undefined);
+  }
 
   override refresh(): void {
     this.needsAll = true;
@@ -77,11 +85,13 @@ class InstanceList extends Query<ListedInstance[]> {
     this.needsAll = false;
 
     if (!data) {
-      // The first read leaves out the states, which take most of the time.
+      const { prefetched } = this;
+      this.prefetched = undefined;
+      const outline = (await prefetched) ?? (await read<Instance[]>(OUTLINE));
       this.refresh();
-      return readAll(1);
+      return outline;
     }
-    return needsAll ? readAll(2) : patch(data, changed).catch(() => readAll(2));
+    return needsAll ? readAll() : patch(data, changed).catch(() => readAll());
   }
 
   private touch(source: string): void {
@@ -94,18 +104,23 @@ class InstanceList extends Query<ListedInstance[]> {
   }
 }
 
-const list = new InstanceList("/1.0/instances", { on: /^instance-renamed/, every: 60 });
+export const instanceList = new InstanceList("/1.0/instances", {
+  on: /^instance-renamed/,
+  every: 60,
+});
 
 export function useInstances(): Result<ListedInstance[]> {
-  return useStore(list);
+  return useStore(instanceList);
 }
 
 export function useInstance(name: InstanceName): Result<ListedInstance> {
   return useQuery(fullInstanceUrl(name), { on: /^instance-/, every: 10 });
 }
 
-function readAll(recursion: number): Promise<Result<ListedInstance[]>> {
-  return read(withRights(url("/1.0/instances", { recursion, "all-projects": true }), ENTITLEMENTS));
+function readAll(): Promise<Result<ListedInstance[]>> {
+  return read(
+    withRights(url("/1.0/instances", { recursion: 2, "all-projects": true }), ENTITLEMENTS),
+  );
 }
 
 async function patch(

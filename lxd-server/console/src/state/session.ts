@@ -61,7 +61,7 @@ export async function startSession(): Promise<void> {
   }
   if (secret) {
     await redeem(secret).catch((error: unknown) => {
-      problem = `The link did not log you in: ${messageOf(error)}`;
+      problem = `Login failed.  ${messageOf(error)}`;
     });
   }
   await enter(problem);

@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { qualified } from "../lib/format";
+import { qualified, shortId } from "../lib/format";
 import { parseAddress, path, url } from "../lib/url";
 import type { InstanceName } from "../state/instances";
 
@@ -22,6 +22,6 @@ export function objectName(source: string): string {
   const { segments, project } = parseAddress(source);
   const parts =
     segments.at(-2) === "snapshots" ? [segments.at(-3), segments.at(-1)] : segments.slice(-1);
-  const name = parts.join("/").replace(/^([0-9a-f]{12})[0-9a-f]{52}$/, "$1");
+  const name = shortId(parts.join("/"));
   return qualified({ name: name || "server", project });
 }

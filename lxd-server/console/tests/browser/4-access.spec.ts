@@ -17,6 +17,7 @@ import {
   submit,
   test,
   visit,
+  watchFailures,
 } from "../support";
 
 const CHANGES =
@@ -34,7 +35,7 @@ test("a link works once, and failed logins are explained", async ({ page }) => {
   await logInWith(page, "wrong");
   await expect(page.getByRole("alert")).toContainText("did not accept the token");
   await page.goto(address);
-  await expect(page.getByRole("alert")).toContainText("The link did not log you in");
+  await expect(page.getByRole("alert")).toContainText("already used");
   await inspect(page, "login");
 });
 
@@ -134,6 +135,33 @@ test("lxc accepts the trust token of a new identity", async ({ page }) => {
   ).toContain("laptop");
 });
 
+test("a browser certificate logs in once it is trusted", async ({ page, browser }) => {
+  const { origin } = new URL(page.url());
+  const cert = Buffer.from(
+    sh(
+      "cd /run; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=browser -keyout browser.key | tee browser.crt",
+    ),
+  );
+  const key = Buffer.from(sh("cat /run/browser.key"));
+  const other = await browser.newPage({ clientCertificates: [{ origin, cert, key }] });
+  await other.goto(`${origin}/ui/`);
+  await expect(other.getByText("the server does not trust")).toBeVisible();
+
+  sh("lxc config trust add /run/browser.crt");
+  await visit(other, "profiles");
+  await act(other, "Create profile", { Name: "by-certificate" });
+  await other.close();
+});
+
+test("single sign-on is offered, and an unreachable provider is explained", async ({ page }) => {
+  sh("lxc config set oidc.issuer=https://127.0.0.1:1 oidc.client.id=console");
+  await button(page, "Log out").click();
+  await link(page, "Log in with single sign-on").click();
+  await expect(page.getByRole("alert")).toContainText("Single sign-on failed");
+  await inspect(page, "single-sign-on");
+  sh("lxc config set oidc.issuer= oidc.client.id=");
+});
+
 async function logInWith(page: Page, token: string): Promise<void> {
   await button(page, "Log out").click();
   await page.getByText("Use a bearer token").click();
@@ -145,15 +173,4 @@ function tabsOf(name: string, project = "default"): string[] {
   return ["", "/snapshots", "/backups", "/configuration"].map(
     (tab) => `instances/${name}${tab}?project=${project}`,
   );
-}
-
-/** Returns a list that receives all failed requests. */
-function watchFailures(page: Page): string[] {
-  const failures: string[] = [];
-  page.on("response", (response) => {
-    if (response.status() >= 400) {
-      failures.push(`${response.status()} ${response.url()}`);
-    }
-  });
-  return failures;
 }

@@ -37,6 +37,11 @@ test("an open page follows a failover, the loss of the quorum, and the recovery"
     await visit(page, "instances");
     await expect(row(page, "guarded")).toBeVisible();
     await expect(banner).toBeVisible();
+
+    await page.goto(demo("webui"));
+    await expect(page.getByText("1 of 3 online")).toBeVisible();
+    await expect(button(page, "Launch instance")).toBeHidden();
+    await link(page, "Instances").click();
   });
 
   await test.step("the members return", async () => {

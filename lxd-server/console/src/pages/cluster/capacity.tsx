@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import type { Member, MemberState, PoolResources, StorageUsage } from "../../api/types";
-import { count } from "../../lib/format";
+import { count, withoutPrecision } from "../../lib/format";
 import { path, url } from "../../lib/url";
 import { names, usePools } from "../../state/lists";
 import { useQuery } from "../../state/query";
@@ -21,7 +21,7 @@ export function Capacity({ member }: { member: Member }): JSX.Element {
   const cores = useQuery<Resources>(isUp && url("/1.0/resources", { target }), { every: 3600 }).data
     ?.cpu.total;
   if (!isUp) {
-    return <small>{member.message}</small>;
+    return <small>{withoutPrecision(member.message)}</small>;
   }
 
   return (

@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { ActionButton } from "../../actions/dialog";
 import { lxc } from "../../lib/command";
-import { date } from "../../lib/format";
+import { date, withoutPrecision } from "../../lib/format";
 import { isClustered, useMembers } from "../../state/lists";
 import { canAdminister } from "../../state/rights";
 import { caller } from "../../state/session";
@@ -73,7 +73,11 @@ export function ClusterPage(): JSX.Element {
                   text: (member) => member.failure_domain,
                   kind: "detail",
                 },
-                { title: "Message", text: (member) => member.message, kind: "detail" },
+                {
+                  title: "Message",
+                  text: (member) => withoutPrecision(member.message),
+                  kind: "detail",
+                },
                 {
                   title: "Actions",
                   cell: (member) => <MaintenanceButton member={member} />,

@@ -2,6 +2,7 @@ import type { JSX } from "preact";
 import type { Member } from "../../api/types";
 import { Editor } from "../../editor/editor";
 import { StandardForm } from "../../editor/form";
+import { withoutPrecision } from "../../lib/format";
 import { path, url } from "../../lib/url";
 import { isClustered, useMembers } from "../../state/lists";
 import { can } from "../../state/rights";
@@ -56,7 +57,7 @@ function Summary({ member }: { member: Member }): JSX.Element {
               Architecture: member.architecture,
               "Failure domain": member.failure_domain,
               Groups: member.groups.join(", "),
-              Message: member.message,
+              Message: withoutPrecision(member.message),
             }}
           />
         </Card>

@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 import type { Finding } from "../../api/types";
+import { withoutPrecision } from "../../lib/format";
 import { isCurrent, type Result, useQuery } from "../../state/query";
 import { Code } from "../../ui/code";
 import { Card } from "../../ui/layout";
@@ -23,7 +24,7 @@ export function Doctor(): JSX.Element {
       <ul class="list">
         {findings.map(({ problem, solution }) => (
           <li key={problem} class="stack">
-            <Notice tone="warning">{problem}</Notice>
+            <Notice tone="warning">{withoutPrecision(problem)}</Notice>
             {solution && <Code label="Remedy" text={solution} />}
           </li>
         ))}

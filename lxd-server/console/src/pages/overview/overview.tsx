@@ -7,7 +7,7 @@ import { can, canObserve } from "../../state/rights";
 import { Card, Page } from "../../ui/layout";
 import { InstanceLink } from "../../ui/links";
 import { Loaded } from "../../ui/status";
-import { Operations, RecentChanges } from "../activity";
+import { hasHistory, Operations, RecentChanges } from "../activity";
 import { ServerCapacity } from "../cluster/capacity";
 import { LaunchButton } from "../instances/launch";
 import { protect } from "../protection/actions";
@@ -29,7 +29,7 @@ export function OverviewPage(): JSX.Element {
         </div>
         <div class="stack">
           <Operations />
-          {canObserve() && <RecentChanges />}
+          {hasHistory() && <RecentChanges />}
         </div>
       </div>
     </Page>
