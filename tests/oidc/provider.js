@@ -1,7 +1,7 @@
 // node provider.js ISSUER: an OpenID Connect provider that logs everyone in as the same user.
 // The working directory contains provider.crt and provider.key.
 
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { decodeJwt, exportJWK, generateKeyPair, SignJWT, UnsecuredJWT } from "jose";
@@ -67,6 +67,22 @@ provider.use(async (context, next) => {
     context.body = await VARIANTS[name](decodeJwt(String(context.query.token)));
   } else {
     await next();
+  }
+});
+
+// Like Keycloak, this provider requires PKCE in the device flow of lxc.
+const challenges = new Set();
+provider.use(async (context, next) => {
+  await next();
+  const form = context.oidc?.body ?? {};
+  if (form.code_challenge_method === "S256") {
+    challenges.add(form.code_challenge);
+  }
+  if (form.device_code && context.get("user-agent").startsWith("lxc/")) {
+    const digest = createHash("sha256").update(String(form.code_verifier)).digest("base64url");
+    if (!challenges.has(digest)) {
+      context.throw(400);
+    }
   }
 });
 

@@ -1,6 +1,9 @@
 //! Authentication with tokens, and the renewal of sessions that the server no longer accepts.
 
 use std::cell::Cell;
+use std::fs::File;
+use std::pin::pin;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use futures::FutureExt;
@@ -9,6 +12,7 @@ use reqwest::{Method, Response, StatusCode};
 use shared_api::auth::{Session, SessionsPost};
 use shared_api::download::Proxies;
 use shared_api::paths;
+use tokio::time::timeout;
 
 use super::failover::Failover;
 use super::provider::{Challenge, Grant, Provider};
@@ -17,6 +21,9 @@ use super::upgrade::UpgradeResponse;
 use crate::error::ErrorWithHint;
 use crate::settings::{Identity, RefreshToken, TokenFile};
 use crate::ui::Ui;
+
+/// The time for which a command silently waits for the login of another one.
+const SILENT_WAIT: Duration = Duration::from_secs(3);
 
 /// The proof of who the user is.
 #[derive(Clone)]
@@ -129,7 +136,7 @@ impl Login {
             .context("The session has ended, and the server no longer offers single sign-on")?;
 
         // A provider that receives a refresh token twice also revokes its successor.
-        let _lock = file.lock().await?;
+        let _lock = self.lock(file).await?;
         let mut tokens = file.load()?.unwrap_or_default();
         if tokens.token != rejected {
             return Ok(tokens.token);
@@ -145,6 +152,16 @@ impl Login {
         tokens.token = open_session(server, grant).await.context("Failed to log in")?;
         file.save(&tokens)?;
         Ok(tokens.token)
+    }
+
+    async fn lock(&self, file: &TokenFile) -> anyhow::Result<File> {
+        let mut lock = pin!(file.lock());
+        if let Ok(locked) = timeout(SILENT_WAIT, &mut lock).await {
+            return locked;
+        }
+
+        self.ui.remark("Waiting for a login to this remote that is in progress")?;
+        lock.await
     }
 
     /// Gets new tokens from the provider, if possible without the user.

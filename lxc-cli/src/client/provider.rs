@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use reqwest::RequestBuilder;
 use reqwest::header::HeaderMap;
 use reqwest::redirect::Policy;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use sha2::{Digest, Sha256};
 use shared_api::download::Proxies;
 use tokio::time::{sleep, timeout};
+use uuid::Uuid;
 
 use super::connection_errors::reason;
 use super::proxies;
@@ -123,8 +127,17 @@ impl<'a> Provider<'a> {
         let url = self.endpoints.device_authorization_endpoint.as_deref().context(
             "The identity provider does not offer the device authorization grant, which lxc needs",
         )?;
+
+        // Keycloak also enforces a client's PKCE setting in this flow. Other providers ignore unknown parameters.
+        let verifier = format!("{}{}", Uuid::new_v4(), Uuid::new_v4());
+        let digest = URL_SAFE_NO_PAD.encode(Sha256::digest(&verifier));
+
         let scope = self.challenge.scopes.join(" ");
-        let mut form = vec![("scope", scope.as_str())];
+        let mut form = vec![
+            ("scope", scope.as_str()),
+            ("code_challenge", digest.as_str()),
+            ("code_challenge_method", "S256"),
+        ];
         form.extend(self.challenge.audience.as_deref().map(|audience| ("audience", audience)));
         let pending: Pending = self.post(url, &form).await?;
 
@@ -135,12 +148,16 @@ impl<'a> Provider<'a> {
         ))?;
 
         let confirmed =
-            timeout(Duration::from_secs(pending.expires_in.into()), self.poll(&pending));
+            timeout(Duration::from_secs(pending.expires_in.into()), self.poll(&pending, &verifier));
         confirmed.await.ok().context("The code has expired; run the command again")?
     }
 
-    async fn poll(&self, pending: &Pending) -> anyhow::Result<Grant> {
-        let form = [("grant_type", DEVICE_GRANT), ("device_code", &pending.device_code)];
+    async fn poll(&self, pending: &Pending, verifier: &str) -> anyhow::Result<Grant> {
+        let form = [
+            ("grant_type", DEVICE_GRANT),
+            ("device_code", &pending.device_code),
+            ("code_verifier", verifier),
+        ];
         let interval = pending.interval.map(|seconds| Duration::from_secs(seconds.max(1).into()));
         let mut interval = interval.unwrap_or(POLL_INTERVAL);
 
