@@ -118,6 +118,12 @@ impl Context {
                 "No certificate was accepted for the remote \"{name}\": remove it and add it again"
             ),
         };
+
+        if token.as_ref().is_some_and(|token| token.server != fingerprint) {
+            self.ui.diagnose(format_args!(
+                "Warning: LXD_AUTH_BEARER_TOKEN is ignored for \"{name}\", because it names another server certificate\n"
+            ))?;
+        }
         let credential = match token.filter(|token| token.server == fingerprint) {
             Some(token) => Credential::Bearer(token.text),
             None => self.stored_credential(name, remote, fingerprint)?,

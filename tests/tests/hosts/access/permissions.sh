@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # The administrator works at node3, the clients connect to node1, and node2 has the instance.
-DENIED='not authorized|Forbidden|permission|entitlement'
+DENIED='not authorized'
 lxc launch demo:busybox c1 --target node2 -c environment.PASSWORD=sekret
 lxc init --empty c2
 
@@ -37,7 +37,8 @@ eventually prints 'bearer/ci at .*snapshot-created' lxc cluster history viewer: 
 
 # A token of another server is never sent, so the remote still uses its certificate.
 foreign=e30.$(printf '{"server_cert_fingerprint":"%064d"}' 0 | basenc --base64url | tr -d '=\n').AAAA
-LXD_AUTH_BEARER_TOKEN=$foreign prints c2 lxc list viewer:
+LXD_AUTH_BEARER_TOKEN=$foreign prints c2 lxc list viewer: 2>notice
+grep 'is ignored' notice
 rejected 'not sent' lxc remote add other 10.0.0.1 --auth-type bearer <<<"$foreign"
 
 # Revocations end running commands.
