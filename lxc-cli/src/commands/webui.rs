@@ -5,6 +5,7 @@ use reqwest::{Method, StatusCode};
 use serde::de::IgnoredAny;
 use shared_api::address::Address;
 use shared_api::auth::{LoginLink, LoginLinksPost};
+use shared_api::domain_certificate::DomainCertificate;
 use shared_api::paths;
 use shared_api::server::Server;
 
@@ -35,22 +36,26 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let link: Option<LoginLink> = client.post(paths::LOGIN_LINKS, &request).await?;
     let link = link.context("The response contains no link")?;
 
-    // Only the member that has issued a read-only link knows it, and the domain may lead to another one.
-    let domain = domain(&server).filter(|_| !link.read_only);
     let mut address = address(&client, &server)?;
-    if let Some(domain) = domain {
-        domain.clone_into(&mut address.host);
+    let mut fingerprint = server.environment.certificate_fingerprint;
+    // Only the member that has issued a read-only link knows it, and the domain may lead to another one.
+    if !link.read_only
+        && let Ok(DomainCertificate { domain, certificate: Some(certificate), .. }) =
+            client.get::<DomainCertificate>(paths::DOMAIN_CERTIFICATE).await
+    {
+        address.host = domain;
+        fingerprint = certificate.fingerprint;
     }
+
     ctx.ui.data(format_args!("https://{address}/ui/#login={}\n", paths::escape(&link.secret)))?;
 
     ctx.ui
         .remark(format_args!("The link works once, until {}.", clock::minute(link.expires_at)))?;
     ctx.ui.remark(format_args!(
-        "If the browser warns about the certificate, compare its SHA-256 fingerprint:\n{}",
-        server.environment.certificate_fingerprint
+        "If the browser warns about the certificate, compare its SHA-256 fingerprint:\n{fingerprint}"
     ))?;
     if link.read_only {
-        ctx.ui.diagnose("The session will be read-only, because the cluster has no quorum.\n")?;
+        ctx.ui.diagnose("The session will be read-only, because the cluster has no quorum or is being upgraded.\n")?;
     }
     Ok(())
 }
@@ -82,8 +87,4 @@ fn address(client: &Client, server: &Server) -> anyhow::Result<Address> {
             .to_owned(),
     })?;
     Ok(address)
-}
-
-fn domain(server: &Server) -> Option<&str> {
-    server.config.as_ref()?.get("acme.domain")?.as_str()
 }
