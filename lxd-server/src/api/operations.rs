@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use futures::future::ready;
 use futures::future::{BoxFuture, Shared};
-use futures::{SinkExt, StreamExt};
+use futures::{SinkExt, StreamExt, stream};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use uuid::Uuid;
@@ -119,12 +119,13 @@ fn frames(socket: WebSocket, revoked: Shared<BoxFuture<'static, ()>>) -> Socket 
         Ok(Message::Text(text)) => Some(Frame::Text(text.to_string())),
         _ => None,
     });
-    let outgoing = outgoing.with(move |frame| {
-        ready(match frame {
+    // `with` would panic if the sink is used again after an error.
+    let outgoing = outgoing.sink_err_into::<Error>().with_flat_map(move |frame: Frame| {
+        stream::iter([match frame {
             _ if revoked.clone().now_or_never().is_some() => Err(not_authorized()),
             Frame::Data(bytes) => Ok(Message::Binary(bytes.into())),
             Frame::Text(text) => Ok(Message::text(text)),
-        })
+        }])
     });
     Socket { incoming: incoming.boxed(), outgoing: Box::pin(outgoing) }
 }
