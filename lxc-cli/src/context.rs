@@ -1,7 +1,6 @@
 //! Global options, environment and settings, which all commands share.
 
 use std::cell::{Cell, OnceCell};
-use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
@@ -38,11 +37,7 @@ impl Context {
             force_local,
             settings: OnceCell::new(),
             forwards_signals: Cell::new(false),
-            renewal: if io::stderr().is_terminal() {
-                Renewal::Interactive
-            } else {
-                Renewal::Silent
-            },
+            renewal: if ui.is_attended() { Renewal::Interactive } else { Renewal::Silent },
         }
     }
 

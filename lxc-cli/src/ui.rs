@@ -78,6 +78,11 @@ impl Ui {
         }
     }
 
+    /// Returns whether errors and remarks go to a terminal.
+    pub(crate) fn is_attended(&self) -> bool {
+        io::stderr().is_terminal()
+    }
+
     /// Asks a question and returns the answer, a line of stdin without surrounding spaces.
     pub(crate) async fn ask(&self, question: &str) -> io::Result<String> {
         Ok(self.ask_line(question).await?.trim().to_owned())

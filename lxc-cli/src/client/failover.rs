@@ -64,11 +64,12 @@ impl Failover {
             let own = std::slice::from_ref(&self.own);
             return Ok(self.network.exchange(own, request, None).await?.0);
         }
-        let uses_key = request.method != Method::GET
-            && self.members.known.idempotency_key
-            && !request.is_stream();
+        // A key needs a trusted client and a quorum, and an unused session or link only expires.
+        let is_repeatable = request.method == Method::GET
+            || [paths::SESSIONS, paths::LOGIN_LINKS].contains(&request.path);
+        let uses_key = !is_repeatable && self.members.known.idempotency_key && !request.is_stream();
         let mut key = uses_key.then(|| Uuid::new_v4().to_string());
-        let may_repeat = request.method == Method::GET || uses_key;
+        let may_repeat = is_repeatable || uses_key;
         let mut tries = if may_repeat { TRIES_MAX } else { 1 };
         let mut may_be_applied = false;
         loop {

@@ -2,7 +2,7 @@
 
 mod sso;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use tests::{
     cluster::Cluster,
     flavour::{self, Flavour},
@@ -13,10 +13,16 @@ use tests::{
 #[test]
 fn permissions_and_revocations_apply_at_all_members() -> Result<()> {
     let rack = Rack::new("access", Flavour::Ours, 3)?;
-    let _cluster = Cluster::form(&rack)?;
+    let mut cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
 
     run(&rack.hosts[2], "permissions")?;
+
+    // A remote fails over with its token, and gets a link without a quorum.
+    cluster.daemons.remove(0).kill()?;
+    cluster.daemons.remove(0).kill()?;
+    let link = rack.hosts[2].sh("lxc webui dashboard: 2>&1")?;
+    ensure!(link.contains("10.0.0.3:8443/ui/#login=") && link.contains("read-only"), "{link}");
     rack.finish()
 }
 

@@ -57,3 +57,6 @@ eventually grep -qx ended monitor.log
 
 lxc remote remove user
 [ -z "$(ls ~/.config/lxc/tokens)" ]
+
+lxc auth identity create bearer/dashboard --group viewers
+lxc auth identity token issue bearer/dashboard | lxc remote add dashboard 10.0.0.1 --auth-type bearer
