@@ -88,7 +88,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     };
     let mut socket = client.websocket(&path).await?;
     while let Some(message) = socket.next().await {
-        let Message::Text(text) = message? else { continue };
+        let Ok(message) = message.inspect_err(|error| ctx.ui.debug(error)) else { break };
+        let Message::Text(text) = message else { continue };
         match format {
             Format::Json => {
                 let event: Value = serde_json::from_str(&text)?;

@@ -54,6 +54,7 @@ rejected 'was revoked' lxc list user:
 rejected '^0$' grep -cx ended monitor.log
 lxc auth identity delete tls/laptop
 eventually grep -qx ended monitor.log
+grep 'The server ended the connection' monitor.log
 
 lxc remote remove user
 [ -z "$(ls ~/.config/lxc/tokens)" ]
