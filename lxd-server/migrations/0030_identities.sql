@@ -14,6 +14,15 @@ CREATE TABLE identities (
     UNIQUE (method, identifier)
 ) STRICT;
 
+-- The accounts of recently deleted OIDC identities. Their earlier tokens must not create them again.
+CREATE TABLE deleted_accounts (
+    issuer TEXT NOT NULL,
+    subject TEXT NOT NULL,
+    -- Seconds since 1970.
+    deleted_at INTEGER NOT NULL,
+    PRIMARY KEY (issuer, subject)
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE auth_groups (
     id INTEGER PRIMARY KEY,
     name TEXT NOT NULL UNIQUE,

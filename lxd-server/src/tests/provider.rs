@@ -69,8 +69,9 @@ impl Provider {
 
     /// Returns the valid claims of a user, with some changes.
     pub(super) fn claims(&self, changes: Value) -> Value {
-        let end = base::clock::now().as_second() + 600;
-        let mut claims = json!({"iss": self.issuer, "aud": "lxd", "exp": end, "sub": "1", "email": "ops@example.org"});
+        let now = base::clock::now().as_second();
+        let mut claims = json!({"iss": self.issuer, "aud": "lxd", "iat": now, "exp": now + 600,
+            "sub": "1", "email": "ops@example.org"});
         claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
         claims
     }

@@ -1,7 +1,7 @@
 //! The removal of rows that no longer have any effect.
 
 use crate::context::Context;
-use crate::db::tables::{auth_tokens, permissions};
+use crate::db::tables::{auth_tokens, deleted_accounts, permissions};
 use crate::error::Result;
 use crate::tasks::Task;
 use base::clock;
@@ -22,6 +22,7 @@ impl Task<Context> for Cleanup {
         let now = clock::now();
         let write = ctx.db.write_idempotent(|tx| {
             auth_tokens::delete_expired(tx, now)?;
+            deleted_accounts::delete_old(tx, now)?;
             permissions::delete_orphans(tx)
         });
         write.await.inspect_err(|error| {

@@ -7,9 +7,10 @@ use crate::app::cluster::trust::certificates::{self, Change};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::auth_tokens::{self, Holder, Kind};
-use crate::db::tables::identities as table;
+use crate::db::tables::{deleted_accounts, identities as table};
 use crate::error::{Error, Result};
 use crate::tls::fingerprint;
+use base::clock;
 use serde::{Deserialize, Serialize};
 use shared_api::auth::{AuthMethod, Identity, IdentityInfo, IdentityPut};
 use shared_api::certificates::pem;
@@ -101,10 +102,14 @@ pub async fn change(
 
 /// Deletes an identity with its tokens and sessions.
 pub async fn delete(ctx: &Context, who: &Caller, name: &Name) -> Result<()> {
+    let now = clock::now();
     let write = ctx.db.write("delete", |tx| match directory::find(tx, who, name)? {
         Listed::Identity(identity) => {
             authorize(who, Action::Delete, &object(&identity))?;
             table::delete(tx, &identity)?;
+            if identity.method == AuthMethod::Oidc {
+                deleted_accounts::insert(tx, &identity.account, now)?;
+            }
             Ok(Event::new("identity-deleted", object(&identity).url()))
         }
         Listed::Entry(entry) => {

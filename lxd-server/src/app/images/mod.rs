@@ -40,8 +40,8 @@ pub use host::image::{Files, extension};
 
 use crate::app::model::projects;
 use crate::context::Context;
-use crate::db::tables;
 use crate::db::Tx;
+use crate::db::tables;
 use crate::error::Result;
 use crate::jobs::Object;
 use crate::operations::NewOperation;

@@ -12,6 +12,7 @@ pub mod chassis;
 pub mod client_tokens;
 pub mod cluster_certificate;
 pub mod config;
+pub mod deleted_accounts;
 pub mod deletions;
 pub(super) mod devices;
 pub mod domain_certificate;

@@ -15,14 +15,6 @@ use shared_api::paths::{
 const ADMIN: &str = "server /1.0 admin";
 const DENIED: &str = "not authorized";
 
-fn group(name: &str, permissions: &[&str]) -> Value {
-    let permission = |text: &&str| {
-        let words = Vec::from_iter(text.split(' '));
-        json!({"entity_type": words[0], "url": words[1], "entitlement": words[2]})
-    };
-    json!({"name": name, "permissions": Vec::from_iter(permissions.iter().map(permission))})
-}
-
 /// Creates a bearer identity in a group of the same name, and returns a token for an hour.
 fn token(root: &Client, name: &str, permissions: &[&str]) -> Outcome<String> {
     root.post(AUTH_GROUPS, group(name, permissions))?;

@@ -50,6 +50,25 @@ fn each_login_updates_the_groups_of_the_same_account() -> Outcome {
 }
 
 #[test]
+fn kept_tokens_do_not_undo_the_deletion_of_their_identity() -> Outcome {
+    let [one] = cluster()?;
+    let provider = configure(&one)?;
+    let open = |token: &str| one.remote(None).post(SESSIONS, json!({"id_token": token}));
+    let kept = provider.jwt(json!({"iat": base::clock::now().as_second() - 5}));
+    open(&kept)?;
+    rejected(open(&provider.jwt(json!({"iat": 1}))), "too old");
+
+    one.delete(&identity("oidc", "ops@example.org"))?;
+    rejected(open(&kept), "was deleted");
+    assert_eq!(whoami(&one.bearer(&kept)), "401");
+
+    let session = one.bearer(&text(&open(&provider.jwt(json!({})))?["token"]));
+    one.patch("/1.0", config("oidc.groups.claim", "roles"))?;
+    assert_eq!(whoami(&session), "401");
+    Ok(())
+}
+
+#[test]
 fn access_tokens_are_verified_once() -> Outcome {
     let [one] = cluster()?;
     let mut provider = configure(&one)?;

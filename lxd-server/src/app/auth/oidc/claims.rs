@@ -82,6 +82,11 @@ impl Claims {
         end.ok_or_else(|| Error::forbidden("The token has expired"))
     }
 
+    /// Returns the time at which the token was issued. Without that claim, it counts as old.
+    pub(super) fn issued_at(&self) -> Timestamp {
+        self.time("iat").unwrap_or(Timestamp::UNIX_EPOCH)
+    }
+
     /// Returns whether these claims of an introspection describe a valid token.
     pub(super) fn is_active(&self) -> bool {
         self.0.get("active") == Some(&Value::Bool(true))

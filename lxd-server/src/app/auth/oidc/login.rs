@@ -9,14 +9,22 @@ use crate::app::auth::{directory, secrets};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::auth_tokens::{self, Holder, Kind, Token};
+use crate::db::tables::deleted_accounts;
 use crate::db::tables::identities::{self, Identity};
 use crate::error::{self, Error, Result};
 use base::clock;
 use jiff::Timestamp;
 use shared_api::auth::{AuthMethod, Session, SessionsPost};
+use std::time::Duration;
+
+/// Age of the oldest ID token that opens a session. Some providers date their tokens five minutes back.
+const ID_TOKEN_AGE_MAX: Duration = Duration::from_secs(600);
 
 /// A user for whom the provider has vouched.
-pub(super) struct Login(Identity);
+pub(super) struct Login {
+    user: Identity,
+    issued_at: Timestamp,
+}
 
 /// Verifies an access token, and stores it as a session until it expires.
 pub async fn accept_access_token(
@@ -46,6 +54,9 @@ pub(in crate::app::auth) async fn open_session(
     let settings = ctx.db.read(Settings::require).await?;
     let claims = provider::verify(ctx, &settings, &request.id_token).await?;
     claims.check(&settings, Purpose::Id, clock::now())?;
+    if claims.issued_at() < clock::now() - ID_TOKEN_AGE_MAX {
+        return Err(Error::forbidden("The ID token is too old; log in again"));
+    }
     let login = Login::new(ctx, &settings, claims, &request.access_token).await?;
 
     let token = secrets::session();
@@ -62,6 +73,7 @@ impl Login {
         mut claims: Claims,
         access_token: &str,
     ) -> Result<Self> {
+        let issued_at = claims.issued_at();
         if !claims.is_complete(settings) {
             match Provider::get(ctx, settings).await?.user_info(access_token).await {
                 Ok(more) => claims.extend(more)?,
@@ -71,7 +83,7 @@ impl Login {
                 Err(error) => return Err(error),
             }
         }
-        claims.identity(settings).map(Self)
+        Ok(Self { user: claims.identity(settings)?, issued_at })
     }
 
     /// Creates or updates the identity, and gives it a token with this secret.
@@ -83,16 +95,16 @@ impl Login {
         secret: &str,
         expires_at: Timestamp,
     ) -> Result<()> {
-        let token = Token::new(kind, Holder::Identity(self.0.id), secret, clock::now());
+        let token = Token::new(kind, Holder::Identity(self.user.id), secret, clock::now());
         let token = Token { expires_at, device: visitor.device(), ..token };
 
         let write = ctx.db.write_idempotent(|tx| {
-            let old = identities::of_account(tx, &self.0.account)?;
+            let old = identities::of_account(tx, &self.user.account)?;
             let new = match old.clone() {
-                Some(Identity { id, groups, .. }) => Identity { id, groups, ..self.0.clone() },
-                None => self.0.clone(),
+                Some(Identity { id, groups, .. }) => Identity { id, groups, ..self.user.clone() },
+                None => self.user.clone(),
             };
-            check(tx, &new)?;
+            check(tx, &new, self.issued_at)?;
 
             identities::store(tx, &new)?;
             auth_tokens::insert(tx, &Token { holder: Holder::Identity(new.id), ..token.clone() })?;
@@ -101,7 +113,7 @@ impl Login {
         });
 
         if let Some(action) = write.await? {
-            let url = directory::object(&self.0).url();
+            let url = directory::object(&self.user).url();
             ctx.events.lifecycle(action, url, &self.requestor(visitor, &token), None);
         }
         Ok(())
@@ -110,17 +122,21 @@ impl Login {
     /// Returns the user as events name it.
     fn requestor(&self, visitor: &Visitor, token: &Token) -> Caller {
         let Some(address) = visitor.address else { return Caller::Daemon };
-        let email = &self.0.identifier;
+        let email = &self.user.identifier;
         let user = Principal::of_certificate(email, email, Rights::default());
         let user = Principal { method: Some(AuthMethod::Oidc), ..user };
         Caller::client(Proof::Token(token.id), user, address)
     }
 }
 
-/// Rejects a login at a former issuer, and an account that has taken the email address of another one.
-fn check(tx: &mut Tx<'_>, new: &Identity) -> Result<()> {
+/// Rejects a token of a former issuer or identity, and an account that has taken the email address of another one.
+fn check(tx: &mut Tx<'_>, new: &Identity, issued_at: Timestamp) -> Result<()> {
     if !Settings::require(tx)?.has_issuer(&new.account.issuer) {
         return Err(Error::forbidden("The token is not from the configured issuer"));
+    }
+
+    if deleted_accounts::is_deleted_after(tx, &new.account, issued_at)? {
+        return Err(Error::forbidden("The identity of this token was deleted; log in again"));
     }
 
     let email = &new.identifier;

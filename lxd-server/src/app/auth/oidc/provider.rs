@@ -17,10 +17,12 @@ use shared_api::download::Proxies;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// Time after which a key that the provider has withdrawn is no longer accepted.
 const CACHE_DURATION: Duration = Duration::from_secs(300);
+/// Least time between two discoveries, which anybody can cause with a wrong signature.
+const REFRESH_PAUSE: Duration = Duration::from_secs(1);
 
 /// The result of the last discovery. Concurrent logins wait for the same one.
 #[derive(Default)]
@@ -69,6 +71,7 @@ pub(super) async fn verify(ctx: &Context, settings: &Settings, token: &str) -> R
     }
 
     // The provider may have a new key.
+    sleep_until(cached.fetched + REFRESH_PAUSE).await;
     let fresh = Provider::load(ctx, settings, |fetched| fetched >= start).await?;
     Claims::signed(token, algorithm, &fresh.keys)
         .ok_or_else(|| Error::forbidden("The token is not signed by the identity provider"))

@@ -240,7 +240,10 @@ async fn store(
             value.clone_from(now.get(PROVIDER_ENVIRONMENT).ok_or_else(|| Error::invalid(missing))?);
         }
         changes.retain(|key, value| now.get(key).map_or("", String::as_str) != value);
-        if changes.contains_key(oidc::ISSUER) {
+        if [oidc::ISSUER, oidc::CLIENT_ID, oidc::GROUPS_CLAIM]
+            .iter()
+            .any(|key| changes.contains_key(*key))
+        {
             auth_tokens::delete_of_provider(tx)?;
         }
         config::set(tx, &changes)?;
