@@ -51,6 +51,12 @@ impl Principal {
         self.method.map_or("unix", AuthMethod::name)
     }
 
+    /// Returns whether this client may have a session as another one, which only administrators may.
+    pub fn may_act_as(&self, other: &Self) -> bool {
+        (self.method == other.method && self.id == other.id)
+            || self.may(Action::Administer, &Object::server())
+    }
+
     pub(super) fn may(&self, action: Action, object: &Object) -> bool {
         match action {
             _ if self.is_read_only && !action.is_reading() => false,

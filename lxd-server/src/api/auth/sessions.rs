@@ -8,7 +8,7 @@ use shared_api::paths;
 
 use super::listing;
 use crate::access::{Action, Caller};
-use crate::app::auth::{oidc, sessions};
+use crate::app::auth::{session_list, sessions};
 use crate::context::Context;
 use crate::error::Result;
 use crate::http::bearer;
@@ -49,7 +49,7 @@ async fn close(who: Caller, State(ctx): State<Context>) -> Result<Empty> {
 }
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
-    let all = oidc::sessions::list(&ctx, &who, query.get("email")).await?;
+    let all = session_list::list(&ctx, &who, query.get("email")).await?;
     Ok(listing(&query, all, |session| paths::oidc_session(session.uuid)))
 }
 
@@ -58,9 +58,9 @@ async fn show(
     State(ctx): State<Context>,
     Path(id): Path<String>,
 ) -> Result<Sync<OidcSession>> {
-    oidc::sessions::get(&ctx, &who, &id).await.map(Sync)
+    session_list::get(&ctx, &who, &id).await.map(Sync)
 }
 
 async fn delete(who: Caller, State(ctx): State<Context>, Path(id): Path<String>) -> Result<Empty> {
-    oidc::sessions::delete(&ctx, &who, &id).await.map(|()| Empty)
+    session_list::delete(&ctx, &who, &id).await.map(|()| Empty)
 }

@@ -12,6 +12,7 @@ pub mod permissions;
 pub mod principals;
 pub mod provider_groups;
 pub mod secrets;
+pub mod session_list;
 pub mod sessions;
 mod shared;
 

@@ -107,7 +107,14 @@ pub(super) fn of_proof(
             identities::get(tx, *id)?.map(|identity| of_identity(tx, identity)).transpose()?
         }
     };
-    Ok(holder.map(|holder| Principal { expires_at: token.expiry(), ..holder }))
+    let Some(holder) = holder else { return Ok(None) };
+
+    if let Some(parent) = &token.parent
+        && !of_proof(tx, parent, now)?.is_some_and(|creator| creator.may_act_as(&holder))
+    {
+        return Ok(None);
+    }
+    Ok(Some(Principal { expires_at: token.expiry(), ..holder }))
 }
 
 /// Returns the user of the unix socket.

@@ -3,7 +3,7 @@
 use super::*;
 use base::limits::SESSIONS_MAX;
 use jsonwebtoken::dangerous::insecure_decode_claims;
-use shared_api::paths::CURRENT_SESSION;
+use shared_api::paths::{CURRENT_SESSION, OIDC_SESSIONS};
 
 #[test]
 fn a_bearer_token_works_at_every_member_until_it_is_replaced_or_revoked() -> Outcome {
@@ -62,6 +62,26 @@ fn a_link_opens_one_session_which_ends_by_logout_or_expiry() -> Outcome {
 
     clean_up(&one);
     assert_eq!(sql(&one, "SELECT 1 FROM auth_tokens"), 0);
+    Ok(())
+}
+
+#[test]
+fn sessions_of_links_end_by_deletion_and_with_the_rights_of_their_creator() -> Outcome {
+    let [one] = cluster()?;
+    let ci = one.bearer(&token(&one, "ci", &["server /1.0 permission_manager"])?);
+    let root = one.bearer(&log_in(&one, json!({}))?);
+    let url = text(&one.get(OIDC_SESSIONS)?[0]);
+    assert_eq!(one.get(&url)?["username"], "root");
+    rejected(ci.delete(&url), "not found");
+    one.delete(&url)?;
+    assert_eq!(whoami(&root), "401");
+
+    let ops = one.identity("ops", &[ADMIN])?;
+    let own = one.bearer(&log_in(&ops, json!({}))?);
+    let borrowed = one.bearer(&log_in(&ops, json!({"identity": "bearer/ci"}))?);
+    assert_eq!(whoami(&borrowed), "bearer/ci");
+    one.delete(&auth_group("ops"))?;
+    assert_eq!([&own, &borrowed].map(whoami), ["tls/ops", "401"]);
     Ok(())
 }
 

@@ -5,7 +5,6 @@ pub mod browser;
 mod claims;
 mod login;
 mod provider;
-pub mod sessions;
 mod settings;
 
 pub use login::accept_access_token;
