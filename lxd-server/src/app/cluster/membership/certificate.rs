@@ -7,7 +7,7 @@ use crate::app::cluster::this_server::{MEMBERSHIP, replica};
 use crate::app::domain_certificate;
 use crate::app::model::{member, schema};
 use crate::context::Context;
-use crate::db::tables::{client_tokens, cluster_certificate, tokens};
+use crate::db::tables::{client_tokens, cluster_certificate, identities, tokens};
 use crate::db::{Changes, Tx};
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::lookup;
@@ -89,6 +89,9 @@ pub(super) fn void_tokens(tx: &mut Tx<'_>) -> Result<VoidTokens> {
     }
     for token in client_tokens::list(tx)? {
         void.void_tokens.push(token.name);
+    }
+    for identity in identities::list(tx)?.into_iter().filter(|one| one.is_pending()) {
+        void.void_tokens.push(format!("tls/{}", identity.name));
     }
     client_tokens::delete_all(tx)?;
     Ok(void)
