@@ -9,10 +9,10 @@ use crate::app::offsite::targets::retarget;
 use crate::db::inventory::{Kind, Object, State};
 use shared_api::config::ovn;
 use shared_api::config::project::PROFILES;
-use shared_api::config::{Scope, notification, server};
+use shared_api::config::{Scope, acme, notification, server};
 
-/// The beginning of the server's keys that name the proxies of the former site.
-const PROXIES: &str = "core.proxy_";
+/// The beginnings of the server's keys for the proxies and the domain of the former site.
+const SITE_KEYS: [&str; 2] = ["core.proxy_", acme::PREFIX];
 
 /// Adds the steps that create or complete these objects, and notes those that are left out.
 pub(super) fn restore(planner: &mut Planner<'_>, mut saved: Vec<&Object>) {
@@ -136,8 +136,10 @@ fn note_secrets(planner: &mut Planner<'_>, target: &Object) {
 
 /// Removes the server's keys that describe a former host or site, and notes their names.
 fn adapt_server(planner: &mut Planner<'_>, object: &mut Object) {
-    let is_portable =
-        |key: &str| server::scope(key) == Some(Scope::Global) && !key.starts_with(PROXIES);
+    let is_portable = |key: &str| {
+        server::scope(key) == Some(Scope::Global)
+            && !SITE_KEYS.iter().any(|start| key.starts_with(start))
+    };
     let others = Vec::from_iter(object.config.keys().filter(|key| !is_portable(key)).cloned());
     if !others.is_empty() {
         planner.note(format!(

@@ -119,7 +119,7 @@ fn a_network_without_a_known_parent_is_left_out_with_its_users() {
 
 #[test]
 fn settings_of_the_former_site_are_adapted() {
-    let config = json!({"core.proxy_http": "http://old", "images.auto_update_interval": "1", "later.key": "1"});
+    let config = json!({"acme.domain": "old.test", "core.proxy_http": "http://old", "images.auto_update_interval": "1", "later.key": "1"});
     let forward = |network: &str| {
         object(Kind::Forward, "192.0.2.1", json!({"parent": network, "member": "a"}))
     };
@@ -137,7 +137,7 @@ fn settings_of_the_former_site_are_adapted() {
     assert_eq!(plan.steps[2].requests[0].url, "/1.0/networks/lxdbr0/forwards?target=b");
     assert_eq!(body(&plan, 3)["config"], json!({"backups.target": "offsite"}));
     let expected = [
-        "Left out keys of the server that may not apply here: core.proxy_http, later.key",
+        "Left out keys of the server that may not apply here: acme.domain, core.proxy_http, later.key",
         "The member a of network forward lxdbr0/192.0.2.1 is missing. Check that its address reaches b",
         "Left out network forward missing/192.0.2.1: Its network is missing",
         "Backup target offsite replaces the missing former in protection policy daily",
