@@ -1,21 +1,24 @@
 //! Orders certificates with the program `lego`, which knows the interfaces of DNS providers.
 
 use std::cmp::Reverse;
-use std::fs::{self, File, Permissions};
+use std::fs::{self, DirBuilder};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::process::Stdio;
 
 use shared_api::address::Address;
 use shared_api::config::acme::Variable;
 use shared_api::download::Proxies;
+use tempfile::NamedTempFile;
 
 use crate::path::Directory;
 use crate::programs::{Failed, Program};
 
 /// The exit status of a worker whose program is missing.
 const NOT_FOUND: i32 = 127;
+/// The problem after which the next order needs a new account.
+const UNKNOWN_ACCOUNT: &str = "urn:ietf:params:acme:error:accountDoesNotExist";
 /// The form of the time at the beginning of each message.
 const TIME: &str = "0000/00/00 00:00:00 ";
 /// The length from which values are hidden in errors. Shorter ones are numbers and switches.
@@ -52,32 +55,37 @@ pub enum Error {
 }
 
 impl Order<'_> {
-    /// Runs lego with its files below `folder`, which is emptied. Dropping the future kills the program.
+    /// Runs lego, which keeps its accounts below `folder`. Dropping the future kills the program.
     pub async fn run(&self, folder: &Path) -> Result<Issued, Error> {
-        // The folder only has contents if the daemon was killed during an order.
-        let _ = fs::remove_dir_all(folder);
-        fs::create_dir_all(folder)?;
-        fs::set_permissions(folder, Permissions::from_mode(0o700))?;
-        let work = tempfile::tempdir_in(folder)?;
+        // lego itself would take all directories of one server for the same authority.
+        let authority = blake3::hash(self.ca_url.as_bytes()).to_string();
+        let folder = folder.entry(&authority);
+        DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
 
         // The cause of a failure is at the end of an output of any length.
-        let log = work.path().join("log");
-        let files = [Stdio::null(), Stdio::null(), File::create(&log)?.into()];
-        let status = self.program(work.path()).attach(files)?.wait().await?;
+        let log = NamedTempFile::new_in(&folder)?;
+        let files = [Stdio::null(), Stdio::null(), log.reopen()?.into()];
+        let status = self.program(&folder).attach(files)?.wait().await?;
         if status.code() == Some(NOT_FOUND) {
             return Err(Error::Missing);
         }
         if !status.success() {
-            let cause = last_message(&self.hide_secrets(&fs::read(log)?));
-            return Err(Error::Reported(format!("{cause} ({status})")));
+            let output = self.hide_secrets(&fs::read(log.path())?);
+            if output.contains(UNKNOWN_ACCOUNT) {
+                fs::remove_dir_all(folder.join("accounts"))?;
+            }
+            return Err(Error::Reported(format!("{} ({status})", last_message(&output))));
         }
 
-        let certificates = work.path().join("certificates");
+        let certificates = folder.join("certificates");
         let read = |kind: &str| {
             let name = format!("{}.{kind}", self.domain);
             fs::read_to_string(certificates.entry(&name))
         };
-        Ok(Issued { certificate: read("crt")?, key: read("key")? })
+        let issued = Issued { certificate: read("crt")?, key: read("key")? };
+
+        fs::remove_dir_all(certificates)?;
+        Ok(issued)
     }
 
     fn program(&self, folder: &Path) -> Program {

@@ -182,7 +182,12 @@ fn lego_proves_the_domain_in_dns_with_hidden_credentials() -> Result<()> {
 
     let shown = run(server, "cat arguments; lxc info; lxd init --dump")? + &daemon::log(server);
     ensure!(shown.contains("--dns") && !shown.contains("sekret"), "{shown}");
-    ensure!(run(server, "ls -A $LXD_DIR/lego")?.is_empty());
+    ensure!(run(server, "ls -A $LXD_DIR/lego/*")? == "accounts\n");
+
+    // The next order uses the stored account, and replaces it if the authority does not know it.
+    run(server, "sed -i s,my-account/,my-account/ff, $LXD_DIR/lego/*/accounts/*/*/account.json")?;
+    fails(run(server, RENEW), "accountDoesNotExist")?;
+    ensure!(run(server, "find $LXD_DIR/lego -type f")?.is_empty());
     rack.finish()
 }
 
