@@ -70,7 +70,9 @@ export function useProfiles(project: string): Result<Profile[]> {
 }
 
 export function useImages(project: string): Result<Image[]> {
-  return useList("/1.0/images", /^image-/, project);
+  // The launch dialog chooses its source from the first result, so that must not be outdated.
+  const address = withRights(url("/1.0/images", { recursion: 1, project }), CHANGE);
+  return useQuery(address, { on: /^image-/, fresh: true });
 }
 
 export function useNetworks(project: string): Result<Network[]> {

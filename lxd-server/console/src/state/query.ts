@@ -85,7 +85,8 @@ export class Query<T> extends Store<Result<T>> {
     while (this.isDue && this.isActive) {
       this.isDue = false;
       try {
-        this.set(await this.load());
+        const result = await this.load();
+        this.set(this.options.fresh && !this.isActive ? {} : result);
       } catch (error) {
         this.set(hasStatus(error, 403, 404) ? { error } : { ...this.value, error });
       }

@@ -21,6 +21,9 @@ export interface Quantity {
 export function plot(element: HTMLElement, usage: Usage, quantity: Quantity): () => void {
   const { fields, format, least, isBinary } = quantity;
   const latest = usage.samples.at(-1);
+  const end = latest?.time ?? 0;
+  const start = Math.min(usage.samples[0]?.time ?? 0, end - SPAN_MIN_SECONDS);
+
   const axis: uPlot.Axis = {
     stroke: color(element, "muted"),
     font: `11px ${getComputedStyle(element).fontFamily}`,
@@ -44,9 +47,10 @@ export function plot(element: HTMLElement, usage: Usage, quantity: Quantity): ()
     {
       width: element.clientWidth,
       height: HEIGHT,
-      series: [{ value: (_, time) => clock(time ?? latest?.time ?? 0) }, ...series],
+      cursor: { drag: { x: false } },
+      series: [{ value: (_, time) => clock(time ?? end) }, ...series],
       scales: {
-        x: { range: (_, min, max) => [Math.min(min, max - SPAN_MIN_SECONDS), max] },
+        x: { range: () => [start, end] },
         y: { range: (_, _min, max) => [0, Math.max(1.1 * max, least)] },
       },
       axes: [
