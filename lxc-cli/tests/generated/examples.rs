@@ -20,6 +20,7 @@ pub(crate) fn check(command: &clap::Command, name: &str) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let guide = fs::read_dir(root.join("man/guide")).expect("the manual exists");
     let mut pages: Vec<PathBuf> = guide.flatten().map(|entry| entry.path()).collect();
+    pages.retain(|page| page.extension().is_some_and(|end| end == "md"));
     pages.push(root.join("README.md"));
     let mut found = 0;
     for page in pages {
