@@ -34,10 +34,15 @@ pub fn authorize<'a>(who: &Caller, action: Action, entity: impl Into<Entity<'a>>
     if who.may(action, entity) { Ok(()) } else { Err(not_authorized()) }
 }
 
-/// Checks that a caller may take an instance or volume out of its project, which amounts to a copy and a deletion.
-pub fn authorize_departure(who: &Caller, object: &Object) -> Result<()> {
+/// Checks that a caller may move an instance or volume to a project. Leaving its own amounts to a copy and a deletion.
+pub fn authorize_move(who: &Caller, object: &Object, project: &str) -> Result<()> {
+    if object.project == project {
+        return authorize(who, Action::Edit, object);
+    }
+
     authorize(who, Action::ManageBackups, object)?;
-    authorize(who, Action::Delete, object)
+    authorize(who, Action::Delete, object)?;
+    authorize(who, Action::Create, &Object::all(object.kind, project))
 }
 
 /// Returns LXD's error for a request that its caller may not send.

@@ -65,7 +65,8 @@ impl Rights {
         &self.0
     }
 
-    pub(super) fn allow(&self, action: Action, object: &Object) -> bool {
+    /// Returns whether the permissions allow an action.
+    pub fn allow(&self, action: Action, object: &Object) -> bool {
         let is_common = matches!(object.kind, EntityType::Server | EntityType::StoragePool);
         (is_common && action == Action::View)
             || self.0.iter().any(|grant| grant.allows(action, object))

@@ -145,6 +145,58 @@ fn data_does_not_leave_a_project_without_the_right_to_back_it_up() -> Outcome {
 }
 
 #[test]
+fn the_editor_of_an_instance_reaches_no_other_objects_through_it() -> Outcome {
+    let [one, _two] = cluster()?;
+    for name in ["own", "data"] {
+        one.post(LOCAL, json!({"name": name}))?;
+    }
+    one.post("/1.0/profiles", json!({"name": "prod", "devices": disk("data")["devices"]}))?;
+    one.on("node1").init("web", disk("own"))?;
+    one.snapshot(WEB, "first")?;
+    let editor = one.identity(
+        "editor",
+        &[
+            VIEWER,
+            "instance /1.0/instances/web can_edit",
+            &format!("storage_volume {LOCAL}/own can_edit"),
+        ],
+    )?;
+
+    rejected(editor.patch(WEB, json!({"profiles": ["default", "prod"]})), "Adding the profile");
+    rejected(editor.patch(WEB, disk("data")), "Attaching the volume");
+    rejected(
+        editor
+            .post(&format!("{WEB}/rebuild"), json!({"source": {"type": "image", "alias": "tiny"}})),
+        DENIED,
+    );
+    rejected(editor.on("node2").relocate("web", json!({"instance_only": true})), DENIED);
+
+    editor.on("node2").relocate("web", json!({}))?;
+    wait_until_eq(|| one.on("node1").post(LOCAL, json!({"name": "own"})).is_ok(), true);
+    rejected(editor.on("node1").relocate("web", json!({})), DENIED);
+    Ok(())
+}
+
+#[test]
+fn the_right_to_create_images_does_not_publish_existing_ones() -> Outcome {
+    let [one, _two] = cluster()?;
+    let creator = one.identity("creator", &["project /1.0/projects/default can_create_images"])?;
+    let fingerprint = one.get("/1.0/images/aliases/tiny")?["target"].take();
+    let image = format!("/1.0/images/{}", fingerprint.as_str().unwrap());
+    let server = one.get("/1.0")?["environment"].take();
+
+    // With the secret, this server stands in for one that only claims to have the image.
+    let source = json!({
+        "type": "image", "protocol": "lxd", "fingerprint": fingerprint, "certificate": server["certificate"],
+        "server": format!("https://{}", server["addresses"][0].as_str().unwrap()),
+        "secret": one.post(&format!("{image}/secret"), json!({}))?["metadata"]["secret"],
+    });
+    rejected(creator.post("/1.0/images", json!({"public": true, "source": source})), DENIED);
+    assert_eq!(one.get(&image)?["public"], false);
+    Ok(())
+}
+
+#[test]
 fn the_right_to_create_does_not_overwrite() -> Outcome {
     let [one] = cluster()?;
     for name in ["web", "foreign"] {

@@ -172,16 +172,18 @@ pub(super) async fn add(server: &Server, name: &str, more: serde_json::Value) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_administrators_and_metrics_certificates_can_read_metrics() {
+async fn only_administrators_and_metrics_certificates_can_read_all_metrics() {
     let server = server().await;
     let client = add(&server, "client", json!({"type": "client"})).await;
     let restricted = json!({"type": "client", "restricted": true, "projects": ["default"]});
     let restricted = add(&server, "restricted", restricted).await;
     let reader = add(&server, "reader", json!({"type": "metrics"})).await;
     let untrusted = remote(None);
-    for (peer, status) in [(&client, 200), (&restricted, 403), (&reader, 200), (&untrusted, 403)] {
+    for (peer, status) in [(&client, 200), (&reader, 200), (&untrusted, 403)] {
         assert_eq!(server.get(peer, METRICS).await.status, status, "{peer:?}");
     }
+    assert_eq!(server.get(&restricted, "/1.0/metrics?project=other").await.status, 403);
+    assert!(!server.get(&restricted, METRICS).await.text.contains("lxd_database"));
     let types = server.get(&SOCKET, "/1.0/certificates?recursion=1").await.text;
     assert!(types.contains(r#""type":"metrics""#), "{types}");
     // Other endpoints treat a metrics certificate as untrusted.

@@ -4,8 +4,9 @@ use super::import::{Upload, import};
 use super::proxies::proxies;
 use super::remote::{Server, from_server};
 use super::{Alias, Files, find, home, new_files, profiles, task, url};
-use crate::access::Caller;
+use crate::access::{Action, Caller, EntityType, Object, authorize};
 use crate::app::model::errors::host_error;
+use crate::app::model::projects;
 use crate::context::Context;
 use crate::db::new_id;
 use crate::db::tables::images;
@@ -107,7 +108,15 @@ async fn by_name(
         secret: source.secret.clone(),
         project: source.project.clone(),
     };
+    let known = super::list(&ctx.db, project, false).await?;
     let fingerprint = from_server(ctx, project, &server, |done| report(progress, done)).await?;
+    // A server can name any fingerprint, and the request would then change that image, for example to be public.
+    if known.iter().any(|image| image.fingerprint == fingerprint) {
+        let image =
+            projects::at_home(&ctx.db, Object::new(EntityType::Image, project, &fingerprint));
+        authorize(who, Action::Edit, &image.await?)?;
+    }
+
     let aliases: Vec<Alias> = request.aliases.into_iter().map(alias).collect();
     let ImagePut { auto_update, properties, public, .. } = &request.image;
     let id = new_id();

@@ -302,6 +302,7 @@ pub(super) fn check_settings(
         .map_err(|error| Error::invalid(format_args!("Invalid config: {error}")))?;
     check_sums(tx, changed)?;
     let expand::Expanded { row, config, devices, .. } = changed;
+    grants::check_profiles(tx, who, row)?;
     grants::check(tx, who, &row.project, Some(row.id), devices)?;
     let pool = check_devices(tx, &row.project, row.id, devices)?;
     check_rules(&Policy::of(tx, who, &row.project)?, row.kind, &row.name, config, devices)?;

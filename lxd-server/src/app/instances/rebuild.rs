@@ -4,7 +4,7 @@
 
 use super::origin::{RequestedOrigin, unpack_image};
 use super::{available_pool, lock_named, task};
-use crate::access::Caller;
+use crate::access::{Action, Caller, EntityType, Object, authorize};
 use crate::app::data::claims::{self, User};
 use crate::app::data::failed_over;
 use crate::app::data::replacement::failed_exchange;
@@ -59,6 +59,13 @@ pub async fn rebuild(
     operations.spawn(task, move |progress| async move {
         let image =
             origin.fetch_image(&ctx, &found.row.project, Some(found.row.kind), &progress).await?;
+        if let Some(fingerprint) = &image {
+            authorize(
+                &who,
+                Action::ViewSecrets,
+                &Object::new(EntityType::Image, &found.row.project, fingerprint),
+            )?;
+        }
         replace(&ctx, &who, &found.row, image.as_deref()).await
     })
 }

@@ -56,7 +56,8 @@ pub(super) async fn replace(
     has_snapshots: bool,
     mut original: Supplier<Saved>,
 ) -> Result<()> {
-    authorize(who, Action::Edit, &Object::instance(&copy.project, &copy.name))?;
+    let object = Object::instance(&copy.project, &copy.name);
+    authorize(who, Action::Edit, &object)?;
 
     let id = copy.id;
     let objects = [data_lock(id.volume()), files_lock(id)];
@@ -75,6 +76,9 @@ pub(super) async fn replace(
         let mut outdated = compare(original.snapshots(), &present);
         let missing = original.snapshots().clone();
         outdated.retain(|_| has_snapshots);
+        if !outdated.is_empty() {
+            authorize(who, Action::ManageSnapshots, &object)?;
+        }
         let project = copy.project.as_str();
         let name = copy.name.as_str();
         ctx.db

@@ -4,8 +4,9 @@
 //! project.
 
 use super::projects::{self, DEFAULT};
-use crate::access::{Action, Caller, EntityType, Object};
+use crate::access::{Action, Caller, Entity, EntityType, Object};
 use crate::db::Tx;
+use crate::db::tables::instances::Instance;
 use crate::db::tables::scope::Scope;
 use crate::db::tables::{instances, profiles};
 use crate::error::{Error, Result};
@@ -43,8 +44,10 @@ pub fn check(
     if who.is_admin() {
         return Ok(());
     }
+    let row = instance.map(|id| instances::by_id(tx, id)).transpose()?.flatten();
+    let member = row.as_ref().map_or("", |row| &row.member);
     let mut wanted = grants(tx, project, devices)?;
-    wanted.retain(|grant| !grant.is_held_by(who));
+    wanted.retain(|grant| !grant.is_held_by(who, member));
     if wanted.is_empty() {
         return Ok(());
     }
@@ -52,11 +55,11 @@ pub fn check(
     let mut given = Vec::new();
     let home = projects::home(tx, project)?.id;
     for profile in profiles::list(tx, home)? {
-        given.extend(grants(tx, project, &profile.devices)?);
+        if may_use(who, project, row.as_ref(), &profile.name) {
+            given.extend(grants(tx, project, &profile.devices)?);
+        }
     }
-    if let Some(id) = instance
-        && let Some(row) = instances::by_id(tx, id)?
-    {
+    if let Some(row) = &row {
         given.extend(grants(tx, &row.project, &row.devices)?);
     }
 
@@ -72,6 +75,29 @@ pub fn check(
         ))),
         None => Ok(()),
     }
+}
+
+/// Checks that a client may read the profiles that it adds to an instance, whose stored row must be unchanged or missing.
+pub fn check_profiles(tx: &mut Tx<'_>, who: &Caller, changed: &Instance) -> Result<()> {
+    if who.may(Action::Operate, Entity::Project(&changed.project)) {
+        return Ok(());
+    }
+
+    let present = instances::by_id(tx, changed.id)?;
+    let is_foreign = |name: &&String| !may_use(who, &changed.project, present.as_ref(), name);
+    match changed.profiles.iter().find(is_foreign) {
+        Some(name) => Err(Error::forbidden(format_args!(
+            "Adding the profile \"{name}\" needs can_edit on it, or can_create_instances"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns whether an instance has a profile already, or the client may read its secrets.
+fn may_use(who: &Caller, project: &str, instance: Option<&Instance>, profile: &str) -> bool {
+    instance
+        .is_some_and(|row| row.project == project && row.profiles.iter().any(|own| own == profile))
+        || who.may(Action::ViewSecrets, &Object::new(EntityType::Profile, project, profile))
 }
 
 fn grants(tx: &mut Tx<'_>, project: &str, devices: &Devices) -> Result<Vec<Grant>> {
@@ -101,9 +127,11 @@ fn grants(tx: &mut Tx<'_>, project: &str, devices: &Devices) -> Result<Vec<Grant
 }
 
 impl Grant {
-    fn is_held_by(&self, who: &Caller) -> bool {
+    fn is_held_by(&self, who: &Caller, member: &str) -> bool {
         match self {
-            Self::Read(volume) | Self::Write(volume) => who.may(Action::Edit, volume),
+            Self::Read(volume) | Self::Write(volume) => {
+                who.may(Action::Edit, &volume.clone().at(member))
+            }
             Self::Acl { .. } | Self::OpenEgress { .. } => {
                 who.may(Action::Edit, &Object::all(EntityType::Instance, DEFAULT))
             }

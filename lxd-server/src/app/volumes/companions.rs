@@ -7,7 +7,7 @@ use super::copy::gone;
 use super::create::{Draft, check_size};
 use super::data::{ReleaseVolume, VolumeData, pool_for, resize};
 use super::{CUSTOM, Consumer, Subject, attached, users};
-use crate::access::{Caller, authorize_departure};
+use crate::access::{Caller, authorize_move};
 use crate::app::data::claims::{self, User};
 use crate::app::data::moves::cancelled;
 use crate::app::data::original::Original;
@@ -80,9 +80,9 @@ pub(in crate::app) fn find(
                 "Storage volume \"{name}\" cannot move with the instance, because it is shared; detach it first"
             )));
         }
-        authorize_departure(who, &super::object(&volume))?;
         let new = Subject { who, project: &to.project, pool, kind: CUSTOM, name };
         let project = Draft::place(tx, new, to.node)?;
+        authorize_move(who, &super::object(&volume), &project)?;
         if all.iter().all(|one| one.original != volume.id) {
             let copy = VolumeId::new(id.get() + number);
             all.push(Companion { original: volume.id, copy, project, name: volume.name });

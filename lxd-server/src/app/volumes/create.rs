@@ -118,6 +118,7 @@ impl Draft {
         let pool = pool(ctx, subject.pool).await?;
         let node = ctx.node.id();
         let project = ctx.db.read(|tx| Self::place(tx, subject, node)).await?;
+        authorize(subject.who, Action::Create, &Object::all(EntityType::StorageVolume, &project))?;
         config.retain(|_, value| !value.is_empty());
         let mut defaults = pool.config;
         defaults.retain(|key, _| !(is_block && key.starts_with("volume.security.")));
@@ -140,7 +141,6 @@ impl Draft {
     pub(super) fn place(tx: &mut Tx<'_>, new: Subject<'_>, node: MemberId) -> Result<String> {
         let _: VolumeName = new.name.parse().map_err(Error::invalid)?;
         let project = home(tx, new.who, new.project)?;
-        authorize(new.who, Action::Create, &Object::all(EntityType::StorageVolume, &project))?;
         Policy::of(tx, new.who, &project)?.check_member(tx, node)?;
         let taken = new.find_all(tx)?;
         if taken.iter().any(|volume| volume.is_available_on(node)) {

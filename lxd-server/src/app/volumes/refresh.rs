@@ -104,6 +104,8 @@ pub(super) async fn replace(
         if !has_snapshots {
             original.snapshots().clear();
             outdated = without_data(&pool, &volume, &present);
+        } else if !outdated.is_empty() {
+            authorize(who, Action::ManageSnapshots, &super::object(&copy))?;
         }
         let new = Replacement::new(&pool, &volume, quota(&copy), original.snapshots(), &outdated)?;
         new.receive(ctx, job, &pool, &original).await?;

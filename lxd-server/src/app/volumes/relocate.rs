@@ -8,7 +8,7 @@ use super::create::{Draft, announce};
 use super::data::VolumeData;
 use super::users::require_unused;
 use super::{RENAMED, Subject, given_or, reload, task};
-use crate::access::authorize_departure;
+use crate::access::{Action, authorize, authorize_move};
 use crate::app::data::moves::{Departure, Location, OldPlace, settle};
 use crate::app::model::links;
 use crate::app::model::locks::volume_lock;
@@ -46,9 +46,12 @@ pub async fn relocate(
     let new = Subject { pool: &pool, project: &project, name: &name, ..subject };
     let node = member.as_ref().map_or(ctx.node.id(), |member| member.id);
     let project = ctx.db.read(|tx| Draft::place(tx, new, node)).await?;
-    if project != row.project {
-        authorize_departure(subject.who, &super::object(&row))?;
+    let object = super::object(&row);
+    authorize_move(subject.who, &object, &project)?;
+    if request.volume_only {
+        authorize(subject.who, Action::ManageSnapshots, &object)?;
     }
+
     let is_renamed = member.is_none() && pool == row.pool && project == row.project;
     let Volume { description, config, is_block, is_iso, .. } = row.clone();
     let draft = Draft {

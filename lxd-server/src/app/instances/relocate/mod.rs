@@ -14,7 +14,7 @@ pub use send::MovingData;
 pub(in crate::app) use send::Relocation;
 
 use super::task;
-use crate::access::{Action, EntityType, Object, authorize, authorize_departure};
+use crate::access::{Object, authorize_move};
 use crate::app::data::transfer::no_live_migration;
 use crate::app::model::expand;
 use crate::app::model::names::instance_url;
@@ -110,10 +110,7 @@ pub async fn relocate(
     let new = Move::requested(ctx, &row, &request).await?;
     let devices = expand::with_pool(&devices, &devices, &new.pool).unwrap_or(devices);
     let project = new.overrides.project.clone().unwrap_or_else(|| row.project.clone());
-    if project != row.project {
-        authorize_departure(place.who, &Object::instance(&row.project, &row.name))?;
-        authorize(place.who, Action::Create, &Object::all(EntityType::Instance, &project))?;
-    }
+    authorize_move(place.who, &Object::instance(&row.project, &row.name), &project)?;
 
     let scope = ctx.db.read(|tx| Scope::of(tx, &project)).await?;
     let mut needs =

@@ -3,7 +3,7 @@
 use super::replica::Holder;
 use super::restart::{StartMoved, start_moved};
 use super::{Move, destination, precopy, receive};
-use crate::access::Caller;
+use crate::access::{Action, Caller, Object, authorize};
 use crate::app::data::claims;
 use crate::app::data::delete::delete_volumes;
 use crate::app::data::moves::{Departure, Handover, Location, OldPlace, settle};
@@ -149,10 +149,18 @@ impl Relocation<'_> {
         destination::check(tx, self.who, &present, &arrived)?;
 
         if !new.has_snapshots && !snapshots::ids(tx, self.instance.volume())?.is_empty() {
+            authorize(
+                self.who,
+                Action::ManageSnapshots,
+                &Object::instance(&present.row.project, &present.row.name),
+            )?;
             delete_protection::check(&present, "move it without its snapshots")?;
         }
 
         let substitutes = substitutes::find(tx, &present, Destination::of(&arrived))?;
+        for substitute in &substitutes {
+            authorize(self.who, Action::Edit, &crate::app::volumes::object(&substitute.volume))?;
+        }
         let moving = companions::find(tx, self.who, new.id, &present, &arrived)?;
         Ok(Volumes { moving, substitutes })
     }

@@ -4,7 +4,7 @@ use super::Restore;
 use super::instance::{Attachment, Described, Fate, own_devices};
 use super::probe::probe;
 use super::surroundings::{self, Created, DiscardRestored};
-use crate::access::{Action, Caller, Entity, authorize};
+use crate::access::{Action, Caller, Entity, EntityType, Object, Rights, authorize};
 use crate::app::instances::backups::offsite::{self, DeleteTested};
 use crate::app::instances::state;
 use crate::app::model::projects::Place;
@@ -18,8 +18,8 @@ use crate::app::offsite::manifest::INSTANCE;
 use crate::app::offsite::{check, create, report};
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::inventory::{self, Object};
 use crate::db::tables::instances::Instance;
+use crate::db::tables::{auth_groups, certificates, permissions};
 use crate::error::{Error, Result};
 use crate::jobs::Undo;
 use crate::operations::Progress;
@@ -90,18 +90,34 @@ pub(in crate::app::offsite) async fn run_test(
 /// Returns the newest backup of an instance that all clients of its project may read, because they can enter the test.
 fn newest(tx: &mut Tx<'_>, row: &Instance, all: &[Entry]) -> Result<Backup> {
     let lineage = Lineage::read(tx)?;
-    let sees =
-        |client: &Object, project: &str| client.names("projects").any(|name| name == project);
-    let mut clients = inventory::read_kinds(tx, &[inventory::Kind::Certificate])?;
-    clients.retain(|client| sees(client, &row.project));
+    let clients = clients_of(tx, &row.project)?;
 
     let readable = all.iter().filter(|Entry { backup, is_partial, .. }| {
         !is_partial
             && lineage.identity(backup) == row.id.volume()
-            && clients.iter().all(|client| sees(client, &backup.subject.project))
+            && (backup.subject.project == row.project
+                || clients
+                    .iter()
+                    .all(|rights| rights.allow(Action::Operate, &project(&backup.subject.project))))
     });
     let found = catalog::newest(readable).map(|entry| entry.backup.clone());
     found.ok_or_else(|| Error::not_found("This instance has no backup in the target"))
+}
+
+/// Returns the rights of the certificates and groups that have a permission on a project.
+fn clients_of(tx: &mut Tx<'_>, name: &str) -> Result<Vec<Rights>> {
+    let entries = certificates::list(tx)?;
+    let mut all = Vec::from_iter(entries.iter().map(|entry| Rights::of_operator(&entry.projects)));
+    for group in auth_groups::list(tx)? {
+        all.push(permissions::of_groups(tx, &[group.id].into())?.into_iter().collect());
+    }
+
+    all.retain(|rights| rights.grants().iter().any(|grant| grant.object == project(name)));
+    Ok(all)
+}
+
+fn project(name: &str) -> Object {
+    Object::global(EntityType::Project, name)
 }
 
 impl Restore<'_> {
