@@ -11,7 +11,7 @@ export default defineConfig({
     actionTimeout: 30_000,
     ignoreHTTPSErrors: true,
     screenshot: "only-on-failure",
-    reducedMotion: "reduce",
+    contextOptions: { reducedMotion: "reduce" },
     viewport: { width: 1280, height: 800 },
     launchOptions: {
       executablePath: process.env.CHROMIUM,
