@@ -30,7 +30,7 @@ impl File {
     }
 }
 
-/// Returns all text files, including untracked ones.
+/// Returns all text files, including untracked ones. Pictures have no text, and only count as the targets of links.
 pub(crate) fn all() -> Vec<File> {
     let mut files = Vec::new();
     walk(workspace(), "", &mut files);
@@ -47,6 +47,8 @@ fn walk(folder: &Path, prefix: &str, files: &mut Vec<File>) {
         }
         if entry.file_type().expect("types can be read").is_dir() {
             walk(&entry.path(), &format!("{path}/"), files);
+        } else if name.ends_with(".png") {
+            files.push(File { path, text: String::new() });
         } else if let Ok(text) = fs::read_to_string(entry.path()) {
             files.push(File { path, text });
         }
