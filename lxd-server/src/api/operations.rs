@@ -119,8 +119,10 @@ fn frames(socket: WebSocket, revoked: Shared<BoxFuture<'static, ()>>) -> Socket 
         Ok(Message::Text(text)) => Some(Frame::Text(text.to_string())),
         _ => None,
     });
-    // `with` would panic if the sink is used again after an error.
-    let outgoing = outgoing.sink_err_into::<Error>().with_flat_map(move |frame: Frame| {
+
+    // A sink can be used again after an error. `sink_err_into` would then panic, and so would a `with` whose function fails.
+    let outgoing = outgoing.with(|message: Message| ready(Ok::<_, Error>(message)));
+    let outgoing = outgoing.with_flat_map(move |frame: Frame| {
         stream::iter([match frame {
             _ if revoked.clone().now_or_never().is_some() => Err(not_authorized()),
             Frame::Data(bytes) => Ok(Message::Binary(bytes.into())),
