@@ -61,6 +61,8 @@ pub struct MemberCaller {
     pub notifies: bool,
     /// The client of the other member's unix socket, if the request was forwarded for one.
     pub sender: Option<Requestor>,
+    /// Whether the request was forwarded for a read-only session of that client.
+    pub is_read_only: bool,
 }
 
 /// A set of callers that receive the same response to a request for a list.
@@ -114,9 +116,16 @@ impl Caller {
         matches!(self, Self::Socket { .. } | Self::Client(ClientCaller { forwarded: false, .. }))
     }
 
+    /// Returns whether the sender has a session that was opened without a quorum.
+    pub fn is_read_only(&self) -> bool {
+        matches!(self, Self::Member(MemberCaller { is_read_only: true, .. }))
+            || self.principal().is_some_and(|own| own.is_read_only)
+    }
+
     /// Returns the callers with which the sender may share a response, if there are any.
     pub fn audience(&self) -> Option<Audience> {
         match self {
+            Self::Member(MemberCaller { is_read_only: true, .. }) => None,
             Self::Daemon
             | Self::Socket { .. }
             | Self::Member(MemberCaller { sender: Some(_), .. }) => Some(Audience::Administrators),
@@ -143,11 +152,23 @@ impl Caller {
         }
     }
 
-    /// Returns the same client with its present name and rights. Other callers stay as they are.
+    /// Returns the same client with its present name and rights. A read-only client stays so, and other callers are unchanged.
     #[must_use]
     pub fn with_principal(mut self, principal: Principal) -> Self {
         if let Self::Client(client) = &mut self {
-            client.principal = Arc::new(principal);
+            let is_read_only = principal.is_read_only || client.principal.is_read_only;
+            client.principal = Arc::new(Principal { is_read_only, ..principal });
+        }
+        self
+    }
+
+    /// Returns a read-only session of this caller. Callers that cannot open sessions are unchanged.
+    #[must_use]
+    pub fn read_only(mut self) -> Self {
+        match &mut self {
+            Self::Client(client) => Arc::make_mut(&mut client.principal).is_read_only = true,
+            Self::Member(member) => member.is_read_only = true,
+            _ => {}
         }
         self
     }

@@ -58,6 +58,7 @@ impl Caller {
         use Action::*;
 
         match self {
+            _ if self.is_read_only() && !action.is_reading() => false,
             Self::Socket { .. } => action.is_for_clients() || action == Control,
             Self::Member(MemberCaller { sender: None, .. }) => {
                 action.is_for_clients() || matches!(action, Join | Coordinate)

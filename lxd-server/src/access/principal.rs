@@ -59,7 +59,6 @@ impl Principal {
 
     pub(super) fn may(&self, action: Action, object: &Object) -> bool {
         match action {
-            _ if self.is_read_only && !action.is_reading() => false,
             Action::Discover | Action::Inspect | Action::View => {
                 self.rights.allow(Action::View, object) || self.is_own(object)
             }

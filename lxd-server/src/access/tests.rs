@@ -40,7 +40,14 @@ fn certificate(fingerprint: &str) -> Object {
 fn member() -> MemberCaller {
     let name = "n2".to_owned();
     let fingerprint = "m".to_owned();
-    MemberCaller { name, fingerprint, address: address(), notifies: false, sender: None }
+    MemberCaller {
+        name,
+        fingerprint,
+        address: address(),
+        notifies: false,
+        sender: None,
+        is_read_only: false,
+    }
 }
 
 /// Returns `+` or `-` for each of [`ACTIONS`].

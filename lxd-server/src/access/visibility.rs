@@ -75,12 +75,13 @@ impl Caller {
         }
     }
 
-    /// Returns whether the caller has started an operation.
+    /// Returns whether the caller has started an operation. A read-only session starts none, but has the name of its creator.
     pub fn has_started(&self, operation: &Operation) -> bool {
         let own = self.requestor();
-        operation.requestor.as_ref().is_some_and(|sender| {
-            sender.protocol == own.protocol && sender.username == own.username
-        })
+        !self.is_read_only()
+            && operation.requestor.as_ref().is_some_and(|sender| {
+                sender.protocol == own.protocol && sender.username == own.username
+            })
     }
 
     /// Returns an operation of a project or of the server as the caller may see it, if at all.

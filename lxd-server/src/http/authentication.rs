@@ -35,6 +35,8 @@ pub(crate) const FORWARDED_ADDRESS: &str = "x-lxd-forwarded-address";
 pub(crate) const FORWARDED_USERNAME: &str = "x-lxd-forwarded-username";
 /// The kind of the client's proof: `unix`, `tls` or [`TOKEN_PROTOCOL`].
 pub(crate) const FORWARDED_PROTOCOL: &str = "x-lxd-forwarded-protocol";
+/// Present if the request comes from a read-only session, which the other headers name by its creator.
+pub(crate) const FORWARDED_READ_ONLY: &str = "x-lxd-forwarded-read-only";
 /// The protocol of forwarded clients that have presented a token.
 const TOKEN_PROTOCOL: &str = "token";
 
@@ -129,7 +131,10 @@ async fn caller(
     };
     let cookie = bearer::cookie(headers, SESSION_COOKIE).filter(|_| state.accepts_cookies);
     match (connected, token, cookie) {
-        (Caller::Member(member), ..) => sender(state, member, age_max, headers).await,
+        (Caller::Member(member), ..) => {
+            let sender = sender(state, member, age_max, headers).await?;
+            Ok(if headers.contains_key(FORWARDED_READ_ONLY) { sender.read_only() } else { sender })
+        }
         (Caller::Untrusted { .. }, Some(token), _) => log_in(token).await,
         // The login page has to load in spite of an expired cookie.
         (untrusted @ Caller::Untrusted { .. }, None, Some(cookie)) => {
@@ -298,6 +303,7 @@ fn trusted(listed: Certificate, address: SocketAddr) -> Caller {
             address,
             notifies: false,
             sender: None,
+            is_read_only: false,
         }),
         Kind::Metrics => Caller::Metrics { fingerprint, address },
     }

@@ -14,7 +14,7 @@ use tokio::io::copy_bidirectional_with_sizes;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::authentication::{
-    FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_USERNAME, forwarded_as,
+    FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_READ_ONLY, FORWARDED_USERNAME, forwarded_as,
 };
 use super::bearer;
 use crate::access::{Caller, not_authorized};
@@ -46,9 +46,12 @@ pub(super) async fn forward(
     member: &OtherMember,
     mut request: Request,
 ) -> Result<Response> {
-    // The other member only knows the creator of a read-only session, who has more rights.
-    if !request.method().is_safe() && who.principal().is_some_and(|own| own.is_read_only) {
-        return Err(not_authorized());
+    if who.is_read_only() {
+        // A member of an earlier release ignores the header, and serves the creator of the session.
+        if !request.method().is_safe() {
+            return Err(not_authorized());
+        }
+        request.headers_mut().insert(FORWARDED_READ_ONLY, HeaderValue::from_static("true"));
     }
 
     let slot = member.remote.reserve()?;

@@ -15,7 +15,7 @@ use super::extract::{self, Path, Query};
 use super::forward::forward;
 use super::routing::Rule;
 use crate::access::{Action, Caller, Entity};
-use crate::app::model::member;
+use crate::app::model::{member, schema};
 use crate::app::volumes::Subject;
 use crate::app::{metrics, owned, volumes};
 use crate::context::Context;
@@ -157,7 +157,13 @@ impl Arrival {
             Owner::Operation | Owner::OperationSocket => {
                 // The handler rejects invalid ids.
                 let Ok(id) = self.name().await?.parse() else { return Ok(None) };
-                owned::operation_owner(ctx, id).await
+                let owner = owned::operation_owner(ctx, id).await?;
+
+                // A member of an earlier release would reveal the secrets of sockets.
+                if owner.is_some() && self.who.is_read_only() {
+                    schema::require_done(&ctx.db)?;
+                }
+                Ok(owner)
             }
             Owner::ChosenBy(choose) => choose(self).await,
         }

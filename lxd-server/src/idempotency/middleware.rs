@@ -143,7 +143,9 @@ fn unquote(text: &str) -> Option<String> {
 
 fn identify(caller: &Caller, key: &str, parts: &Parts, body: &Bytes) -> runs::Request {
     let sender = caller.requestor();
-    let caller = format!("{} {}", sender.protocol, sender.username);
+    // A read-only session must not receive the recorded responses of its creator.
+    let limit = if caller.is_read_only() { " read-only" } else { "" };
+    let caller = format!("{} {}{limit}", sender.protocol, sender.username);
     let method = parts.method.as_str();
     let uri = &parts.uri;
     let request = [key, method, uri.path(), uri.query().unwrap_or_default()].map(str::as_bytes);

@@ -54,7 +54,7 @@ impl Visitor {
 ///
 /// Without a quorum, and during an upgrade, a link for the caller is read-only and only works at this member.
 pub async fn create_link(ctx: &Context, who: &Caller, identity: &str) -> Result<LoginLink> {
-    if !who.is_direct_client() || who.principal().is_some_and(|own| own.is_read_only) {
+    if !who.is_direct_client() || who.is_read_only() {
         return Err(not_authorized());
     }
     let holder = holder(ctx, who, identity).await?;

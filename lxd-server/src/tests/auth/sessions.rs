@@ -1,9 +1,14 @@
 //! Bearer tokens, login links and sessions.
 
 use super::*;
+use crate::access::{Action, Caller, Object, Permit};
+use crate::app::auth::principals::{self, Freshness};
+use crate::operations::{Metadata, NewOperation, under};
 use base::limits::SESSIONS_MAX;
 use jsonwebtoken::dangerous::insecure_decode_claims;
-use shared_api::paths::{CURRENT_SESSION, OIDC_SESSIONS};
+use shared_api::cluster::MemberState;
+use shared_api::paths::{CURRENT_SESSION, OIDC_SESSIONS, operation};
+use std::future::pending;
 
 #[test]
 fn a_bearer_token_works_at_every_member_until_it_is_replaced_or_revoked() -> Outcome {
@@ -111,5 +116,82 @@ fn sessions_without_a_quorum_only_read_and_end_with_their_creator() -> Outcome {
     two.delete(&identity("bearer", "ci"))?;
     root.delete(CURRENT_SESSION)?;
     assert_eq!([&session, &root].map(whoami), ["401", "401"]);
+    Ok(())
+}
+
+/// Returns read-only sessions of a client and of root, which `two` has opened while `one` was off.
+fn read_only_sessions(one: &mut Member, two: &Member, creator: &Client) -> Outcome<[Client; 2]> {
+    one.power_off();
+    wait_until_eq(|| two.ctx().db.status().quorum, false);
+    let tokens = [log_in(creator, json!({}))?, log_in(two, json!({}))?];
+
+    one.start();
+    wait_until_eq(|| two.get("/1.0/profiles").is_ok() && two.on("node1").get("/1.0").is_ok(), true);
+    Ok(tokens.map(|token| two.bearer(&token)))
+}
+
+/// Starts an operation with a socket for a client, as `exec` does, and returns its URL.
+fn open_terminal(member: &Member, who: Caller) -> String {
+    let permit = Permit { who, action: Action::Exec, object: Object::instance("default", "web") };
+    let metadata = |secrets: Vec<String>| Metadata::from_iter([("fds".into(), json!(secrets))]);
+    let task = NewOperation { project: Some("default".to_owned()), ..NewOperation::default() };
+
+    let operations = &member.ctx().operations;
+    let spawn = async { operations.spawn_with_sockets(task, 1, metadata, |_, _| pending()) };
+    operation(member.block_on(under(permit, spawn)).unwrap().id.to_string())
+}
+
+/// Returns the holder of a token, as a member identifies it.
+fn caller(member: &Member, token: &str) -> Caller {
+    member.block_on(async {
+        let ctx = member.ctx();
+        let proof = principals::proof_of(ctx, token, Freshness::Local).await.unwrap().unwrap();
+        let holder = principals::look_up(ctx, &proof, Freshness::Local).await.unwrap().unwrap();
+        Caller::client(proof, holder, ([127, 0, 0, 1], 4321).into())
+    })
+}
+
+#[test]
+fn read_only_sessions_get_no_secrets_of_their_creator_from_any_member() -> Outcome {
+    let [mut one, two] = cluster()?;
+    let secret = token(&two, "ci", &[ADMIN])?;
+    let ci = two.bearer(&secret);
+    let [of_ci, of_root] = read_only_sessions(&mut one, &two, &ci)?;
+
+    for member in [&two, &one] {
+        for (creator, who, session) in
+            [(&ci, caller(&two, &secret), &of_ci), (&*two, Caller::Socket { uid: 0 }, &of_root)]
+        {
+            let url = open_terminal(member, who);
+            assert!(creator.get(&url)?["metadata"]["fds"].is_array());
+            for url in [format!("{url}/wait?timeout=0"), url] {
+                assert_eq!(session.get(&url)?["metadata"], json!({}), "{url}");
+            }
+            assert!(!session.get("/1.0/operations?recursion=1")?.to_string().contains("fds"));
+        }
+    }
+
+    // Only administrators see the tasks of a member.
+    let tasks = |client: &Client| {
+        let state = client.get("/1.0/cluster/members/node1/state").unwrap();
+        serde_json::from_value::<MemberState>(state).unwrap().health.tasks.len()
+    };
+    assert_eq!([&ci, &of_ci, &of_root].map(|client| tasks(client) > 0), [true, false, false]);
+    Ok(())
+}
+
+#[test]
+fn read_only_sessions_cannot_repeat_the_requests_of_their_creator() -> Outcome {
+    let [mut one, two] = cluster()?;
+    let ci = two.bearer(&token(&two, "ci", &[ADMIN])?);
+    let [session, _] = read_only_sessions(&mut one, &two, &ci)?;
+    let other = two.bearer(&log_in(&ci, json!({}))?);
+    let url = text(&two.get(OIDC_SESSIONS)?[0]);
+
+    let delete = |client: &Client| client.with_header("idempotency-key", "first").delete(&url);
+    delete(&ci)?;
+    assert_eq!(whoami(&other), "401");
+    delete(&ci)?;
+    rejected(delete(&session), "Session not found");
     Ok(())
 }
