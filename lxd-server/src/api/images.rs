@@ -17,7 +17,7 @@ use std::path::Path as FilePath;
 use tokio::io::AsyncWriteExt;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::access::{Action, Caller, Entity, EntityType, Object, authorize};
+use crate::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
 use crate::app::images::{self, Alias, Files, Upload};
 use crate::app::instances;
 use crate::app::model::projects::{self, Place};
@@ -29,6 +29,7 @@ use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
+use crate::http::revocation;
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use crate::peers::streams::CHUNK_BYTES;
 
@@ -288,7 +289,14 @@ async fn export(
     query: Query,
 ) -> Result<Response> {
     let image = find(&ctx, &who, Action::ViewSecrets, &fingerprint, &query).await?;
-    send(&ctx, &image).await
+    let response = send(&ctx, &image).await?;
+    if image.public || has_secret(&ctx, &fingerprint, &query) {
+        return Ok(response);
+    }
+
+    let object = Object::new(EntityType::Image, query.project(), &fingerprint);
+    let permit = Permit::new(&who, Action::ViewSecrets, &object);
+    Ok(response.map(|body| revocation::limit(&ctx, &permit, body)))
 }
 
 /// Returns a response with the files of an image.

@@ -9,6 +9,7 @@ mod snapshots;
 
 pub(super) use backups::{send_backup, send_export, send_file, upload};
 
+use axum::Extension;
 use axum::extract::{FromRequest, Request, State};
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
@@ -20,7 +21,7 @@ use shared_api::instances::{
 };
 use shared_api::{migration, paths};
 
-use crate::access::{Action, Caller, Object, authorize};
+use crate::access::{Action, Caller, Object, Permit, authorize};
 use crate::app::data::transfer::{self, DataRequest};
 use crate::app::instances::{self, HostState, IfRunning, Move, Patch};
 use crate::app::model::names;
@@ -29,6 +30,7 @@ use crate::app::owned;
 use crate::app::protection::StrandedInstance;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
@@ -227,6 +229,7 @@ async fn stranded(
 
 /// Renames an instance, or moves it to another member, pool or project.
 async fn rename(
+    Extension(permit): Extension<Permit>,
     who: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
@@ -238,14 +241,13 @@ async fn rename(
         return instance.relocate(&ctx, place, query.target(), request).await.map(Accepted);
     }
 
-    let object = Object::instance(query.project(), &name);
     let is_pushed = request.migration && request.target.is_some();
     if is_pushed || request.is_for_other_server() && query.target().is_none() {
-        authorize(&who, Action::ManageBackups, &object)?;
-        return instances::send_instance(&ctx, place, &name, request).await.map(Accepted);
+        let start = instances::send_instance(&ctx, place, &name, request);
+        return copy_out(permit, Box::pin(start)).await.map(Accepted);
     }
 
-    authorize(&who, Action::Edit, &object)?;
+    authorize(&who, Action::Edit, &Object::instance(query.project(), &name))?;
     let accepted = match request.migration {
         true => instances::relocate(&ctx, place, &name, query.target(), request).await,
         false => instances::rename(&ctx, place, &name, &request.name).await,

@@ -20,6 +20,7 @@ use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
+use crate::http::revocation;
 use crate::http::routing::{Router, Scope, delete, get, post, put};
 
 /// Returns the routes of this module.
@@ -246,7 +247,8 @@ async fn download(
     Body(mut request): Body<FilesPost>,
 ) -> Result<Response> {
     complete(&mut request.source.subject, &query);
-    let Downloaded { file, source, data } = offsite::download(&ctx, &who, &name, &request).await?;
+    let Downloaded { file, source, permit, data } =
+        offsite::download(&ctx, &who, &name, &request).await?;
     let kind = if file.kind == FileKind::Directory { "directory" } else { "file" };
     let headers = [
         ("content-type", "application/octet-stream".to_owned()),
@@ -257,7 +259,7 @@ async fn download(
         ("x-lxd-gid", file.gid.to_string()),
         ("x-lxd-prefix", paths::escape(file.path.trim_start_matches('/'))),
     ];
-    Ok((headers, Data::from_stream(data)).into_response())
+    Ok((headers, revocation::limit(&ctx, &permit, Data::from_stream(data))).into_response())
 }
 
 fn url(name: &str) -> String {

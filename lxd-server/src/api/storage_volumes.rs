@@ -15,6 +15,7 @@ use crate::access::{Action, Caller, Permit, authorize};
 use crate::app::volumes::{self, Patch, Subject, VolumeCopy};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
@@ -186,14 +187,13 @@ async fn rename(
     query: Query,
     Body(request): Body<VolumePost>,
 ) -> Result<Response> {
-    let action = if request.migration { Action::ManageBackups } else { Action::Edit };
-    authorize(&permit.who, action, &permit.object)?;
-
     if request.migration {
-        return Ok(
-            Accepted(volumes::offer(&ctx, target.subject(), None, request).await?).into_response()
-        );
+        let start = volumes::offer(&ctx, target.subject(), None, request);
+        return Ok(Accepted(copy_out(permit, Box::pin(start)).await?).into_response());
     }
+
+    authorize(&permit.who, Action::Edit, &permit.object)?;
+
     // Without the present member in the request, the query names that.
     let member = query.target().filter(|_| !request.source.location.is_empty());
     if member.is_some() || !request.pool.is_empty() || !request.project.is_empty() {

@@ -8,6 +8,7 @@ use axum::http::Method;
 use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::Response;
+use futures::future::BoxFuture;
 
 use super::extract::{Path, Query};
 use super::revocation;
@@ -73,6 +74,14 @@ pub(crate) async fn require(
     let request = request.map(|body| revocation::limit(&ctx, &permit, body));
     let response = operations::under(permit.clone(), next.run(request)).await;
     Ok(response.map(|body| revocation::limit_stream(&ctx, &permit, body)))
+}
+
+/// Starts a copy to another server. The copy depends on the right to back up its object, whichever action has admitted
+/// the request.
+pub(crate) async fn copy_out<T>(permit: Permit, start: BoxFuture<'_, Result<T>>) -> Result<T> {
+    let permit = Permit { action: Action::ManageBackups, ..permit };
+    authorize(&permit.who, permit.action, &permit.object)?;
+    operations::under(permit, start).await
 }
 
 /// Returns LXD's error for a method without a handler. The error depends on whether LXD knows the method at all.

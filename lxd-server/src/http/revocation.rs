@@ -64,7 +64,9 @@ pub(super) fn limit_stream(ctx: &Context, permit: &Permit, body: Body) -> Body {
 }
 
 /// Returns a body that fails when the permit is revoked, so that its receiver does not take it for complete.
-pub(super) fn limit(ctx: &Context, permit: &Permit, body: Body) -> Body {
+///
+/// Bodies already depend on the permit of their route. A handler adds that of any further right which its data needs.
+pub(crate) fn limit(ctx: &Context, permit: &Permit, body: Body) -> Body {
     let is_small = body.size_hint().upper().is_some_and(|bytes| bytes <= SMALL_BYTES);
     if is_small || permit.who.proof().is_none() {
         return body;

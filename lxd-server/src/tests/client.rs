@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::http::request::Builder;
-use axum::http::{Request, header};
+use axum::http::{Request, Response, header};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http_body_util::BodyExt;
@@ -130,8 +130,13 @@ impl Client {
 
     /// Returns the headers of the response to a GET request.
     pub(super) fn headers(&self, url: &str) -> header::HeaderMap {
+        self.open(url).headers().clone()
+    }
+
+    /// Returns the response to a GET request, whose body is not read yet.
+    pub(super) fn open(&self, url: &str) -> Response<Body> {
         let request = self.request("GET", url).extension(self.peer.clone()).body(Body::empty());
-        self.block_on(self.router.clone().oneshot(request.unwrap())).unwrap().headers().clone()
+        self.block_on(self.router.clone().oneshot(request.unwrap())).unwrap()
     }
 
     pub(super) fn get(&self, url: &str) -> Outcome<Value> {

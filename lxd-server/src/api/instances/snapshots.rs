@@ -14,6 +14,7 @@ use crate::app::instances;
 use crate::app::model::projects::Place;
 use crate::context::Context;
 use crate::error::Result;
+use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
@@ -100,15 +101,13 @@ async fn rename(
     query: Query,
     Body(request): Body<InstanceSnapshotPost>,
 ) -> Result<Accepted> {
-    let action = if request.migration { Action::ManageBackups } else { Action::ManageSnapshots };
-    authorize(&permit.who, action, &permit.object)?;
-
     if request.migration {
         let place = Place { project: query.project(), who: &who };
-        return instances::send_snapshot(&ctx, place, &name, &snapshot, request.target)
-            .await
-            .map(Accepted);
+        let start = instances::send_snapshot(&ctx, place, &name, &snapshot, request.target);
+        return copy_out(permit, Box::pin(start)).await.map(Accepted);
     }
+
+    authorize(&permit.who, Action::ManageSnapshots, &permit.object)?;
     let project = query.project();
     instances::rename_snapshot(&ctx, &who, project, &name, &snapshot, &request.name)
         .await

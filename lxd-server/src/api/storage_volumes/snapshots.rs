@@ -13,6 +13,7 @@ use crate::access::{Action, Permit, authorize};
 use crate::app::volumes;
 use crate::context::Context;
 use crate::error::Result;
+use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Query};
 use crate::http::owner::Owner;
@@ -97,13 +98,13 @@ async fn rename(
     State(ctx): State<Context>,
     Body(request): Body<VolumePost>,
 ) -> Result<Accepted> {
-    let action = if request.migration { Action::ManageBackups } else { Action::ManageSnapshots };
-    authorize(&permit.who, action, &permit.object)?;
-
     if request.migration {
         let snapshot = Some(target.part.clone());
-        return volumes::offer(&ctx, target.subject(), snapshot, request).await.map(Accepted);
+        let start = volumes::offer(&ctx, target.subject(), snapshot, request);
+        return copy_out(permit, Box::pin(start)).await.map(Accepted);
     }
+
+    authorize(&permit.who, Action::ManageSnapshots, &permit.object)?;
     volumes::rename_snapshot(&ctx, target.subject(), target.part.as_str(), request.name.as_str())
         .await
         .map(Accepted)

@@ -1,10 +1,10 @@
 //! Single files and directories of backups.
 
 use super::access::Access;
-use super::catalog::Entry;
+use super::catalog::{self, Entry};
 use super::manifest::{DATABASE, INSTANCE, volume_tree};
 use super::{check, choice};
-use crate::access::Caller;
+use crate::access::{Action, Caller, Permit};
 use crate::context::Context;
 use crate::error::{Error, ErrorContext, Kind as ErrorKind, Result};
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
@@ -19,6 +19,8 @@ pub struct Downloaded {
     /// Its path is that in the snapshot, as in the entries of the tarball.
     pub file: File,
     pub source: Backup,
+    /// The right to read the backup, whose project can differ from that of the request.
+    pub permit: Permit,
     pub data: BoxStream<'static, io::Result<Bytes>>,
 }
 
@@ -83,7 +85,9 @@ pub async fn download(
             )));
         }
     }
-    Ok(Downloaded { file, source: backup.clone(), data })
+
+    let permit = Permit::new(who, Action::Operate, catalog::entity(backup));
+    Ok(Downloaded { file, source: backup.clone(), permit, data })
 }
 
 impl Located {

@@ -3,6 +3,7 @@
 mod certificates;
 mod groups;
 mod oidc;
+mod revocation;
 mod sessions;
 
 use super::*;

@@ -45,6 +45,34 @@ fn restricted_clients_only_see_and_restore_their_projects() -> Result<()> {
     scene.finish()
 }
 
+#[test]
+fn a_download_ends_with_the_right_to_the_project_of_its_backup() -> Result<()> {
+    let scene = Scene::form("revoked", 1, Driver::Dir)?;
+    scene.run(
+        0,
+        "lxc project create p -c features.images=false -c features.profiles=false
+        lxc init busybox own --project p
+        truncate -s 256M /run/lxd/storage-pools/local/containers/p_own/rootfs/large
+        lxc backup create offsite own --project p
+        lxc auth group create team; lxc auth identity create bearer/ci --group team
+        for name in default p; do lxc auth group permission add team project $name operator; done",
+    )?;
+
+    // The request names the project `default`. At this rate, the whole file would take minutes.
+    let source = json!({"type": "instance", "project": "p", "name": "own"});
+    let body = json!({"source": source, "path": "/large"});
+    let download = format!(
+        "token=$(lxc auth identity token issue bearer/ci)
+        curl -fks --limit-rate 2M -o large -H \"Authorization: Bearer $token\" -d '{body}' \\
+            https://10.0.0.1:8443{TARGET}/download &
+        until [ -s large ]; do kill -0 $!; sleep 0.1; done
+        lxc auth group permission remove team project p operator
+        wait $! || echo interrupted"
+    );
+    ensure!(scene.run(0, &download)?.contains("interrupted"));
+    scene.finish()
+}
+
 /// Checks that requests for other projects, the database and the whole repository fail.
 fn reject_foreign(scene: &Scene) -> Result<()> {
     let host = scene.host(0);
