@@ -170,6 +170,8 @@ fn changes_only_reach_those_who_see_their_object() {
         ("/1.0/instances/other", "-+*+"),
         ("/1.0/cluster/members/n1", "--*+"),
         ("/1.0/auth/groups/ops", "---+"),
+        ("/1.0/backup-targets/far/backups/1?project=default", "-+*+"),
+        ("/1.0/backup-targets/far/backups/1", "--*+"),
     ] {
         let change = json!({"action": "changed", "source": source, "context": {"command": "sh"}});
         let sign = |who| match received(who, "lifecycle", &change) {

@@ -5,6 +5,7 @@ use shared_api::config::Map;
 use shared_api::events::{Event, Kind, Lifecycle};
 use shared_api::instances::{InstanceFull, InstanceSnapshot};
 use shared_api::operations::{Class, Operation};
+use shared_api::paths::{BACKUP_TARGETS, unescape};
 use shared_api::projects::DEFAULT;
 
 use super::{Action, Caller, Entity, EntityType, Object};
@@ -111,16 +112,9 @@ impl Caller {
         self.may(Action::ViewOperations, container).then_some(operation)
     }
 
-    /// Returns whether the caller may learn about the changes of an object.
-    pub fn sees_changes_of(&self, object: &Object) -> bool {
-        let container = match object.kind {
-            EntityType::Server | EntityType::StoragePool => {
-                return self.may(Action::ViewEvents, Entity::Server);
-            }
-            kind if kind.is_in_project() => Entity::Project(&object.project),
-            _ => Entity::Server,
-        };
-        self.may(Action::ViewEvents, container) || self.may(Action::View, object)
+    /// Returns whether the caller may learn about the changes with this source.
+    pub fn sees_changes_at(&self, source: &str) -> bool {
+        self.sees_changes_of(&Object::containing(source)) || self.sees_backup(source)
     }
 
     /// Returns an event as the caller may see it, if at all.
@@ -161,6 +155,28 @@ impl Caller {
         }
         let is_followed =
             project != DEFAULT && self.may(Action::ViewEvents, Entity::Project(project));
-        (is_followed || self.sees_changes_of(&object)).then_some(change)
+        let is_visible = self.sees_changes_of(&object) || self.sees_backup(&change.source);
+        (is_followed || is_visible).then_some(change)
+    }
+
+    fn sees_changes_of(&self, object: &Object) -> bool {
+        let container = match object.kind {
+            EntityType::Server | EntityType::StoragePool => {
+                return self.may(Action::ViewEvents, Entity::Server);
+            }
+            kind if kind.is_in_project() => Entity::Project(&object.project),
+            _ => Entity::Server,
+        };
+        self.may(Action::ViewEvents, container) || self.may(Action::View, object)
+    }
+
+    /// Returns whether a source is an off-site backup of a project whose events or backups the caller may see.
+    fn sees_backup(&self, source: &str) -> bool {
+        let named =
+            source.strip_prefix(BACKUP_TARGETS).and_then(|rest| rest.split_once("?project="));
+        let Some((_, project)) = named else { return false };
+
+        let project = unescape(project);
+        self.may(Action::ViewEvents, Entity::Project(&project)) || self.sees(&project)
     }
 }

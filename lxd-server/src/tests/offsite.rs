@@ -13,6 +13,7 @@ use crate::db::tables::{backup_heirs, backup_records, instances, profiles, volum
 use crate::jobs::{Jobs, Undo};
 use base::id::SnapshotId;
 use host::storage::volumes::temporary;
+use std::collections::BTreeSet;
 use std::fs;
 use uuid::Uuid;
 
@@ -93,6 +94,34 @@ fn a_failed_scheduled_backup_causes_a_lifecycle_event() -> Outcome {
     let mut published = std::iter::from_fn(|| one.block_on(events.next()));
     let failed = published.find(|event| event.metadata["action"] == "offsite-backup-failed");
     assert_eq!(failed.unwrap().metadata["context"], json!({"type": "instance", "name": "web"}));
+    Ok(())
+}
+
+#[test]
+fn the_history_shows_backups_to_the_users_of_their_project() -> Outcome {
+    let [one] = cluster()?;
+    add_target(&one);
+    let keys = json!({"config": {"backups.target": "far", "backups.schedule": "@yearly"}});
+    one.create_project("shop", json!({}))?.init("web", keys.clone())?;
+    one.init("web", keys)?;
+    one.put("/1.0/backup-targets/far", one.get("/1.0/backup-targets/far")?)?;
+
+    let sources = |client: &Client| {
+        let url = "/1.0/cluster/history?search=backup";
+        let changes = client.get(url).unwrap()["changes"].as_array().unwrap().clone();
+        let of_backups = changes.iter().filter(|one| one["action"] == "offsite-backup-failed");
+        BTreeSet::from_iter(of_backups.map(|one| one["source"].as_str().unwrap().to_owned()))
+    };
+    one.block_on(one.ctx().tasks.run_once("backups")).unwrap();
+
+    for project in ["default", "shop"] {
+        let viewer =
+            one.identity(project, &[&format!("project /1.0/projects/{project} viewer")])?;
+        let own = format!("/1.0/backup-targets/far?project={project}");
+        wait_until_eq(|| sources(&viewer), BTreeSet::from([own]));
+        assert_eq!(viewer.get("/1.0/cluster/history?search=target-updated")?["changes"], json!([]));
+    }
+    assert_eq!(sources(&one.identity("guest", &["instance /1.0/instances/web user"])?).len(), 0);
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! The history of the cluster. Each member records its own changes, and a request merges them.
 
-use crate::access::{Caller, Object};
+use crate::access::Caller;
 use crate::context::Context;
 use crate::db::tables::members::{self, State};
 use crate::error::{ErrorContext, Result};
@@ -44,7 +44,7 @@ pub async fn of_cluster(ctx: &Context, who: &Caller, wanted: Selection<'_>) -> R
         missing.retain(|other| other.id != member.id);
     }
     let missing = missing.into_iter().map(|member| member.name).collect();
-    changes.retain(|change| who.sees_changes_of(&Object::containing(&change.source)));
+    changes.retain(|change| who.sees_changes_at(&change.source));
     Ok(History { changes: select(changes, wanted), missing })
 }
 

@@ -47,6 +47,7 @@ use crate::error::Result;
 use crate::operations::{Metadata, NewOperation, Progress};
 use crate::peers::lookup::{self, OtherMember};
 use shared_api::offsite::{Kind, Subject};
+use shared_api::paths;
 
 /// The key of an operation's metadata with its present step.
 const PROGRESS: &str = "backup_progress";
@@ -99,6 +100,10 @@ fn announce(ctx: &Context, who: &Caller, event: &str, source: String, subject: &
 
     match subject.kind {
         Kind::Database => ctx.events.lifecycle(event, source, who, context),
-        _ => ctx.events.lifecycle_in(&subject.project, event, source, who, context),
+        _ => {
+            // The history only records the source, so that names the project.
+            let source = paths::with_query(&source, &[("project", &subject.project)]);
+            ctx.events.lifecycle_in(&subject.project, event, source, who, context);
+        }
     }
 }
