@@ -5,7 +5,7 @@ use crate::app::model::expand::{self, Expanded};
 use crate::app::networks::probe;
 use crate::app::{cluster, projects, protection, warnings};
 use crate::context::{Context, FeatureState};
-use crate::db::tables::instances;
+use crate::db::tables::{instances, members};
 use crate::db::{Tx, staleness};
 use crate::error::{Error, Kind, Result};
 use crate::peers::lookup;
@@ -16,6 +16,7 @@ use shared_api::cluster::MemberState;
 use shared_api::doctor::{self, Facts, Instance, Observed, Unobserved};
 use shared_api::finding::{Finding, TunnelReport};
 use shared_api::paths;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -27,7 +28,7 @@ const HIDDEN: &str = "(only administrators see the error)";
 
 /// Returns the problems of all members and projects, the most important ones first. Needs no quorum.
 pub async fn findings(ctx: &Context, who: &Caller) -> Result<Vec<Finding>> {
-    let (facts, stale) = staleness::allow(Duration::MAX, Box::pin(collect(ctx, who))).await;
+    let (facts, stale) = staleness::allow(Duration::MAX, Box::pin(current(ctx, who))).await;
     if let Some(stale) = stale {
         // A request with `max-stale` gets the usual headers. For others, the findings name the missing quorum.
         let _ = staleness::use_stale_data(stale.age, Error::unavailable(stale.reason));
@@ -47,8 +48,28 @@ impl FeatureState for State {}
 struct MeasuredTunnels {
     report: TunnelReport,
     taken: Instant,
+    names: Names,
     /// The other members that were connected.
-    members: Vec<MemberId>,
+    connected: Vec<MemberId>,
+}
+
+/// The names of all members by their node ids.
+type Names = BTreeMap<MemberId, String>;
+
+/// Collects the facts again if a member was added, renamed or removed meanwhile, because they would be inconsistent.
+async fn current(ctx: &Context, who: &Caller) -> Result<Facts> {
+    loop {
+        let before = names(ctx).await?;
+        let facts = Box::pin(collect(ctx, who)).await;
+        if names(ctx).await? == before {
+            return facts;
+        }
+    }
+}
+
+async fn names(ctx: &Context) -> Result<Names> {
+    let all = ctx.db.read_local(members::list).await?;
+    Ok(all.into_iter().map(|member| (member.id, member.name)).collect())
 }
 
 async fn collect(ctx: &Context, who: &Caller) -> Result<Facts> {
@@ -74,12 +95,14 @@ async fn collect(ctx: &Context, who: &Caller) -> Result<Facts> {
     })
 }
 
-/// Returns a recent measurement of the tunnels between the members that are connected now.
+/// Returns a recent measurement of the tunnels from a time with the present members and connections.
 async fn tunnels(ctx: &Context) -> Result<TunnelReport> {
     let mut latest = ctx.state::<State>().0.lock().await;
-    let members = Vec::from_iter(lookup::answering(ctx).await?.iter().map(|member| member.id));
+    let names = names(ctx).await?;
+    let connected = Vec::from_iter(lookup::answering(ctx).await?.iter().map(|member| member.id));
     if let Some(latest) = &*latest
-        && latest.members == members
+        && latest.names == names
+        && latest.connected == connected
         && latest.taken.elapsed() < TUNNELS_AGE_MAX
     {
         return Ok(latest.report.clone());
@@ -87,7 +110,8 @@ async fn tunnels(ctx: &Context) -> Result<TunnelReport> {
 
     let report =
         probe::report(ctx).await.unwrap_or_else(|error| TunnelReport::failed(&error.message));
-    *latest = Some(MeasuredTunnels { report: report.clone(), taken: Instant::now(), members });
+    *latest =
+        Some(MeasuredTunnels { report: report.clone(), taken: Instant::now(), names, connected });
     Ok(report)
 }
 
