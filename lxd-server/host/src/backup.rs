@@ -18,7 +18,7 @@ use tokio_util::bytes::Bytes;
 
 pub use super::tar::Source;
 
-use super::image::Error;
+use super::image::{Error, check_data_in_root};
 use super::storage::volumes::block;
 use super::tar::{self, Archive, Reader, Room};
 use base::limits;
@@ -237,6 +237,7 @@ fn find_directory(root: &Path, name: &str) -> Result<PathBuf, Error> {
 }
 
 fn keep_container_files(folder: &Path, volume: &Path) -> Result<(), Error> {
+    check_data_in_root(folder)?;
     move_up(folder, volume, |name| matches!(name, "metadata.yaml" | "rootfs" | "templates"))
 }
 

@@ -9,6 +9,7 @@ mod clones;
 mod configuration;
 mod delete_protection;
 mod doctor;
+mod empty_instances;
 mod entitlements;
 mod evacuation;
 mod failed_moves;

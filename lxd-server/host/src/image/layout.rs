@@ -43,9 +43,23 @@ pub fn check_types(volume: &Path) -> Result<(), Error> {
     Ok(())
 }
 
+/// Returns whether a volume has the root file system of a container. Containers without an image have none.
+pub fn has_root(volume: &Path) -> bool {
+    require(volume, ROOTFS).is_ok()
+}
+
+/// Rejects the directory of a container that has no root file system, but a disk or a tree of files in another place.
+pub(crate) fn check_data_in_root(volume: &Path) -> Result<(), Error> {
+    let is_data = |name: &OsString| match &*name.to_string_lossy() {
+        TEMPLATES | "lost+found" => false,
+        text => text == block::FILE || is_directory(&volume.join(name)),
+    };
+    if names(volume)?.iter().any(is_data) { require(volume, ROOTFS) } else { Ok(()) }
+}
+
 /// Returns whether a volume is that of a virtual machine.
 pub(super) fn has_disk(volume: &Path) -> bool {
-    is_file(&volume.join(block::FILE)) && require(volume, ROOTFS).is_err()
+    is_file(&volume.join(block::FILE)) && !has_root(volume)
 }
 
 /// Like [`check`], but only accepts a container.

@@ -10,7 +10,8 @@ pub mod simplestreams;
 mod unpack;
 
 pub use super::tar::Room;
-pub use layout::{check, check_types};
+pub(crate) use layout::check_data_in_root;
+pub use layout::{check, check_types, has_root};
 pub use pack::{metadata, pack};
 pub(super) use unpack::{Unpacker, compressor_of};
 pub use unpack::{extension, kind, unpack};

@@ -86,6 +86,11 @@ async fn find(ctx: &Context, project: &str, name: &str) -> Result<(Access, PathB
             return Err(Error::invalid("Instance is not running"));
         }
         super::require_root_disk(ctx, &found).await?;
+        if !host::image::has_root(&volume) {
+            return Err(Error::invalid(format_args!(
+                "Instance \"{name}\" is empty; give it a root file system with \"lxc rebuild IMAGE {name}\""
+            )));
+        }
     }
     if found.row.kind.has_block_disks() && pause::is_indefinite(ctx, id) {
         return Err(Error::invalid("Instance is frozen"));

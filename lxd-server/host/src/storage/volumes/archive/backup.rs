@@ -141,8 +141,12 @@ async fn extract(
         if layout != Layout::Instance {
             return containers::unmap(&contents(&root), &ranges).map_err(failed);
         }
-        image::check(&root)?;
-        instance::unshift(&root.join("rootfs")).map_err(failed)?;
+        if image::has_root(&root) {
+            image::check(&root)?;
+            instance::unshift(&root.join("rootfs")).map_err(failed)?;
+        } else {
+            image::check_types(&root)?;
+        }
         close(&root)
     })
     .await
