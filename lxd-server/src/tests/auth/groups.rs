@@ -1,6 +1,7 @@
 //! Groups, the objects of their permissions, and the rights that are needed to change them.
 
 use super::*;
+use crate::db::tables::permissions;
 
 fn urls(client: &Client) -> Outcome<Vec<String>> {
     let own = client.get(CURRENT_IDENTITY)?;
@@ -99,6 +100,46 @@ fn permissions_follow_their_objects_and_never_pass_to_namesakes() -> Outcome {
 
     clean_up(&one);
     assert_eq!(sql(&one, "SELECT 1 FROM auth_groups_permissions"), 2);
+    Ok(())
+}
+
+#[test]
+fn the_cleanup_keeps_the_permissions_on_objects_that_move_or_are_replaced() -> Outcome {
+    let [one, two] = cluster()?;
+    let web = "/1.0/instances/web";
+    let data = &format!("{LOCAL}/data");
+    one.on("node1").post(LOCAL, json!({"name": "data"}))?;
+    one.on("node1").init("web", disk("data"))?;
+    let granted = ["instance /1.0/instances/web user", &format!("storage_volume {data} can_view")];
+    let ci = one.bearer(&token(&one, "ci", &granted)?);
+
+    let change = || -> Outcome {
+        let image = json!({"source": {"type": "image", "alias": "tiny"}});
+        one.post(&format!("{web}/rebuild"), image)?;
+        for url in [web, data] {
+            one.snapshot(url, "first")?;
+            one.put(url, json!({"restore": "first"}))?;
+        }
+
+        // The original of the volume is hidden until the failed start brings it back.
+        one.act("web", "start")?;
+        two.containers.set_fault(Some(Fault::Start));
+        rejected(one.on("node2").relocate("web", json!({})), "does not start at its new place");
+        one.act("web", "stop")?;
+        one.post(web, json!({"name": "www"}))?;
+        one.relocate("www", json!({"pool": "other"}))
+    };
+    std::thread::scope(|scope| {
+        let changing = scope.spawn(change);
+        while !changing.is_finished() {
+            let write = one.ctx().db.write_idempotent(permissions::delete_orphans);
+            one.block_on(write).unwrap();
+        }
+        changing.join().unwrap()
+    })?;
+
+    let expected = ["/1.0/instances/www", data].map(|url| format!("{url}?project=default"));
+    assert_eq!(urls(&ci)?, expected);
     Ok(())
 }
 
