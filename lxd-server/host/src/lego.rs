@@ -10,6 +10,7 @@ use std::process::Stdio;
 use shared_api::address::Address;
 use shared_api::config::acme::Variable;
 use shared_api::download::Proxies;
+use shared_api::notifications::HIDDEN;
 use tempfile::NamedTempFile;
 
 use crate::path::Directory;
@@ -113,7 +114,7 @@ impl Order<'_> {
         secrets.sort_by_key(|secret| Reverse(secret.len()));
 
         let log = String::from_utf8_lossy(log).into_owned();
-        secrets.into_iter().fold(log, |log, secret| log.replace(secret, "(hidden)"))
+        secrets.into_iter().fold(log, |log, secret| log.replace(secret, HIDDEN))
     }
 }
 

@@ -4,6 +4,7 @@ use shared_api::auth::{Entitlement, Right};
 use shared_api::config::Map;
 use shared_api::events::{Event, Kind, Lifecycle};
 use shared_api::instances::{InstanceFull, InstanceSnapshot};
+use shared_api::notifications::HIDDEN;
 use shared_api::operations::{Class, Operation};
 use shared_api::paths::{BACKUP_TARGETS, unescape};
 use shared_api::projects::DEFAULT;
@@ -19,7 +20,6 @@ const SECRET_KEYS: [&str; 6] = [
     "user.user-data",
     "user.vendor-data",
 ];
-const HIDDEN: &str = "(hidden)";
 
 impl Caller {
     /// Removes the items whose objects the caller may not view.

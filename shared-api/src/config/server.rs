@@ -8,6 +8,7 @@ use super::keys::{Key, Suggestion, key, row};
 use super::{Map, acme, oidc, ovn, setting};
 use crate::address::Address;
 use crate::architecture::Architecture;
+use crate::notifications::HIDDEN;
 
 /// The error for an invalid key or value, in LXD's words.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,7 +22,7 @@ pub struct Invalid {
 impl Invalid {
     /// Creates the error for setting `key` to `value`.
     pub fn new(key: &str, value: &str, reason: impl Into<String>) -> Self {
-        let value = if SECRETS.contains(&key) { "(hidden)" } else { value };
+        let value = if SECRETS.contains(&key) { HIDDEN } else { value };
         Self { key: key.to_owned(), value: value.to_owned(), reason: reason.into() }
     }
 }

@@ -3,6 +3,7 @@
 use super::plan::{Plan, Step};
 use serde_json::json;
 use shared_api::config::server::{SECRETS, TRUST_PASSWORD};
+use shared_api::notifications::HIDDEN;
 use shared_api::yaml;
 use similar::{Algorithm, capture_diff_slices};
 
@@ -29,11 +30,9 @@ fn step(step: &Step) -> String {
     }
 
     for path in SECRETS.iter().map(|key| format!("/config/{key}")) {
-        let former =
-            old.pointer_mut(&path).map(|value| std::mem::replace(value, json!("(hidden)")));
+        let former = old.pointer_mut(&path).map(|value| std::mem::replace(value, json!(HIDDEN)));
         if let Some(value) = new.pointer_mut(&path).filter(|value| **value != "") {
-            *value =
-                json!(if former.as_ref() == Some(value) { "(hidden)" } else { "(new secret)" });
+            *value = json!(if former.as_ref() == Some(value) { HIDDEN } else { "(new secret)" });
         }
     }
 
