@@ -131,7 +131,8 @@ fn holder(fingerprint: &str, object: Object, entitlement: &str) -> Caller {
 fn received(who: &Caller, kind: &str, metadata: &Value) -> Option<Value> {
     let event =
         json!({"type": kind, "timestamp": EPOCH, "project": "default", "metadata": metadata});
-    who.view_of_event(serde_json::from_value(event).unwrap()).map(|event| event.metadata)
+    let event = serde_json::from_value(event).unwrap();
+    who.view_of_event(&event).map(|event| event.metadata.clone())
 }
 
 #[test]

@@ -1,5 +1,8 @@
 //! The parts of lists, keys, operations and events that a caller may see.
 
+use std::borrow::Cow;
+
+use serde::Deserialize;
 use shared_api::auth::{Entitlement, Right};
 use shared_api::config::Map;
 use shared_api::events::{Event, Kind, Lifecycle};
@@ -118,23 +121,28 @@ impl Caller {
     }
 
     /// Returns an event as the caller may see it, if at all.
-    pub fn view_of_event(&self, mut event: Event) -> Option<Event> {
+    pub fn view_of_event<'e>(&self, event: &'e Event) -> Option<Cow<'e, Event>> {
         let project = Some(event.project.as_str()).filter(|name| !name.is_empty());
         let has_sockets = !event.metadata["metadata"]["fds"].is_null();
 
         let metadata = match event.kind {
-            _ if self.is_admin() && !has_sockets => return Some(event),
+            _ if self.is_admin() && !has_sockets => return Some(Cow::Borrowed(event)),
             Kind::Operation => {
-                let operation = serde_json::from_value(event.metadata.take()).ok()?;
+                let operation = Operation::deserialize(&event.metadata).ok()?;
                 serde_json::to_value(self.view_of_operation(operation, project)?)
             }
             Kind::Lifecycle => {
-                let change = serde_json::from_value(event.metadata.take()).ok()?;
+                let change = Lifecycle::deserialize(&event.metadata).ok()?;
                 serde_json::to_value(self.view_of_change(change, project?)?)
             }
             Kind::Logging => return None,
         };
-        Some(Event { metadata: metadata.ok()?, ..event })
+        Some(Cow::Owned(Event {
+            metadata: metadata.ok()?,
+            location: event.location.clone(),
+            project: event.project.clone(),
+            ..*event
+        }))
     }
 
     fn view_of_change(&self, mut change: Lifecycle, project: &str) -> Option<Lifecycle> {

@@ -1,6 +1,5 @@
 //! `/1.0/events`: the events of all members, over a WebSocket.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -99,7 +98,7 @@ async fn serve(ctx: Context, mut socket: WebSocket, permit: Permit, mut events: 
     loop {
         let message = tokio::select! {
             event = events.next() => match event {
-                Some(event) => match holder.caller().view_of_event(Arc::unwrap_or_clone(event)) {
+                Some(event) => match holder.caller().view_of_event(&event) {
                     Some(event) => text(&json::line(&event)),
                     None => continue,
                 },
