@@ -33,11 +33,11 @@ const READING: Confinement = Confinement {
 };
 
 /// A disk file that is intact and names no other file.
-pub(super) struct Disk {
+pub struct Disk {
     path: PathBuf,
     format: DiskFormat,
     /// The size that a guest sees.
-    pub(super) bytes: u64,
+    pub bytes: u64,
 }
 
 /// The output of `qemu-img info`.
@@ -71,7 +71,7 @@ struct Extent {
 
 impl Disk {
     /// Checks the header and the tables of a disk, without reading its data.
-    pub(super) async fn open(path: &Path) -> Result<Self, Error> {
+    pub async fn open(path: &Path) -> Result<Self, Error> {
         let format = match Format::of(path) {
             Ok(Format::Disk(DiskFormat::VmdkDescriptor)) => return Err(Error::DiskDescriptor),
             Ok(Format::Disk(format)) => format,

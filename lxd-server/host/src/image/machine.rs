@@ -17,7 +17,7 @@ use super::{Error, Files, NEW, Room, unpack};
 use crate::storage::volumes::block;
 
 /// A checked image of a virtual machine.
-pub(super) struct Machine {
+pub(crate) struct Machine {
     pub(super) disk: Disk,
     /// The directory with the contents of the tarball.
     contents: PathBuf,

@@ -10,6 +10,7 @@ pub mod simplestreams;
 mod unpack;
 
 pub use super::tar::Room;
+pub use disk::Disk;
 pub(crate) use layout::check_data_in_root;
 pub use layout::{check, check_types, has_root};
 pub use pack::{metadata, pack};

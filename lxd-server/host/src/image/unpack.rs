@@ -15,8 +15,9 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::layout::{self, ROOTFS};
 use super::machine::Machine;
-use super::{Error, Files};
+use super::{Disk, Error, Files};
 use crate::programs::Program;
+use crate::storage::volumes::block;
 use crate::tar::{self, Reader, Room};
 use base::limits;
 
@@ -122,41 +123,51 @@ pub async fn unpack(image: &Files, into: &Path, rooms: &[Room]) -> Result<(), Er
 }
 
 /// The two steps of [`unpack`], between which a volume of the right size can be created.
-pub(crate) struct Unpacker<'a> {
-    image: &'a Files,
-    machine: Option<Machine>,
+pub(crate) enum Unpacker<'a> {
+    Container(&'a Files),
+    Machine(Machine),
+    /// A disk without metadata.
+    Disk(&'a Disk),
 }
 
 impl<'a> Unpacker<'a> {
     /// Opens an image. The `rooms` limit its temporary files.
     pub(crate) async fn open(image: &'a Files, rooms: &[Room]) -> Result<Self, Error> {
-        let machine = match kind(image).await?.has_block_disks() {
-            true => Some(Box::pin(Machine::open(image, rooms)).await?),
-            false => None,
-        };
-        Ok(Self { image, machine })
+        match kind(image).await?.has_block_disks() {
+            true => Box::pin(Machine::open(image, rooms)).await.map(Self::Machine),
+            false => Ok(Self::Container(image)),
+        }
     }
 
     /// Returns the size of the disk, if the image has one.
     pub(crate) fn disk_bytes(&self) -> Option<u64> {
-        self.machine.as_ref().map(|machine| machine.disk.bytes)
+        match self {
+            Self::Container(_) => None,
+            Self::Machine(machine) => Some(machine.disk.bytes),
+            Self::Disk(disk) => Some(disk.bytes),
+        }
     }
 
     pub(crate) async fn unpack(self, into: &Path, rooms: &[Room]) -> Result<(), Error> {
         let mut rooms = [rooms, &[Room::IMAGE]].concat();
-        if let Some(machine) = &self.machine {
-            return machine.unpack(into, &rooms).await;
+        match self {
+            Self::Container(image) => unpack_container(image, into, &mut rooms).await,
+            Self::Machine(machine) => machine.unpack(into, &rooms).await,
+            Self::Disk(disk) => disk.write_raw(&into.join(block::FILE), &rooms).await,
         }
-
-        extract(&self.image.metadata, into, &mut rooms).await?;
-        let root = into.join(ROOTFS);
-        if let Some(rootfs) = &self.image.rootfs {
-            // Fails if the first archive contains it, maybe as a link to a directory of the host.
-            fs::create_dir(&root).map_err(Error::file("create", &root))?;
-            extract(rootfs, &root, &mut rooms).await?;
-        }
-        layout::check_container(into)
     }
+}
+
+async fn unpack_container(image: &Files, into: &Path, rooms: &mut [Room]) -> Result<(), Error> {
+    extract(&image.metadata, into, rooms).await?;
+
+    let root = into.join(ROOTFS);
+    if let Some(rootfs) = &image.rootfs {
+        // Fails if the first archive contains it, maybe as a link to a directory of the host.
+        fs::create_dir(&root).map_err(Error::file("create", &root))?;
+        extract(rootfs, &root, rooms).await?;
+    }
+    layout::check_container(into)
 }
 
 /// Returns whether the first root in a tarball is a disk.

@@ -41,7 +41,7 @@ pub use transfer::rounds::{Round, Sent};
 pub use transfer::send::{Outgoing, prepare};
 pub use transfer::{Base, Format};
 pub use tree::version::Horizon;
-pub use unpack::unpack_image;
+pub use unpack::{unpack_disk, unpack_image};
 
 use std::fmt::Display;
 use std::fs::{self, Permissions};
