@@ -7,12 +7,14 @@ use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::Uri;
 use axum::http::request::Parts;
+use futures::TryStreamExt;
 use http_body_util::{BodyExt, Limited};
 use serde::de::DeserializeOwned;
 use shared_api::json;
 use tokio::time::timeout;
 
 use crate::access::{Caller, not_authorized};
+use crate::app::data::stored;
 use crate::error::{Error, Result};
 use base::limits;
 
@@ -25,6 +27,11 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for Body<T> {
     async fn from_request(request: Request, _: &S) -> Result<Self> {
         parse(&bytes(request).await?).map(Self)
     }
+}
+
+/// Returns the body of an upload, whose size is not limited.
+pub(crate) fn stream(body: axum::body::Body) -> stored::Body {
+    Box::pin(TryStreamExt::map_err(body.into_data_stream(), std::io::Error::other))
 }
 
 /// Reads the whole body, with the limits [`limits::BODY_BYTES_MAX`] and [`limits::BODY_TIMEOUT`].

@@ -2,7 +2,6 @@
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
-use futures::{StreamExt, TryStreamExt};
 use shared_api::backups::{COMPRESSION, VolumeBackup, VolumeBackupsPost, WITHOUT_SNAPSHOTS};
 use shared_api::operations::Operation;
 use shared_api::paths;
@@ -11,10 +10,11 @@ use shared_api::volumes::{ISO, VolumePartPost};
 use super::Target;
 use crate::access::Action;
 use crate::api::instances::{send_backup, send_export, upload};
+use crate::app::data::stored::Arriving;
 use crate::app::volumes::{self, Subject};
 use crate::context::Context;
 use crate::error::Result;
-use crate::http::extract::{Body, Query};
+use crate::http::extract::{self, Body, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync};
 use crate::http::routing::{Router, Scope, get, post};
@@ -40,8 +40,8 @@ pub(super) async fn restore(ctx: &Context, target: &Target, request: Request) ->
     let name = parts.headers.get("x-lxd-name").and_then(|name| name.to_str().ok());
     let subject = Subject { name: name.unwrap_or_default(), ..target.subject() };
     if parts.headers.get("x-lxd-type").is_some_and(|kind| kind == ISO) {
-        let data = body.into_data_stream().map_err(std::io::Error::other);
-        return volumes::import_iso(ctx, subject, data.boxed()).await;
+        let body = Arriving::new(extract::stream(body));
+        return Box::pin(volumes::import_iso(ctx, subject, body)).await;
     }
 
     let (upload, rest) = upload(ctx, body).await?;

@@ -2,7 +2,7 @@
 
 use super::download::Download;
 use super::link::Link;
-use super::{backups, migration};
+use super::{backups, migration, stored};
 use crate::app::model::errors::host_error;
 use crate::context::Context;
 use crate::error::{ErrorContext, Result};
@@ -133,6 +133,5 @@ async fn pass(
         && to.write_all(&chunk).await.is_ok()
     {}
     drop((to, ended));
-    // A client whose body is not read would see a lost connection instead of the error.
-    while let Ok(Some(Ok(_))) = timeout(limits::BODY_TIMEOUT, body.next()).await {}
+    stored::discard(body.boxed());
 }

@@ -20,4 +20,5 @@ pub mod replacement;
 pub(in crate::app) mod shared;
 pub mod snapshot_names;
 pub mod snapshots;
+pub mod stored;
 pub mod transfer;
