@@ -3,6 +3,9 @@
 /// The name of the disk in a unified image, and of its field in the form of a split one.
 pub const IMAGE_FILE: &str = "rootfs.img";
 
+/// The value of the header `X-LXD-type` in the upload of a disk that becomes a virtual machine.
+pub const UPLOAD_TYPE: &str = "disk";
+
 /// The number of bytes at the start of a file that show its format.
 pub const SECTOR_BYTES: u64 = 512;
 /// The end of the first sector of a disk with an MBR or a GPT.

@@ -22,6 +22,9 @@ pub const COPY_BETWEEN_CLUSTERS: &str = "copy_between_clusters";
 /// The extension for streamed exports, and for imports with overrides. LXD does not have it.
 pub const BACKUP_STREAMS: &str = "backup_streams";
 
+/// The extension for virtual machines that are created from the upload of a disk. LXD does not have it.
+pub const DISK_IMPORT: &str = "instance_disk_import";
+
 /// The keys `replicas.*`, `protect.policy` and `snapshots.keep`, and the paths below `/1.0/protection`.
 pub const PROTECTION: &str = "instance_protection";
 
@@ -363,4 +366,5 @@ pub const ALL: &[&str] = &[
     NOTIFICATIONS,
     "domain_certificate",
     "web_console",
+    DISK_IMPORT,
 ];

@@ -6,8 +6,10 @@ mod files;
 mod metadata;
 mod rebuild;
 mod snapshots;
+mod uploads;
 
-pub(super) use backups::{send_backup, send_export, send_file, upload};
+pub(super) use backups::{send_backup, send_export, send_file};
+pub(super) use uploads::upload;
 
 use axum::Extension;
 use axum::extract::{FromRequest, Request, State};
@@ -37,6 +39,7 @@ use crate::http::filter;
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use crate::peers::lookup::OtherMember;
 use std::collections::HashMap;
 
 /// Returns the routes of this module.
@@ -107,19 +110,31 @@ async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<R
 /// Chooses the member on which [`create`] runs.
 fn choose_member(request: &mut Arrival) -> Choice<'_> {
     Box::pin(async move {
-        let mut new = match request.ctx.node.is_clustered() {
-            true => request.peek().await?,
-            false => InstancesPost::default(),
-        };
-        let Arrival { ctx, who, query, reservation, .. } = request;
-        let place = place(who, query);
-        add_kind(query, &mut new);
-        instances::inherit(ctx, &place, &mut new).await?;
-        let needs = instances::needs(ctx, query.project(), &new).await;
-        let placement = owned::place_request(ctx, place, query.target(), &new, &needs).await?;
-        *reservation = placement.reservation;
-        Ok(placement.member)
+        let chosen = place_new(request).await;
+        if chosen.is_err() {
+            request.discard_body();
+        }
+        chosen
     })
+}
+
+async fn place_new(request: &mut Arrival) -> Result<Option<OtherMember>> {
+    let mut new = match request.ctx.node.is_clustered() {
+        true => request.peek().await?,
+        false => InstancesPost::default(),
+    };
+    let Arrival { ctx, who, query, parts, reservation, .. } = request;
+    let place = place(who, query);
+    if ctx.node.is_clustered() && uploads::is_disk(&parts.headers) {
+        new = uploads::settings(&parts.headers)?.machine(ctx, &place).await?;
+    }
+
+    add_kind(query, &mut new);
+    instances::inherit(ctx, &place, &mut new).await?;
+    let needs = instances::needs(ctx, query.project(), &new).await;
+    let placement = owned::place_request(ctx, place, query.target(), &new, &needs).await?;
+    *reservation = placement.reservation;
+    Ok(placement.member)
 }
 
 /// Creates an instance on this member, which [`choose_member`] has chosen.
@@ -130,9 +145,8 @@ async fn create(
     request: Request,
 ) -> Result<Accepted> {
     let place = place(&who, &query);
-    let kind = request.headers().get(header::CONTENT_TYPE);
-    if kind.is_some_and(|kind| kind == "application/octet-stream") {
-        return backups::restore(&ctx, place, request).await.map(Accepted);
+    if uploads::is_upload(request.headers()) {
+        return uploads::create(&ctx, place, request).await.map(Accepted);
     }
     let Body(mut request) = Body::<InstancesPost>::from_request(request, &()).await?;
     add_kind(&query, &mut request);

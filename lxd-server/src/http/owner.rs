@@ -15,6 +15,7 @@ use super::extract::{self, Path, Query};
 use super::forward::forward;
 use super::routing::Rule;
 use crate::access::{Action, Caller, Entity};
+use crate::app::data::stored;
 use crate::app::model::{member, schema};
 use crate::app::volumes::Subject;
 use crate::app::{metrics, owned, volumes};
@@ -127,6 +128,11 @@ impl Arrival {
         self.body = Body::from(bytes.clone());
         // The handler rejects invalid requests.
         Ok(extract::parse(&bytes).unwrap_or_default())
+    }
+
+    /// Discards the body of a request that fails, so that a client that is still sending it receives the error.
+    pub(crate) fn discard_body(&mut self) {
+        stored::discard(extract::stream(std::mem::take(&mut self.body)));
     }
 
     /// Returns the other member that has to serve the request, if there is one.

@@ -199,7 +199,12 @@ impl Client {
 
     /// Sends a request, and returns the body of the response.
     pub(super) fn send(&self, request: Builder, body: Bytes) -> Outcome<Bytes> {
-        let request = request.extension(self.peer.clone()).body(Body::from(body)).unwrap();
+        self.send_body(request, body.into())
+    }
+
+    /// Like [`Self::send`], for a body that may be a stream.
+    pub(super) fn send_body(&self, request: Builder, body: Body) -> Outcome<Bytes> {
+        let request = request.extension(self.peer.clone()).body(body).unwrap();
         let line = format!("{} {}", request.method(), request.uri());
         let (status, body) = self.block_on(async {
             let response = self.router.clone().oneshot(request).await.unwrap();
@@ -282,6 +287,14 @@ impl Client {
         let request = self.request("POST", collection).header("x-lxd-name", name);
         let request = request.header(header::CONTENT_TYPE, "application/octet-stream");
         self.wait(metadata(&self.send(request, file.clone())?)).map(drop)
+    }
+
+    /// Creates a virtual machine from the file of a disk.
+    pub(super) fn import_disk(&self, name: &str, file: impl Into<Body>) -> Outcome {
+        let request = self.request("POST", "/1.0/instances").header("x-lxd-name", name);
+        let request = request.header(header::CONTENT_TYPE, "application/octet-stream");
+        let response = self.send_body(request.header("x-lxd-type", "disk"), file.into())?;
+        self.wait(metadata(&response)).map(drop)
     }
 
     /// Returns a key of an instance's own configuration, which is empty if it is not set.

@@ -27,6 +27,7 @@ mod last_copies;
 mod links;
 mod machine_exports;
 mod machine_images;
+mod machine_imports;
 mod machine_sizes;
 mod machines;
 mod many_instances;

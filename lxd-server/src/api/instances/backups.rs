@@ -1,26 +1,21 @@
-//! `/1.0/instances/{name}/backups`, and instances that are created from backups.
+//! `/1.0/instances/{name}/backups`.
 
 use axum::body::Body as HttpBody;
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use futures::{StreamExt, TryStreamExt};
 use shared_api::backups::{
-    COMPRESSION, InstanceBackup, InstanceBackupPost, InstanceBackupsPost, Overrides,
-    WITHOUT_SNAPSHOTS,
+    COMPRESSION, InstanceBackup, InstanceBackupPost, InstanceBackupsPost, WITHOUT_SNAPSHOTS,
 };
-use shared_api::operations::Operation;
 use shared_api::paths;
 use tokio::fs::File;
 use tokio_util::io::ReaderStream;
 
 use crate::access::{Action, Caller};
 use crate::app::data::export::Export;
-use crate::app::data::foreign::{Rest, Upload};
 use crate::app::instances;
-use crate::app::model::projects::Place;
 use crate::context::Context;
-use crate::error::{Error, ErrorContext, Result};
+use crate::error::{ErrorContext, Result};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync};
@@ -37,32 +32,6 @@ pub(super) fn routes() -> Router {
         .route(paths::INSTANCE_BACKUP, post(rename).delete(delete).needs(Action::ManageBackups))
         .route(paths::INSTANCE_BACKUP_EXPORT, get(export).needs(Action::ManageBackups))
         .route(paths::INSTANCE_EXPORT, get(stream).needs(Action::ManageBackups))
-}
-
-/// Creates an instance from a backup, which is the body of the request.
-pub(super) async fn restore(
-    ctx: &Context,
-    place: Place<'_>,
-    request: Request,
-) -> Result<Operation> {
-    let (parts, body) = request.into_parts();
-    let header = |name| {
-        let value = parts.headers.get(name).and_then(|value| value.to_str().ok());
-        value.unwrap_or_default().to_owned()
-    };
-    let name = header("x-lxd-name");
-    let pool = header("x-lxd-pool");
-    let overrides = Overrides::decode(&header(Overrides::HEADER)).map_err(Error::invalid)?;
-    let (upload, rest) = upload(ctx, body).await?;
-    let started = instances::restore_backup(ctx, place, upload, &name, &pool, &overrides).await?;
-    rest.wait().await;
-    Ok(started)
-}
-
-/// Begins to read a backup from the body of a request.
-pub(in crate::api) async fn upload(ctx: &Context, body: HttpBody) -> Result<(Upload, Rest)> {
-    let data = body.into_data_stream().map_err(std::io::Error::other);
-    Box::pin(Upload::begin(ctx, data.boxed())).await
 }
 
 async fn stream(

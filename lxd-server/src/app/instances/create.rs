@@ -119,8 +119,8 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
         reached("instance: inserted");
 
         let pool = mounted_pool(ctx, &pool).await?.ok_or_else(no_pool)?;
-        // Images are unpacked into volumes of the default size.
-        let sized = if matches!(origin, Origin::Image(_)) {
+        // Images and disks are unpacked into volumes of the default size.
+        let sized = if matches!(origin, Origin::Image(_) | Origin::Disk(_)) {
             pool.clone()
         } else {
             disk.pool_with(&pool, origin.snapshots(), quota)
@@ -134,7 +134,7 @@ pub(super) async fn build(ctx: &Context, draft: &Draft, origin: &Origin) -> Resu
             Origin::Copy(_) => Some("copy"),
             // The templates were applied, unless the instance was never started.
             Origin::Backup(backup) => backup.template_event.as_deref(),
-            Origin::Image(_) | Origin::Empty => Some("create"),
+            Origin::Image(_) | Origin::Disk(_) | Origin::Empty => Some("create"),
         };
         if let Some(event) = event {
             defer_templates(&path, event).await.context("prepare the templates")?;

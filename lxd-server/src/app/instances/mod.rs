@@ -11,6 +11,7 @@ mod console;
 mod copy;
 mod create;
 mod delete;
+mod disk_import;
 mod ephemeral;
 mod exec;
 mod files;
@@ -60,6 +61,7 @@ pub use copy::inherit;
 pub use create::create;
 pub(in crate::app) use delete::forget_container;
 pub use delete::{IfRunning, InstanceData, ReleaseInstance, delete};
+pub use disk_import::{Import, import_disk};
 pub use exec::exec;
 pub(in crate::app) use exec::program as exec_program;
 pub use files::{

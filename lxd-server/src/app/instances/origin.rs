@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::jobs::Object;
 use crate::operations::Progress;
 use base::id::TemporaryId;
-use host::image::download;
+use host::image::{Disk, download};
 use host::storage::volumes::{self, Claim, Part, Quota};
 use host::storage::{self, Pool};
 use shared_api::instances::{InstanceKind, InstanceSource};
@@ -34,6 +34,8 @@ pub(super) enum Origin {
     Image(String),
     Copy(Box<Original<Saved>>),
     Backup(Box<Restored>),
+    /// An uploaded disk.
+    Disk(Disk),
     Empty,
 }
 
@@ -43,8 +45,13 @@ impl Origin {
         match self {
             Self::Copy(original) => &original.snapshots,
             Self::Backup(backup) => &backup.snapshots,
-            Self::Image(_) | Self::Empty => &[],
+            Self::Image(_) | Self::Disk(_) | Self::Empty => &[],
         }
+    }
+
+    /// Returns the length of an uploaded disk.
+    pub(super) fn disk_bytes(&self) -> Option<u64> {
+        if let Self::Disk(disk) = self { Some(disk.bytes) } else { None }
     }
 
     pub(super) async fn create_volume(
@@ -71,6 +78,10 @@ impl Origin {
                 });
                 let parts = Vec::from_iter(parts);
                 return backup.data.restore(pool, claim, &parts, quota, id).await;
+            }
+            Self::Disk(disk) => {
+                let unpacked = volumes::unpack_disk(pool, claim, disk, quota, id);
+                return Box::pin(unpacked).await.map_err(host);
             }
             Self::Empty => volumes::Origin::Empty,
         };

@@ -98,7 +98,7 @@ impl Planner<'_> {
             let disk = RootDisk::new(self.draft.kind()?, config, devices);
             let quota = project_limits::quota(tx, &self.draft.project, disk.room())?;
             let quota = if self.is_backup() { quota.of_backup() } else { quota };
-            disk.check_recorded(quota)?;
+            disk.receiving(self.origin.disk_bytes()).check_recorded(quota)?;
 
             self.insert(tx, plan, &pool)?;
             Ok(Root { pool, disk, quota })
@@ -157,7 +157,7 @@ impl Planner<'_> {
         instance::remove_state_keys(&mut config);
         let subject = Subject::instance(self.draft.kind()?, &self.draft.name);
         admission::drop_host_keys(&Policy::of(tx, who, project)?, subject, &mut config);
-        if matches!(self.origin, Origin::Image(_) | Origin::Empty) {
+        if matches!(self.origin, Origin::Image(_) | Origin::Disk(_) | Origin::Empty) {
             config.remove(DISK_SIZE);
         }
 

@@ -1,0 +1,62 @@
+//! Instances that are created from the body of a request, which is a backup or a disk.
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::http::{HeaderMap, header};
+use shared_api::backups::Overrides;
+use shared_api::disks;
+use shared_api::operations::Operation;
+
+use crate::app::data::foreign::{Rest, Upload};
+use crate::app::data::stored::Arriving;
+use crate::app::instances::{self, Import};
+use crate::app::model::projects::Place;
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::http::extract;
+
+/// Returns whether the body of a request is a file.
+pub(super) fn is_upload(headers: &HeaderMap) -> bool {
+    headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == "application/octet-stream")
+}
+
+/// Returns whether the body of a request is the disk of a virtual machine.
+pub(super) fn is_disk(headers: &HeaderMap) -> bool {
+    is_upload(headers) && text(headers, "x-lxd-type") == disks::UPLOAD_TYPE
+}
+
+/// Returns the settings of the new instance.
+pub(super) fn settings(headers: &HeaderMap) -> Result<Import> {
+    Ok(Import {
+        name: text(headers, "x-lxd-name"),
+        pool: text(headers, "x-lxd-pool"),
+        overrides: Overrides::decode(&text(headers, Overrides::HEADER)).map_err(Error::invalid)?,
+    })
+}
+
+/// Creates an instance from an upload.
+pub(super) async fn create(ctx: &Context, place: Place<'_>, request: Request) -> Result<Operation> {
+    let (parts, body) = request.into_parts();
+    let import = settings(&parts.headers)?;
+    if is_disk(&parts.headers) {
+        let body = Arriving::new(extract::stream(body));
+        return Box::pin(instances::import_disk(ctx, place, &import, body)).await;
+    }
+
+    let Import { name, pool, overrides } = &import;
+    let (upload, rest) = upload(ctx, body).await?;
+    let started = instances::restore_backup(ctx, place, upload, name, pool, overrides).await?;
+    rest.wait().await;
+    Ok(started)
+}
+
+/// Begins to read a backup from the body of a request.
+pub(in crate::api) async fn upload(ctx: &Context, body: Body) -> Result<(Upload, Rest)> {
+    Box::pin(Upload::begin(ctx, extract::stream(body))).await
+}
+
+/// Returns the value of a header, which is empty if it is missing.
+fn text(headers: &HeaderMap, name: &str) -> String {
+    let value = headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
+    value.unwrap_or_default().into_owned()
+}
