@@ -71,7 +71,8 @@ const COMMANDS: &str = r#"
     lxc backup create offsite a; lxc backup restore offsite a restored --target node1
     echo second | lxc file push - a/etc/marker
     lxc backup restore offsite a --replace
-    lxc delete b imported restored
+    qemu-img convert -f raw -O qcow2 /run/tiny.tar.gz /run/disk; lxc import /run/disk machine -d root,size=1MiB --target node1
+    lxc delete b imported restored machine
     lxc storage volume create tested block --type block size=1MiB --target node1
     lxc storage volume create tested v --target node1
     lxc launch busybox running --target node1
@@ -216,6 +217,7 @@ fn form(pool: &Pool) -> Result<Rack> {
         host.separate_cgroups()?;
         host.add_disk(Host::DATA_DISK)?;
         host.add_disk("pool")?;
+        host.emulate_machines();
     }
     Cluster::form(&rack)?;
 

@@ -29,13 +29,11 @@ pub(crate) fn is_disk(file: &Path) -> bool {
     read.is_ok() && DiskFormat::of(&head, found.len()).is_some()
 }
 
-/// Uploads a disk as an image for the architecture of the server, and returns its fingerprint. The `comment` in the metadata
-/// distinguishes it from other images of the same disk.
-pub(crate) async fn upload(
+/// Uploads a disk as an image for the architecture of the server, and returns its fingerprint.
+pub(super) async fn upload(
     client: &Client,
     disk: &Path,
     image: &ImagePut,
-    comment: &str,
 ) -> anyhow::Result<String> {
     ensure!(client.supports(EXTENSION).await?, "The server does not support virtual machines");
 
@@ -47,7 +45,7 @@ pub(crate) async fn upload(
         properties: Map::from([("description".to_owned(), name)]),
         ..ImageMetadata::default()
     };
-    let text = format!("# {comment}\n{}", serde_yaml::to_string(&metadata)?);
+    let text = serde_yaml::to_string(&metadata)?;
 
     let folder = tempfile::tempdir()?;
     let tarball = folder.path().join("metadata.tar");

@@ -61,7 +61,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
             upload(&client, &[file], &image).await?
         }
         [file] if disk::is_disk(Path::new(file)) => {
-            disk::upload(&client, Path::new(file), &image, "").await?
+            disk::upload(&client, Path::new(file), &image).await?
         }
         files => upload(&client, &Vec::from_iter(files.iter().map(PathBuf::from)), &image).await?,
     };

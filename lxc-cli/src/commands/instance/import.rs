@@ -4,9 +4,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use shared_api::backups::Overrides;
-use shared_api::{extensions, paths};
+use shared_api::{disks, extensions, paths};
 
-use super::{import_disk, overrides};
 use crate::client::Upload;
 use crate::commands::image::disk::is_disk;
 use crate::context::{self, Context};
@@ -55,23 +54,16 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     let target = context::target(arguments.target.as_deref());
     let path = client.in_project(paths::INSTANCES, &target);
 
-    if is_disk(Path::new(file)) {
-        let name = name.context("The file is a disk; add a name for the new virtual machine")?;
-        let Arguments { config, device, no_profiles, profile, storage, .. } = arguments;
-        let overrides = overrides::Overrides {
-            config,
-            device,
-            ephemeral: false,
-            no_profiles,
-            profile,
-            storage,
-        };
-        return Box::pin(import_disk::run(ctx, &client, &path, Path::new(file), name, &overrides))
-            .await;
-    }
-
     let overrides = arguments.overrides()?;
     let mut upload = Upload::input(Path::new(file))?;
+    if is_disk(Path::new(file)) {
+        ensure!(name.is_some(), "The file is a disk; add a name for the new virtual machine");
+        ensure!(
+            client.supports(extensions::DISK_IMPORT).await?,
+            "The server cannot create a virtual machine from a disk; try \"lxc image import\""
+        );
+        upload = upload.header("x-lxd-type", disks::UPLOAD_TYPE);
+    }
     if let Some(name) = name {
         upload = upload.named(name);
     }

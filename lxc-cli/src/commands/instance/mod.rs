@@ -7,7 +7,6 @@ pub(crate) mod delete;
 pub(crate) mod exec;
 pub(crate) mod export;
 pub(crate) mod import;
-mod import_disk;
 pub(crate) mod info;
 pub(crate) mod init;
 pub(crate) mod launch;

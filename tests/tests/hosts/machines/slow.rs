@@ -1,9 +1,12 @@
 //! The tests of machines that boot too many guests for the gate.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use tests::{
+    daemon::Daemon,
+    failover::protection::LIMIT,
     image::{self, Image},
     ovn::{self, Parent},
+    wait::wait_until,
 };
 
 use super::{form, run};
@@ -21,6 +24,26 @@ fn disks_survive_copies_moves_exports_and_backups() -> Result<()> {
 #[test]
 fn foreign_disks_and_installers_become_machines() -> Result<()> {
     check("imports", &image::machine()?)
+}
+
+#[test]
+fn interrupted_imports_of_disks_leave_nothing() -> Result<()> {
+    let (rack, mut cluster) = form("machines-interrupted", &image::machine()?)?;
+    let host = &rack.hosts[0];
+    let import = "lxc import /run/disk.qcow2 new --target node1";
+    let list = "cd /run/lxd; lxc list --format csv; find backups storage-pools/local/.new -name upload -o -name root.img
+        ls storage-pools/local/containers";
+    host.sh("qemu-img create -f qcow2 /run/disk.qcow2 1M")?;
+
+    cluster.daemons.remove(0).stop()?;
+    let mut daemon = Daemon::start_failing(host, "instance: volume created")?;
+    ensure!(host.sh(import).is_err());
+    daemon.wait_end()?;
+
+    let _daemon = Daemon::start_ready(host)?;
+    wait_until("the import is rolled back", LIMIT, || host.sh(list).ok().filter(String::is_empty))?;
+    wait_until("the name is free", LIMIT, || host.sh(import).ok())?;
+    rack.finish()
 }
 
 #[test]
