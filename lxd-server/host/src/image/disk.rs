@@ -105,8 +105,9 @@ impl Disk {
         share(to, 0o660)?;
         let confinement = Confinement { file_bytes: self.bytes, ..READING };
         let convert = qemu_img(confinement, &self.path, Some(to))?;
+        // With writes in any order, a second processor can decompress meanwhile.
         let convert =
-            convert.args(["convert", "-f", self.format.name(), "-O", "raw", SOURCE, TARGET]);
+            convert.args(["convert", "-W", "-f", self.format.name(), "-O", "raw", SOURCE, TARGET]);
 
         // The tables of a disk also count zeros, so only the new file shows the amount of data.
         let measure = || {
@@ -120,7 +121,7 @@ impl Disk {
             match tokio::time::timeout(MEASURE_INTERVAL, &mut converting).await {
                 Ok(converted) => break converted,
                 Err(_) if measure().is_err() => stop.cancel(),
-                Err(_) => {}
+                Err(_) => start_writeback(&file).await,
             }
         };
         measure()?;
@@ -160,6 +161,14 @@ impl Info {
             bytes @ 1..=limits::IMAGE_DISK_BYTES_MAX => Ok(bytes),
             bytes => Err(Error::DiskSize(bytes)),
         }
+    }
+}
+
+/// Begins to write the present data of a file to disk, so that little is left for the flush after the conversion.
+async fn start_writeback(file: &File) {
+    // That flush also reports the errors.
+    if let Ok(file) = file.try_clone() {
+        let _ = tokio::task::spawn_blocking(move || containers::start_writeback(&file)).await;
     }
 }
 
