@@ -44,6 +44,12 @@ impl ChangedRanges {
         self.0.insert(path.to_owned(), Report { ranges, version: Some(version) });
     }
 
+    /// Returns whether the source of a file has reported its changes. A write that the report just misses can already
+    /// have set the ctime, so the version of such a file does not stand for the blocks that were read.
+    pub(super) fn is_tracked(&self, path: &OsStr) -> bool {
+        self.0.get(path).is_some_and(|report| report.version.is_none())
+    }
+
     /// Returns the blocks to read of a file that the receiver has as `old`.
     pub(super) fn select(&self, path: &OsStr, old: &Entry, new: &Entry) -> Selection {
         let applies = |report: &&Report| report.version.is_none() || report.version == new.version;

@@ -208,7 +208,7 @@ impl Pass<'_> {
         let old = self.take_reusable(names, found);
         let attributes = handle.attributes()?;
         let mut new = Entry::new(found.kind);
-        new.version = self.version(&handle, found)?;
+        new.version = self.version(&handle, found)?.filter(|_| !self.ranges.is_tracked(first));
         new.links = found.links;
         new.attributes = Some(Digest::of_value(&attributes));
         new.size = handle.metadata.len();

@@ -184,9 +184,13 @@ impl Capture {
         self.part.replaces_base = false;
     }
 
-    /// Reports how the volume has changed since the previous section, or since the base. Must precede [`Self::fix`].
+    /// Reports how the volume has changed since the previous section, or since the base. For a volume that
+    /// [is live](Self::is_live), that must precede [`Self::fix`].
     pub fn report(&mut self, ranges: ChangedRanges) {
-        self.ranges = ranges;
+        match &mut self.state {
+            State::Still(reading) => reading.ranges = ranges,
+            _ => self.ranges = ranges,
+        }
     }
 
     /// Returns whether [`Self::fix`] only gets the files of one moment if the users of the volume are paused.

@@ -1,6 +1,7 @@
 //! Tests of replicas between `dir` pools, which need no root.
 
 mod pauses;
+mod reports;
 
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
