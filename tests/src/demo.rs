@@ -43,6 +43,9 @@ struct Entry {
     address: Ipv4Addr,
     init: u32,
     started: u64,
+    /// The directories of its separate cgroups.
+    #[serde(default)]
+    cgroups: Vec<String>,
 }
 
 /// The contents of `hosts.json`: first the switch, then the hosts.
@@ -212,7 +215,7 @@ fn form(folder: &Path, flavour: Flavour, progress: impl Fn(&str)) -> Result<()> 
     let mut state = State { flavour, entries: Vec::new(), has_ovn: false, relay };
 
     let switch = Namespace::create(Life::Detached, rack::SWITCH, &[rack::SWITCH_ADDRESS])?;
-    state.add(folder, "switch", Ipv4Addr::UNSPECIFIED, &switch)?;
+    state.add(folder, "switch", Ipv4Addr::UNSPECIFIED, &switch, Vec::new())?;
     serve(folder, &switch, "relay", OwnedFd::from(listener).into())?;
     serve(folder, &switch, "images", Stdio::null())?;
     image_server::wait_ready(&folder.join("images"))?;
@@ -288,7 +291,9 @@ impl State {
         let mut host =
             Host::create(&name, address, self.flavour, folder.join(&name), Life::Detached)?;
         host.emulate_machines();
-        self.add(folder, &name, address, host.namespace())?;
+        // During a live move, two hosts have a container for the machine.
+        host.separate_cgroups()?;
+        self.add(folder, &name, address, host.namespace(), host.cgroups.clone())?;
         rack::plug(switch, number, &host)?;
         image_server::add_remote(&host, &folder.join("images"))?;
         if self.has_ovn {
@@ -299,7 +304,9 @@ impl State {
 
     fn host(&self, folder: &Path, entry: &Entry) -> Host {
         let folder = folder.join(&entry.name);
-        Host::existing(&entry.name, entry.address, self.flavour, folder, entry.init)
+        let mut host = Host::existing(&entry.name, entry.address, self.flavour, folder, entry.init);
+        host.cgroups.clone_from(&entry.cgroups);
+        host
     }
 
     fn add(
@@ -308,10 +315,11 @@ impl State {
         name: &str,
         address: Ipv4Addr,
         namespace: &Namespace,
+        cgroups: Vec<String>,
     ) -> Result<()> {
         let init = namespace.init();
         let started = keep::started(init).context("the host ended at once")?;
-        let entry = Entry { name: name.to_owned(), address, init, started };
+        let entry = Entry { name: name.to_owned(), address, init, started, cgroups };
         match self.entries.iter_mut().find(|earlier| earlier.name == name) {
             Some(earlier) => *earlier = entry,
             None => self.entries.push(entry),

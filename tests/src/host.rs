@@ -73,7 +73,7 @@ pub struct Host {
     pub environment: Vec<(String, String)>,
     namespace: Namespace,
     /// The directories of its separate cgroups. It shares those of the other hosts if there are none.
-    cgroups: Vec<String>,
+    pub(crate) cgroups: Vec<String>,
 }
 
 impl Host {
