@@ -7,7 +7,7 @@
 /// creating, restoring and deleting a snapshot,
 /// changing a network forward, creating, changing, renaming, restoring, moving and deleting a custom volume, and
 /// rounds and failovers.
-pub const NAMES: [&str; 78] = [
+pub const NAMES: [&str; 79] = [
     "create: listening",
     "create: certificate written",
     "disable: name removed",
@@ -54,6 +54,7 @@ pub const NAMES: [&str; 78] = [
     "move: begun",
     "move: copied",
     "move: stopped",
+    "move: launched",
     "move: received",
     "move: completed",
     "move: answered",

@@ -189,6 +189,27 @@ impl VolumeId {
     }
 }
 
+/// One file of a tail, which has the writes of a machine since a point. Each round begins a new one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Segment {
+    /// The connection that has delivered the writes. No other one continues its segments.
+    pub session: TemporaryId,
+    pub number: u32,
+}
+
+impl Segment {
+    /// Returns the segment with which a session begins.
+    pub const fn first(session: TemporaryId) -> Self {
+        Self { session, number: 0 }
+    }
+
+    /// Returns the following segment of the session.
+    #[must_use]
+    pub const fn next(self) -> Self {
+        Self { number: self.number + 1, ..self }
+    }
+}
+
 impl SnapshotId {
     /// Returns the id under which this snapshot is kept while it is created, restored or deleted.
     pub const fn temporary(self) -> TemporaryId {

@@ -253,3 +253,12 @@ pub const ACL_LOG_BYTES_MAX: u64 = 128 << 20;
 pub const OVN_TARGETS_MAX: usize = 10_000;
 /// Number of backends of one port in an OVN network. They must fit into one message of OpenFlow.
 pub const OVN_BACKENDS_MAX: usize = 500;
+
+/// The time for which a write of a machine waits for the holder of a synchronous replica.
+pub const MIRROR_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The bytes that a machine with synchronous replicas writes before a round is due, whatever its interval.
+pub const TAIL_BYTES: u64 = 256 << 20;
+
+/// The bytes of writes that a holder keeps for one disk between rounds. Beyond that, the replica becomes stale.
+pub const TAIL_BYTES_MAX: u64 = 8 << 30;

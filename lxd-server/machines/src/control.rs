@@ -1,20 +1,22 @@
 //! Requests of the daemon to a supervisor. All functions block.
 //!
-//! A request is its length in four bytes, its JSON, and the open file of each disk. The answer is JSON.
+//! A request is its length in four bytes, its JSON, the open file of each disk, and a socket if it has one. The
+//! answer is JSON.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Error, ErrorKind, Read, Result, Write};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use containers::{Container, Running, descriptors};
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use crate::frames;
-use crate::spec::{Device, Devices, Disk};
+use crate::spec::{Blueprint, Device, Devices, Disk};
 
 pub(crate) const SOCKET: &str = "/run/control";
 
@@ -22,6 +24,8 @@ pub(crate) const SOCKET: &str = "/run/control";
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time for a request. A pause writes all cached data of the disks.
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// The size of the largest answer, which lists the changes of a disk.
+const ANSWER_BYTES_MAX: u64 = 16 << 20;
 
 /// A request to a supervisor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -31,6 +35,42 @@ pub enum Request {
     /// Stops the processors and the clock of the guest, and completes its writes.
     Pause,
     Resume,
+    /// Begins to record the changes of the disk in this file.
+    Track {
+        disk: PathBuf,
+        mark: Mark,
+    },
+    /// Returns the ranges of a disk that have changed since the latest mark of a point up to `since`.
+    Changes {
+        disk: PathBuf,
+        since: Mark,
+    },
+    /// Forgets the marks of all points except these.
+    KeepMarks(Vec<i64>),
+    /// Sends all [writes](crate::writes) to the socket. The list must contain the file of each writable disk.
+    Mirror(Vec<PathBuf>),
+    /// Releases the writes that wait, and ends the mirror.
+    EndMirror,
+    /// Returns the [`Blueprint`], or an error if the machine cannot move.
+    Describe,
+    /// Sends the memory to the socket, and leaves the guest paused if that succeeds.
+    Leave,
+    /// Like the first [`Self::Devices`], for a guest that is read from the socket and stays paused.
+    Arrive {
+        devices: Devices,
+        blueprint: Box<Blueprint>,
+    },
+    /// Fails unless the transfer of the memory is complete. Its stream must have ended.
+    FinishTransfer,
+    /// Cancels a transfer in progress, and continues the guest on this host.
+    Stay,
+}
+
+/// A moment from which the changes of a disk are recorded. It precedes the reading of a section of a point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Mark {
+    pub point: i64,
+    pub section: u32,
 }
 
 /// The open files of disks by the names of their devices.
@@ -40,12 +80,14 @@ pub(crate) type Files = BTreeMap<String, File>;
 pub(crate) struct Call {
     pub request: Request,
     pub files: Files,
+    stream: Option<OwnedFd>,
     socket: UnixStream,
 }
 
 impl Request {
-    /// Sends the request to the supervisor of a sandbox, and waits until it has taken effect.
-    pub fn send(&self, sandbox: &Container) -> Result<()> {
+    /// Sends the request to the supervisor of a sandbox, and waits until it has taken effect. `stream` is the
+    /// socket of a request that has one.
+    pub fn send(&self, sandbox: &Container, stream: Option<UnixStream>) -> Result<Value> {
         let mut socket = wait_for_socket(&sandbox.running().ok_or(ErrorKind::NotFound)?)?;
         socket.set_read_timeout(Some(TIMEOUT))?;
         socket.set_write_timeout(Some(TIMEOUT))?;
@@ -59,16 +101,22 @@ impl Request {
             let file = file.map_err(|error| failed("open", name, &error))?;
             descriptors::send(&socket, &[file.as_fd()])?;
         }
+        if let Some(stream) = stream {
+            descriptors::send(&socket, &[stream.as_fd()])?;
+        }
 
         let mut answer = Vec::new();
-        socket.take(frames::BYTES_MAX.into()).read_to_end(&mut answer)?;
-        let answer: std::result::Result<(), String> = serde_json::from_slice(&answer)
+        socket.take(ANSWER_BYTES_MAX).read_to_end(&mut answer)?;
+        let answer: std::result::Result<Value, String> = serde_json::from_slice(&answer)
             .map_err(|_| Error::other("The virtual machine has ended"))?;
         answer.map_err(Error::other)
     }
 
     fn disks(&self) -> impl Iterator<Item = (&String, &Disk)> {
-        let devices = if let Self::Devices(devices) = self { Some(devices) } else { None };
+        let devices = match self {
+            Self::Devices(devices) | Self::Arrive { devices, .. } => Some(devices),
+            _ => None,
+        };
         devices.into_iter().flatten().filter_map(|(name, device)| match device {
             Device::Disk(disk) => Some((name, disk)),
             _ => None,
@@ -89,15 +137,24 @@ impl Call {
             let [file] = descriptors::receive(&socket)?;
             files.insert(name.clone(), file.into());
         }
-        Ok(Self { request, files, socket })
+
+        let mut stream = None;
+        if matches!(request, Request::Mirror(_) | Request::Leave | Request::Arrive { .. }) {
+            let [received] = descriptors::receive(&socket)?;
+            stream = Some(received);
+        }
+        Ok(Self { request, files, stream, socket })
     }
 
-    pub(crate) fn answer<T>(self, result: &Result<T>) {
+    /// Takes the socket of the request.
+    pub(crate) fn take_stream(&mut self) -> Result<OwnedFd> {
+        Ok(self.stream.take().ok_or(ErrorKind::InvalidInput)?)
+    }
+
+    pub(crate) fn answer(mut self, result: std::result::Result<&Value, &Error>) {
+        let text = serde_json::to_vec(&result.map_err(Error::to_string)).unwrap_or_default();
         // The daemon may have been stopped.
-        let _ = serde_json::to_writer(
-            self.socket,
-            &result.as_ref().map(|_| ()).map_err(Error::to_string),
-        );
+        let _ = self.socket.write_all(&text);
     }
 }
 

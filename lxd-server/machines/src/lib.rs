@@ -15,8 +15,9 @@ mod screen;
 pub mod spec;
 mod state;
 mod supervisor;
+pub mod writes;
 
-pub use control::Request;
+pub use control::{Mark, Request};
 pub use role::{Role, Work};
 pub use screen::ScreenProtocol;
 pub use state::{Report, State};

@@ -45,9 +45,13 @@ pub(crate) async fn greet(port: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> R
     output.write_all(READY).await
 }
 
-/// Begins a connection as the supervisor.
+/// Waits for an agent that begins a connection.
+pub(crate) async fn await_hello(port: &mut (impl AsyncRead + Unpin)) -> Result<()> {
+    skip_to(port, HELLO).await
+}
+
+/// Begins a connection as the supervisor, after [`await_hello`].
 pub(crate) async fn welcome(port: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> Result<()> {
-    skip_to(port, HELLO).await?;
     port.write_all(WELCOME).await?;
     skip_to(port, READY).await
 }
@@ -126,6 +130,7 @@ mod tests {
         host.write_all(b"old <lxd-agent 1 wel").await.unwrap();
         guest.write_all(&[READY, HELLO, b"<<"].concat()).await.unwrap();
 
+        await_hello(&mut host).await.unwrap();
         tokio::try_join!(welcome(&mut host), greet(&mut guest)).unwrap();
 
         host.write_u8(1).await.unwrap();

@@ -1,6 +1,6 @@
 //! The description of a machine, and the files in its sandbox.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,40 @@ pub struct Hardware {
     pub has_spice: bool,
     /// Further arguments for QEMU.
     pub raw: Vec<String>,
+    /// The versioned type of a guest that has booted elsewhere. `None` selects the newest.
+    #[serde(default)]
+    pub machine_type: Option<String>,
+    /// The processor of the host on which the guest has booted, unless it is emulated.
+    #[serde(default)]
+    pub processor: Option<Processor>,
+}
+
+/// A processor as Linux describes it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Processor {
+    /// The vendor, the family and the model.
+    pub model: String,
+    pub flags: BTreeSet<String>,
+}
+
+/// A running machine, as another host has to build it to receive its memory.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Blueprint {
+    pub hardware: Hardware,
+    /// The number of PCIe ports.
+    pub ports: usize,
+    /// The places of the devices, by name.
+    pub slots: BTreeMap<String, Slot>,
+}
+
+/// The place of a device in a machine.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Slot {
+    /// The number in its id, which is never reused.
+    pub number: usize,
+    pub port: Option<usize>,
+    /// The target on the SCSI bus. For a new device, QEMU chooses it.
+    pub scsi_id: Option<u64>,
 }
 
 /// A UEFI firmware.

@@ -27,6 +27,10 @@ pub struct State {
     pub is_paused: bool,
     /// The error of a disk that has paused the guest.
     pub disk_error: Option<String>,
+    /// Whether the writes of the guest wait for the daemon.
+    pub is_mirrored: bool,
+    /// Whether the guest is on its way to or from another host, so that only a request can continue it.
+    pub is_moving: bool,
     /// The last report, while the agent is connected.
     pub report: Option<Report>,
 }

@@ -2,6 +2,7 @@
 //! violation, which fails the test even if the daemon ignores the error.
 
 mod guard;
+mod machine;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -34,6 +35,8 @@ pub(crate) struct Hosts(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     containers: BTreeMap<InstanceId, Container>,
+    /// The machines that a move has paused. Only these can exist on two hosts.
+    paused: Vec<Container>,
     /// The guards by the directories of their daemons.
     guards: BTreeMap<PathBuf, guard::Guard>,
     violations: Vec<String>,
@@ -48,6 +51,7 @@ struct Container {
     is_frozen: bool,
     /// Whether its end counts as a power failure.
     is_interrupted: bool,
+    guest: machine::Guest,
     ended: CancellationToken,
     _running: DropGuard,
 }
@@ -86,6 +90,10 @@ pub(super) enum Fault {
     NoHypervisor,
     /// Virtual machines are paused by their disks.
     FullDisk,
+    /// The memory of a moving machine is not transferred completely.
+    Memory,
+    /// The processor lacks a feature of the other hosts.
+    Processor,
 }
 
 impl Hosts {
@@ -154,7 +162,9 @@ impl Fake {
 
     /// Works on a container of this host, if it runs.
     fn with<T>(&self, id: InstanceId, work: impl FnOnce(&mut Container) -> T) -> Option<T> {
-        self.hosts.state().containers.get_mut(&id).filter(|one| one.host == self.root).map(work)
+        let State { containers, paused, .. } = &mut *self.hosts.state();
+        let mut all = containers.get_mut(&id).into_iter().chain(paused);
+        all.find(|one| one.host == self.root && one.instance.id == id).map(work)
     }
 
     fn violation(&self, instance: &Instance, reason: &str) -> Error {
@@ -172,15 +182,54 @@ impl Fake {
         opened.map_err(|_| self.violation(instance, "runs without one of its volumes"))
     }
 
+    /// Returns the container for an instance that may start.
+    fn build(&self, instance: &Instance) -> Result<Container, Error> {
+        let id = instance.id;
+        let rootfs = instance.volume.join(if instance.kind.has_block_disks() {
+            "root.img"
+        } else {
+            "rootfs/."
+        });
+        let is_prepared = self.local().prepared.remove(&id);
+        if !is_prepared || !self.local().reserved.contains(&id) {
+            return Err(self.violation(instance, "starts without preparation"));
+        }
+        // The record is missing before the first start.
+        let _ = fs::remove_file(records(&self.root, id).join(ENDED));
+        self.hosts.state().guard(self).admit(id)?;
+        let volumes = self.open_volumes(instance)?;
+        if !rootfs.exists() {
+            return Err(Error::NoRoot(rootfs));
+        }
+        fs::create_dir_all(records(&self.root, id)).unwrap();
+        if self.local().fault == Some(Fault::Start) {
+            return Err(Error::Start("the host has a fault".to_owned()));
+        }
+        let host = self.root.clone();
+        let ended = CancellationToken::new();
+        let instance = instance.clone();
+        let _running = ended.clone().drop_guard();
+        Ok(Container {
+            host,
+            instance,
+            volumes,
+            is_frozen: false,
+            is_interrupted: false,
+            guest: machine::Guest::default(),
+            ended,
+            _running,
+        })
+    }
+
     fn finish(&self, id: InstanceId, target: Target) -> io::Result<()> {
         let mut state = self.hosts.state();
-        let Some(container) = state.containers.get(&id).filter(|one| one.host == self.root) else {
-            return Ok(());
-        };
+        let is_this = |one: &Container| one.host == self.root && one.instance.id == id;
+        let mut all = state.containers.values().chain(&state.paused);
+        let Some(container) = all.find(|one| is_this(one)) else { return Ok(()) };
         if !container.is_interrupted {
             fs::write(records(&self.root, id).join(ENDED), serde_json::to_vec(&target)?)?;
         }
-        state.kill(|one| one.instance.id == id);
+        state.kill(is_this);
         Ok(())
     }
 
@@ -239,9 +288,13 @@ impl Runtime for Fake {
 
     fn running(&self, is_wanted: &dyn Fn(InstanceId) -> bool) -> Vec<RunningContainer> {
         let state = self.hosts.state();
-        let own = state.containers.values().filter(|one| one.host == self.root);
-        let wanted = own.map(|one| &one.instance).filter(|one| is_wanted(one.id));
-        wanted
+        let own =
+            state.containers.values().chain(&state.paused).filter(|one| one.host == self.root);
+        let own = Vec::from_iter(own.map(|one| one.instance.clone()));
+        drop(state);
+
+        own.iter()
+            .filter(|one| is_wanted(one.id))
             .map(|one| RunningContainer { id: one.id, init: INIT, volume: one.volume.clone() })
             .collect()
     }
@@ -296,47 +349,16 @@ impl Runtime for Fake {
 
     async fn start(&self, instance: &Instance) -> Result<(), Error> {
         let id = instance.id;
-        let rootfs = instance.volume.join(if instance.kind.has_block_disks() {
-            "root.img"
-        } else {
-            "rootfs/."
-        });
-        let is_prepared = self.local().prepared.remove(&id);
-        if !is_prepared || !self.local().reserved.contains(&id) {
-            return Err(self.violation(instance, "starts without preparation"));
-        }
-        // The record is missing before the first start.
-        let _ = fs::remove_file(records(&self.root, id).join(ENDED));
-        self.hosts.state().guard(self).admit(id)?;
         if self.hosts.state().containers.contains_key(&id) {
+            self.hosts.state().guard(self).admit(id)?;
             return Err(self.violation(instance, "starts although it runs on a member"));
         }
-        let volumes = self.open_volumes(instance)?;
-        if !rootfs.exists() {
-            return Err(Error::NoRoot(rootfs));
-        }
-        fs::create_dir_all(records(&self.root, id)).unwrap();
-        if self.local().fault == Some(Fault::Start) {
-            return Err(Error::Start("the host has a fault".to_owned()));
-        }
-        let call = format!("start {}", instance.name);
-        let host = self.root.clone();
-        let ended = CancellationToken::new();
-        let instance = instance.clone();
-        let _running = ended.clone().drop_guard();
-        let container = Container {
-            host,
-            instance,
-            volumes,
-            is_frozen: false,
-            is_interrupted: false,
-            ended,
-            _running,
-        };
+
+        let container = self.build(instance)?;
         let mut state = self.hosts.state();
         // The mark or the lease may have changed in the meantime.
         state.guard(self).admit(id)?;
-        self.local().calls.push(call);
+        self.local().calls.push(format!("start {}", instance.name));
         state.containers.insert(id, container);
         Ok(())
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,7 +12,9 @@ use base::id::InstanceId;
 use containers::{Container, Crash, Guard, LibraryInfo, Mark, RetiredGuard, Statistics, Target};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ok};
-use machines::Request;
+use machines::spec::Blueprint;
+use machines::{Request, State};
+use serde_json::Value;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
 use shared_api::config::{Effective, setting};
@@ -55,6 +58,12 @@ impl Liblxc {
 
     fn container(&self, id: InstanceId) -> Container {
         Container::new(&id.to_string(), &records(&self.root, id))
+    }
+
+    /// Returns the directory with the socket of the guest API, if an instance may use it.
+    fn guest_api(&self, instance: &Instance) -> Option<PathBuf> {
+        let is_on = Effective::instance(&instance.config).is_on(setting::instance::SECURITY_DEVLXD);
+        is_on.then(|| self.root.join(GUEST_API))
     }
 
     fn guard(&self) -> Guard {
@@ -173,9 +182,7 @@ impl Runtime for Liblxc {
 
     async fn start(&self, instance: &Instance) -> Result<(), Error> {
         let container = &self.container(instance.id);
-        let has_guest_api =
-            Effective::instance(&instance.config).is_on(setting::instance::SECURITY_DEVLXD);
-        let guest_api = has_guest_api.then(|| self.root.join(GUEST_API));
+        let guest_api = self.guest_api(instance);
 
         match instance.kind {
             InstanceKind::Container => start::start(container, instance, guest_api).await,
@@ -199,8 +206,8 @@ impl Runtime for Liblxc {
         let act = move || {
             container.unless_ended(match action {
                 // The freezer would not stop the clock of a guest, and can wait for ever for the threads of KVM.
-                Control::Freeze if is_sandbox => Request::Pause.send(&container),
-                Control::Unfreeze if is_sandbox => Request::Resume.send(&container),
+                Control::Freeze if is_sandbox => Request::Pause.send(&container, None).map(drop),
+                Control::Unfreeze if is_sandbox => Request::Resume.send(&container, None).map(drop),
                 Control::HaltAgain if !is_sandbox => Ok(()),
                 Control::HaltAgain | Control::Halt => container.halt(),
                 Control::Kill => container.kill(),
@@ -225,6 +232,40 @@ impl Runtime for Liblxc {
 
     async fn close_files(&self, id: InstanceId) {
         self.files.close(id).await;
+    }
+}
+
+#[async_trait]
+impl super::Machines for Liblxc {
+    fn machine_state(&self, id: InstanceId) -> Option<State> {
+        machine::state::of(&self.container(id))
+    }
+
+    async fn supervise(
+        &self,
+        id: InstanceId,
+        request: Request,
+        stream: Option<UnixStream>,
+    ) -> io::Result<Value> {
+        // A container could offer a socket under the same path.
+        let sandbox = Some(self.container(id)).filter(machine::is_sandbox);
+        machine::send(&sandbox.ok_or(io::ErrorKind::Unsupported)?, request, stream).await
+    }
+
+    async fn check_arrival(&self, blueprint: &Blueprint) -> Result<(), String> {
+        machine::arrival::check(&blueprint.hardware, self.hypervisor).await
+    }
+
+    async fn receive(
+        &self,
+        instance: &Instance,
+        blueprint: &Blueprint,
+        memory: UnixStream,
+    ) -> Result<(), Error> {
+        self.check_arrival(blueprint).await.map_err(Error::Machine)?;
+
+        let container = &self.container(instance.id);
+        machine::receive(container, instance, blueprint, memory, self.guest_api(instance)).await
     }
 }
 

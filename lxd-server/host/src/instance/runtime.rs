@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
+use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,6 +10,9 @@ use async_trait::async_trait;
 use base::id::InstanceId;
 use containers::{Crash, Inspection, LibraryInfo, Mark, Statistics, Target};
 use futures::future::BoxFuture;
+use machines::spec::Blueprint;
+use machines::{Request, State};
+use serde_json::Value;
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
 
@@ -18,7 +22,7 @@ use super::{Access, Error, Instance};
 ///
 /// Callers lock an instance before they start or change it.
 #[async_trait]
-pub trait Runtime: Guard {
+pub trait Runtime: Guard + Machines {
     /// Returns the version of QEMU, or the reason why this host cannot run virtual machines.
     async fn hypervisor(&self) -> Result<String, String>;
 
@@ -84,6 +88,32 @@ pub trait Runtime: Guard {
 
     /// Ends the idle accesses to the files of an instance and its SFTP sessions, which keep its volume in use.
     async fn close_files(&self, id: InstanceId);
+}
+
+/// The supervisors of the virtual machines of one host. [`Machine`](super::Machine) has a method for each request.
+#[async_trait]
+pub trait Machines: Send + Sync {
+    /// Returns the state of an instance if it is a running machine.
+    fn machine_state(&self, id: InstanceId) -> Option<State>;
+
+    /// Sends a request to the supervisor of a machine, with its socket if it has one, and returns the answer.
+    async fn supervise(
+        &self,
+        id: InstanceId,
+        request: Request,
+        stream: Option<UnixStream>,
+    ) -> io::Result<Value>;
+
+    /// Returns the reason why this host cannot continue a machine of another one.
+    async fn check_arrival(&self, blueprint: &Blueprint) -> Result<(), String>;
+
+    /// Like [`Runtime::start`], for a machine that reads its memory from a socket and stays paused.
+    async fn receive(
+        &self,
+        instance: &Instance,
+        blueprint: &Blueprint,
+        memory: UnixStream,
+    ) -> Result<(), Error>;
 }
 
 /// The lease of one host, which ends its guarded instances.

@@ -51,10 +51,15 @@ impl Arguments {
         self.add("-smp", hardware.cpus);
 
         // virtiofsd maps the memory of the guest.
-        let mebibytes = hardware.memory >> 20;
-        self.add("-m", mebibytes);
-        self.add("-object", format!("memory-backend-memfd,id=memory,size={mebibytes}M,share=on"));
-        self.add("-machine", "q35,sata=off,memory-backend=memory");
+        let size = format!("{}K", hardware.memory >> 10);
+        self.add("-m", &size);
+        self.add("-object", format!("memory-backend-memfd,id=memory,size={size},share=on"));
+
+        let kind = hardware.machine_type.as_deref().unwrap_or("q35").replace(',', ",,");
+        self.add("-machine", format!("type={kind},sata=off,memory-backend=memory"));
+        if hardware.machine_type.is_some() {
+            self.add("-incoming", "defer");
+        }
 
         // Nothing would wake a suspended guest.
         self.add("-global", "ICH9-LPC.disable_s3=1");

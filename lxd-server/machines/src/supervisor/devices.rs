@@ -2,16 +2,18 @@
 
 use std::fs::File;
 use std::io::{ErrorKind, Result};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use containers::Tap;
 use serde_json::{Value, json};
 use tokio::process::Child;
 
+use super::bitmaps::Bitmaps;
 use super::qmp::Qmp;
 use super::services;
 use crate::process;
-use crate::spec::{Bus, Device, Disk, Medium, Nic, Share};
+use crate::spec::{Bus, Device, Disk, Medium, Nic, Share, Slot};
 
 /// The attempts to delete a backend, and the pause between them. QEMU frees a removed device in the background.
 const RELEASE_ATTEMPTS: usize = 100;
@@ -22,12 +24,13 @@ pub(super) struct Plugged {
     pub device: Device,
     /// The id of the device and of its backend.
     pub id: String,
-    pub port: Option<usize>,
+    pub slot: Slot,
     /// Whether the device gets its place in the boot order. Later ones would find it taken.
     pub is_bootable: bool,
     /// The commands that delete its backends, in the order of their creation.
     undo: Vec<Undo>,
-    file: Option<DiskFile>,
+    /// The file of a writable disk.
+    pub file: Option<DiskFile>,
     _tap: Option<Tap>,
     _server: Option<Child>,
 }
@@ -37,19 +40,22 @@ struct Undo {
     arguments: Value,
 }
 
-struct DiskFile {
+pub(super) struct DiskFile {
     file: File,
+    /// The path on the host.
+    pub source: PathBuf,
     /// The size that the guest knows.
-    bytes: u64,
+    pub bytes: u64,
+    pub bitmaps: Bitmaps,
 }
 
 impl Plugged {
-    pub(super) fn new(device: Device, number: usize, port: Option<usize>) -> Self {
-        let id = format!("lxd{number}");
+    pub(super) fn new(device: Device, slot: Slot) -> Self {
+        let id = format!("lxd{}", slot.number);
         Self {
             device,
             id,
-            port,
+            slot,
             is_bootable: false,
             undo: Vec::new(),
             file: None,
@@ -72,7 +78,7 @@ impl Plugged {
 
     /// Notifies the guest if the file of a disk has grown.
     pub(super) async fn resize(&mut self, qmp: &mut Qmp) -> Result<()> {
-        let Some(DiskFile { file, bytes }) = &mut self.file else { return Ok(()) };
+        let Some(DiskFile { file, bytes, .. }) = &mut self.file else { return Ok(()) };
         let size = file.metadata()?.len();
         if size > *bytes {
             qmp.call("block_resize", json!({"node-name": self.id, "size": size})).await?;
@@ -106,6 +112,7 @@ impl Plugged {
             "filename": format!("/dev/fdset/{set}"),
             "read-only": !disk.medium.is_writable(),
             "discard": "unmap",
+            "drop-cache": false,
         });
         let added = qmp.call("blockdev-add", node).await;
         qmp.call("remove-fd", json!({"fdset-id": set})).await?;
@@ -113,12 +120,17 @@ impl Plugged {
 
         self.undo.push(Undo { command: "blockdev-del", arguments: json!({"node-name": self.id}) });
         if disk.medium.is_writable() {
-            self.file = Some(DiskFile { file: file.try_clone()?, bytes: found.len() });
+            self.file = Some(DiskFile {
+                file: file.try_clone()?,
+                source: disk.source.clone(),
+                bytes: found.len(),
+                bitmaps: Bitmaps::default(),
+            });
         }
         Ok(())
     }
 
-    async fn add_disk(&self, qmp: &mut Qmp, disk: &Disk) -> Result<()> {
+    async fn add_disk(&mut self, qmp: &mut Qmp, disk: &Disk) -> Result<()> {
         let serial = &disk.serial;
         let short_serial = format!("{serial:.20}");
         let scsi = if disk.medium == Medium::Cdrom { "scsi-cd" } else { "scsi-hd" };
@@ -135,8 +147,10 @@ impl Plugged {
         if self.is_bootable {
             options["bootindex"] = json!(disk.boot_index);
         }
-        if disk.bus != Bus::Usb {
-            return self.add_device(qmp, options).await;
+        match disk.bus {
+            Bus::Scsi => return self.add_scsi_disk(qmp, options).await,
+            Bus::Virtio | Bus::Nvme => return self.add_device(qmp, options).await,
+            Bus::Usb => {}
         }
 
         self.add_device(qmp, json!({"driver": "usb-bot", "bus": "usb.0"})).await?;
@@ -147,11 +161,21 @@ impl Plugged {
             .map(drop)
     }
 
+    async fn add_scsi_disk(&mut self, qmp: &mut Qmp, mut options: Value) -> Result<()> {
+        if let Some(target) = self.slot.scsi_id {
+            options["scsi-id"] = json!(target);
+        }
+        self.add_device(qmp, options).await?;
+
+        let chosen = qmp.call("qom-get", json!({"path": self.id, "property": "scsi-id"})).await?;
+        self.slot.scsi_id = chosen.as_u64();
+        Ok(())
+    }
+
     async fn add_nic(&mut self, qmp: &mut Qmp, nic: &Nic) -> Result<()> {
         let id = &self.id;
         let tap = self._tap.insert(Tap::connect(id, &nic.interface)?);
-        qmp.pass(&tap)?;
-        qmp.call("getfd", json!({"fdname": id})).await?;
+        qmp.name_file(id, &tap).await?;
         qmp.call("netdev_add", json!({"type": "tap", "id": id, "fd": id})).await?;
         self.undo.push(Undo { command: "netdev_del", arguments: json!({"id": id}) });
 
@@ -178,7 +202,7 @@ impl Plugged {
 
     async fn add_device(&self, qmp: &mut Qmp, mut options: Value) -> Result<()> {
         options["id"] = json!(self.id);
-        if let Some(port) = self.port {
+        if let Some(port) = self.slot.port {
             options["bus"] = json!(format!("port{port}"));
         }
         qmp.call("device_add", options).await.map(drop)

@@ -26,6 +26,9 @@ const GUEST_API: &str = "/dev/lxd/sock";
 
 /// The time in which a running guest has to answer.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The time after which a port without a greeting is opened again. The agent of a guest that has moved only begins a new
+/// connection when it has seen the port closed.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two connections, in which the agent notices the end of the first.
 const RETRY: Duration = Duration::from_millis(200);
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -80,16 +83,23 @@ impl Link {
 
     async fn maintain(self) {
         loop {
+            // The port of an arriving guest stays closed until the guest has run for a moment.
+            let is_moving = self.0.state.read(|state| state.is_moving);
+            sleep(RETRY).await;
+            if is_moving {
+                continue;
+            }
+
             // Many guests have no agent, and the others stop theirs before they end.
             let _ = self.connect().await;
             self.0.agent.send_replace(None);
             self.0.state.change(|state| state.report = None);
-            sleep(RETRY).await;
         }
     }
 
     async fn connect(&self) -> Result<()> {
         let mut port = BufReader::new(UnixStream::connect(SOCKET).await?);
+        timeout(GREETING_TIMEOUT, port::await_hello(&mut port)).await??;
         timeout(TIMEOUT, port::welcome(&mut port)).await??;
         // Without the file, the next boot applies the templates again.
         let _ = fs::File::create(spec::DELIVERED).and_then(|file| file.sync_all());

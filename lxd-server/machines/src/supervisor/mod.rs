@@ -2,9 +2,13 @@
 //! for a restart when the guest does.
 
 mod arguments;
+mod bitmaps;
 mod devices;
 mod link;
 mod machine;
+mod migration;
+mod mirror;
+mod nbd;
 mod qmp;
 mod services;
 
@@ -16,6 +20,7 @@ use std::time::Duration;
 use rustix::mount::{MountFlags, mount};
 use rustix::process::Signal;
 use rustix::system::{RebootCommand, reboot};
+use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -24,6 +29,7 @@ use crate::control::{self, Call, Request};
 use crate::process;
 use crate::spec::Hardware;
 use machine::{End, Machine};
+use mirror::Release;
 
 /// The time between two attempts to continue a guest whose disk has failed.
 const DISK_RETRY: Duration = Duration::from_secs(3);
@@ -31,11 +37,15 @@ const DISK_RETRY: Duration = Duration::from_secs(3);
 /// The shortest time between two boots. A broken boot loader can reset a machine at once.
 const RUN_MIN: Duration = Duration::from_secs(3);
 
+/// The requests that can wait for QEMU without delaying the release of a mirror.
+const CALLS_MAX: usize = 64;
+
 /// Runs a machine from the first request with devices until its end.
 pub(crate) async fn run(hardware: Hardware) -> Result<()> {
     let mut power = signal(SignalKind::from_raw(Signal::POWER.as_raw()))?;
     prepare_sandbox()?;
-    let mut calls = listen()?;
+    let release = Release::default();
+    let mut calls = listen(release.clone())?;
 
     let mut machine = tokio::select! {
         started = start(&hardware, &mut calls) => started?,
@@ -51,9 +61,9 @@ pub(crate) async fn run(hardware: Hardware) -> Result<()> {
                 Ok(event) => machine.notice(&event).await,
                 Err(_) => break,
             },
-            Some(call) = calls.recv() => {
-                let done = machine.perform(&call).await;
-                call.answer(&done);
+            Some(mut call) = calls.recv() => {
+                let done = machine.perform(&mut call, &release).await;
+                call.answer(done.as_ref());
             }
             _ = power.recv() => machine.press_power_button().await.unwrap_or_else(process::report),
             _ = retry.tick(), if machine.has_disk_error() => {
@@ -85,12 +95,19 @@ fn prepare_sandbox() -> Result<()> {
 }
 
 /// Receives the requests of the daemon in a thread.
-fn listen() -> Result<mpsc::Receiver<Call>> {
+fn listen(release: Release) -> Result<mpsc::Receiver<Call>> {
     let listener = UnixListener::bind(control::SOCKET)?;
-    let (sender, calls) = mpsc::channel(1);
+    let (sender, calls) = mpsc::channel(CALLS_MAX);
     std::thread::spawn(move || {
-        let mut complete = listener.incoming().flatten().flat_map(Call::receive);
-        let _ = complete.try_for_each(|call| sender.blocking_send(call).map_err(drop));
+        for call in listener.incoming().flatten().flat_map(Call::receive) {
+            // An earlier request, such as a pause, may be waiting for the writes.
+            if matches!(call.request, Request::EndMirror) {
+                release.now();
+            }
+            if sender.blocking_send(call).is_err() {
+                return;
+            }
+        }
     });
     Ok(calls)
 }
@@ -98,13 +115,21 @@ fn listen() -> Result<mpsc::Receiver<Call>> {
 /// Waits for the devices. If the daemon is killed before it sends them, the next one does.
 async fn start(hardware: &Hardware, calls: &mut mpsc::Receiver<Call>) -> Result<Machine> {
     let not_started = || Error::other("The virtual machine has not started yet");
-    while let Some(call) = calls.recv().await {
-        if let Request::Devices(devices) = &call.request {
-            let started = Machine::start(hardware, devices, &call.files).await;
-            call.answer(&started);
-            return started;
-        }
-        call.answer::<()>(&Err(not_started()));
+    while let Some(mut call) = calls.recv().await {
+        let started = match call.request.clone() {
+            Request::Devices(devices) => Machine::boot(hardware, &devices, &call.files).await,
+            Request::Arrive { devices, blueprint } => {
+                let stream = call.take_stream()?;
+                Machine::arrive(&blueprint, &devices, &call.files, stream).await
+            }
+            _ => {
+                call.answer(Err(&not_started()));
+                continue;
+            }
+        };
+
+        call.answer(started.as_ref().map(|_| &Value::Null));
+        return started;
     }
     Err(not_started())
 }

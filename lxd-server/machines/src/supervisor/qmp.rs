@@ -3,11 +3,17 @@
 use std::collections::VecDeque;
 use std::io::{Error, ErrorKind, Result};
 use std::os::fd::AsFd;
+use std::time::Duration;
 
 use containers::descriptors;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::UnixStream;
+use tokio::time::{Instant, sleep};
+
+/// The pause between two questions for a state that QEMU is about to reach, and the time in which it has to.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Qmp {
     lines: Lines<BufReader<UnixStream>>,
@@ -49,6 +55,29 @@ impl Qmp {
                 None => Ok(answer["return"].clone()),
             };
         }
+    }
+
+    /// Repeats a command while its result fulfils a condition, and returns the first other result.
+    pub(super) async fn poll_while(
+        &mut self,
+        command: &str,
+        is_pending: impl Fn(&Value) -> bool,
+    ) -> Result<Value> {
+        let deadline = Instant::now() + POLL_TIMEOUT;
+        while Instant::now() < deadline {
+            let result = self.run(command).await?;
+            if !is_pending(&result) {
+                return Ok(result);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(Error::new(ErrorKind::TimedOut, format!("The result of {command} does not change")))
+    }
+
+    /// Passes an open file under a name, which one later command can use.
+    pub(super) async fn name_file(&mut self, name: &str, file: impl AsFd) -> Result<()> {
+        self.pass(file)?;
+        self.call("getfd", json!({"fdname": name})).await.map(drop)
     }
 
     /// Passes an open file to the next command.

@@ -55,9 +55,10 @@ impl State {
 
     /// Ends containers without a record.
     pub(super) fn kill(&mut self, is_killed: impl Fn(&Container) -> bool) {
-        let killed = self.containers.values().filter(|one| is_killed(one));
+        let killed = self.containers.values().chain(&self.paused).filter(|one| is_killed(one));
         self.violations.extend(killed.flat_map(Container::lost_volumes));
         self.containers.retain(|_, one| !is_killed(one));
+        self.paused.retain(|one| !is_killed(one));
     }
 }
 
@@ -65,7 +66,7 @@ impl Fake {
     pub(super) fn change_mark(&self, id: InstanceId, mark: Option<Mark>) -> io::Result<()> {
         let mut state = self.hosts.state();
         let is_this = |one: &Container| one.host == self.root && one.instance.id == id;
-        let is_running = state.containers.values().any(is_this);
+        let is_running = state.containers.values().chain(&state.paused).any(is_this);
         let guard = state.guard(self);
         match mark {
             Some(mark) => guard.marks.insert(id, mark),

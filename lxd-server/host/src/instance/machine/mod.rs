@@ -1,5 +1,7 @@
 //! Virtual machines. Each runs in a container, its sandbox, in which the crate `machines` supervises QEMU.
 
+pub(super) mod arrival;
+mod client;
 mod devices;
 mod firmware;
 mod hypervisor;
@@ -9,10 +11,13 @@ pub(super) mod state;
 mod volume;
 
 use std::io;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 
 use containers::Container;
 use machines::Request;
-use machines::spec::Hardware;
+use machines::spec::{Blueprint, Devices, Hardware, Setup, TemplateFile};
+use serde_json::Value;
 use shared_api::config::device::get;
 use shared_api::config::machine::{self, BootMode};
 use tokio::task::spawn_blocking;
@@ -23,49 +28,47 @@ use devices::Attachments;
 use firmware::Firmware;
 use sandbox::Sandbox;
 
+pub use client::Machine;
 pub use hypervisor::Hypervisor;
 pub(super) use state::{Record, is_sandbox};
+
+/// The bytes that an emulated guest gets beyond its limit. If its memory fills whole words of the dirty bitmap, QEMU 7.2
+/// misses writes of the emulated processors during a migration.
+const EMULATOR_PADDING: u64 = 8 << 10;
 
 /// Starts a machine, and returns once its firmware runs.
 pub(super) async fn start(
     container: &Container,
     instance: &Instance,
     hypervisor: Hypervisor,
-    guest_api: Option<std::path::PathBuf>,
+    guest_api: Option<PathBuf>,
 ) -> Result<(), Error> {
-    let (hardware, firmware) = hardware(instance, hypervisor)?;
+    let hardware = hardware(instance, hypervisor)?;
     if let Err(error) = repeat_templates(container, instance).await {
         tracing::warn!(instance = instance.name, %error, "Undelivered templates could not be recorded");
     }
 
-    let sandbox = Sandbox::create(container).map_err(Error::host("create the sandbox"))?;
-    volume::prepare(instance, firmware.as_ref(), sandbox.qemu_user()).await?;
-
     let files = templates::render(instance).await?;
-    let template_event =
-        metadata::pending(&instance.volume).ok().flatten().filter(|_| !files.is_empty());
-    media::create(&sandbox, machines::spec::Setup { files, has_guest_api: guest_api.is_some() })
-        .await?;
-
-    let mut attachments = Attachments::of(instance, &sandbox).await?;
-    attachments.sandbox.extend(sandbox::mounts(instance, &hardware));
-    let record = Record {
-        volume: instance.volume.clone(),
-        cpus: hardware.cpus,
-        memory: hardware.memory,
-        template_event,
-    };
-    record.write(container).map_err(Error::host("record the virtual machine"))?;
-
-    let spec = sandbox.spec(instance, hardware, attachments.sandbox, guest_api)?;
-    start::launch(container, move |_| Ok(spec)).await?;
-    if let Err(error) = send(container, Request::Devices(attachments.guest)).await {
-        end(container).await.map_err(Error::host("stop the sandbox"))?;
-        return Err(Error::Machine(error.to_string()));
-    }
+    let devices = launch(container, instance, hardware, files, guest_api).await?;
+    begin(container, Request::Devices(devices), None).await?;
 
     templates::complete(instance).await;
     Ok(())
+}
+
+/// Starts a machine that reads its memory from a socket, and stays paused.
+pub(super) async fn receive(
+    container: &Container,
+    instance: &Instance,
+    blueprint: &Blueprint,
+    memory: UnixStream,
+    guest_api: Option<PathBuf>,
+) -> Result<(), Error> {
+    let hardware = blueprint.hardware.clone();
+    let devices = launch(container, instance, hardware, Vec::new(), guest_api).await?;
+
+    let request = Request::Arrive { devices, blueprint: Box::new(blueprint.clone()) };
+    begin(container, request, Some(memory)).await
 }
 
 /// Applies the limits and devices of a running machine. After an error, the caller applies the former ones.
@@ -79,7 +82,7 @@ pub(super) async fn change(container: &Container, instance: &Instance) -> Result
     wanted.sandbox.extend(attached.clone().into_iter().filter(|(name, _)| sandbox::is_own(name)));
 
     let apply = async |devices| {
-        let sent = send(container, Request::Devices(devices)).await;
+        let sent = send(container, Request::Devices(devices), None).await.map(drop);
         container.unless_ended(sent).map_err(|error| Error::Change(error.to_string()))
     };
     if wanted.sandbox != attached {
@@ -97,9 +100,55 @@ pub(super) fn rehearse(instance: &Instance, hypervisor: Hypervisor) -> Result<()
 }
 
 /// Sends a request to the supervisor of a machine.
-async fn send(container: &Container, request: Request) -> io::Result<()> {
+pub(super) async fn send(
+    container: &Container,
+    request: Request,
+    stream: Option<UnixStream>,
+) -> io::Result<Value> {
     let container = container.clone();
-    spawn_blocking(move || request.send(&container)).await?
+    spawn_blocking(move || request.send(&container, stream)).await?
+}
+
+/// Starts a sandbox whose agent gets these files, and returns the devices for which its supervisor waits.
+async fn launch(
+    container: &Container,
+    instance: &Instance,
+    hardware: Hardware,
+    files: Vec<TemplateFile>,
+    guest_api: Option<PathBuf>,
+) -> Result<Devices, Error> {
+    let firmware = Firmware::find(BootMode::of(&instance.config))?;
+    let sandbox = Sandbox::create(container).map_err(Error::host("create the sandbox"))?;
+    volume::prepare(instance, firmware.as_ref(), sandbox.qemu_user()).await?;
+
+    let template_event =
+        metadata::pending(&instance.volume).ok().flatten().filter(|_| !files.is_empty());
+    media::create(&sandbox, Setup { files, has_guest_api: guest_api.is_some() }).await?;
+
+    let mut attachments = Attachments::of(instance, &sandbox).await?;
+    attachments.sandbox.extend(sandbox::mounts(instance, &hardware));
+    let record = Record {
+        volume: instance.volume.clone(),
+        cpus: hardware.cpus,
+        memory: hardware.memory - padding(hardware.is_emulated),
+        template_event,
+    };
+    record.write(container).map_err(Error::host("record the virtual machine"))?;
+
+    let spec = sandbox.spec(instance, hardware, attachments.sandbox, guest_api)?;
+    start::launch(container, move |_| Ok(spec)).await?;
+    Ok(attachments.guest)
+}
+
+/// Sends the first request to a supervisor, and ends its sandbox if QEMU rejects it.
+async fn begin(
+    container: &Container,
+    request: Request,
+    stream: Option<UnixStream>,
+) -> Result<(), Error> {
+    let Err(error) = send(container, request, stream).await else { return Ok(()) };
+    end(container).await.map_err(Error::host("stop the sandbox"))?;
+    Err(Error::Machine(error.to_string()))
 }
 
 /// Makes the templates of the last start pending again if it ended before its agent ran, as after a reset by the firmware.
@@ -122,10 +171,7 @@ async fn end(container: &Container) -> io::Result<()> {
     ended.await
 }
 
-fn hardware(
-    instance: &Instance,
-    hypervisor: Hypervisor,
-) -> Result<(Hardware, Option<Firmware>), Error> {
+fn hardware(instance: &Instance, hypervisor: Hypervisor) -> Result<Hardware, Error> {
     let config = &instance.config;
     let has_tpm = volume::tpm_directory(instance).is_some();
     hypervisor.check().map_err(Error::Machine)?;
@@ -144,15 +190,21 @@ fn hardware(
     let unclosed =
         || Error::Key { key: machine::RAW_QEMU.to_owned(), reason: "A quotation is not closed" };
     let uuid = get(config, "volatile.uuid").and_then(|text| uuid::Uuid::try_parse(text).ok());
-    let hardware = Hardware {
+    let is_emulated = hypervisor == Hypervisor::Emulator;
+    Ok(Hardware {
         uuid: uuid.map(|uuid| uuid.to_string()),
-        is_emulated: hypervisor == Hypervisor::Emulator,
+        is_emulated,
         cpus: machine::cpus(config).try_into().unwrap_or(u32::MAX),
-        memory,
-        uefi: firmware.as_ref().map(|firmware| firmware.uefi.clone()),
+        memory: (memory >> 20 << 20) + padding(is_emulated),
+        uefi: firmware.map(|firmware| firmware.uefi),
         has_tpm,
         has_spice: hypervisor::has_spice(),
         raw: raw.ok_or_else(unclosed)?,
-    };
-    Ok((hardware, firmware))
+        machine_type: None,
+        processor: (!is_emulated).then(arrival::processor),
+    })
+}
+
+fn padding(is_emulated: bool) -> u64 {
+    if is_emulated { EMULATOR_PADDING } else { 0 }
 }

@@ -157,7 +157,7 @@ fn length_in(directory: &Path) -> Option<u64> {
     found.is_file().then_some(found.len())
 }
 
-fn open(path: &Path) -> io::Result<File> {
+pub(super) fn open(path: &Path) -> io::Result<File> {
     let flags = OFlags::NOFOLLOW.bits().cast_signed();
     OpenOptions::new()
         .write(true)

@@ -7,11 +7,13 @@ mod journal;
 pub mod label;
 mod native;
 mod receive;
+mod tail;
 #[cfg(test)]
 mod tests;
 mod zfs;
 
 pub use capture::{Capture, Source};
+pub use tail::{Replay, Tails};
 
 use std::fs;
 use std::io::ErrorKind;
@@ -59,13 +61,14 @@ pub struct Part {
 
 /// The points of one volume of an instance in a pool.
 ///
-/// Except for the [`label`], the name of every entry in its folder starts with a point:
+/// Except for the [`label`] and the [segments](base::id::Segment) of tails, the name of every entry in its folder starts with a point:
 ///
 /// | Name | Contents |
 /// | --- | --- |
 /// | `POINT` | The received files, or the sender's snapshot in btrfs or ZFS. Both are volumes of the pool's driver. |
 /// | `POINT.manifest` | The sender's description of the files that the receiver has. |
 /// | `POINT.journal` | Received changes that are not yet applied to their base. |
+/// | `POINT.altered` | The mark of files to which a part of their tail was applied. |
 /// | `POINT.UUID` | Temporary data. |
 #[derive(Clone, Debug)]
 pub struct Store {
@@ -86,6 +89,11 @@ impl Store {
     /// Returns whether the store has the files of a point, or its pending journal.
     pub fn has(&self, point: PointId) -> bool {
         exists(&self.tree(point)) || exists(&self.journal(point))
+    }
+
+    /// Returns whether the store has a point exactly as it was received, so that changes can be applied to it.
+    pub fn can_receive_onto(&self, base: PointId) -> bool {
+        self.has(base) && !exists(&self.alteration(base))
     }
 
     /// Returns whether a point is certainly missing, and not only unreadable.
@@ -128,6 +136,10 @@ impl Store {
 
     fn journal(&self, point: PointId) -> PathBuf {
         self.tree(point).with_extension("journal")
+    }
+
+    fn alteration(&self, point: PointId) -> PathBuf {
+        self.tree(point).with_extension("altered")
     }
 
     /// Returns an unused path. Two captures of a snapshot have the same point.

@@ -96,6 +96,17 @@ pub(crate) fn erase(file: &File, offset: u64, length: usize) -> io::Result<()> {
     }
 }
 
+/// Like [`erase`], for exactly this range.
+pub(crate) fn clear(mut file: &File, offset: u64, length: u64) -> io::Result<()> {
+    match fallocate(file, HOLE, offset, length) {
+        Err(Errno::NOTSUP) => {
+            seek(file, SeekFrom::Start(offset))?;
+            io::copy(&mut io::repeat(0).take(length), &mut file).map(drop)
+        }
+        punched => Ok(punched?),
+    }
+}
+
 /// Passes each range of a file between its holes to a function.
 fn for_each_extent(
     file: &File,

@@ -1,5 +1,8 @@
 //! A running QEMU with its devices.
 
+mod disks;
+mod moves;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{Error, Result};
@@ -7,17 +10,18 @@ use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::process::Child;
 use tokio::time::{Instant, timeout_at};
 
 use super::devices::Plugged;
 use super::link::Link;
+use super::mirror::{Mirror, Release};
 use super::qmp::{Event, Qmp};
 use super::{arguments, services};
 use crate::control::{Call, Files, Request, failed};
 use crate::process;
-use crate::spec::{self, Device, Devices, Hardware, QEMU_USER, Share};
+use crate::spec::{self, Device, Devices, Hardware, QEMU_USER, Share, Slot};
 use crate::state::Publisher;
 
 /// The standard error of QEMU.
@@ -37,6 +41,8 @@ pub(super) struct Machine {
     _tpm: Option<Child>,
     link: Link,
     state: Publisher,
+    hardware: Hardware,
+    mirror: Option<Mirror>,
     devices: BTreeMap<String, Plugged>,
     /// The number of PCIe ports.
     ports: usize,
@@ -55,14 +61,23 @@ pub(super) enum End {
 
 impl Machine {
     /// Starts QEMU, adds the devices as to a running machine, and lets the guest boot.
-    pub(super) async fn start(
+    pub(super) async fn boot(
         hardware: &Hardware,
         devices: &Devices,
         files: &Files,
     ) -> Result<Self> {
-        let tpm = hardware.has_tpm.then(services::start_tpm).transpose()?;
         let needed = devices.values().filter(|device| device.needs_port()).count();
-        let ports = FIRST_NIC_PORT - 1 + needed + SPARE_PORTS;
+        let mut machine = Self::launch(hardware, FIRST_NIC_PORT - 1 + needed + SPARE_PORTS).await?;
+
+        machine.replace_devices(devices, files).await?;
+        machine.reset().await?;
+        machine.resume().await?;
+        Ok(machine)
+    }
+
+    /// Starts QEMU without disks and network cards.
+    async fn launch(hardware: &Hardware, ports: usize) -> Result<Self> {
+        let tpm = hardware.has_tpm.then(services::start_tpm).transpose()?;
 
         let (monitor, far) = UnixStream::pair()?;
         let mut command = process::command(spec::QEMU);
@@ -75,33 +90,41 @@ impl Machine {
         containers::make_raw(rustix::stdio::stdin())?;
 
         let state = Publisher::default();
-        let mut machine = Self {
+        Ok(Self {
             qmp,
             qemu,
             _tpm: tpm,
             link: Link::start(state.clone())?,
             state,
+            hardware: hardware.clone(),
+            mirror: None,
             devices: BTreeMap::new(),
             ports,
             added: 0,
             has_booted: false,
             end: None,
-        };
-        machine.replace_devices(devices, files).await?;
-        machine.boot().await?;
-        Ok(machine)
+        })
     }
 
-    pub(super) async fn perform(&mut self, call: &Call) -> Result<()> {
-        match &call.request {
-            Request::Devices(wanted) => self.replace_devices(wanted, &call.files).await,
-            Request::Pause => {
-                self.qmp.run("stop").await?;
-                self.state.change(|state| state.is_paused = true);
-                Ok(())
+    pub(super) async fn perform(&mut self, call: &mut Call, release: &Release) -> Result<Value> {
+        match call.request.clone() {
+            Request::Changes { disk, since } => {
+                return Ok(json!(self.changes(&disk, since).await?));
             }
-            Request::Resume => self.resume().await,
+            Request::Describe => return Ok(json!(self.describe().await?)),
+            Request::Devices(wanted) => self.replace_devices(&wanted, &call.files).await?,
+            Request::Pause => self.pause().await?,
+            Request::Resume => self.resume().await?,
+            Request::Track { disk, mark } => self.track(&disk, mark).await?,
+            Request::KeepMarks(points) => self.keep_marks(&points).await?,
+            Request::Mirror(disks) => self.mirror(&disks, call.take_stream()?, release).await?,
+            Request::EndMirror => self.end_mirror().await?,
+            Request::Leave => self.leave(call.take_stream()?).await?,
+            Request::Arrive { .. } => return Err(Error::other("The machine already runs")),
+            Request::FinishTransfer => self.finish_transfer().await?,
+            Request::Stay => self.stay().await?,
         }
+        Ok(Value::Null)
     }
 
     pub(super) async fn notice(&mut self, event: &Event) {
@@ -116,6 +139,8 @@ impl Machine {
                 let reason = format!("{:.200}", data["reason"].as_str().unwrap_or_default());
                 self.state.change(|state| state.disk_error = Some(reason));
             }
+            // The job of a mirror only completes after an error. The daemon then finds its socket closed.
+            "BLOCK_JOB_COMPLETED" => self.end_mirror().await.unwrap_or_else(process::report),
             "STOP" => self.end_if_broken().await.unwrap_or_else(process::report),
             "DEVICE_DELETED" => {
                 let deleted = self.devices.extract_if(.., |_, one| data["device"] == one.id).next();
@@ -133,7 +158,7 @@ impl Machine {
     }
 
     pub(super) fn has_disk_error(&self) -> bool {
-        self.state.read(|state| state.disk_error.is_some() && !state.is_paused)
+        self.state.read(|state| state.disk_error.is_some() && !state.is_paused && !state.is_moving)
     }
 
     /// Continues a guest that a disk has paused, or clears the error if the last attempt has succeeded.
@@ -159,7 +184,7 @@ impl Machine {
         }
     }
 
-    async fn boot(&mut self) -> Result<()> {
+    async fn reset(&mut self) -> Result<()> {
         // The firmware only learns the boot order at a reset.
         self.qmp.run("system_reset").await?;
         while self.qmp.event().await?.name != "RESET" {}
@@ -167,10 +192,21 @@ impl Machine {
         // The daemon performs restarts, with the present configuration and QEMU.
         self.qmp.call("set-action", json!({"reboot": "shutdown"})).await?;
         self.has_booted = true;
-        self.resume().await
+        Ok(())
+    }
+
+    async fn pause(&mut self) -> Result<()> {
+        self.qmp.run("stop").await?;
+        self.state.change(|state| state.is_paused = true);
+        Ok(())
     }
 
     async fn resume(&mut self) -> Result<()> {
+        // The guest may already run on another host.
+        if self.state.read(|state| state.is_moving) {
+            return Err(Error::other("The virtual machine is being moved"));
+        }
+
         self.qmp.run("cont").await?;
         self.state.change(|state| state.is_paused = false);
         Ok(())
@@ -178,6 +214,8 @@ impl Machine {
 
     /// Replaces the devices. After an error, the machine has some of both lists.
     async fn replace_devices(&mut self, wanted: &Devices, files: &Files) -> Result<()> {
+        self.require_mirrored(wanted, files)?;
+
         let is_kept = |name: &String, one: &Plugged| {
             wanted.get(name).is_some_and(|new| one.device.is_like(new))
         };
@@ -208,8 +246,19 @@ impl Machine {
 
     async fn plug(&mut self, name: &str, device: &Device, file: Option<&File>) -> Result<()> {
         let port = device.needs_port().then(|| self.free_port(device)).transpose()?;
-        self.added += 1;
-        let mut new = Plugged::new(device.clone(), self.added, port);
+        self.plug_into(Slot { number: self.added + 1, port, scsi_id: None }, name, device, file)
+            .await
+    }
+
+    async fn plug_into(
+        &mut self,
+        slot: Slot,
+        name: &str,
+        device: &Device,
+        file: Option<&File>,
+    ) -> Result<()> {
+        self.added = self.added.max(slot.number);
+        let mut new = Plugged::new(device.clone(), slot);
         new.is_bootable = !self.has_booted;
 
         if let Err(error) = new.attach(&mut self.qmp, file).await {
@@ -222,10 +271,15 @@ impl Machine {
 
     async fn unplug(&mut self, name: &str) -> Result<()> {
         let Some(plugged) = self.devices.get(name) else { return Ok(()) };
-        if plugged.port.is_some() && self.state.read(|state| state.is_paused) {
+        if plugged.slot.port.is_some() && self.state.read(|state| state.is_paused) {
             return Err(Error::other("A paused guest cannot release it"));
         }
+        let is_writable = plugged.file.is_some();
         self.qmp.call("device_del", json!({"id": plugged.id})).await?;
+        if is_writable {
+            // Another device may have the same file, and its bitmaps lack the writes through this one.
+            self.keep_marks(&[]).await?;
+        }
 
         let deadline = Instant::now() + UNPLUG_TIMEOUT;
         while self.devices.contains_key(name) {
@@ -240,7 +294,7 @@ impl Machine {
 
     fn free_port(&self, device: &Device) -> Result<usize> {
         let first = if matches!(device, Device::Nic(_)) { FIRST_NIC_PORT } else { 1 };
-        let is_free = |port: &usize| self.devices.values().all(|one| one.port != Some(*port));
+        let is_free = |port: &usize| self.devices.values().all(|one| one.slot.port != Some(*port));
         let found = (first..=self.ports).find(is_free);
         found.ok_or_else(|| Error::other("All PCIe ports are in use; stop the instance first"))
     }

@@ -1,0 +1,101 @@
+//! The requests that follow the writes of a guest.
+
+use std::io::{Error, Result};
+use std::ops::Range;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+
+use super::Machine;
+use crate::control::{Files, Mark, failed};
+use crate::spec::{Device, Devices};
+use crate::supervisor::mirror::{Mirror, Release};
+
+impl Machine {
+    pub(super) async fn track(&mut self, disk: &Path, mark: Mark) -> Result<()> {
+        for plugged in self.devices.values_mut() {
+            if let Some(file) = plugged.file.as_mut().filter(|file| file.source == disk) {
+                file.bitmaps.add(&mut self.qmp, &plugged.id, mark).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the changes through all devices that have a file.
+    pub(super) async fn changes(&mut self, disk: &Path, since: Mark) -> Result<Vec<Range<u64>>> {
+        let mut all: Option<Vec<_>> = None;
+        for plugged in self.devices.values() {
+            if let Some(file) = plugged.file.as_ref().filter(|file| file.source == disk) {
+                let ranges =
+                    file.bitmaps.read(&mut self.qmp, &plugged.id, file.bytes, since).await?;
+                all.get_or_insert_default().extend(ranges);
+            }
+        }
+        all.ok_or_else(|| Error::other("The guest cannot write to the disk"))
+    }
+
+    pub(super) async fn keep_marks(&mut self, points: &[i64]) -> Result<()> {
+        for plugged in self.devices.values_mut() {
+            if let Some(file) = &mut plugged.file {
+                file.bitmaps.retain(&mut self.qmp, &plugged.id, points).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn mirror(
+        &mut self,
+        disks: &[PathBuf],
+        daemon: OwnedFd,
+        release: &Release,
+    ) -> Result<()> {
+        if self.mirror.is_some() {
+            return Err(Error::other("The disks already have a mirror"));
+        }
+
+        // The state comes first, so the next daemon finds a mirror whose start was interrupted.
+        self.mirror = Some(Mirror::new(daemon, release)?);
+        self.state.change(|state| state.is_mirrored = true);
+
+        let added = self.mirror_all(disks).await;
+        match (&added, &self.mirror) {
+            (Ok(()), Some(mirror)) => mirror.establish(),
+            _ => self.end_mirror().await?,
+        }
+        added
+    }
+
+    pub(super) async fn end_mirror(&mut self) -> Result<()> {
+        let Some(mirror) = self.mirror.take() else { return Ok(()) };
+        self.state.change(|state| state.is_mirrored = false);
+        mirror.end(&mut self.qmp).await
+    }
+
+    /// Returns an error if the guest could write past its mirror with these devices.
+    pub(super) fn require_mirrored(&self, wanted: &Devices, files: &Files) -> Result<()> {
+        for (name, device) in wanted.iter().filter(|_| self.mirror.is_some()) {
+            let (Device::Disk(disk), Some(new)) = (device, files.get(name)) else { continue };
+            let present = self.devices.get(name).filter(|one| one.device.is_like(device));
+            let bytes = present.and_then(|one| one.file.as_ref()).map(|file| file.bytes);
+
+            if disk.medium.is_writable() && bytes < Some(new.metadata()?.len()) {
+                return Err(failed("change", name, &Error::other("The disks have a mirror")));
+            }
+        }
+        Ok(())
+    }
+
+    async fn mirror_all(&mut self, disks: &[PathBuf]) -> Result<()> {
+        for (name, plugged) in &self.devices {
+            let Some((file, mirror)) = plugged.file.as_ref().zip(self.mirror.as_mut()) else {
+                continue;
+            };
+
+            let added = match (0..).zip(disks).find(|(_, disk)| **disk == file.source) {
+                Some((disk, _)) => mirror.add(&mut self.qmp, &plugged.id, file.bytes, disk).await,
+                None => Err(Error::other("It is not a volume of the instance")),
+            };
+            added.map_err(|error| failed("mirror", name, &error))?;
+        }
+        Ok(())
+    }
+}

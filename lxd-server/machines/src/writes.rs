@@ -1,0 +1,102 @@
+//! The writes of a guest as its supervisor passes them on. Holders store this format, so it never changes.
+//!
+//! A *batch* is a sequence of writes. On the socket of a mirror, its length in four bytes precedes it, and the daemon
+//! confirms it with one byte.
+
+use std::io::{ErrorKind, Result};
+
+use bytes::{Buf, BufMut};
+
+/// The most data of one write.
+pub(crate) const DATA_BYTES_MAX: u32 = 1 << 20;
+/// The size from which a batch gets no further writes.
+pub(crate) const FULL_BATCH_BYTES: usize = 8 << 20;
+/// The size of the largest batch.
+pub const BATCH_BYTES_MAX: usize = FULL_BATCH_BYTES + 2 * DATA_BYTES_MAX as usize;
+
+const HEADER_BYTES: usize = 15;
+
+/// A change of a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Write<'a> {
+    /// The position of the disk in the request for the mirror.
+    pub disk: u16,
+    pub offset: u64,
+    pub contents: Contents<'a>,
+}
+
+/// The new contents of a range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Contents<'a> {
+    Data(&'a [u8]),
+    /// This number of zeros.
+    Zeros(u32),
+}
+
+impl<'a> Write<'a> {
+    /// Returns the writes of a batch.
+    pub fn parse_all(mut batch: &'a [u8]) -> Result<Vec<Self>> {
+        let mut all = Vec::new();
+        while !batch.is_empty() {
+            let mut header = batch.split_off(..HEADER_BYTES).ok_or(ErrorKind::InvalidData)?;
+            let disk = header.get_u16();
+            let offset = header.get_u64();
+            let length = header.get_u32();
+
+            let contents = match header.get_u8() {
+                0 => Contents::Zeros(length),
+                _ => Contents::Data(
+                    batch.split_off(..length as usize).ok_or(ErrorKind::InvalidData)?,
+                ),
+            };
+            all.push(Self { disk, offset, contents });
+        }
+        Ok(all)
+    }
+
+    /// Adds the write to a batch.
+    pub fn append_to(&self, batch: &mut Vec<u8>) {
+        batch.put_u16(self.disk);
+        batch.put_u64(self.offset);
+        batch.put_u32(self.length());
+
+        match self.contents {
+            Contents::Zeros(_) => batch.push(0),
+            Contents::Data(data) => {
+                batch.push(1);
+                batch.extend_from_slice(data);
+            }
+        }
+    }
+
+    /// Returns the number of changed bytes.
+    pub fn length(&self) -> u32 {
+        match self.contents {
+            Contents::Zeros(length) => length,
+            Contents::Data(data) => data.len().try_into().expect("batches are small"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_format_is_read_and_written() {
+        let writes = [
+            Write { disk: 1, offset: 2, contents: Contents::Data(b"abc") },
+            Write { disk: 0, offset: 1 << 40, contents: Contents::Zeros(512) },
+        ];
+        let stored = b"\0\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01abc\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0";
+
+        let mut batch = Vec::new();
+        writes.iter().for_each(|write| write.append_to(&mut batch));
+        assert_eq!(batch, stored);
+        assert_eq!(Write::parse_all(stored).unwrap(), writes);
+
+        for length in [1, 17, stored.len() - 1] {
+            assert!(Write::parse_all(&stored[..length]).is_err(), "{length}");
+        }
+    }
+}
