@@ -185,6 +185,7 @@ fn add_tasks(ctx: &Context) {
     all.add(ctx, Serving, "request-expiry", |_| runs::Expiry);
     all.add(ctx, Serving, "access-cleanup", |_| auth::Cleanup);
     all.add(ctx, Serving, tasks::LEASE, |_| replicas::lease::Renewal::default());
+    all.add(ctx, Serving, "mirrors", |_| replicas::mirror::Mirrors::default());
     all.add(ctx, Serving, "failover", |_| protection::Supervisor::default());
     all.add(ctx, Mounted, "volume-descriptions", instances::Descriptions::new);
     all.add(ctx, Mounted, tasks::POOL_PROBES, |_| pools::Probes::default());
@@ -422,9 +423,17 @@ async fn leave_instances(ctx: &Context, reason: StopReason) {
     if reason == StopReason::Shutdown {
         Box::pin(protection::hand_over(ctx)).await;
         let _ = tokio::time::timeout(HANDOVER, shutdown::announce(ctx)).await;
-    } else if !matches!(tokio::time::timeout(HANDOVER, protection::suspend(ctx)).await, Ok(Ok(())))
-    {
+        return;
+    }
+
+    let suspended = tokio::time::timeout(HANDOVER, protection::suspend(ctx));
+    let released = tokio::time::timeout(HANDOVER, replicas::mirror::end_all(ctx));
+    let (suspended, released) = tokio::join!(suspended, released);
+    if !matches!(suspended, Ok(Ok(()))) {
         tracing::warn!("Guarded instances stop unless the daemon is back before its lease ends");
+    }
+    if !matches!(released, Ok(Ok(()))) {
+        tracing::warn!("Machines with synchronous replicas cannot write until the daemon is back");
     }
 }
 

@@ -262,6 +262,9 @@ pub struct EvacuationStep {
     pub action: String,
     /// The member to which the instance moves, or empty.
     pub target: String,
+    /// Whether it keeps running during its move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub live: bool,
     /// Bytes of its files without snapshots, or `None` if they could not be measured.
     pub size: Option<u64>,
     /// The reason why the instance does not move, a warning about its move, or empty.

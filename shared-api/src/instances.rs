@@ -186,6 +186,9 @@ pub struct InstancePost {
     /// Whether the instance moves to another member, pool or project. Otherwise it is renamed.
     pub migration: bool,
     pub live: bool,
+    /// Whether `cluster.evacuate` decides if a running machine moves without a restart. LXD does not have this field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub maintenance: bool,
     pub instance_only: bool,
     pub container_only: bool,
     pub target: Option<Peer>,

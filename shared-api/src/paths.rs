@@ -143,7 +143,9 @@ pub const INTERNAL_IMAGE: &str = "/internal/images/{fingerprint}/{part}";
 pub const INTERNAL_INSTANCES: &str = "/internal/instances";
 pub const INTERNAL_INSTANCE_DATA: &str = "/internal/instances/{id}/data";
 pub const INTERNAL_CHANGE_FORMATS: &str = "/internal/change-formats";
+pub const INTERNAL_INSTANCE_MEMORY: &str = "/internal/instances/{id}/memory";
 pub const INTERNAL_INSTANCE_MOVE: &str = "/internal/instances/{id}/move";
+pub const INTERNAL_ARRIVAL: &str = "/internal/arrival";
 pub const INTERNAL_BACKUP_HANDOVER: &str = "/internal/backup-handover";
 pub const INTERNAL_BACKUP_LOSS: &str = "/internal/backup-loss";
 pub const INTERNAL_BACKUP_RUNS: &str = "/internal/backup-runs";
@@ -158,6 +160,7 @@ pub const INTERNAL_FLOATING: &str = "/internal/floating";
 pub const INTERNAL_LEASE: &str = "/internal/lease";
 pub const INTERNAL_LEASE_RENEWAL: &str = "/internal/lease/renewal";
 pub const INTERNAL_ROUND: &str = "/internal/round";
+pub const INTERNAL_TAIL: &str = "/internal/tail";
 pub const INTERNAL_MEMORY: &str = "/internal/memory";
 pub const INTERNAL_INIT_OBSTACLES: &str = "/internal/init/obstacles";
 pub const INTERNAL_INIT_PASSWORD: &str = "/internal/init/password";
@@ -305,6 +308,11 @@ pub fn internal_stream(id: i64) -> String {
 
 pub fn internal_instance_move(id: i64) -> String {
     fill(INTERNAL_INSTANCE_MOVE, &id.to_string())
+}
+
+/// Returns the path from which the receiver of a live move fetches the memory of a machine.
+pub fn internal_instance_memory(id: i64) -> String {
+    fill(INTERNAL_INSTANCE_MEMORY, &id.to_string())
 }
 
 pub fn internal_network_acl_log(id: i64) -> String {

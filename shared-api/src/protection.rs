@@ -80,6 +80,9 @@ pub struct Protection {
     pub interval: u64,
     /// The value of `replicas.failover`.
     pub failover: Mode,
+    /// Whether its writes wait for the replicas that are current.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub synchronous: bool,
     /// Whether the cluster would try an automatic failover. The instance then stops when its member loses the quorum.
     pub guarded: bool,
     /// The end of the suspension through which a guarded instance keeps running, and does not fail over.
@@ -156,6 +159,9 @@ pub struct Moment {
 pub struct Replica {
     pub member: String,
     pub online: bool,
+    /// Whether it is synchronous, and has every acknowledged write. Any other synchronous replica is stale.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub current: bool,
     /// The latest time at which the instance had the data of the replica. It is `None` until the first round has ended.
     pub taken_at: Option<Timestamp>,
     /// The seconds since then.
@@ -190,7 +196,10 @@ pub struct Failover {
 impl Failover {
     /// Describes the lost data and the other effects, as the end of a sentence.
     pub fn consequences(&self) -> String {
-        let mut parts = vec![format!("at most {} seconds of data were lost", self.loss)];
+        let mut parts = vec![match self.loss {
+            0 => "no data was lost".to_owned(),
+            loss => format!("at most {loss} seconds of data were lost"),
+        }];
         if !self.problem.is_empty() {
             parts.push(self.problem.clone());
         }

@@ -4,6 +4,7 @@ mod backups;
 mod console;
 mod files;
 mod metadata;
+mod moves;
 mod rebuild;
 mod snapshots;
 mod uploads;
@@ -25,7 +26,7 @@ use shared_api::{migration, paths};
 
 use crate::access::{Action, Caller, Object, Permit, authorize};
 use crate::app::data::transfer::{self, DataRequest};
-use crate::app::instances::{self, HostState, IfRunning, Move, Patch};
+use crate::app::instances::{self, HostState, IfRunning, Patch};
 use crate::app::model::names;
 use crate::app::model::projects::Place;
 use crate::app::owned;
@@ -55,7 +56,7 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_INSTANCES, get(states).needs(Action::Coordinate))
         .route(paths::INTERNAL_INSTANCE_DATA, data.needs(Action::Coordinate))
         .route(paths::INTERNAL_CHANGE_FORMATS, get(change_formats).needs(Action::Coordinate))
-        .route(paths::INTERNAL_INSTANCE_MOVE, post(receive_instance).needs(Action::Coordinate));
+        .merge(moves::routes());
     Router::new(Scope::Project)
         .hosted()
         .route(paths::INSTANCES, get(list).needs(Action::View).filtered().spans_projects())
@@ -368,14 +369,6 @@ async fn send_data(
 }
 
 /// Receives an instance that moves to this member.
-async fn receive_instance(
-    State(ctx): State<Context>,
-    Path(id): Path<InstanceId>,
-    Body(request): Body<Move>,
-) -> Result<Accepted> {
-    instances::receive_instance(&ctx, id, request).map(Accepted)
-}
-
 fn place<'a>(who: &'a Caller, query: &'a Query) -> Place<'a> {
     Place { project: query.project(), who }
 }

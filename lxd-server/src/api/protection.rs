@@ -1,7 +1,10 @@
 //! `/1.0/protection`: replicas and failovers, and the requests that members exchange for them.
 
-use axum::extract::State;
+use axum::extract::{Request, State};
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
 use base::id::{InstanceId, MemberId};
+use hyper_util::rt::TokioIo;
 use shared_api::paths;
 use shared_api::protection::{FailoverPost, PlannedFailover, Protection, SuspendPost, Suspension};
 use std::time::Duration;
@@ -9,13 +12,14 @@ use std::time::Duration;
 use crate::access::{Action, Caller};
 use crate::app::protection::{self, Answer, Delivery, Selection, Takeover, suspension};
 use crate::app::replicas::holder::{self, Stock};
-use crate::app::replicas::{labels, lease, retention, stranded};
+use crate::app::replicas::{labels, lease, mirror, retention, stranded};
 use crate::context::Context;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::http::extract::{Body, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync};
 use crate::http::routing::{Router, Scope, get, post};
+use crate::peers::Remote;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -34,7 +38,8 @@ pub(super) fn routes() -> Router {
         .route(paths::INTERNAL_FAILOVER_SURVEY, post(survey).needs(Action::Coordinate))
         .route(paths::INTERNAL_LEASE, post(note_renewal).needs(Action::Coordinate))
         .route(paths::INTERNAL_LEASE_RENEWAL, post(renew).needs(Action::Coordinate))
-        .route(paths::INTERNAL_ROUND, post(serve_round).needs(Action::Coordinate));
+        .route(paths::INTERNAL_ROUND, post(serve_round).needs(Action::Coordinate))
+        .route(paths::INTERNAL_TAIL, get(serve_link).needs(Action::Coordinate));
     Router::new(Scope::Project)
         .route(paths::PROTECTION, get(list).needs(Action::View).spans_projects())
         .merge(server)
@@ -129,6 +134,23 @@ async fn survey(
 async fn note_renewal(State(ctx): State<Context>, Body(node): Body<MemberId>) -> Empty {
     protection::note_renewal(&ctx, node);
     Empty
+}
+
+/// Turns the connection into a link for the writes of a machine.
+async fn serve_link(State(ctx): State<Context>, mut request: Request) -> Result<impl IntoResponse> {
+    if request.headers().get(header::UPGRADE).is_none_or(|name| name != Remote::PROTOCOL) {
+        return Err(Error::invalid("The request must upgrade its connection"));
+    }
+
+    let upgrade = hyper::upgrade::on(&mut request);
+    tokio::spawn(async move {
+        if let Ok(stream) = upgrade.await {
+            Box::pin(mirror::tails::serve(ctx, TokioIo::new(stream))).await;
+        }
+    });
+
+    let headers = [(header::CONNECTION, "upgrade"), (header::UPGRADE, Remote::PROTOCOL)];
+    Ok((StatusCode::SWITCHING_PROTOCOLS, headers))
 }
 
 async fn serve_round(

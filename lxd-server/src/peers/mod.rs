@@ -25,7 +25,7 @@ pub use replica::{
     Accepted, Replica, directory_name, reject_orphaned_replicas, remove_other_replicas,
     remove_replica,
 };
-pub use reqwest::Method;
+pub use reqwest::{Method, Upgraded};
 pub use stopped::{StoppedReplica, archive, restore_replica};
 pub use transport::Transport;
 

@@ -5,9 +5,9 @@ use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::tls::{self, KeyPair};
 use base::limits;
 use futures::{Stream, StreamExt, TryStreamExt};
-use reqwest::header::HeaderMap;
+use reqwest::header::{CONNECTION, HeaderMap, UPGRADE};
 use reqwest::redirect::Policy;
-use reqwest::{Method, Response, StatusCode};
+use reqwest::{Method, Response, StatusCode, Upgraded};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -31,6 +31,9 @@ pub struct Remote {
 }
 
 impl Remote {
+    /// The name of the protocol after [`Self::upgrade`].
+    pub const PROTOCOL: &str = "lxd-member";
+
     /// Creates a client for the server at `address`, whose certificate must have this SHA-256. It authenticates with
     /// the certificate `own`.
     pub fn new(address: &str, fingerprint: &str, own: &KeyPair) -> Result<Self> {
@@ -117,6 +120,21 @@ impl Remote {
             return Err(self.lost());
         }
         Ok(StreamReader::new(response.bytes_stream().map_err(io::Error::other).boxed()))
+    }
+
+    /// Opens a separate connection that carries bytes in both directions.
+    pub async fn upgrade(&self, path: &str) -> Result<Upgraded> {
+        let request = self.client.get(format!("https://{}{path}", self.address));
+        let request = request.header(CONNECTION, "upgrade").header(UPGRADE, Self::PROTOCOL);
+        let response = tokio::time::timeout(limits::PEER_TIMEOUT, request.send()).await;
+        let response = response.map_err(|_| self.lost())?;
+        let response = response.map_err(|error| self.connect_error(&error))?;
+
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            self.metadata(response).await?;
+            return Err(self.lost());
+        }
+        response.upgrade().await.map_err(|error| self.connect_error(&error))
     }
 
     /// Sends a DELETE request.

@@ -93,7 +93,8 @@ fn an_evacuation_follows_its_plan_and_reports_instances_that_cannot_move() -> Ou
     ];
     assert_eq!(plan(&two, "node1", "")?, expected);
     assert_eq!(plan(&two, "node1", "migrate")?[1], "pinned migrate node2");
-    rejected(plan(&two, "node1", "live-migrate"), "live migration");
+    let live = plan(&two, "node1", "live-migrate")?;
+    assert!(live[3].starts_with("web none Unable to perform container live migration"), "{live:?}");
     rejected(plan(&two, "node1", "fly"), "Invalid evacuation mode");
     assert_eq!(two.places(), before);
 

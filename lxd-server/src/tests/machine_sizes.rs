@@ -18,18 +18,18 @@ pub(super) fn create(client: &Client, name: &str, mut request: Value) -> Outcome
     client.post(INSTANCES, request).map(drop)
 }
 
-fn sized(size: &str) -> Value {
+pub(super) fn sized(size: &str) -> Value {
     json!({"devices": {"root": {"type": "disk", "path": "/", "pool": "local", "size": size}}})
 }
 
 /// Returns the part of a request that sets a small root disk, and attaches the volume `data` without a path.
-fn attached() -> Value {
+pub(super) fn attached() -> Value {
     let mut request = sized("8MiB");
     request["devices"]["data"] = json!({"type": "disk", "pool": "local", "source": "data"});
     request
 }
 
-fn create_block(client: &Client) -> Outcome {
+pub(super) fn create_block(client: &Client) -> Outcome {
     let request = json!({"name": "data", "content_type": "block", "config": {"size": "4MiB"}});
     client.post(LOCAL, request).map(drop)
 }
@@ -123,11 +123,12 @@ fn a_running_machine_moves_with_its_sparse_disks() -> Outcome {
     open(&one, ROOT).write_all_at(b"one", 0).unwrap();
     one.act("web", "start")?;
 
-    rejected(one.on("node2").relocate("web", json!({"live": true})), "virtual-machine live");
-    one.on("node2").relocate("web", json!({"live": false}))?;
-    assert_eq!(one.places(), "web Running node2");
-    assert_eq!([length(&two, ROOT), length(&two, FILES)], [12 << 10, 4]);
-    assert_eq!(head(&two, ROOT), *b"one");
+    for (member, name, live) in [(&two, "node2", false), (&one, "node1", true)] {
+        one.on(name).relocate("web", json!({"live": live}))?;
+        assert_eq!(one.places(), format!("web Running {name}"));
+        assert_eq!([length(member, ROOT), length(member, FILES)], [12 << 10, 4]);
+        assert_eq!(head(member, ROOT), *b"one");
+    }
     Ok(())
 }
 

@@ -5,6 +5,7 @@ use super::device::{self, get};
 use super::keys::{Key, Type, Usage, matches};
 use super::machine;
 use super::proxy::{self, Endpoint};
+use super::replicas::{MODE, NO_MIRROR, Settings};
 use super::{Devices, Effective, Invalid, Map, instance, is_true, nic, setting};
 use crate::instances::InstanceKind;
 
@@ -232,15 +233,16 @@ fn ignored_options(device: &Map) -> impl Iterator<Item = &str> {
 pub fn check(kind: InstanceKind, config: &Map, devices: &Devices) -> Result<(), Invalid> {
     let config = &machine::applicable(kind, config);
     match kind {
-        InstanceKind::Container => reject_tpm(devices)?,
+        InstanceKind::Container => reject_tpm(devices).and_then(|()| reject_mirrors(config))?,
         InstanceKind::VirtualMachine => machine::check(config, devices)?,
     }
 
-    config.iter().try_for_each(|(key, value)| check_key(key, value))?;
-    if get(config, "cluster.evacuate") == Some("live-migrate") {
-        let text = "The value \"live-migrate\" of \"cluster.evacuate\" is not supported by this server yet";
-        return Err(Invalid::new(text));
-    }
+    // LXD needs the key for live migration, which any machine has here.
+    let is_moot = |key: &str| kind == InstanceKind::VirtualMachine && key == "migration.stateful";
+    config
+        .iter()
+        .filter(|(key, _)| !is_moot(key))
+        .try_for_each(|(key, value)| check_key(key, value))?;
     if Effective::instance(config).is_on(setting::instance::SECURITY_PRIVILEGED)
         && let Some(key) = MAPPING.iter().find(|key| get(config, key).is_some())
     {
@@ -284,6 +286,19 @@ fn check_key(name: &str, value: &str) -> Result<(), Invalid> {
     Err(Invalid::new(format_args!(
         "The configuration key \"{name}\" is not supported by this server yet"
     )))
+}
+
+/// Rejects the values for which the writes of a container would have to be mirrored.
+fn reject_mirrors(config: &Map) -> Result<(), Invalid> {
+    if get(config, "cluster.evacuate") == Some("live-migrate") {
+        let text =
+            "The value \"live-migrate\" of \"cluster.evacuate\" is not supported by containers";
+        return Err(Invalid::new(text));
+    }
+    if Settings::of(config).is_synchronous {
+        return Err(Invalid::new(format_args!("Invalid value for \"{MODE}\": {NO_MIRROR}")));
+    }
+    Ok(())
 }
 
 fn reject_tpm(devices: &Devices) -> Result<(), Invalid> {

@@ -158,6 +158,12 @@ pub const KEYS: &[Key] = &[
         "Whether a replica starts without a command",
     ),
     key(replicas::INTERVAL, Text(replicas::check_interval), "60s", "Time between two rounds"),
+    key(
+        replicas::MODE,
+        OneOf(&["asynchronous", "synchronous"]),
+        "asynchronous",
+        "Whether each write waits for the replicas (VM)",
+    ),
     key("security.agent.metrics", Boolean, "true", "Whether the agent reports metrics (VM)")
         .ignored(),
     row(setting::instance::SECURITY_CSM, Boolean, "Whether to boot with a BIOS (VM)"),

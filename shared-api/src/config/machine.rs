@@ -241,6 +241,18 @@ mod tests {
     }
 
     #[test]
+    fn only_machines_accept_the_keys_for_live_moves_and_synchronous_replicas() {
+        for config in [
+            "cluster.evacuate=live-migrate",
+            "migration.stateful=true",
+            "replicas.mode=synchronous",
+        ] {
+            assert_eq!(effect::check(VirtualMachine, &map(config), &Devices::new()), Ok(()));
+            assert!(effect::check(Container, &map(config), &Devices::new()).is_err(), "{config}");
+        }
+    }
+
+    #[test]
     fn unusable_hardware_is_rejected_by_name() {
         for (kind, config, device, cause) in [
             (VirtualMachine, "limits.memory=64MiB", "type=none", "limits.memory"),

@@ -10,6 +10,10 @@ use super::{Devices, Effective, Map, device, setting};
 pub const COUNT: &str = setting::instance::REPLICAS_COUNT.name;
 pub const FAILOVER: &str = "replicas.failover";
 pub const INTERVAL: &str = "replicas.interval";
+pub const MODE: &str = "replicas.mode";
+
+/// The reason why the replicas of a container cannot be synchronous.
+pub const NO_MIRROR: &str = "Only virtual machines have disks whose writes can wait for a replica";
 
 const COUNT_MAX: usize = 8;
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
@@ -31,6 +35,7 @@ pub struct Settings {
     pub count: usize,
     pub interval: Duration,
     pub failover: Mode,
+    pub is_synchronous: bool,
 }
 
 impl Settings {
@@ -41,6 +46,7 @@ impl Settings {
             count: config.parsed(setting::instance::REPLICAS_COUNT),
             interval: parse_interval(config.get(INTERVAL)).unwrap_or(INTERVAL_MIN),
             failover: if config.get(FAILOVER) == "manual" { Mode::Manual } else { Mode::Automatic },
+            is_synchronous: config.get(MODE) == "synchronous",
         }
     }
 }

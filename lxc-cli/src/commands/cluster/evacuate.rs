@@ -16,7 +16,7 @@ const BYTES_PER_SECOND: u64 = 100 << 20;
 #[command(
     visible_alias = "evac",
     after_help = "Moves the instances of the member to other members, one after another. Running instances are copied \
-    first, and restart on their new member. Those with cluster.evacuate=stop are only stopped. The member receives no new \
+    first, and restart on their new member. Virtual machines keep running if they can. Those with cluster.evacuate=stop are only stopped. The member receives no new \
     instances until \"lxc cluster restore\", which also cancels an evacuation in progress. If some instances cannot be \
     moved, the others are, and the command reports the reasons. Repeat it to continue."
 )]
@@ -25,7 +25,7 @@ pub(crate) struct Arguments {
     #[arg(value_name = "[remote:]member")]
     member: String,
     /// Action for all instances, instead of their key cluster.evacuate
-    #[arg(long, value_name = "action", value_parser = ["auto", "migrate", "stop"])]
+    #[arg(long, value_name = "action", value_parser = ["auto", "live-migrate", "migrate", "stop"])]
     action: Option<String>,
     /// Do not ask for confirmation
     #[arg(long, visible_alias = "yes")]
@@ -67,7 +67,7 @@ fn rows(steps: &[EvacuationStep]) -> Rows {
         vec![
             step.name.clone(),
             step.project.clone(),
-            step.action.to_uppercase(),
+            if step.live { "LIVE-MIGRATE".to_owned() } else { step.action.to_uppercase() },
             step.target.clone(),
             size.unwrap_or_default(),
             duration.unwrap_or_default(),

@@ -15,7 +15,7 @@ use crate::table::{self, Format, ListArguments, Rows};
 #[derive(clap::Args)]
 #[command(
     after_help = "Shows each move with its reason, and then moves the instances of all projects one after another. \
-    Running instances restart on their new member. Instances that an evacuation would stop stay where they are. If the \
+    Running containers restart on their new member, and virtual machines move as in an evacuation. Instances that an evacuation would stop stay where they are. If the \
     command is interrupted, repeat it to continue."
 )]
 pub(crate) struct Arguments {
@@ -48,7 +48,8 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
         return Ok(());
     }
 
-    let question = "Move these instances, and restart those that run? (yes/no) [default=no]: ";
+    let question =
+        "Move these instances, and restart those that cannot move live? (yes/no) [default=no]: ";
     if arguments.force || ctx.ui.confirm(question).await? {
         move_all(ctx, &client, &plan.moves).await?;
     }
@@ -72,8 +73,12 @@ async fn move_all(ctx: &Context, client: &Client, moves: &[PlannedMove]) -> anyh
 
         let path =
             client.in_other_project(&paths::instance(name), Some(project), &[("target", target)]);
-        let request =
-            InstancePost { name: name.clone(), migration: true, ..InstancePost::default() };
+        let request = InstancePost {
+            name: name.clone(),
+            migration: true,
+            maintenance: true,
+            ..InstancePost::default()
+        };
         match client.run(Method::POST, &path, &request).await {
             Ok(_) => ctx.ui.remark(format_args!("Moved {name} to {target}"))?,
             Err(error) if error.is::<Interrupted>() => return Err(error),

@@ -103,8 +103,8 @@ fn protection(text: &mut String, protection: &Protection) -> std::fmt::Result {
             writeln!(text, "  {name}: {value}")?;
         }
     }
-    for replica in &protection.replicas {
-        writeln!(text, "  Replica: {}", protect::replica(replica))?;
+    for replica in protect::replicas(protection) {
+        writeln!(text, "  Replica: {replica}")?;
     }
     for problem in protect::problems(protection) {
         writeln!(text, "  Problem: {problem}")?;

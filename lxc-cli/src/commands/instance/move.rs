@@ -47,7 +47,7 @@ pub(crate) struct Arguments {
     /// Profile that replaces those of the instance (repeatable)
     #[arg(short, long, value_name = "profile")]
     profile: Vec<String>,
-    /// Move a running instance, which restarts at its new place after its data was copied
+    /// Restart a running instance at its new place; without this, only virtual machines can move while they run
     #[arg(long)]
     stateless: bool,
     /// Storage pool to move the instance to

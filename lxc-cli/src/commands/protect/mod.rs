@@ -147,11 +147,19 @@ pub(super) fn problems(one: &Protection) -> Vec<String> {
     outage.into_iter().chain(all.filter(|text| !text.is_empty()).map(str::to_owned)).collect()
 }
 
-/// Describes a replica, such as `node2 (4 s old)`.
-pub(super) fn replica(replica: &Replica) -> String {
-    let age = replica.age.map(|age| format!("{} old", clock::duration(age)));
-    let offline = if replica.online { "" } else { ", offline" };
-    format!("{} ({}{offline})", replica.member, age.as_deref().unwrap_or("incomplete"))
+/// Describes the replicas of an instance, such as `node2 (4 s old)`.
+pub(super) fn replicas(one: &Protection) -> Vec<String> {
+    let describe = |replica: &Replica| {
+        let state = match replica.age.map(clock::duration) {
+            _ if replica.current => "current".to_owned(),
+            Some(age) if one.synchronous => format!("stale, {age} old"),
+            Some(age) => format!("{age} old"),
+            None => "incomplete".to_owned(),
+        };
+        let offline = if replica.online { "" } else { ", offline" };
+        format!("{} ({state}{offline})", replica.member)
+    };
+    one.replicas.iter().map(describe).collect()
 }
 
 async fn check_supported(client: &Client) -> anyhow::Result<()> {

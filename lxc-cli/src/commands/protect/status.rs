@@ -49,7 +49,7 @@ const COLUMNS: [Column<Protection>; 11] = [
     ('b', "BACKUP", |one| age(one.last_backup)),
     ('t', "TESTED", |one| age(one.last_test)),
     ('s', "FAILOVER", |one| super::state(one).to_owned()),
-    ('r', "REPLICAS", |one| Vec::from_iter(one.replicas.iter().map(super::replica)).join("\n")),
+    ('r', "REPLICAS", |one| super::replicas(one).join("\n")),
     ('f', "LAST FAILOVER", |one| one.last_failover.as_ref().map(failover).unwrap_or_default()),
     ('p', "PROBLEMS", |one| super::problems(one).join("\n")),
 ];

@@ -165,6 +165,10 @@ action: string,
  */
 target: string,
 /**
+ * Whether it keeps running during its move.
+ */
+live?: boolean,
+/**
  * Bytes of its files without snapshots, or `None` if they could not be measured.
  */
 size: number | null,
@@ -862,6 +866,10 @@ interval: number,
  */
 failover: Mode,
 /**
+ * Whether its writes wait for the replicas that are current.
+ */
+synchronous?: boolean,
+/**
  * Whether the cluster would try an automatic failover. The instance then stops when its member loses the quorum.
  */
 guarded: boolean,
@@ -899,6 +907,10 @@ export type Readiness = "ready" | "not-checked" | "not-ready";
  * A copy of an instance's data on another member.
  */
 export type Replica = { member: string, online: boolean,
+/**
+ * Whether it is synchronous, and has every acknowledged write. Any other synchronous replica is stale.
+ */
+current?: boolean,
 /**
  * The latest time at which the instance had the data of the replica. It is `None` until the first round has ended.
  */

@@ -144,7 +144,7 @@ pub(in crate::app) async fn settle(ctx: &Context, old: &impl OldPlace) -> Result
 }
 
 /// Returns an error unless a move away from this member can still be completed.
-pub(super) async fn require_open(ctx: &Context, id: MoveId) -> Result<()> {
+pub(in crate::app) async fn require_open(ctx: &Context, id: MoveId) -> Result<()> {
     // The receiver of a custom volume reserves the new place itself, possibly after this member has closed the move.
     let is_open =
         ctx.jobs.is_locked(&awaited(id)) && ctx.db.read(|tx| moves::is_open(tx, id)).await?;

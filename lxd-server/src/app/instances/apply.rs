@@ -9,6 +9,7 @@ use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::instance_lock;
 use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::networks::changed;
+use crate::app::replicas::mirror;
 use crate::app::volumes::attach;
 use crate::context::Context;
 use crate::db::Tx;
@@ -55,6 +56,7 @@ pub(super) async fn apply_changed(
     let on_host = on_host(ctx, &found)?;
     // These are in place before a new interface is used.
     prepare_networks(ctx, &on_host, &changed).await?;
+    Box::pin(mirror::before_change(ctx, id)).await?;
     ports::change_container(ctx, &on_host).await?;
     ctx.runtime.release_interfaces(id).await;
     Ok(())

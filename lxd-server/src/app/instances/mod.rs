@@ -87,9 +87,7 @@ pub use recovery::{
     unknown_data,
 };
 pub(in crate::app) use rehearsal::{Rehearsal, needs_ovn};
-pub use relocate::{
-    ArrivingData, Move, MovingData, StartMoved, UsedReplica, receive_instance, relocate,
-};
+pub use relocate::{ArrivingData, MovingData, StartMoved, UsedReplica, relocate};
 pub use rename::{RenameInstance, rename};
 pub(in crate::app) use resume::start_unattended;
 pub use resume::{GuardedStarts, LateStarts, remove_all, resume, stop_all};

@@ -11,7 +11,7 @@ use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::locks::{files_lock, place_lock};
 use crate::app::model::names::instance_url;
-use crate::app::replicas::lease;
+use crate::app::replicas::{lease, mirror};
 use crate::app::volumes;
 use crate::context::Context;
 use crate::db::tables::instances;
@@ -261,6 +261,9 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
         return Err(Error::not_found("Instance not found"));
     }
     backups::offsite::require_complete(&found.row)?;
+    if found.row.kind.has_block_disks() {
+        Box::pin(mirror::before_start(ctx, id)).await?;
+    }
     ephemeral::keep(ctx, id)?;
     autorestart::arm(ctx, id);
     let found = addresses::refresh(ctx, found).await?;

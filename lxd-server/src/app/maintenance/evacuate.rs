@@ -1,10 +1,11 @@
 //! Moving the instances of this member to others.
 
+use super::mobility::mode_of;
 use super::plan::{self, Action, Step};
 use super::{Failures, MAINTENANCE, report, require_state};
 use crate::access::Caller;
 use crate::app::cluster;
-use crate::app::instances::relocate::{Move, Relocation};
+use crate::app::instances::relocate::{Live, Move, Relocation};
 use crate::app::instances::state;
 use crate::app::model::locks::instance_lock;
 use crate::app::model::schema;
@@ -101,7 +102,8 @@ async fn take_steps(ctx: &Context, mode: &str, progress: &Progress) -> Result<()
             return failures.check("this member");
         }
         let next = concurrent(steps).map(async |Step { instance, action, violation, .. }| {
-            let outcome = take(ctx, &instance.row, action, progress).await;
+            let live = Live::of_mode(mode_of(&instance, mode));
+            let outcome = take(ctx, &instance.row, action, live, progress).await;
             (instance.row, outcome.map(|()| violation))
         });
         for (row, outcome) in join_all(Vec::from_iter(next)).await {
@@ -124,7 +126,13 @@ fn concurrent(steps: Vec<Step>) -> impl Iterator<Item = Step> {
     })
 }
 
-async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress) -> Result<()> {
+async fn take(
+    ctx: &Context,
+    row: &Instance,
+    action: Action,
+    live: Live,
+    progress: &Progress,
+) -> Result<()> {
     let Instance { id, name, project, .. } = row;
     let is_active = state::is_active(ctx, *id).await?;
     match action {
@@ -145,7 +153,7 @@ async fn take(ctx: &Context, row: &Instance, action: Action, progress: &Progress
             let new = Move::to_member(ctx, row).await?;
             let who = &Caller::Daemon;
             let receiver = Some(&target);
-            let moved = Relocation { who, instance: *id, project, receiver, progress };
+            let moved = Relocation { who, instance: *id, project, receiver, live, progress };
             let moved = moved.run(ctx, new).await;
             let is_own = row.config.get(EVACUATED_FROM).is_none_or(|origin| *origin == row.member);
             if moved.is_err() && !is_active && is_own {

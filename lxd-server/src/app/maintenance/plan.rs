@@ -4,6 +4,7 @@
 use super::mobility::{check_substitutes, gets_volumes, mode_of, obstacle, shared_pools};
 use crate::access::Caller;
 use crate::app::cluster;
+use crate::app::instances::relocate::{Live, Move, check_live};
 use crate::app::model::errors::host_error;
 use crate::app::model::expand::{self, Expanded};
 use crate::app::model::names::instance_volume;
@@ -17,6 +18,7 @@ use crate::context::Context;
 use crate::db::tables::instances::{self, State};
 use crate::db::tables::replicas;
 use crate::error::{Error, Result};
+use crate::peers::lookup;
 use futures::{StreamExt, stream};
 use host::storage::volumes;
 use shared_api::cluster::EvacuationStep;
@@ -48,8 +50,9 @@ pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<Evacuation
     check_mode(ctx, mode)?;
     let status = ctx.db.status();
     ctx.db.read(|tx| cluster::require_dispensable(tx, &status)).await?;
-    let steps = stream::iter(steps(ctx, mode).await?).map(async |step| {
+    let steps = stream::iter(steps(ctx, mode).await?).map(async |mut step| {
         let size = size(ctx, &step.instance).await;
+        let live = Box::pin(foresee_live(ctx, &mut step, mode)).await;
         let (action, target, reason) = match step.action {
             Action::Migrate(target) => {
                 let mut warnings = vec![step.warnings, step.violation.unwrap_or_default()];
@@ -61,7 +64,7 @@ pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<Evacuation
         };
         let name = step.instance.row.name;
         let project = step.instance.row.project;
-        EvacuationStep { name, project, action: action.to_owned(), target, size, reason }
+        EvacuationStep { name, project, action: action.to_owned(), target, live, size, reason }
     });
     Ok(steps.buffered(AT_ONCE).collect().await)
 }
@@ -70,10 +73,7 @@ pub async fn plan_evacuation(ctx: &Context, mode: &str) -> Result<Vec<Evacuation
 pub(super) fn check_mode(ctx: &Context, mode: &str) -> Result<()> {
     member::require_clustered(ctx)?;
     match mode {
-        "" | "auto" | "migrate" | "stop" => Ok(()),
-        "live-migrate" => Err(Error::invalid(
-            "Unable to perform live migration. This server does not support it; use the mode \"migrate\"",
-        )),
+        "" | "auto" | "live-migrate" | "migrate" | "stop" => Ok(()),
         _ => Err(Error::invalid(format_args!("Invalid evacuation mode \"{mode}\""))),
     }
 }
@@ -138,6 +138,29 @@ pub(super) async fn steps(ctx: &Context, mode: &str) -> Result<Vec<Step>> {
         Ok(steps)
     });
     read.await
+}
+
+/// Returns whether an instance keeps running during its step, and otherwise adds the obstacle to the step.
+async fn foresee_live(ctx: &Context, step: &mut Step, mode: &str) -> bool {
+    let row = &step.instance.row;
+    let live = Live::of_mode(mode_of(&step.instance, mode));
+    let Action::Migrate(target) = &step.action else { return false };
+    if !live.applies(ctx, row.id) {
+        return false;
+    }
+
+    let checked = async {
+        let receiver = lookup::existing(ctx, target.id).await?;
+        check_live(ctx, row.id, &Move::to_member(ctx, row).await?, Some(&receiver)).await
+    };
+    let Err(error) = checked.await else { return true };
+
+    match live {
+        Live::Required => step.action = Action::Fail(error.message),
+        _ if step.warnings.is_empty() => step.warnings = error.message,
+        _ => step.warnings = format!("{}; {}", step.warnings, error.message),
+    }
+    false
 }
 
 /// Returns the reason why no member suits, with the first conflict of volumes.

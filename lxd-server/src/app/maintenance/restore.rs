@@ -81,7 +81,8 @@ async fn bring_back(ctx: &Context, row: &Instance, own: &str, progress: &Progres
         let owner = lookup::existing(ctx, row.node).await?;
         let query = [("project", row.project.as_str()), ("target", own)];
         let path = paths::with_query(&paths::instance(&row.name), &query);
-        perform(ctx, &owner, Method::POST, &path, json!({"migration": true})).await?;
+        let request = json!({"migration": true, "maintenance": true});
+        perform(ctx, &owner, Method::POST, &path, request).await?;
         substitutes::report(progress, &row.name, &found);
     }
     ctx.db.write_idempotent(|tx| instances::delete_key(tx, row.id, EVACUATED_FROM)).await

@@ -60,7 +60,7 @@ impl Handover {
             }
         }
 
-        let taken = replica.and_then(|one| one.taken);
+        let taken = replica.and_then(|one| scope.taken(one, self.date));
         let summary = protection::Failover {
             date: self.date,
             from: row.member.clone(),

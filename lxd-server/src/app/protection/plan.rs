@@ -35,7 +35,7 @@ pub(super) struct Step {
 pub(super) struct Target {
     pub node: MemberId,
     pub name: String,
-    /// The time of its replica.
+    /// The time of its replica, or the largest one if it also has all later writes.
     pub taken: Timestamp,
     pub is_evacuated: bool,
     /// The names of the custom volumes that its replica lacks.
@@ -141,12 +141,15 @@ pub(super) fn seconds_since(earlier: Timestamp, now: Timestamp) -> u64 {
 /// Returns the failover of an instance to one of the responding `members`, whose order is left open.
 fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
     let usable = Vec::from_iter(scope.replicas.iter().filter(|one| scope.usable(one).is_some()));
-    let targets = usable.iter().filter_map(|replica| {
+    // Only a forced failover loses writes that a synchronous replica should have.
+    let may_lose = !scope.is_synchronous() || if_tied == IfTied::Rescue;
+    let allowed = Vec::from_iter(usable.iter().filter(|one| may_lose || scope.has_all_writes(one)));
+    let targets = allowed.iter().filter_map(|replica| {
         let member = members.iter().find(|one| one.id == replica.node && one.online)?;
         Some(Target {
             node: member.id,
             name: member.name.clone(),
-            taken: replica.taken?,
+            taken: scope.taken(replica, Timestamp::MAX)?,
             is_evacuated: member.state == State::Evacuated,
             lacks: scope.lacks(replica),
             forecast: Forecast::Unchecked,
@@ -158,6 +161,9 @@ fn step(scope: Scope, members: &[Member], if_tied: IfTied) -> Step {
         _ if !scope.is_protected() => "It has no replicas",
         Some(obstacle) => obstacle,
         None if usable.is_empty() => "No replica is complete yet",
+        None if allowed.is_empty() => {
+            "No replica is current, so only a forced failover is possible"
+        }
         None if targets.is_empty() => "No member with a replica responds",
         None => "",
     };

@@ -248,6 +248,7 @@ impl Salvaged<'_> {
             round: None,
             is_urgent: false,
             bytes: Default::default(),
+            progress: None,
         };
         for (source, snapshot) in sources {
             if !ctx.db.read(|tx| snapshots::exists(tx, snapshot.id)).await? {

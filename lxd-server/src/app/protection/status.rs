@@ -195,7 +195,7 @@ impl View {
 
     fn add_replicas(&self, shown: Protection, scope: &Scope, verdict: Verdict) -> Protection {
         let mut replicas =
-            Vec::from_iter(scope.replicas.iter().filter_map(|one| self.replica(one)));
+            Vec::from_iter(scope.replicas.iter().filter_map(|one| self.replica(scope, one)));
         replicas.sort_by(|one, other| one.member.cmp(&other.member));
         Protection {
             unprotected: shown.unprotected
@@ -204,6 +204,7 @@ impl View {
             count: scope.settings.count,
             interval: scope.settings.interval.as_secs(),
             failover: scope.settings.failover,
+            synchronous: scope.is_synchronous(),
             guarded: scope.report.is_some_and(|report| report.is_guarded),
             obstacle: scope.obstacle.clone().filter(|_| scope.is_protected()).unwrap_or_default(),
             readiness: verdict.readiness,
@@ -215,13 +216,15 @@ impl View {
         }
     }
 
-    fn replica(&self, replica: &Replica) -> Option<protection::Replica> {
+    fn replica(&self, scope: &Scope, replica: &Replica) -> Option<protection::Replica> {
         let member = self.members.iter().find(|member| member.id == replica.node)?;
+        let taken = scope.taken(replica, self.now);
         Some(protection::Replica {
             member: member.name.clone(),
             online: member.online,
-            taken_at: replica.taken,
-            age: replica.taken.map(|taken| seconds_since(taken, self.now)),
+            current: scope.has_all_writes(replica),
+            taken_at: taken,
+            age: taken.map(|taken| seconds_since(taken, self.now)),
             error: replica.error.clone(),
         })
     }
@@ -237,6 +240,11 @@ impl View {
             }
             protection::Replica { member, error, .. } if !error.is_empty() => {
                 Some(format!("The last round for \"{member}\" has failed: {error}"))
+            }
+            protection::Replica { member, current: false, age: Some(_), .. }
+                if scope.is_synchronous() =>
+            {
+                Some(format!("The replica on \"{member}\" is stale, and is catching up"))
             }
             protection::Replica { member, age, .. } => {
                 (*age > Some(age_max)).then(|| format!("The replica on \"{member}\" is late"))
@@ -255,6 +263,12 @@ impl View {
             problems.push(format!(
                 "Member \"{name}\" has another storage volume with the name of one of the instance"
             ));
+        }
+        if scope.settings.is_synchronous && count > 0 {
+            let obstacle = scope.mirror_obstacle();
+            problems.extend(
+                obstacle.map(|reason| format!("The replicas are not synchronous: {reason}")),
+            );
         }
         let others = self.members.iter().filter(|member| !member.witness).count().saturating_sub(1);
         let is_waiting = scope.report.is_none() && others >= count;

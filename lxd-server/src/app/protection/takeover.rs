@@ -9,6 +9,7 @@ use crate::app::instances as app_instances;
 use crate::app::model::locks::{data_lock, instance_lock, name_lock, place_lock};
 use crate::app::model::names::instance_url;
 use crate::app::replicas::activation::Activation;
+use crate::app::replicas::mirror::tails;
 use crate::app::replicas::scope::{self, Scope};
 use crate::app::replicas::{self as app_replicas, holder, replica_lock, stranded};
 use crate::context::Context;
@@ -82,7 +83,7 @@ impl Takeover {
         let pending = Some(PointId::random());
         let begun = ctx.db.write_idempotent(|tx| {
             let scope = self.check_owner(tx)?;
-            let replica = Replica { pending, ..usable_replica(tx, &scope, node)? };
+            let replica = Replica { pending, ..self.usable_replica(tx, &scope, node)? };
             let held = replica.complete().context("read the replica")?;
             let arrival = Arrival::of(tx, &scope, held, node)?;
 
@@ -128,6 +129,9 @@ impl Takeover {
         let held = replica.complete().context("read the replica")?;
         let attempt = replica.pending.context("read the replica")?;
 
+        // An owner that still runs the machine cannot acknowledge a write that the volumes would lack.
+        let _closed = tails::close(ctx, id).await;
+
         // A crash can have separated the commit of the last round from the completion of its point.
         holder::settle(ctx, replica).await?;
 
@@ -153,7 +157,7 @@ impl Takeover {
         let new = Handover::to(node);
         let written = ctx.db.write_idempotent(|tx| {
             let present = self.check_owner(tx)?;
-            let row = usable_replica(tx, &present, node)?;
+            let row = self.usable_replica(tx, &present, node)?;
             if row.pending != Some(attempt)
                 || Arrival::of(tx, &present, held, node)? != *arrival
                 || present.report != scope.report
@@ -166,13 +170,18 @@ impl Takeover {
         reached("failover: taken over");
         Ok(failover)
     }
-}
 
-/// Returns the replica on the member `node`, or an error if a failover cannot use it.
-fn usable_replica(tx: &mut Tx<'_>, scope: &Scope, node: MemberId) -> Result<Replica> {
-    let replica = replicas::get(tx, scope.id(), node)?;
-    let usable = replica.filter(|one| scope.usable(one).is_some());
-    usable.ok_or_else(|| Error::conflict("The replica is incomplete"))
+    /// Returns the replica on the member `node`, or an error if this failover cannot use it.
+    fn usable_replica(self, tx: &mut Tx<'_>, scope: &Scope, node: MemberId) -> Result<Replica> {
+        let replica = replicas::get(tx, scope.id(), node)?;
+        let usable = replica.filter(|one| scope.usable(one).is_some());
+        let usable = usable.ok_or_else(|| Error::conflict("The replica is incomplete"))?;
+
+        if self.is_automatic && scope.is_synchronous() && !scope.has_all_writes(&usable) {
+            return Err(Error::conflict("The replica is stale"));
+        }
+        Ok(usable)
+    }
 }
 
 /// Returns the objects that the job of a takeover locks.

@@ -1,5 +1,6 @@
 //! Turning the replica on this member into the volumes of its instance.
 
+use super::mirror::tails;
 use super::{pool, store, store_error};
 use crate::context::Context;
 use crate::db::Tx;
@@ -7,7 +8,8 @@ use crate::db::tables::replicas::{Contents, Replicated};
 use crate::db::tables::snapshots::{self, Snapshot};
 use crate::db::tables::volumes::{self as table, Volume};
 use crate::error::{Error, ErrorContext, Result};
-use base::id::{InstanceId, MemberId, PointId, SnapshotId, VolumeId};
+use base::id::{InstanceId, MemberId, PointId, Segment, SnapshotId, VolumeId};
+use host::storage::volumes::replica::Replay;
 use host::storage::volumes::{self, Claim, block};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -21,6 +23,9 @@ pub(in crate::app) struct Activation {
     pub volume: Replicated,
     /// The points with the names of their snapshots, and last that of the volume.
     points: Vec<(PointId, Option<String>)>,
+    /// The first segment with the writes since the last of the points.
+    #[serde(default)]
+    tail: Option<Segment>,
 }
 
 impl Activation {
@@ -40,7 +45,8 @@ impl Activation {
         let points = rows.into_iter().map(|row| (row.id.point(), Some(row.name)));
         let volume =
             Replicated { size: volume.size, length: volume.length, snapshots, ..copy.clone() };
-        Ok(Self { instance: id, volume, points: points.chain([(held.point, None)]).collect() })
+        let points = points.chain([(held.point, None)]).collect();
+        Ok(Self { instance: id, volume, points, tail: held.tail })
     }
 
     /// Leaves out the snapshots that the store has lost.
@@ -53,7 +59,9 @@ impl Activation {
     }
 
     /// Creates the claimed volume and its snapshots. The caller has locked and settled the replica.
-    pub(in crate::app) async fn run(&self, ctx: &Context, claim: &Claim) -> Result<()> {
+    ///
+    /// The result can apply the writes that arrive later in the tail, if there is one.
+    pub(in crate::app) async fn run(&self, ctx: &Context, claim: &Claim) -> Result<Option<Replay>> {
         let store = store(ctx, self.instance, &self.volume).await?;
         for (point, snapshot) in &self.points {
             store.activate(*point, claim, snapshot.as_deref()).await.map_err(store_error)?;
@@ -73,7 +81,16 @@ impl Activation {
             // A service with another size is better than none.
             tracing::warn!(?volume, %error, "The size of a volume was not applied");
         }
-        Ok(())
+
+        let (Some(start), Some(&(point, _))) = (self.tail, self.points.last()) else {
+            return Ok(None);
+        };
+        let claim = claim.clone();
+        let replayed = tails::blocking(move || {
+            let mut replay = store.replay(point, start, &claim)?;
+            replay.catch_up().map(|()| Some(replay))
+        });
+        replayed.await
     }
 
     /// Returns the data to the replica, if the pool has moved it instead of copying it. The call can be repeated.

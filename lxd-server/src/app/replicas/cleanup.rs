@@ -117,6 +117,7 @@ async fn compare(ctx: &Context, pools: &[Pool], id: InstanceId) -> Result<()> {
 async fn verify(ctx: &Context, row: &Replica) -> Result<()> {
     let Some(held) = row.complete() else { return Ok(()) };
     let mut found = Contents { volumes: Vec::new(), ..held.clone() };
+    let mut altered = Vec::new();
     for volume in &held.volumes {
         let store = match store(ctx, row.instance, volume).await {
             Ok(store) => store,
@@ -127,9 +128,20 @@ async fn verify(ctx: &Context, row: &Replica) -> Result<()> {
             }
         };
 
+        if !store.has(held.point) {
+            continue;
+        }
+        found.tail = found.tail.filter(|start| store.has_tail(*start));
+        altered.extend((!store.can_receive_onto(held.point)).then_some(volume.id));
+
         let mut volume = volume.clone();
         volume.snapshots.retain(|id| store.has(id.point()));
-        found.volumes.extend(store.has(held.point).then_some(volume));
+        found.volumes.push(volume);
+    }
+
+    // A point to which a part of its tail was applied is only consistent with that tail.
+    if found.tail != held.tail {
+        found.volumes.retain(|volume| !altered.contains(&volume.id));
     }
 
     if found == *held {
@@ -145,6 +157,7 @@ async fn verify(ctx: &Context, row: &Replica) -> Result<()> {
     }
 
     // The rest of the point stays usable.
+    found.is_in_sync = false;
     let error = MISSING.to_owned();
     replace(ctx, row, &Replica { contents: Some(found), pending: None, error, ..row.clone() }).await
 }

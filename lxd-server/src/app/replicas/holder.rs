@@ -1,5 +1,6 @@
 //! The side of a round that receives and commits the data.
 
+use super::mirror::tails;
 use super::shared;
 use super::{labels, replica_lock, store, store_error};
 use crate::context::Context;
@@ -91,7 +92,7 @@ pub async fn serve(ctx: &Context, request: Request) -> Result<Vec<Stock>> {
 
 /// Completes the committed point of a locked replica on this member, and deletes all other data in its stores.
 pub(in crate::app) async fn settle(ctx: &Context, replica: &Replica) -> Result<()> {
-    let Some(Contents { point, volumes, .. }) = &replica.contents else { return Ok(()) };
+    let Some(Contents { point, volumes, tail, .. }) = &replica.contents else { return Ok(()) };
     if labels::unrecorded_for(ctx, replica.instance, volumes).await?.is_some() {
         return Err(Error::new(Kind::Stale, UNRECORDED));
     }
@@ -101,6 +102,9 @@ pub(in crate::app) async fn settle(ctx: &Context, replica: &Replica) -> Result<(
         store.settle(*point).await.map_err(store_error)?;
         let kept = Vec::from_iter(volume.snapshots.iter().map(|id| id.point()).chain([*point]));
         store.prune(&kept, &store.points().map_err(store_error)?).await.map_err(store_error)?;
+
+        let tail = *tail;
+        tails::blocking(move || store.prune_tails(tail)).await?;
     }
     Ok(())
 }
@@ -198,7 +202,7 @@ impl Receiver<'_> {
             kept.extend(unrecorded);
             store.prune(&kept, &unused).await.map_err(store_error)?;
 
-            let has_base = base.is_some_and(|base| store.has(base));
+            let has_base = base.is_some_and(|base| store.can_receive_onto(base));
             all.push(Stock { has_base, snapshots, format: store.best_format() });
         }
         Ok(all)
@@ -236,11 +240,16 @@ impl Receiver<'_> {
                 require_begun(self.ctx, self.instance, point)?;
                 store.seal(point).await.map_err(store_error)?;
             }
+            if new.tail.is_some_and(|start| !store.has_tail(start)) {
+                return Err(replaced());
+            }
         }
         reached("round: received");
 
         // The points are sealed before the row names them, so a takeover only finds complete data.
-        let contents = Some(new);
+        // The sender of snapshots does not know whether the replica has become stale since its point.
+        let is_in_sync = new.is_in_sync && (taken.is_some() || old.is_in_sync());
+        let contents = Some(Contents { is_in_sync, ..new });
         let taken = taken.or(old.taken);
         let new = Replica { contents, taken, ..Replica::new(old.instance, old.node) };
         let committed = self.ctx.db.write_idempotent(|tx| {

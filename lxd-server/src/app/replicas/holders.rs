@@ -1,7 +1,7 @@
 //! The choice of the members that hold the replicas of this member's instances.
 
-use super::retention;
 use super::scope::{self, Scope};
+use super::{live_move_lock, retention};
 use crate::access::Caller;
 use crate::app::model::placement::{Groups, Misfit, Ratings};
 use crate::app::model::policy::Policy;
@@ -28,6 +28,8 @@ struct Offer {
     /// Its rating by the placement group of the instance, after a failover.
     misfit: Misfit,
     lacks_data: bool,
+    /// Whether a failover to it could lose writes that another replica has.
+    is_stale: bool,
     is_new: bool,
     /// The number of replicas that it holds.
     load: usize,
@@ -119,6 +121,10 @@ async fn spare(
     let mut spare = Vec::new();
     for (id, changes) in planned {
         let Some(scope) = scopes.iter().find(|scope| scope.id() == *id) else { continue };
+        if ctx.jobs.is_locked(&live_move_lock(*id)) {
+            continue;
+        }
+
         let mut staying = scope.replicas.clone();
         let removed =
             Vec::from_iter(staying.extract_if(.., |one| changes.removed.contains(&one.node)));
@@ -176,6 +182,7 @@ impl View<'_> {
                 shares_domain: owner.is_some_and(|one| one.failure_domain == member.failure_domain),
                 misfit: ratings.of(member.id),
                 lacks_data: !has_data,
+                is_stale: !replica.is_some_and(|replica| scope.has_all_writes(replica)),
                 is_new: replica.is_none(),
                 load: loads.get(&member.id).copied().unwrap_or_default(),
                 node: member.id,
@@ -186,12 +193,14 @@ impl View<'_> {
     }
 }
 
-/// Chooses the `count` best members. A replica on another one stays until all of these have their data.
+/// Chooses the `count` best members. A replica on another one stays until all of these have its data.
 fn choose(mut offers: Vec<Offer>, count: usize) -> Changes {
     offers.sort_unstable();
     let (best, others) = offers.split_at(count.min(offers.len()));
     let is_complete = best.iter().all(|offer| !offer.lacks_data);
-    let is_unused = |offer: &&Offer| !offer.is_new && (is_complete || offer.lacks_data);
+    let is_in_sync = best.iter().all(|offer| !offer.is_stale);
+    let is_replaced = |offer: &Offer| is_complete && (is_in_sync || offer.is_stale);
+    let is_unused = |offer: &&Offer| !offer.is_new && (is_replaced(offer) || offer.lacks_data);
 
     Changes {
         added: best.iter().filter(|offer| offer.is_new).map(|offer| offer.node).collect(),
@@ -233,6 +242,13 @@ mod tests {
         assert_eq!(choose(vec![absent, new(3)], 1), changes(&[3], &[]));
         assert_eq!(choose(vec![absent, Offer { is_new: false, ..new(3) }], 1), changes(&[], &[]));
         assert_eq!(choose(vec![absent, holder(3)], 1), changes(&[], &[2]));
+    }
+
+    #[test]
+    fn a_replica_in_sync_is_only_dropped_when_its_replacement_is_in_sync() {
+        let near = Offer { shares_domain: true, ..holder(2) };
+        assert_eq!(choose(vec![near, Offer { is_stale: true, ..holder(3) }], 1), changes(&[], &[]));
+        assert_eq!(choose(vec![near, holder(3)], 1), changes(&[], &[2]));
     }
 
     #[test]

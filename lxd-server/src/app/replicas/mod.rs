@@ -10,6 +10,7 @@ pub mod holder;
 mod holders;
 pub mod labels;
 pub mod lease;
+pub mod mirror;
 mod remote;
 pub mod retention;
 pub(in crate::app) mod round;
@@ -19,6 +20,7 @@ pub(in crate::app) mod sender;
 mod shared;
 pub mod stranded;
 pub(in crate::app) mod terms;
+mod tracking;
 
 pub use cleanup::StoreCleanup;
 pub use round::end_pauses;
@@ -45,6 +47,11 @@ pub(crate) fn replica_lock(id: InstanceId, holder: MemberId) -> Object {
 /// Returns the lock that a round holds while it pauses an instance, which clients still see as running.
 pub(in crate::app) fn pause_lock(id: InstanceId) -> Object {
     Object::named("pause of instance", &id.to_string())
+}
+
+/// Returns the lock that a live move holds. The instance keeps its replicas and its mirror meanwhile, whatever its keys.
+pub(in crate::app) fn live_move_lock(id: InstanceId) -> Object {
+    Object::named("live move of instance", &id.to_string())
 }
 
 /// Returns the pool of a volume on this host.

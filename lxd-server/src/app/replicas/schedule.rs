@@ -3,7 +3,7 @@
 use super::round::{Occasion, Outcome, Round};
 use super::scope::{self, Scope};
 use super::shared;
-use super::{holders, replica_lock};
+use super::{holders, mirror, replica_lock};
 use crate::context::Context;
 use crate::db::Revision;
 use crate::db::tables::replicas::{self, Replica};
@@ -79,7 +79,7 @@ impl Task<Context> for Rounds {
         for (scope, holder) in reachable(ctx, &scopes).await? {
             let state = self.states.entry((scope.id(), holder.id)).or_default();
             let is_revoked = || ctx.runtime.mark(scope.id()) == Some(Mark::Revoked);
-            if state.is_due(ctx.started.elapsed(), scope, holder.id) && !is_revoked() {
+            if state.is_due(ctx, scope, holder.id) && !is_revoked() {
                 let round = run(ctx.clone(), scope.clone(), holder, Occasion::Regular);
                 state.running = Some(tokio::spawn(round.boxed()));
             }
@@ -134,21 +134,25 @@ impl Rounds {
 
 impl State {
     /// Returns whether a new period has begun, or the replica cannot wait for it. Periods that a round has outlasted are skipped.
-    fn is_due(&self, now: Duration, scope: &Scope, holder: MemberId) -> bool {
+    fn is_due(&self, ctx: &Context, scope: &Scope, holder: MemberId) -> bool {
         if self.running.is_some() {
             return false;
         }
         let Some(ended) = self.ended else { return true };
 
+        let now = ctx.started.elapsed();
         let period = |time: Duration| time.as_secs() / scope.settings.interval.as_secs();
         if period(now) != period(ended) {
             return true;
         }
 
-        let is_current =
-            |replica: &Replica| replica.node == holder && scope.current(replica).is_some();
-        let is_missing = !scope.replicas.iter().any(is_current);
-        let pause = self.retry.or(is_missing.then_some(RETRY_MIN));
+        let is_current = |replica: &Replica| {
+            scope.current(replica).is_some() && (replica.is_in_sync() || !scope.is_synchronous())
+        };
+        let is_missing = !scope.replicas.iter().any(|one| one.node == holder && is_current(one));
+        let is_early = is_missing || mirror::is_long(ctx, scope.id(), holder);
+
+        let pause = self.retry.or(is_early.then_some(RETRY_MIN));
         pause.is_some_and(|pause| now >= ended + pause)
     }
 }

@@ -17,9 +17,10 @@ use crate::db::tables::volumes::{self as table, Kind, Name, Volume};
 use crate::db::tables::{evacuations, members, snapshots};
 use crate::error::{Error, Result};
 use base::id::{InstanceId, MemberId, SnapshotId, VolumeId};
+use jiff::Timestamp;
 use shared_api::config::device;
 use shared_api::config::instance::EVACUATED_FROM;
-use shared_api::config::replicas::{Mode, Settings, tie_to_host};
+use shared_api::config::replicas::{Mode, NO_MIRROR, Settings, tie_to_host};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -67,12 +68,53 @@ impl Scope {
 
     /// Like [`Self::needs_guard`], for the power state in a newer report.
     pub(in crate::app) fn needs_guard_with(&self, report: Report) -> bool {
-        let has_replica = self.replicas.iter().any(|replica| replica.complete().is_some());
+        // The receiver of a live move has a replica even if the instance asks for none.
+        let has_replica = self.settings.count > 0
+            && self.replicas.iter().any(|replica| replica.complete().is_some());
         self.settings.failover == Mode::Automatic
             && self.obstacle.is_none()
             // An instance that an evacuation has stopped waits for its member.
             && (report.is_running || !self.is_left_behind)
             && if self.is_remote { self.heals } else { has_replica }
+    }
+
+    /// Returns whether the writes of the instance wait for its replicas.
+    pub(in crate::app) fn is_synchronous(&self) -> bool {
+        self.settings.is_synchronous
+            && self.settings.count > 0
+            && !self.is_remote
+            && self.mirror_obstacle().is_none()
+    }
+
+    /// Returns the reason why a mirror cannot have all writes of the instance.
+    pub(in crate::app) fn mirror_obstacle(&self) -> Option<String> {
+        let Expanded { row, devices, .. } = &self.instance;
+        if !row.kind.has_block_disks() {
+            return Some(NO_MIRROR.to_owned());
+        }
+
+        let of_volume = |(device, pool, name): (&str, &str, &str)| {
+            let mut customs = self.volumes.iter().skip(1);
+            let kind = match customs.find(|one| one.pool == pool && one.name.name == name) {
+                Some(volume) if volume.length.is_some() => return None,
+                Some(_) => "a shared directory",
+                None => "a volume that other instances can use",
+            };
+            Some(format!("Device \"{device}\" is {kind}"))
+        };
+        tie_to_host(devices).or_else(|| device::volumes(devices).find_map(of_volume))
+    }
+
+    /// Returns whether a failover to a replica loses no write that the guest has seen acknowledged.
+    pub(in crate::app) fn has_all_writes(&self, replica: &Replica) -> bool {
+        self.is_synchronous() && replica.is_in_sync() && self.current(replica).is_some()
+    }
+
+    /// Returns the latest time up to which a replica has all data, if it is complete.
+    pub(in crate::app) fn taken(&self, replica: &Replica, now: Timestamp) -> Option<Timestamp> {
+        // A restore or a rebuild changes the disks of a stopped machine without its mirror.
+        let is_running = self.report.is_some_and(|report| report.is_running);
+        if is_running && self.has_all_writes(replica) { Some(now) } else { replica.taken }
     }
 
     /// Returns the contents of a replica, if a failover can use them. No change of the instance prevents that.

@@ -2,11 +2,14 @@
 
 use super::holder::{Request, Step, Stock};
 use super::shared;
+use super::tracking::Tracked;
 use super::{pool, store_error};
+use crate::app::data::transfer::reporter;
 use crate::context::Context;
 use crate::db::tables::config;
 use crate::db::tables::replicas::Replicated;
 use crate::error::{ErrorContext, Kind, Result};
+use crate::operations::Progress;
 use crate::peers::bandwidth::{self, Data};
 use crate::peers::lookup::{self, OtherMember};
 use crate::peers::streams;
@@ -33,6 +36,8 @@ pub(in crate::app) struct Sender<'a> {
     pub is_urgent: bool,
     /// The bytes that were sent.
     pub bytes: Arc<AtomicU64>,
+    /// The operation whose client waits for the transfer.
+    pub progress: Option<&'a Progress>,
 }
 
 /// Whether only the changes since a base are sent.
@@ -131,6 +136,9 @@ impl Sender<'_> {
     /// Sends the passes that precede the pause of an instance.
     pub(super) async fn send_live(&self, capture: &mut Capture, volume: &Replicated) -> Result<()> {
         while let Some(part) = capture.next_live() {
+            if let Some(tracked) = Tracked::begin(self.ctx, self.instance, volume, part).await {
+                tracked.report(capture).await;
+            }
             self.send(capture, volume, part).await?;
         }
         Ok(())
@@ -185,7 +193,9 @@ impl Sender<'_> {
         };
 
         let bytes = Arc::clone(&self.bytes);
+        let mut report = self.progress.cloned().map(reporter);
         Ok(Box::new(InspectReader::new(data, move |chunk: &[u8]| {
+            report.iter_mut().for_each(|report| report(chunk));
             bytes.fetch_add(chunk.len() as u64, Ordering::Relaxed);
         })))
     }

@@ -1,13 +1,15 @@
 //! The state in memory for replicas.
 
 use super::lease::Lease;
+use super::mirror::Mirror;
 use super::round::Turns;
 use super::schedule::{Cost, Key};
 use crate::context::{Context, FeatureState};
 use crate::peers::bandwidth::Budget;
 use base::id::{InstanceId, PointId};
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
+use tokio_util::sync::CancellationToken;
 
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]
@@ -24,6 +26,10 @@ pub(super) struct State {
     pub guard_turn: tokio::sync::Mutex<()>,
     /// The lock with which renewals take effect in the order of their reads.
     pub renewal_turn: tokio::sync::Mutex<()>,
+    /// The mirrors of this member's machines.
+    pub mirrors: Mutex<HashMap<InstanceId, Arc<Mirror>>>,
+    /// The switches that end the links of other members' machines to this one.
+    pub links: Mutex<HashMap<InstanceId, CancellationToken>>,
     /// The limits for concurrent rounds.
     pub turns: Turns,
 }

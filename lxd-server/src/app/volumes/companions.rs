@@ -16,7 +16,7 @@ use crate::app::model::expand::Expanded;
 use crate::app::model::links;
 use crate::app::model::locks::name_lock;
 use crate::app::model::volume_users::{has_other_users, users_of};
-use crate::app::pools::require_usable;
+use crate::app::pools::{require_usable, volume_path};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::State;
@@ -30,7 +30,7 @@ use futures::future::BoxFuture;
 use host::storage::Pool;
 use host::storage::volumes::{self, Claim};
 use serde::{Deserialize, Serialize};
-use shared_api::config::device;
+use shared_api::config::{Devices, device};
 use std::collections::BTreeMap;
 
 /// A volume that moves with an instance.
@@ -159,6 +159,18 @@ impl Companion {
 }
 
 impl Arriving {
+    /// Makes the copy the source of the disks with its name, for a machine that starts before the handover.
+    pub(in crate::app) fn attach(&self, ctx: &Context, devices: &mut Devices) {
+        let row = &self.row;
+        let own = device::volumes(devices)
+            .filter(|(_, pool, name)| *pool == row.pool && *name == row.name);
+
+        for name in Vec::from_iter(own.map(|(name, ..)| name.to_owned())) {
+            let directory = volume_path(ctx, &row.pool, &row.on_host());
+            users::resolve(devices.entry(name).or_default(), row, directory);
+        }
+    }
+
     /// Replaces the original by the copy, after the instance has moved in the same write.
     pub(in crate::app) fn take_over(&self, tx: &mut Tx<'_>) -> Result<()> {
         match table::by_id(tx, self.row.id)?.map(|row| row.state) {

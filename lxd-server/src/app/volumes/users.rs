@@ -165,7 +165,7 @@ pub(super) fn invalid_device(error: Error, name: &str) -> Error {
 }
 
 /// Turns the disk of a volume into one with a path of the host.
-fn resolve(disk: &mut Map, volume: &Volume, directory: PathBuf) {
+pub(super) fn resolve(disk: &mut Map, volume: &Volume, directory: PathBuf) {
     let source = if volume.is_block { directory.entry(block::FILE) } else { directory };
     disk.remove("pool");
     disk.insert("source".to_owned(), source.to_string_lossy().into_owned());

@@ -37,7 +37,7 @@ const STEPS: [Step; 8] = [
     Step { keys: &["network.ovn."], probe: "INSERT INTO nodes_chassis (name) SELECT '' WHERE 0" },
     Step { keys: &["boot.autorestart"], probe: "INSERT INTO leases (node_id) SELECT 0 WHERE 0" },
     Step { keys: &[placement::GROUP], probe: "INSERT INTO placement_groups (id) SELECT 0 WHERE 0" },
-    Step { keys: &["boot.mode", "security.csm"], probe: MACHINES },
+    Step { keys: &["boot.mode", "replicas.mode", "security.csm"], probe: MACHINES },
     Step { keys: &["oidc."], probe: "INSERT INTO identities (id) SELECT 0 WHERE 0" },
     Step { keys: &["acme."], probe: "INSERT INTO acme_order (one) SELECT 0 WHERE 0" },
 ];

@@ -4,7 +4,7 @@ use super::json;
 use super::volumes::Name;
 use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
-use base::id::{InstanceId, MemberId, PointId, SnapshotId, VolumeId};
+use base::id::{InstanceId, MemberId, PointId, Segment, SnapshotId, VolumeId};
 use jiff::Timestamp;
 use replicated_sqlite::{Select, SqliteRow};
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,12 @@ pub struct Contents {
     /// The devices with which custom volumes were attached. Earlier releases do not record them.
     #[serde(default)]
     pub disks: Devices,
+    /// The first segment with the writes of a machine since the point. They are part of the contents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tail: Option<Segment>,
+    /// Whether the contents have every write that the guest has seen acknowledged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_sync: bool,
 }
 
 /// A volume that belongs to a replica.
@@ -65,6 +71,11 @@ impl Replica {
     /// Returns the contents, if an instance can start from them.
     pub fn complete(&self) -> Option<&Contents> {
         self.taken.and(self.contents.as_ref())
+    }
+
+    /// Returns whether the replica has every write that the guest has seen acknowledged.
+    pub fn is_in_sync(&self) -> bool {
+        self.complete().is_some_and(|held| held.is_in_sync)
     }
 
     /// Returns the volumes of which the replica has a complete copy.
@@ -142,6 +153,20 @@ pub fn cancel(tx: &mut Tx<'_>, id: InstanceId, holder: MemberId, attempt: PointI
     }
 }
 
+/// Records that the replica on one holder, or those on all, may lack further writes. Their rounds can no longer be
+/// committed, because these would claim the opposite. A first round makes no such claim, and continues.
+pub fn make_stale(tx: &mut Tx<'_>, id: InstanceId, holder: Option<MemberId>) -> Result<()> {
+    for old in of_instance(tx, id)? {
+        if holder.is_none_or(|holder| holder == old.node)
+            && let Some(held) = old.complete()
+        {
+            let contents = Some(Contents { is_in_sync: false, ..held.clone() });
+            store(tx, &Replica { contents, pending: None, ..old })?;
+        }
+    }
+    Ok(())
+}
+
 /// Deletes the row of a replica. A missing row is ignored.
 pub fn delete(tx: &mut Tx<'_>, id: InstanceId, holder: MemberId) -> Result<()> {
     let delete = sqlx::query("DELETE FROM replicas WHERE instance_id = ? AND node_id = ?");
@@ -162,6 +187,7 @@ pub(super) fn follow(tx: &mut Tx<'_>, old: VolumeId, new: VolumeId) -> Result<()
 /// Prepares the replicas for a new owner of their instance, before its row changes. Rounds in progress can no longer be
 /// committed. The former owner takes the place of the new one as a holder, with their common point as the base.
 pub(super) fn reverse(tx: &mut Tx<'_>, id: InstanceId, owner: MemberId) -> Result<()> {
+    make_stale(tx, id, None)?;
     let cancel = sqlx::query("UPDATE replicas SET pending = 0 WHERE instance_id = ?").bind(id);
     tx.execute(cancel).context("cancel the rounds")?;
     let update = "UPDATE replicas SET node_id = (SELECT node_id FROM instances WHERE id = ?1), taken = '', error = ''

@@ -150,7 +150,8 @@ impl Replacement<'_> {
         for instance in instances.iter().filter(|one| one.location == self.old && is_chosen(one)) {
             let Instance { name, project, .. } = instance;
             self.ctx.ui.note(format_args!("Moving instance {name} of project {project}"))?;
-            let request = InstancePost { migration: true, ..InstancePost::default() };
+            let request =
+                InstancePost { migration: true, maintenance: true, ..InstancePost::default() };
             let path = located(&paths::instance(name), project, self.new);
             self.client.run(Method::POST, &path, &request).await?;
         }

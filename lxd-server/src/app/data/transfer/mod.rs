@@ -4,7 +4,8 @@
 mod receiver;
 mod sender;
 
-pub(super) use receiver::{Fetch, reporter};
+pub(super) use receiver::Fetch;
+pub(in crate::app) use receiver::reporter;
 pub(in crate::app) use sender::{LocalVolume, read_volumes};
 pub use sender::{has_subvolumes, send_data};
 

@@ -172,7 +172,7 @@ impl Fetch<'_> {
 }
 
 /// Returns a function that counts received data and publishes the progress: `120.5MiB (98.2MiB/s)`.
-pub(in crate::app::data) fn reporter(progress: Progress) -> impl FnMut(&[u8]) {
+pub(in crate::app) fn reporter(progress: Progress) -> impl FnMut(&[u8]) {
     let show = |bytes| Size::from_bytes(bytes).unwrap_or(Size::MAX).rounded(1);
     let mut total = 0;
     let mut reported = 0;

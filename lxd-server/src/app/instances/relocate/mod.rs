@@ -1,12 +1,16 @@
 //! Moving instances to other members, pools and projects, with the protocol of `data/moves.rs`. An instance keeps its row and its id.
 
 mod destination;
+mod live;
 mod precopy;
 mod receive;
 mod replica;
 mod restart;
 mod send;
 
+pub use host::instance::Blueprint;
+pub(in crate::app) use live::{Live, check as check_live};
+pub use live::{check_arrival, confirm_memory, send_memory};
 pub use receive::{ArrivingData, receive_instance};
 pub use replica::UsedReplica;
 pub use restart::StartMoved;
@@ -15,7 +19,6 @@ pub(in crate::app) use send::Relocation;
 
 use super::task;
 use crate::access::{Object, authorize_move};
-use crate::app::data::transfer::no_live_migration;
 use crate::app::model::expand;
 use crate::app::model::names::instance_url;
 use crate::app::model::projects::{self, Place};
@@ -31,6 +34,7 @@ use crate::peers::lookup::OtherMember;
 use base::id::{MemberId, MoveId, PointId};
 use destination::Overrides;
 use serde::{Deserialize, Serialize};
+use shared_api::config::{Effective, setting};
 use shared_api::instances::InstancePost;
 use shared_api::name::InstanceName;
 use shared_api::operations::Operation;
@@ -58,9 +62,13 @@ pub struct Move {
     volumes: Vec<Companion>,
     #[serde(default)]
     overrides: Overrides,
-    /// The point with all data of the stopped instance, if the receiver holds a replica.
+    /// The point with all data of the stopped instance, if the receiver holds a replica. In a live move, its tail has
+    /// the rest.
     #[serde(default)]
     replica: Option<PointId>,
+    /// The hardware of a machine that keeps running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    blueprint: Option<Box<Blueprint>>,
 }
 
 impl Move {
@@ -79,6 +87,7 @@ impl Move {
             volumes: Vec::new(),
             overrides: Overrides::default(),
             replica: None,
+            blueprint: None,
         })
     }
 
@@ -96,8 +105,8 @@ impl Move {
     }
 }
 
-/// Moves an instance of this member to another member, pool or project. A running one restarts there, and is rejected if
-/// the client wants to move its processes, too.
+/// Moves an instance of this member to another member, pool or project. A running one restarts there, unless the
+/// client asks for a live move.
 pub async fn relocate(
     ctx: &Context,
     place: Place<'_>,
@@ -135,6 +144,13 @@ pub async fn relocate(
         }
     }
 
+    let live = match request {
+        InstancePost { live: true, .. } => Live::Required,
+        InstancePost { maintenance: true, .. } => {
+            Live::of_mode(Effective::instance(&config).text(setting::instance::CLUSTER_EVACUATE))
+        }
+        _ => Live::Never,
+    };
     let must_move = target.is_some() || !new.overrides.is_empty();
     let task =
         NewOperation { may_cancel: true, ..task("Migrating instance", place.project, &row.name) };
@@ -145,15 +161,12 @@ pub async fn relocate(
             let text = "Target must be different than instance's current location";
             return if must_move { Err(Error::invalid(text)) } else { Ok(()) };
         }
-        if request.live && ctx.runtime.is_running(row.id) {
-            return Err(no_live_migration(row.kind));
-        }
         let source = instance_url(&project, &new.name);
         let instance = row.id;
         let receiver = member.as_ref();
         let progress = &progress;
         let relocation =
-            Relocation { who: &who, instance, project: &row.project, receiver, progress };
+            Relocation { who: &who, instance, project: &row.project, receiver, live, progress };
         relocation.run(&ctx, new).await?;
         let old = [("old_name".to_owned(), row.name.into())].into_iter().collect();
         ctx.events.lifecycle_in(&project, "instance-renamed", source, &who, Some(old));

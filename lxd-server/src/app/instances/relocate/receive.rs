@@ -1,6 +1,6 @@
 //! The side of a move that receives the instance, becomes its owner and starts it.
 
-use super::{Move, MovingData, destination, replica};
+use super::{Move, MovingData, destination, live, replica};
 use crate::app::data::claims;
 use crate::app::data::moves::{Location, OldPlace, cancelled};
 use crate::app::data::original::Original;
@@ -109,7 +109,7 @@ pub(super) async fn receive(
     let mut original =
         original.filter(|found| found.row.node == new.owner).ok_or_else(cancelled)?;
     original.snapshots.retain(|_| new.has_snapshots);
-    match new.replica {
+    let replays = match new.replica {
         Some(point) => {
             let arrival = replica::Arrival {
                 place,
@@ -118,26 +118,38 @@ pub(super) async fn receive(
                 claim: &claim,
                 companions: &arriving,
             };
-            Box::pin(arrival.activate(ctx, job)).await?;
+            Box::pin(arrival.activate(ctx, job)).await?
         }
         None => {
             let quota =
                 ctx.db.read_local(|tx| project_limits::quota(tx, &arrived.row.project, None));
             let sized = disk.pool_with(&pool, &original.snapshots, quota.await?);
             original.fetch_with(ctx, &sized, &claim, companions::fetch(ctx, &arriving)).await?;
+            Vec::new()
         }
-    }
+    };
 
     // A block disk keeps its length, even beyond its size.
     disk.check_volume(&pool, &volume, Quota::default())?;
     let length =
         disk.initialize(&pool, &volume, Quota { volume: disk.limit(), project: None }).await?;
 
+    if let Some(blueprint) = &new.blueprint {
+        let companions = &arriving;
+        let arrival = live::Arrival { new, blueprint, arrived: &arrived, companions, progress };
+        Box::pin(arrival.receive(ctx, replays)).await?;
+    }
+
     reached("move: received");
     let handover = Handover { id, new, node, volumes: &arriving, length };
     let device_id = new_id();
     ctx.db.write_idempotent(|tx| handover.write(tx, device_id)).await?;
     reached("move: completed");
+    if new.blueprint.is_some() {
+        live::stay(ctx, id).await?;
+        return ctx.local.set_last_used(id, &new.last_used).await;
+    }
+
     ctx.local.set_last_used(id, &new.last_used).await?;
     if new.is_active { handover.start_or_return(ctx, &present.row).await } else { Ok(()) }
 }
@@ -178,6 +190,12 @@ impl Handover<'_> {
             return Err(cancelled());
         }
 
+        // If this write is repeated, the instance is already here.
+        let is_live = new.blueprint.is_some();
+        if is_live && present.row.node != node {
+            replica::require_in_sync(tx, id, node, new.replica)?;
+        }
+
         let arrived = destination::arrived(tx, &present, new, node)?;
         pools::require_usable(tx, &new.pool)?;
         destination::check_limits(tx, &present, &arrived)?;
@@ -186,10 +204,10 @@ impl Handover<'_> {
         substitutes::find(tx, &present, Destination::of(&arrived))?;
         moves::complete(tx, new.id, id, &place(&arrived.row))?;
 
-        // Changes of the settings and snapshots cannot be undone. If this write is repeated, the instance is already here.
+        // Changes of the settings and snapshots cannot be undone, and a guest that continues may write at once.
         let is_unchanged =
             present.row.pool == new.pool && new.has_snapshots && new.overrides.is_empty();
-        if new.is_active && present.row.node != node && is_unchanged {
+        if new.is_active && !is_live && present.row.node != node && is_unchanged {
             moves::begin(tx, new.return_id, &place(&present.row))?;
         }
 

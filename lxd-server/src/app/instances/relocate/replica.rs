@@ -7,25 +7,33 @@ use crate::app::instances::state;
 use crate::app::replicas::activation::Activation;
 use crate::app::replicas::round::{Occasion, Round};
 use crate::app::replicas::scope::{self, Scope};
-use crate::app::replicas::{holder, replica_lock};
+use crate::app::replicas::{holder, live_move_lock, replica_lock};
 use crate::app::volumes::companions::Arriving;
 use crate::context::Context;
+use crate::db::Tx;
 use crate::db::tables::replicas::{self, Replica};
 use crate::db::tables::snapshots::Saved;
 use crate::error::{Error, Result};
 use crate::jobs::{Job, Locked, Undo};
 use crate::operations::Progress;
 use crate::peers::lookup::OtherMember;
-use base::id::{InstanceId, PointId};
+use base::id::{InstanceId, MemberId, PointId};
 use futures::FutureExt;
 use host::storage::volumes::Claim;
+use host::storage::volumes::replica::Replay;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The pause between two attempts to end the rounds of a cancelled move.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The replica on the receiver of a move, which gets no other rounds in the meantime.
 pub(super) struct Holder<'a> {
     ctx: &'a Context,
     id: InstanceId,
     member: &'a OtherMember,
+    /// The point whose tail gets the writes of a machine that keeps running.
+    mirrored: Option<PointId>,
     _locked: Locked,
 }
 
@@ -39,12 +47,7 @@ impl<'a> Holder<'a> {
     ) -> Result<Option<Self>> {
         let read = async || ctx.db.read_local(|tx| scope::by_id(tx, id)).await;
         let scope = read().await?;
-        if scope.has_remains_on(member.id) {
-            return Err(Error::conflict(format_args!(
-                "Member \"{}\" has not delivered its data from before the failover yet",
-                member.name
-            )));
-        }
+        require_no_remains(&scope, member)?;
         if !scope.replicas.iter().any(|one| one.node == member.id && one.complete().is_some()) {
             return Ok(None);
         }
@@ -54,7 +57,45 @@ impl<'a> Holder<'a> {
         let updated =
             Round::new(ctx, id, member, Occasion::Regular).run(&read().await?).boxed().await;
         progress.check_cancelled()?;
-        Ok(updated.is_ok().then_some(Self { ctx, id, member, _locked }))
+        Ok(updated.is_ok().then_some(Self { ctx, id, member, mirrored: None, _locked }))
+    }
+
+    /// Brings a replica on the receiver in sync with a running machine. If the machine does not need that replica, it is
+    /// deleted after the move like any other.
+    pub(super) async fn mirror(
+        ctx: &'a Context,
+        id: InstanceId,
+        member: &'a OtherMember,
+        progress: &Progress,
+    ) -> Result<Self> {
+        let locks = [live_move_lock(id), replica_lock(id, member.id)];
+        let _locked = progress.unless_cancelled(ctx.jobs.lock(locks)).await?;
+
+        let added = ctx.db.write_idempotent(|tx| {
+            let scope = scope::by_id(tx, id)?;
+            require_no_remains(&scope, member)?;
+            if scope.instance.row.node != ctx.node.id() {
+                return Err(Error::not_found("Instance not found"));
+            }
+
+            if replicas::get(tx, id, member.id)?.is_none() {
+                replicas::store(tx, &Replica::new(id, member.id))?;
+            }
+            scope::by_id(tx, id)
+        });
+        let scope = added.await?;
+
+        let round = Round::new(ctx, id, member, Occasion::LiveMove).with_progress(progress);
+        let outcome = tokio::select! {
+            outcome = round.run(&scope).boxed() => outcome,
+            never = cancel_rounds(ctx, id, member.id, progress) => never,
+        };
+        progress.check_cancelled()?;
+        Ok(Self { ctx, id, member, mirrored: Some(outcome?.point), _locked })
+    }
+
+    pub(super) fn is_mirrored(&self) -> bool {
+        self.mirrored.is_some()
     }
 
     /// Returns whether the replica has exactly the data that the move would send. The caller has locked the instance.
@@ -66,9 +107,13 @@ impl<'a> Holder<'a> {
         Ok(moves_all && root.pool == new.pool && new.has_snapshots && new.overrides.is_empty())
     }
 
-    /// Stops the locked instance, sends its last changes, and returns their point.
+    /// Stops the locked instance, sends its last changes, and returns their point. A mirrored machine keeps running.
     pub(super) async fn finish(&self) -> Result<PointId> {
         let Self { ctx, id, member, .. } = *self;
+        if let Some(point) = self.mirrored {
+            return Ok(point);
+        }
+
         state::stop_in_time(ctx, id).await?;
         ctx.runtime.close_files(id).await;
         let scope = ctx.db.read(|tx| scope::by_id(tx, id)).await?;
@@ -87,8 +132,8 @@ pub(super) struct Arrival<'a> {
 }
 
 impl Arrival<'_> {
-    /// Creates the claimed volumes.
-    pub(super) async fn activate(self, ctx: &Context, job: &mut Job) -> Result<()> {
+    /// Creates the claimed volumes, and returns the positions in their tails.
+    pub(super) async fn activate(self, ctx: &Context, job: &mut Job) -> Result<Vec<Replay>> {
         let Self { place, point, original, claim, companions } = self;
         let id = original.row.id.instance();
         let node = ctx.node.id();
@@ -125,10 +170,11 @@ impl Arrival<'_> {
         };
         job.undo(&used).await?;
 
+        let mut replays = Vec::new();
         for (activation, claim) in &used.volumes {
-            activation.run(ctx, claim).await?;
+            replays.extend(activation.run(ctx, claim).await?);
         }
-        Ok(())
+        Ok(replays)
     }
 }
 
@@ -159,6 +205,47 @@ impl Undo for UsedReplica {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns an error unless the replica on the member `node` has every write of a running machine since this point.
+pub(super) fn require_in_sync(
+    tx: &mut Tx<'_>,
+    id: InstanceId,
+    node: MemberId,
+    point: Option<PointId>,
+) -> Result<()> {
+    let replica = replicas::get(tx, id, node)?.filter(Replica::is_in_sync);
+    let held = replica.as_ref().and_then(Replica::complete).filter(|held| held.tail.is_some());
+
+    match held.is_some_and(|held| Some(held.point) == point) {
+        true => Ok(()),
+        false => Err(Error::conflict("The new member has missed writes of the machine")),
+    }
+}
+
+fn require_no_remains(scope: &Scope, member: &OtherMember) -> Result<()> {
+    if scope.has_remains_on(member.id) {
+        return Err(Error::conflict(format_args!(
+            "Member \"{}\" has not delivered its data from before the failover yet",
+            member.name
+        )));
+    }
+    Ok(())
+}
+
+/// Ends the rounds for a holder once the client has cancelled the move. A round must not be dropped, because it may have
+/// paused its instance.
+async fn cancel_rounds(ctx: &Context, id: InstanceId, holder: MemberId, progress: &Progress) -> ! {
+    progress.cancelled().await;
+    loop {
+        let cancelled = ctx.db.write_idempotent(|tx| {
+            let pending = replicas::get(tx, id, holder)?.and_then(|replica| replica.pending);
+            pending.map_or(Ok(()), |round| replicas::cancel(tx, id, holder, round))
+        });
+        // The next attempt follows in any case, because the move can begin another round.
+        let _ = cancelled.await;
+        tokio::time::sleep(CANCEL_INTERVAL).await;
     }
 }
 

@@ -1,5 +1,6 @@
 //! The side of a move that gives the instance away.
 
+use super::live::{self, Live};
 use super::replica::Holder;
 use super::restart::{StartMoved, start_moved};
 use super::{Move, destination, precopy, receive};
@@ -20,12 +21,13 @@ use crate::db::tables::failovers;
 use crate::db::tables::instances::{self, Instance};
 use crate::db::tables::moves::{self, Place};
 use crate::db::tables::snapshots;
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::jobs::{Job, Undo};
-use crate::operations::Progress;
+use crate::operations::{Notes, Progress};
 use crate::peers::lookup::OtherMember;
 use base::failpoint::reached;
 use base::id::{InstanceId, MemberId, MoveId};
+use host::instance::Machine;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use tokio_util::sync::CancellationToken;
@@ -39,6 +41,7 @@ pub(in crate::app) struct Relocation<'a> {
     pub project: &'a str,
     /// The new member, or `None` if the member stays the same.
     pub receiver: Option<&'a OtherMember>,
+    pub live: Live,
     pub progress: &'a Progress,
 }
 
@@ -49,13 +52,47 @@ struct Volumes {
 }
 
 impl Relocation<'_> {
-    /// Moves the instance. A running one stops for its last changes and starts again, wherever it is then.
-    pub(in crate::app) async fn run(self, ctx: &Context, mut new: Move) -> Result<()> {
-        let id = self.instance;
+    /// Moves the instance. Unless the move is live, a running one stops for its last changes and starts again, wherever
+    /// it is then.
+    pub(in crate::app) async fn run(self, ctx: &Context, new: Move) -> Result<()> {
+        let Self { instance: id, progress, .. } = self;
+        let is_running = Machine::new(&*ctx.runtime, id).is_running();
+        let is_live = Box::pin(self.is_live(ctx, &new)).await?;
+
         let holder = match self.receiver {
-            Some(member) => Holder::prepare(ctx, id, member, self.progress).await?,
+            Some(member) if is_live => {
+                // The receiver gets no data for a move that is not allowed.
+                ctx.db.read(|tx| self.check(tx, ctx, &new)).await?;
+                Some(Box::pin(Holder::mirror(ctx, id, member, progress)).await?)
+            }
+            Some(member) => Holder::prepare(ctx, id, member, progress).await?,
             None => None,
         };
+        Box::pin(self.run_job(ctx, new, holder)).await?;
+
+        if is_running {
+            live::await_resync(ctx, id, progress).await;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the instance keeps running.
+    async fn is_live(self, ctx: &Context, new: &Move) -> Result<bool> {
+        if !self.live.applies(ctx, self.instance) {
+            return Ok(false);
+        }
+
+        match live::check(ctx, self.instance, new, self.receiver).await {
+            Err(error) if self.live == Live::IfPossible && error.kind == Kind::Invalid => {
+                Notes::new(self.progress).add(error.prefix(&new.name).message);
+                Ok(false)
+            }
+            checked => checked.map(|_| true),
+        }
+    }
+
+    async fn run_job(self, ctx: &Context, mut new: Move, holder: Option<Holder<'_>>) -> Result<()> {
+        let id = self.instance;
         let moved = ctx.jobs.run(ctx, "Moving instance", [instance_lock(id)], async |job| {
             require_here(ctx, id, self.project).await?;
             new.is_active = state::is_active(ctx, id).await?;
@@ -73,6 +110,11 @@ impl Relocation<'_> {
                 job.undo(&StartMoved(id)).await?;
             }
             let holder = match &holder {
+                Some(holder) if holder.is_mirrored() => {
+                    let blueprint = Box::pin(live::check(ctx, id, &new, self.receiver)).await?;
+                    new.blueprint = Some(Box::new(blueprint));
+                    Some(holder)
+                }
                 Some(holder) if holder.suits(&new).await? => Some(holder),
                 _ => None,
             };
@@ -222,7 +264,8 @@ impl OldPlace for MovingData {
         receive::receive(ctx, job, self.instance, new, progress).await
     }
 
-    /// Also deletes the records and backups of an instance that belongs to another member.
+    /// Also continues a machine that the move has paused, or else ends it. The records and backups of an instance that
+    /// belongs to another member are deleted.
     async fn close(&self, ctx: &Context) -> Result<Location> {
         let Self { id, return_id, instance, project, pool, name, .. } = self;
         let place = Place { node: ctx.node.id(), pool, project, name };
@@ -236,7 +279,11 @@ impl OldPlace for MovingData {
             Ok((if is_here { Location::Here } else { Location::Elsewhere }, owner))
         });
         let (location, owner) = closed.await?;
+        if location == Location::Here && owner == Some(place.node) {
+            live::stay(ctx, *instance).await?;
+        }
         if location == Location::Elsewhere && owner != Some(place.node) {
+            live::discard(ctx, *instance).await?;
             ctx.runtime.close_files(*instance).await;
             forget(ctx, *instance).await?;
         }

@@ -83,7 +83,10 @@ impl Guest {
     pub(super) fn instance_options(self) -> &'static str {
         match self {
             Self::Container => "",
-            Self::Machine => " --vm -c boot.mode=bios -c limits.memory=128MiB",
+            Self::Machine => {
+                " --vm -c boot.mode=bios -c limits.memory=128MiB \
+                -c raw.qemu='-qmp unix:/tmp/monitor,server=on,wait=off'"
+            }
         }
     }
 

@@ -27,8 +27,11 @@ pub(super) fn write_command(directory: &str, marker: Marker) -> String {
 /// Like [`write_command`], for a block volume. The command writes in place and through the page cache, as QEMU does.
 pub(super) fn write_disk_command(at: &Place, marker: Marker) -> String {
     let disk = disk(at);
+    let script =
+        tests::flavour::workspace().join("tests/tests/hosts/data_safety/protected/record_write.py");
     format!(
-        "echo {PREFIX}{marker} | dd of={disk} bs={SECTOR_BYTES} seek=1 conv=nocreat,notrunc,sync"
+        "echo {PREFIX}{marker} | dd of={disk} bs={SECTOR_BYTES} seek=1 conv=nocreat,notrunc,sync && python3 {} {disk}",
+        script.display()
     )
 }
 

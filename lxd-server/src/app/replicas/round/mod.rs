@@ -1,18 +1,23 @@
 //! One round: the owner of an instance brings the replica on one holder up to date.
 
+mod snapshots;
+
 use super::holder::{Step, Stock, replaced};
+use super::mirror::{self, Assurance, tails};
 use super::scope::{self, Scope};
 use super::sender::{Base, Sender};
 use super::shared;
+use super::tracking::{self, Tracked};
 use super::{pause_lock, retention, store, store_error};
 use crate::app::data::pause;
 use crate::app::model::locks::{instance_lock, volume_lock};
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::replicas::{self, Contents, Replica, Replicated};
-use crate::db::tables::{instances, snapshots, volumes as table};
+use crate::db::tables::instances;
+use crate::db::tables::replicas::{self, Contents, Replica};
 use crate::error::{Error, Result};
-use crate::jobs::{Job, Object};
+use crate::jobs::Job;
+use crate::operations::Progress;
 use crate::peers::lookup::OtherMember;
 use base::clock;
 use base::id::{InstanceId, MemberId, PointId, SnapshotId};
@@ -21,12 +26,10 @@ use futures::FutureExt;
 use host::instance::Mark;
 use host::storage::volumes::replica::{Capture, Part, Source};
 use jiff::Timestamp;
-use serde_json::Value;
 use shared_api::config::{Devices, device};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, timeout_at};
 
 /// A round whose caller holds the `replica_lock` of its holder.
 pub(in crate::app) struct Round<'a> {
@@ -35,6 +38,7 @@ pub(in crate::app) struct Round<'a> {
     holder: &'a OtherMember,
     occasion: Occasion,
     bytes: Arc<AtomicU64>,
+    progress: Option<&'a Progress>,
 }
 
 /// The reason for a round.
@@ -46,6 +50,17 @@ pub(in crate::app) enum Occasion {
     Shutdown,
     /// The caller has locked the instance and its volumes, and stopped it for a move. No limit applies.
     Last,
+    /// A live move needs the replica in sync. No limit applies.
+    LiveMove,
+}
+
+/// The writes that a replica gets after its point.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LaterWrites {
+    /// They wait for the next round.
+    None,
+    /// The guest waits until the holder has them.
+    Mirrored,
 }
 
 /// The result of a round.
@@ -126,38 +141,62 @@ impl<'a> Round<'a> {
         holder: &'a OtherMember,
         occasion: Occasion,
     ) -> Self {
-        Self { ctx, id, holder, occasion, bytes: Arc::default() }
+        Self { ctx, id, holder, occasion, bytes: Arc::default(), progress: None }
+    }
+
+    /// Shows the transfer to the client of an operation.
+    pub(in crate::app) fn with_progress(self, progress: &'a Progress) -> Self {
+        Self { progress: Some(progress), ..self }
     }
 
     /// Sends the changes of the volumes, and then the missing snapshots. `scope` may be outdated.
     pub(in crate::app) async fn run(&self, scope: &Scope) -> Result<Outcome> {
-        // The time precedes the search for changes, so an unchanged replica has all writes up to it.
-        let now = clock::now();
         let replica = self.replica(scope)?;
         self.require_originals(scope, replica).await?;
 
         // After an error, only a round that reaches the holder shows that its replica is intact.
-        let current = scope.current(replica).filter(|_| replica.error.is_empty());
-        let Committed { contents, taken } = match current {
-            Some(held) if self.is_unchanged(scope, held).await? => {
-                Committed { contents: held.clone(), taken: now }
+        let mut current = scope.current(replica).filter(|_| replica.error.is_empty());
+        let mut later = LaterWrites::None;
+        if scope.is_synchronous() || self.occasion == Occasion::LiveMove {
+            let is_ready = mirror::is_ready(self.ctx, self.id, self.holder.id).await?;
+            if !is_ready || replica.complete().is_none() {
+                // A replica catches up before the guest has to wait for it.
+                self.update(scope, current.take(), LaterWrites::None).boxed().await?;
             }
-            _ => {
-                let instance = &scope.instance.row.name;
-                let send = |usage| self.send_point(usage).boxed();
-                let sent = Base::with_fallback(instance, &self.holder.name, send).await;
+            current = current.filter(|held| held.is_in_sync);
+            later = LaterWrites::Mirrored;
+        }
 
-                // The point of a failed round stays pending until the next one.
-                self.prune(scope).await?;
-                sent?
-            }
-        };
-
+        let Committed { contents, taken } = self.update(scope, current, later).boxed().await?;
         let point = contents.point;
         self.send_snapshots(scope, contents).boxed().await?;
 
         let bytes = self.bytes.load(Ordering::Relaxed);
         Ok(Outcome { instance: self.id, holder: self.holder.id, point, taken, bytes })
+    }
+
+    /// Sends a new point, unless the volumes still have the data of the `current` one.
+    async fn update(
+        &self,
+        scope: &Scope,
+        current: Option<&Contents>,
+        later: LaterWrites,
+    ) -> Result<Committed> {
+        // The time precedes the search for changes, so an unchanged replica has all writes up to it.
+        let now = clock::now();
+        if let Some(held) = current
+            && self.is_unchanged(scope, held).await?
+        {
+            return Ok(Committed { contents: held.clone(), taken: now });
+        }
+
+        let instance = &scope.instance.row.name;
+        let send = |usage| self.send_point(usage, later).boxed();
+        let sent = Base::with_fallback(instance, &self.holder.name, send).await;
+
+        // The point of a failed round stays pending until the next one.
+        self.prune(scope).await?;
+        sent
     }
 
     /// Returns the holder's replica, or an error if this member may no longer send rounds to it.
@@ -218,12 +257,13 @@ impl<'a> Round<'a> {
             round,
             is_urgent: self.occasion != Occasion::Regular,
             bytes: Arc::clone(&self.bytes),
+            progress: self.progress,
         };
         Ok(Pending { sender, scope })
     }
 
     /// Sends and commits a point of all volumes.
-    async fn send_point(&self, usage: Base) -> Result<Committed> {
+    async fn send_point(&self, usage: Base, later: LaterWrites) -> Result<Committed> {
         // The point is pending before it has files, so the `prune` of another holder's round keeps them.
         let Pending { sender, scope } = &self.begin().await?;
         let held = self.replica(scope)?.contents.as_ref().map(|held| held.point);
@@ -231,6 +271,7 @@ impl<'a> Round<'a> {
 
         let begin = Step::Begin { volumes: scope.volumes.clone(), point, base: held };
         let stocks = sender.request(begin).await?;
+        let assurance = self.attach(scope, later).boxed().await?;
 
         let base = held.filter(|_| usage == Base::Used);
         let mut volumes = scope.volumes.clone();
@@ -287,10 +328,27 @@ impl<'a> Round<'a> {
         // A disk that has failed during the round can look like an empty volume.
         self.require_originals(scope, self.replica(scope)?).await?;
 
+        // A link that fails after this check cancels the round, or makes its result stale.
+        let tail = assurance.as_ref().map(Assurance::tail).transpose()?.flatten();
+        let disks = disks(&scope.instance.devices);
+        let contents = Contents { point, volumes, disks, tail, is_in_sync: assurance.is_some() };
+
         // If the answer is lost, the database names the point as pending or as complete, and `prune` keeps both.
-        let contents = Contents { point, volumes, disks: disks(&scope.instance.devices) };
         sender.request(Step::Commit { contents: contents.clone(), taken: Some(taken) }).await?;
         Ok(Committed { contents, taken })
+    }
+
+    /// Begins the tail for the point of a pending round, if it is to be in sync.
+    async fn attach(&self, scope: &Scope, later: LaterWrites) -> Result<Option<Assurance>> {
+        // The start of the machine only cancels the rounds of complete replicas.
+        if later == LaterWrites::None || self.replica(scope)?.complete().is_none() {
+            return Ok(None);
+        }
+
+        let lock = (self.occasion != Occasion::Last).then(|| instance_lock(self.id));
+        let _instance = self.ctx.jobs.lock(lock).await;
+        self.require_volumes(scope).await?;
+        mirror::attach(self.ctx, scope, self.holder).await.map(Some)
     }
 
     /// Waits for a turn under one of the limits, which only apply to regular rounds.
@@ -314,8 +372,10 @@ impl<'a> Round<'a> {
         }
 
         self.require_volumes(scope).await?;
-        for capture in captures.iter_mut() {
+        let mut tracked = Vec::new();
+        for (capture, volume) in captures.iter_mut().zip(&scope.volumes) {
             capture.prepare().await.map_err(store_error)?;
+            tracked.push(Tracked::begin(ctx, id, volume, capture.part).await);
         }
 
         let needs_pause = captures.len() > 1 || captures.iter().any(Capture::needs_pause);
@@ -324,8 +384,8 @@ impl<'a> Round<'a> {
         let fixed = async {
             let mut parts = Vec::new();
             let taken = clock::now();
-            for capture in captures {
-                parts.push(capture.fix().await.map_err(store_error)?);
+            for (capture, tracked) in captures.iter_mut().zip(tracked) {
+                parts.push(tracking::fix(capture, tracked).await?);
             }
             Ok(Fixed { parts, taken })
         };
@@ -354,76 +414,6 @@ impl<'a> Round<'a> {
         if present.has_volumes(&scope.volumes) { Ok(()) } else { Err(replaced()) }
     }
 
-    /// Sends the snapshots that the holder lacks, and lets it delete those that no longer exist.
-    async fn send_snapshots(&self, scope: &Scope, mut held: Contents) -> Result<()> {
-        // The remaining snapshots wait for the next round, which has newer data.
-        let end = Instant::now() + scope.settings.interval;
-        for volume in &scope.volumes {
-            let Some(index) = held.volumes.iter().position(|copy| copy.id == volume.id) else {
-                continue;
-            };
-
-            while held.volumes[index].snapshots != volume.snapshots {
-                let present = &held.volumes[index].snapshots;
-                let next = volume.snapshots.iter().rev().find(|id| !present.contains(id)).copied();
-                let is_kept = |id: &&SnapshotId| present.contains(id) || next == Some(**id);
-                let kept = volume.snapshots.iter().filter(is_kept).copied().collect();
-
-                let turn = timeout_at(end, self.wait_for(&shared::state(self.ctx).turns.first));
-                let turn = if next.is_some() { turn.await } else { Ok(None) };
-                if self.occasion == Occasion::Regular && (turn.is_err() || Instant::now() > end) {
-                    return Ok(());
-                }
-
-                // Each snapshot has its own commit, so an interrupted round keeps those that have arrived.
-                let Pending { sender, .. } = self.begin().await?;
-                if let Some(next) = next {
-                    let copy = &held.volumes[index];
-                    self.send_snapshot(&sender, copy, volume, next, held.point).await?;
-                }
-
-                held.volumes[index].snapshots = kept;
-                sender.request(Step::Commit { contents: held.clone(), taken: None }).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Sends a snapshot of `volume` to its `copy`.
-    async fn send_snapshot(
-        &self,
-        sender: &Sender<'_>,
-        copy: &Replicated,
-        volume: &Replicated,
-        id: SnapshotId,
-        base: PointId,
-    ) -> Result<()> {
-        let ctx = self.ctx;
-        // The rounds for other holders would use the same name in the store.
-        let _locked = ctx.jobs.lock([Object::named("snapshot", &id.to_string())]).await;
-
-        let store = store(ctx, self.id, volume).await?;
-        let before = self.snapshot_name(volume, id).await?;
-        let source = Source::Snapshot(volume.name.on_host(), before.clone());
-        let sent = sender.send_point(&store, source, copy, id.point(), base).await;
-
-        // A snapshot that was renamed or deleted in the meantime may have been read in part.
-        if self.snapshot_name(volume, id).await? == before { sent } else { Err(replaced()) }
-    }
-
-    /// Returns the present name of a snapshot, or an error if it was deleted or its volume has another path.
-    async fn snapshot_name(&self, volume: &Replicated, id: SnapshotId) -> Result<String> {
-        let read = self.ctx.db.read_local(|tx| {
-            let row = table::by_id(tx, volume.id)?;
-            let is_in_place =
-                row.is_some_and(|row| row.pool == volume.pool && row.full_name() == volume.name);
-
-            let all = snapshots::of::<Value>(tx, volume.id)?;
-            Ok(all.into_iter().find(|one| one.id == id && is_in_place))
-        });
-        read.await?.map(|snapshot| snapshot.name).ok_or_else(replaced)
-    }
-
     /// Deletes the points of this member that no holder has or receives.
     async fn prune(&self, scope: &Scope) -> Result<()> {
         for volume in &scope.volumes {
@@ -433,7 +423,12 @@ impl<'a> Round<'a> {
             let scope = self.ctx.db.read_local(|tx| scope::by_id(tx, self.id)).await?;
 
             if scope.instance.row.node == self.ctx.node.id() {
-                store.prune(&needed_points(&scope), &present).await.map_err(store_error)?;
+                let needed = needed_points(&scope);
+                store.prune(&needed, &present).await.map_err(store_error)?;
+                tracking::keep(self.ctx, self.id, &needed).await;
+
+                // This member may have been a holder before.
+                tails::blocking(move || store.prune_tails(None)).await?;
             }
         }
         Ok(())
