@@ -195,9 +195,9 @@ function Plan({ member, mode, onShown }: PlanProps): JSX.Element {
   );
 }
 
-function describe({ action, target }: EvacuationStep): string {
+function describe({ action, target, live }: EvacuationStep): string {
   if (action === "migrate") {
-    return `Moves to ${target}`;
+    return `Moves to ${target}${live ? " without a restart" : ""}`;
   }
   return action === "stop" ? "Stops" : "Stays";
 }

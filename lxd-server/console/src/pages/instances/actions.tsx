@@ -34,21 +34,34 @@ export function InstanceButtons({ instances }: { instances: Instance[] }): JSX.E
   );
 }
 
-export function move(instance: Instance): Action<{ target: string }> {
+export function move(instance: Instance): Action<{ target: string; restart: boolean }> {
   const { name, project, location, status } = instance;
+  const isRunning = status === "Running";
+  const canBeLive = isRunning && instance.type === "virtual-machine";
   return {
     title: `Move ${qualified(instance)}`,
     verb: "Move",
-    description: `The instance and its snapshots leave ${location}.${status === "Running" ? " It is copied first, and then restarts on the new member." : ""}`,
-    initial: { target: "" },
-    form: ({ bind }) => <MemberPicker except={location} {...bind("target")} />,
-    steps: ({ target }) => [
+    description: `The instance and its snapshots leave ${location}.${isRunning && !canBeLive ? " It is copied first, and then restarts on the new member." : ""}`,
+    initial: { target: "", restart: !canBeLive },
+    form: ({ bind }) => (
+      <>
+        <MemberPicker except={location} {...bind("target")} />
+        {canBeLive && (
+          <Checkbox
+            label="Restart"
+            hint="Otherwise, the machine keeps running and its memory moves too."
+            {...bind("restart")}
+          />
+        )}
+      </>
+    ),
+    steps: ({ target, restart }) => [
       {
-        command: lxc("move", [name], { target, stateless: status === "Running", project }),
+        command: lxc("move", [name], { target, stateless: isRunning && restart, project }),
         request: {
           method: "POST",
           url: url(instanceUrl(instance), { target }),
-          body: { name, migration: true },
+          body: { name, migration: true, live: !restart },
         },
       },
     ],

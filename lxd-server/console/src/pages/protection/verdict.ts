@@ -1,6 +1,6 @@
 // The status of protection in words, with the rules of `lxc protect status`.
 
-import type { Moment, Protection, Subject } from "../../api/types";
+import type { Moment, Protection, Replica, Subject } from "../../api/types";
 import { date, duration, qualified } from "../../lib/format";
 
 export function subjectName(
@@ -52,13 +52,20 @@ export function ageOf(moment: Moment | null | undefined): string {
   return moment ? `${duration(moment.age)} ago` : "";
 }
 
-export function replicasOf({ replicas }: Protection): string {
+export function replicasOf({ replicas, synchronous }: Protection): string {
   return replicas
-    .map(
-      ({ member, age, online }) =>
-        `${member}, ${typeof age === "number" ? `${duration(age)} old` : "incomplete"}${online ? "" : ", offline"}`,
-    )
+    .map((one) => `${one.member}, ${stateOf(one, synchronous)}${one.online ? "" : ", offline"}`)
     .join("\n");
+}
+
+function stateOf({ age, current }: Replica, isSynchronous = false): string {
+  if (current) {
+    return "current";
+  }
+  if (typeof age !== "number") {
+    return "incomplete";
+  }
+  return `${isSynchronous ? "stale, " : ""}${duration(age)} old`;
 }
 
 /** Returns whether a schedule has already had an effect. */
