@@ -24,6 +24,9 @@ pub struct Protection {
 pub struct Replica {
     pub member: String,
     pub taken_at: Option<Timestamp>,
+    /// Whether a synchronous replica has every acknowledged write.
+    #[serde(default)]
+    pub current: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]

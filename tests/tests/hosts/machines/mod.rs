@@ -69,6 +69,7 @@ fn use_terminals(host: &Host) -> Result<()> {
 fn form(name: &str, image: &Image) -> Result<(Rack, Cluster)> {
     let mut rack = Rack::new(name, Flavour::Ours, 3)?;
     rack.hosts.iter_mut().for_each(Host::emulate_machines);
+    rack.hosts.iter_mut().try_for_each(Host::separate_cgroups)?;
     let cluster = Cluster::form(&rack)?;
 
     rack.serve_images()?;

@@ -1,5 +1,7 @@
 //! The tests of machines that boot too many guests for the gate.
 
+mod mirrors;
+
 use anyhow::{Result, ensure};
 use tests::{
     daemon::Daemon,
@@ -19,6 +21,11 @@ fn devices_are_added_and_removed_with_secure_boot() -> Result<()> {
 #[test]
 fn disks_survive_copies_moves_exports_and_backups() -> Result<()> {
     check("data", &image::machine()?)
+}
+
+#[test]
+fn a_running_machine_moves_with_its_devices() -> Result<()> {
+    check("moves", &image::machine()?)
 }
 
 #[test]
