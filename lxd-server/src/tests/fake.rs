@@ -182,6 +182,18 @@ impl Fake {
         opened.map_err(|_| self.violation(instance, "runs without one of its volumes"))
     }
 
+    /// Returns an error unless an instance was prepared, and its mark allows a start.
+    fn admit(&self, instance: &Instance) -> Result<(), Error> {
+        let id = instance.id;
+        let is_prepared = self.local().prepared.remove(&id);
+        if !is_prepared || !self.local().reserved.contains(&id) {
+            return Err(self.violation(instance, "starts without preparation"));
+        }
+        // The record is missing before the first start.
+        let _ = fs::remove_file(records(&self.root, id).join(ENDED));
+        self.hosts.state().guard(self).admit(id)
+    }
+
     /// Returns the container for an instance that may start.
     fn build(&self, instance: &Instance) -> Result<Container, Error> {
         let id = instance.id;
@@ -190,13 +202,6 @@ impl Fake {
         } else {
             "rootfs/."
         });
-        let is_prepared = self.local().prepared.remove(&id);
-        if !is_prepared || !self.local().reserved.contains(&id) {
-            return Err(self.violation(instance, "starts without preparation"));
-        }
-        // The record is missing before the first start.
-        let _ = fs::remove_file(records(&self.root, id).join(ENDED));
-        self.hosts.state().guard(self).admit(id)?;
         let volumes = self.open_volumes(instance)?;
         if !rootfs.exists() {
             return Err(Error::NoRoot(rootfs));
@@ -349,8 +354,8 @@ impl Runtime for Fake {
 
     async fn start(&self, instance: &Instance) -> Result<(), Error> {
         let id = instance.id;
+        self.admit(instance)?;
         if self.hosts.state().containers.contains_key(&id) {
-            self.hosts.state().guard(self).admit(id)?;
             return Err(self.violation(instance, "starts although it runs on a member"));
         }
 

@@ -205,6 +205,7 @@ impl Machines for Fake {
         _: &Blueprint,
         memory: UnixStream,
     ) -> Result<(), Error> {
+        self.admit(instance)?;
         let mut container = self.build(instance)?;
         container.guest = Guest { is_moving: true, _memory: Some(memory), ..Guest::default() };
         self.hosts.state().paused.push(container);
