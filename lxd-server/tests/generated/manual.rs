@@ -14,6 +14,7 @@ const PAGES: &[(&str, &str)] = &[
     ("forming-a-cluster.md", "lxd-clustering"),
     ("instances.md", "lxd-instances"),
     ("virtual-machines.md", "lxd-virtual-machines"),
+    ("live-migration.md", "lxd-live-migration"),
     ("certificates.md", "lxd-certificates"),
     ("images.md", "lxd-images"),
     ("storage.md", "lxd-storage"),
