@@ -3,7 +3,7 @@
 #![allow(unsafe_code, reason = "tokio cannot check that a descriptor stays open")]
 
 use std::fs::File;
-use std::io::{Error, Read, Result, Write};
+use std::io::{Error, ErrorKind, Read, Result, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -52,7 +52,9 @@ pub fn resize_terminal(near: &impl AsFd, columns: u16, rows: u16) -> Result<()> 
     Ok(tcsetwinsize(near, size)?)
 }
 
-/// The near end of a terminal as a stream. It ends when all programs have closed the far end.
+/// The near end of a terminal or serial port as a stream. It ends when all programs have closed the far end.
+///
+/// Opening the far end again does not revive it, because tokio reports a descriptor as ready forever after a hangup.
 #[derive(Debug)]
 pub struct Terminal(AsyncFd<File>);
 
@@ -79,11 +81,13 @@ impl AsyncRead for Terminal {
     ) -> Poll<Result<()>> {
         loop {
             let mut ready = ready!(self.0.poll_read_ready(context))?;
+            let was_closed = ready.ready().is_read_closed();
             match ready.try_io(|file| file.get_ref().read(buffer.initialize_unfilled())) {
                 Ok(Ok(length)) => buffer.advance(length),
                 // The kernel reports the end of a terminal as an error.
                 Ok(Err(error)) if error.raw_os_error() == Some(Errno::IO.raw_os_error()) => {}
                 Ok(Err(error)) => return Poll::Ready(Err(error)),
+                Err(_would_block) if was_closed => {}
                 Err(_would_block) => continue,
             }
             return Poll::Ready(Ok(()));
@@ -99,8 +103,13 @@ impl AsyncWrite for Terminal {
     ) -> Poll<Result<usize>> {
         loop {
             let mut ready = ready!(self.0.poll_write_ready(context))?;
-            if let Ok(result) = ready.try_io(|file| file.get_ref().write(bytes)) {
-                return Poll::Ready(result);
+            let was_closed = ready.ready().is_write_closed();
+            match ready.try_io(|file| file.get_ref().write(bytes)) {
+                Ok(result) => return Poll::Ready(result),
+                Err(_would_block) if was_closed => {
+                    return Poll::Ready(Err(ErrorKind::BrokenPipe.into()));
+                }
+                Err(_would_block) => {}
             }
         }
     }
@@ -111,5 +120,44 @@ impl AsyncWrite for Terminal {
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<()>> {
         Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::time::timeout;
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(10);
+
+    /// Returns a terminal that has noticed a hangup, and its far end, which was opened again.
+    async fn reopened() -> (Terminal, OwnedFd) {
+        let near = rustix::pty::openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
+        let (near, far) = complete(near, 80, 25).unwrap();
+        let terminal = Terminal::new(near).unwrap();
+
+        drop(far);
+        assert!(terminal.0.readable().await.unwrap().ready().is_read_closed());
+        let far = ioctl_tiocgptpeer(&terminal, OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
+        (terminal, far)
+    }
+
+    #[tokio::test]
+    async fn a_read_ends_after_a_brief_hangup() {
+        let (mut terminal, _far) = reopened().await;
+        assert_eq!(timeout(LIMIT, terminal.read(&mut [0])).await.unwrap().unwrap(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_blocked_write_fails_after_a_brief_hangup() {
+        let (mut terminal, far) = reopened().await;
+        make_raw(&far).unwrap();
+
+        let written = timeout(LIMIT, terminal.write_all(&vec![0; 1 << 20])).await.unwrap();
+        assert_eq!(written.unwrap_err().kind(), ErrorKind::BrokenPipe);
     }
 }
