@@ -41,6 +41,9 @@ export type SessionState =
 
 export const session = new Store<SessionState>({ phase: "starting" });
 
+/** Whether the user has logged out, so that the server is expected to reject the token. */
+let isLoggingOut = false;
+
 export function caller(): Caller {
   if (session.value.phase !== "active") {
     throw new Error("Not logged in");
@@ -84,6 +87,7 @@ export async function logInWithToken(token: string): Promise<void> {
 }
 
 export async function logOut(): Promise<void> {
+  isLoggingOut = true;
   try {
     await call({ method: "DELETE", url: "/1.0/auth/sessions/current" });
     leave("");
@@ -110,7 +114,8 @@ function watchSession(): void {
   });
 
   rejectedToken.subscribe((token) => {
-    if (session.value.phase === "active" && token === localStorage.getItem(TOKEN_KEY)) {
+    const isActive = session.value.phase === "active" && !isLoggingOut;
+    if (isActive && token === localStorage.getItem(TOKEN_KEY)) {
       leave("Your session has expired or was revoked. Log in again.");
     }
   });

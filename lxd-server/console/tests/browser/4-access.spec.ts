@@ -1,4 +1,4 @@
-import { expect, type Page } from "@playwright/test";
+import { expect, type Page, type Route } from "@playwright/test";
 import {
   ACCESS_LISTS,
   act,
@@ -25,6 +25,16 @@ const CHANGES =
 
 test("a link works once, and failed logins are explained", async ({ page }) => {
   const address = demo("webui");
+  // The page learns of the revocation before it gets the answer to its logout.
+  const delay = async (route: Route) => {
+    const response = await route.fetch();
+    await Promise.all([
+      page.waitForResponse((other) => other.status() === 401),
+      link(page, "Profiles").click(),
+    ]);
+    await route.fulfill({ response });
+  };
+  await page.route("**/1.0/auth/sessions/current", delay, { times: 1 });
   await button(page, "Log out").click();
   await expect(heading(page)).toHaveText("Log in");
   await expect(page.getByRole("alert")).toBeHidden();
