@@ -1,6 +1,6 @@
 //! The blocks of a changed file that a pass reads.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io;
@@ -36,11 +36,13 @@ impl ChangedRanges {
     }
 
     /// Lists the blocks in which the receiver's file differs from a version that the sender has read before.
-    pub(super) fn insert_difference(&mut self, path: &OsStr, theirs: &Entry, own: &Entry) {
-        let Some(version) = own.version else { return };
-        let blocks = theirs.blocks_not_in(own).chain(own.blocks_not_in(theirs));
-        let ranges = blocks.map(|offset| offset..offset + BLOCK_BYTES).collect();
-
+    pub(super) fn insert_difference(
+        &mut self,
+        path: &OsStr,
+        blocks: BTreeSet<u64>,
+        version: Version,
+    ) {
+        let ranges = blocks.into_iter().map(|offset| offset..offset + BLOCK_BYTES).collect();
         self.0.insert(path.to_owned(), Report { ranges, version: Some(version) });
     }
 
@@ -80,11 +82,6 @@ impl Selection {
     /// Selects all blocks of a file of this size.
     pub(super) fn all(size: u64) -> Self {
         Self(Vec::from_iter(Some(0..size.next_multiple_of(BLOCK_BYTES))))
-    }
-
-    pub(super) fn contains(&self, offset: u64) -> bool {
-        let index = self.0.partition_point(|range| range.end <= offset);
-        self.0.get(index).is_some_and(|range| range.contains(&offset))
     }
 }
 

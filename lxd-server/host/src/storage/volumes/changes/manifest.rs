@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
-use std::fs;
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Write};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde::{Deserialize, Serialize};
 
 use super::blocks::ChangedRanges;
+use super::digests::Digests;
 use crate::storage::Error;
 use crate::storage::volumes::flush;
 use crate::storage::volumes::tree::listing::{Digest, Found, Kind, Listing};
@@ -38,20 +40,14 @@ pub(super) struct Entry {
     /// The digest of the attributes, if they are known.
     pub(super) attributes: Option<Digest>,
     pub(super) size: u64,
-    /// The blocks that are not only zeros, sorted. Only the first name of a file has them.
-    pub(super) blocks: Vec<Block>,
+    /// Only the first name of a file has blocks.
+    pub(super) blocks: Digests,
     /// Whether an earlier change has created the entry, or has had the receiver check it.
     #[serde(skip)]
     pub(super) is_confirmed: bool,
     /// Whether the running comparison has found the entry in the tree.
     #[serde(skip)]
     is_present: AtomicBool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Block {
-    pub(super) offset: u64,
-    pub(super) digest: Digest,
 }
 
 /// The differences between a manifest and a tree.
@@ -65,13 +61,24 @@ pub(super) struct Comparison {
 impl Manifest {
     /// Reads a manifest, or returns `None` if it is missing or damaged.
     pub(crate) fn load(path: &Path) -> Option<Self> {
-        postcard::from_bytes(&fs::read(path).ok()?).ok()
+        let file = BufReader::new(File::open(path).ok()?);
+
+        // No field is borrowed from this buffer, but postcard only reserves room for lists that would fit into it.
+        let mut buffer = [0; 4096];
+        postcard::from_io((file, &mut buffer)).ok().map(|(manifest, _)| manifest)
     }
 
     /// Writes the manifest to disk. It only appears at `path` when it is complete.
     pub(crate) fn save(&self, path: &Path, temporary: &Path) -> Result<(), Error> {
-        let data = postcard::to_stdvec(self).expect("paths and numbers can be written");
-        fs::write(temporary, data).map_err(Error::host("write", temporary))?;
+        let written = File::create(temporary).and_then(|file| {
+            let mut file = BufWriter::new(file);
+            let encoded = postcard::to_io(self, &mut file).map(drop);
+
+            // The error of postcard lacks the cause, such as a full disk.
+            file.flush()?;
+            encoded.map_err(io::Error::other)
+        });
+        written.map_err(Error::host("write", temporary))?;
         flush::entry(temporary)?;
 
         fs::rename(temporary, path).map_err(Error::host("move", temporary))?;
@@ -108,11 +115,13 @@ impl Manifest {
         for (path, entry) in &mut self.entries {
             let is_comparable = |own: &&Entry| own.kind == entry.kind && own.links == entry.links;
             let Some(own) = earlier.entries.get(path).filter(is_comparable) else { continue };
+            let Some(version) = own.version else { continue };
+            let Ok(blocks) = own.blocks.differences(&entry.blocks) else { continue };
 
-            if own.has_contents_of(entry) {
-                entry.version = own.version.or(entry.version);
+            if blocks.is_empty() && own.attributes == entry.attributes && own.size == entry.size {
+                entry.version = Some(version);
             } else {
-                ranges.insert_difference(path, entry, own);
+                ranges.insert_difference(path, blocks, version);
             }
         }
     }
@@ -194,31 +203,19 @@ impl Entry {
             links: None,
             attributes: None,
             size: 0,
-            blocks: Vec::new(),
+            blocks: Digests::default(),
             is_confirmed: true,
             is_present: AtomicBool::new(false),
         }
     }
 
     /// Returns a copy of the entry with these blocks.
-    pub(super) fn with_blocks(&self, blocks: Vec<Block>) -> Self {
+    pub(super) fn with_blocks(&self, blocks: Digests) -> Self {
         Self { blocks, is_present: AtomicBool::new(false), ..*self }
-    }
-
-    /// Returns the offsets of the blocks that another entry lacks, or has with other data.
-    pub(super) fn blocks_not_in(&self, other: &Self) -> impl Iterator<Item = u64> {
-        let missing = self.blocks.iter().filter(|block| other.blocks.binary_search(block).is_err());
-        missing.map(|block| block.offset)
     }
 
     fn is_current(&self, found: &Found) -> bool {
         self.kind == found.kind && self.version == Some(found.version) && self.links == found.links
-    }
-
-    fn has_contents_of(&self, other: &Self) -> bool {
-        self.attributes == other.attributes
-            && self.size == other.size
-            && self.blocks == other.blocks
     }
 }
 

@@ -6,6 +6,7 @@
 pub(super) mod apply;
 pub(super) mod blocks;
 pub(super) mod btrfs;
+mod digests;
 pub(super) mod manifest;
 pub(super) mod pass;
 pub(super) mod quiet;

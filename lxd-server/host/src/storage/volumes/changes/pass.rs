@@ -7,6 +7,7 @@ use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, mem};
@@ -14,7 +15,8 @@ use std::{fs, mem};
 use rustix::fs::OFlags;
 
 use super::blocks::{self, ChangedRanges, Selection};
-use super::manifest::{Block, Comparison, Entry, Manifest};
+use super::digests::Digests;
+use super::manifest::{Comparison, Entry, Manifest};
 use super::section::{self, Action, BLOCK_BYTES, Expected};
 use crate::storage::Error;
 use crate::storage::volumes::tree::listing::{Digest, Found, Kind, Listing};
@@ -54,6 +56,8 @@ struct Target<'a> {
     size: u64,
     /// Whether the file is changed in place, instead of being replaced.
     is_patch: bool,
+    /// Whether the original has holes.
+    is_sparse: bool,
     /// Whether the receiver has opened the file for the following blocks.
     is_selected: bool,
 }
@@ -205,7 +209,7 @@ impl Pass<'_> {
             return self.remove(names);
         };
 
-        let old = self.take_reusable(names, found);
+        let mut old = self.take_reusable(names, found);
         let attributes = handle.attributes()?;
         let mut new = Entry::new(found.kind);
         new.version = self.version(&handle, found)?.filter(|_| !self.ranges.is_tracked(first));
@@ -215,7 +219,7 @@ impl Pass<'_> {
 
         let mut is_changed = old.as_ref().is_none_or(|old| old.attributes != new.attributes);
         if found.kind == Kind::File {
-            is_changed |= self.send_file(names, &handle, old.as_ref(), &mut new)?;
+            is_changed |= self.send_file(names, &handle, old.as_mut(), &mut new)?;
         } else if is_changed {
             self.create(names, &Action::Special(attributes.clone()))?;
         }
@@ -228,7 +232,7 @@ impl Pass<'_> {
 
         new.is_confirmed = is_changed || old.is_some_and(|old| old.is_confirmed);
         for name in &names[1..] {
-            self.manifest.entries.insert(name.clone(), new.with_blocks(Vec::new()));
+            self.manifest.entries.insert(name.clone(), new.with_blocks(Digests::default()));
         }
         self.manifest.entries.insert(first.clone(), new);
         Ok(())
@@ -251,7 +255,7 @@ impl Pass<'_> {
         &mut self,
         names: &[OsString],
         handle: &Handle,
-        old: Option<&Entry>,
+        old: Option<&mut Entry>,
         new: &mut Entry,
     ) -> io::Result<bool> {
         let file = self.open(handle)?;
@@ -261,54 +265,22 @@ impl Pass<'_> {
         // A small file is replaced. Its only block is either known or sent.
         let old = old.filter(|old| old.size == size || size > BLOCK_BYTES);
         let is_patch = old.is_some() && size > BLOCK_BYTES;
-        let mut target = Target { names, size, is_patch, is_selected: false };
-        if old.is_none_or(|old| old.size != size) {
+        let mut target = Target { names, size, is_patch, is_sparse, is_selected: false };
+        if old.as_ref().is_none_or(|old| old.size != size) {
             self.select(&mut target)?;
         }
 
-        let known = old.map_or(&[][..], |old| &old.blocks);
-        let known = &known[..known.partition_point(|block| block.offset < size)];
-        let selection = match old {
-            Some(old) => self.ranges.select(&names[0], old, new),
-            None => Selection::all(size),
-        };
-        new.blocks.extend(known.iter().filter(|block| !selection.contains(block.offset)));
+        let mut selection = Selection::all(size);
+        if let Some(old) = old {
+            selection = self.ranges.select(&names[0], old, new);
+            new.blocks = mem::take(&mut old.blocks);
+            new.blocks.remove(size..u64::MAX, |_| Ok(()))?;
+        }
 
-        let mut data = Vec::new();
         for range in selection.0 {
-            let mut next = range.start;
-            while let Some(offset) = blocks::read(&file, next..range.end.min(size), &mut data)? {
-                self.tree.require_wanted()?;
-                self.outcome.effort += data.len() as u64;
-                next = offset + BLOCK_BYTES;
-                if holes::is_zero(&data) {
-                    continue;
-                }
-
-                let block = Block { offset, digest: Digest::of(&data) };
-                new.blocks.push(block);
-                if known.binary_search(&block).is_ok() {
-                    continue;
-                }
-
-                if is_sparse && !is_patch {
-                    // A new file only contains zeros, so it can also keep the holes within a block.
-                    for run in holes::runs(offset, &data).filter(|run| !run.is_zero) {
-                        self.send_data(&mut target, run.offset, run.data)?;
-                    }
-                } else {
-                    self.send_data(&mut target, offset, &data)?;
-                }
-            }
+            self.send_range(&file, range, &mut target, &mut new.blocks)?;
         }
-        new.blocks.sort_unstable();
         new.blocks.shrink_to_fit();
-
-        for offset in known.iter().map(|block| block.offset) {
-            if new.blocks.binary_search_by_key(&offset, |block| block.offset).is_err() {
-                self.send_data(&mut target, offset, &[])?;
-            }
-        }
 
         let after = file.metadata()?;
         if after.len() != size || after.modified()? != handle.metadata.modified()? {
@@ -316,6 +288,45 @@ impl Pass<'_> {
         }
 
         Ok(target.is_selected)
+    }
+
+    /// Sends the blocks in a range of a file that differ from their digests, and updates these.
+    fn send_range(
+        &mut self,
+        file: &File,
+        range: Range<u64>,
+        target: &mut Target,
+        digests: &mut Digests,
+    ) -> io::Result<()> {
+        let mut data = Vec::new();
+        let mut next = range.start;
+        let mut first_zero = range.start;
+
+        while let Some(offset) = blocks::read(file, next..range.end.min(target.size), &mut data)? {
+            self.tree.require_wanted()?;
+            self.outcome.effort += data.len() as u64;
+            next = offset + BLOCK_BYTES;
+            if holes::is_zero(&data) {
+                continue;
+            }
+
+            digests.remove(first_zero..offset, |hole| self.send_data(target, hole, &[]))?;
+            first_zero = next;
+            if !digests.set(offset, Digest::of(&data))? {
+                continue;
+            }
+
+            if target.is_sparse && !target.is_patch {
+                // A new file only contains zeros, so it can also keep the holes within a block.
+                for run in holes::runs(offset, &data).filter(|run| !run.is_zero) {
+                    self.send_data(target, run.offset, run.data)?;
+                }
+            } else {
+                self.send_data(target, offset, &data)?;
+            }
+        }
+
+        digests.remove(first_zero..range.end, |hole| self.send_data(target, hole, &[]))
     }
 
     /// Sends data of a file. Empty data replaces a block by a hole.

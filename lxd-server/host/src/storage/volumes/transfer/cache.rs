@@ -4,7 +4,7 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -103,8 +103,8 @@ fn write(file: &Path, cached: &Cached) -> Result<(), Error> {
     let folders = Vec::from_iter(file.ancestors().skip(1).take(2));
     folders.into_iter().rev().try_for_each(|folder| dir::make(folder, 0o700))?;
 
-    let data = postcard::to_stdvec(cached).expect("paths, hashes and numbers can be written");
     let written = fs::File::create(file).and_then(|mut to| {
+        let data = postcard::to_stdvec(cached).map_err(io::Error::other)?;
         to.write_all(&blake3::derive_key(FORMAT, &data))?;
         to.write_all(&data)
     });

@@ -76,13 +76,13 @@ impl Base {
         self.manifest.is_none() && self.checksums.is_empty()
     }
 
-    /// Returns the description as the sender of a format expects it.
+    /// Returns the description as the sender of a format expects it. It is incomplete if its digests cannot be read.
     pub fn encode(&self, format: Format) -> Vec<u8> {
         let encoded = match format {
             Format::Files => postcard::to_stdvec(self),
             _ => postcard::to_stdvec(&self.checksums),
         };
-        encoded.expect("paths, hashes and numbers can be written")
+        encoded.unwrap_or_default()
     }
 
     /// Parses the result of [`Self::encode`]. Returns `None` if it is incomplete.
