@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use super::failover::{FAILOVER, wait_until_guarded};
-use super::machine_sizes::{attached, create, create_block};
+use super::machine_sizes::{attached, create, create_block, sized};
 use super::options::warnings;
 use super::replicas::{WEB, hold_rounds, holders, replicate, replicated, status};
 use super::*;
@@ -193,7 +193,7 @@ fn replicas_catch_up_after_restarts_and_changes_of_the_disks() -> Outcome {
     one.start();
     wait_until_current(&one, "node2");
 
-    one.patch(WEB, super::machine_sizes::sized("16MiB"))?;
+    one.patch(WEB, sized("16MiB"))?;
     store(&one, ROOT, 200, 3);
     wait_until_current(&one, "node2");
     store(&one, ROOT, 201, 4);
@@ -246,6 +246,34 @@ fn the_loss_of_one_volume_leaves_the_tails_of_the_others() -> Outcome {
 
     one.post(FAILOVER, json!({"instance": "web", "force": true}))?;
     assert_eq!(read(&two, ROOT, 0), 1);
+    Ok(())
+}
+
+#[test]
+fn a_damaged_tail_only_allows_a_forced_failover_to_its_point() -> Outcome {
+    let [mut one, two, three] = cluster_with_one_holder()?;
+    launch(&one, synchronous())?;
+    store(&one, ROOT, 0, 1);
+    wait_until_current(&one, "node2");
+    replicate(&one);
+    for value in 2..5 {
+        store(&one, ROOT, 0, value);
+    }
+
+    let id = one.containers.instance("web").unwrap().id;
+    let entries = two.path(&format!("local/.replicas/{id}/root")).read_dir().unwrap();
+    let mut paths = entries.map(|entry| entry.unwrap().path());
+    let tail = paths.find(|path| path.to_str().unwrap().contains("/tail-")).unwrap();
+    let tail = File::options().write(true).open(tail).unwrap();
+    tail.write_all_at(b"damage", tail.metadata().unwrap().len() / 2).unwrap();
+
+    one.power_off();
+    wait_until_eq(|| current(&three), [""; 0]);
+    rejected(three.post(FAILOVER, json!({"instance": "web"})), "No replica is current");
+
+    three.post(FAILOVER, json!({"instance": "web", "force": true}))?;
+    assert_eq!(read(&two, ROOT, 0), 1);
+    assert!(status(&two, "web")["last_failover"]["loss"].as_u64() > Some(0));
     Ok(())
 }
 

@@ -134,6 +134,7 @@ impl Takeover {
 
         // A crash can have separated the commit of the last round from the completion of its point.
         holder::settle(ctx, replica).await?;
+        app_replicas::require_intact_tail(ctx, replica).boxed().await?;
 
         let mut volumes = Vec::new();
         for Arriving { new: volume, .. } in &arrival.volumes {

@@ -1,6 +1,7 @@
 //! The comparison of this member's stores with the database.
 
 use super::holder::UNRECORDED;
+use super::mirror::tails;
 use super::{is_lent, labels, replica_lock, retention, store, store_error, stranded};
 use crate::app::pools::{all_on_host, available_on_host};
 use crate::context::Context;
@@ -9,7 +10,7 @@ use crate::db::tables::{failovers, instances};
 use crate::db::{Changes, Tx};
 use crate::error::{Error, Result};
 use crate::tasks::{LastRun, Task};
-use base::id::{InstanceId, MemberId};
+use base::id::{InstanceId, MemberId, Segment};
 use futures::FutureExt;
 use host::storage::Pool;
 use host::storage::volumes::replica;
@@ -20,6 +21,7 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_secs(10);
 
 const MISSING: &str = "The replica was missing in its storage pool, and is sent again";
+const DAMAGED: &str = "The writes since the last round are damaged in this replica; a forced failover continues without them";
 
 /// The task that deletes stores without a replica, and reports replicas without data, which their owners then send again.
 pub struct StoreCleanup {
@@ -49,6 +51,22 @@ impl Task<Context> for StoreCleanup {
         self.is_delayed = false;
         self.changes.follow(compare_all(ctx, &mut self.is_delayed).boxed()).await
     }
+}
+
+/// Reads the tail of a locked replica on this member, before any of it is applied. If it is damaged, the replica is
+/// recorded as a stale one that only has its point.
+pub(in crate::app) async fn require_intact_tail(ctx: &Context, row: &Replica) -> Result<()> {
+    let Some(Contents { volumes, tail: Some(start), .. }) = row.complete() else { return Ok(()) };
+    let start = *start;
+
+    for volume in volumes {
+        let store = store(ctx, row.instance, volume).await?;
+        if tails::blocking(move || store.is_tail_damaged(start)).await? {
+            verify(ctx, row, None).await?;
+            return Err(Error::conflict(DAMAGED));
+        }
+    }
+    Ok(())
 }
 
 /// Compares all stores with the database. Sets `is_delayed` if one of them is in use.
@@ -103,7 +121,7 @@ async fn compare(ctx: &Context, pools: &[Pool], id: InstanceId) -> Result<()> {
         None if is_unrecorded => return Ok(()),
         // The label may be in the pool that is unavailable.
         None if all_on_host(ctx).await?.len() > pools.len() => return Ok(()),
-        Some(row) => verify(ctx, &row).await?,
+        Some(row) => verify(ctx, &row, row.complete().and_then(|held| held.tail)).await?,
         None => {
             for pool in pools {
                 labels::remove(pool, id).await?;
@@ -113,10 +131,10 @@ async fn compare(ctx: &Context, pools: &[Pool], id: InstanceId) -> Result<()> {
     clean(ctx, pools, id).await
 }
 
-/// Labels a complete replica of this member, or records which of its data is missing.
-async fn verify(ctx: &Context, row: &Replica) -> Result<()> {
+/// Labels a complete replica of this member, or records which of its data is missing. Only the tail `tail` can be used.
+async fn verify(ctx: &Context, row: &Replica, tail: Option<Segment>) -> Result<()> {
     let Some(held) = row.complete() else { return Ok(()) };
-    let mut found = Contents { volumes: Vec::new(), ..held.clone() };
+    let mut found = Contents { volumes: Vec::new(), tail, ..held.clone() };
     let mut altered = Vec::new();
     for volume in &held.volumes {
         let store = match store(ctx, row.instance, volume).await {

@@ -104,7 +104,7 @@ pub(in crate::app) async fn settle(ctx: &Context, replica: &Replica) -> Result<(
         store.prune(&kept, &store.points().map_err(store_error)?).await.map_err(store_error)?;
 
         let tail = *tail;
-        tails::blocking(move || store.prune_tails(tail)).await?;
+        tails::blocking(move || store.prune_tails(tail, &store.segments()?)).await?;
     }
     Ok(())
 }

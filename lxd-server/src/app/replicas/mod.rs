@@ -23,6 +23,7 @@ pub(in crate::app) mod terms;
 mod tracking;
 
 pub use cleanup::StoreCleanup;
+pub(in crate::app) use cleanup::require_intact_tail;
 pub use round::end_pauses;
 pub(in crate::app) use schedule::costs;
 pub use schedule::{Rounds, replicate_now};

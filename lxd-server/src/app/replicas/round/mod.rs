@@ -418,8 +418,10 @@ impl<'a> Round<'a> {
     async fn prune(&self, scope: &Scope) -> Result<()> {
         for volume in &scope.volumes {
             let store = store(self.ctx, self.id, volume).await?;
-            // A point is in the database before it has files, so the files are listed first.
+            // A point is in the database before it has files, so the files are listed first. Likewise, this member
+            // only gets a new tail after its database names another owner.
             let present = store.points().map_err(store_error)?;
+            let segments = store.segments().map_err(store_error)?;
             let scope = self.ctx.db.read_local(|tx| scope::by_id(tx, self.id)).await?;
 
             if scope.instance.row.node == self.ctx.node.id() {
@@ -428,7 +430,7 @@ impl<'a> Round<'a> {
                 tracking::keep(self.ctx, self.id, &needed).await;
 
                 // This member may have been a holder before.
-                tails::blocking(move || store.prune_tails(None)).await?;
+                tails::blocking(move || store.prune_tails(None, &segments)).await?;
             }
         }
         Ok(())

@@ -1,0 +1,156 @@
+//! Tails: the writes of a guest since a point, which the holder of a synchronous replica appends to files.
+//!
+//! A tail begins before its point was captured. Repeating the earlier writes in their order does no harm, so the two need
+//! no common moment. All functions block.
+
+mod replay;
+#[cfg(test)]
+mod tests;
+
+pub use replay::Replay;
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+
+use base::id::Segment;
+use base::limits::TAIL_BYTES_MAX;
+use machines::writes::Write;
+
+use super::{Store, exists, names};
+use crate::path::Directory;
+use crate::storage::volumes::flush;
+use crate::storage::{Error, dir};
+
+/// The start of the names of segments.
+const PREFIX: &str = "tail-";
+
+const MARK_BYTES: usize = size_of::<i64>();
+/// The bytes before each batch in a segment: the mark of the segment, and the length and digest of the batch.
+const HEADER_BYTES: usize = MARK_BYTES + size_of::<u32>() + blake3::OUT_LEN;
+
+/// The open segments for all disks of a machine.
+pub struct Tails {
+    segment: Segment,
+    disks: Vec<Appender>,
+}
+
+struct Appender {
+    store: Store,
+    file: File,
+    /// The size of all segments in the store, unless some were deleted since it was measured.
+    bytes: u64,
+}
+
+impl Tails {
+    /// Creates a segment in each store durably. The position of a store is that of its disk in the batches.
+    pub fn create(stores: Vec<Store>, segment: Segment) -> Result<Self, Error> {
+        let disks = stores.into_iter().map(|store| Appender::create(store, segment));
+        Ok(Self { segment, disks: disks.collect::<Result<_, _>>()? })
+    }
+
+    /// Continues with the next segment.
+    pub fn rotate(&mut self) -> Result<(), Error> {
+        let stores = self.disks.iter().map(|disk| disk.store.clone()).collect();
+        *self = Self::create(stores, self.segment.next())?;
+        Ok(())
+    }
+
+    /// Stores a batch durably. After an error, nothing may be added.
+    pub fn append(&mut self, batch: &[u8]) -> Result<(), Error> {
+        let mut entries = vec![vec![0; HEADER_BYTES]; self.disks.len()];
+        for write in Write::parse_all(batch).map_err(|_| Error::Interrupted)? {
+            write.append_to(entries.get_mut(usize::from(write.disk)).ok_or(Error::Interrupted)?);
+        }
+
+        for (disk, entry) in self.disks.iter_mut().zip(entries) {
+            if entry.len() > HEADER_BYTES {
+                let path = disk.store.segment(self.segment);
+                disk.append(self.segment, entry).map_err(Error::host("write", &path))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Appender {
+    fn create(store: Store, segment: Segment) -> Result<Self, Error> {
+        store.create_folder()?;
+
+        let path = store.segment(segment);
+        let file = File::options().append(true).create_new(true).mode(0o600).open(&path);
+        let file = file.map_err(Error::host("create", &path))?;
+        flush::entry(&path)?;
+        flush::entry(&store.folder)?;
+
+        Ok(Self { bytes: store.tail_bytes(), store, file })
+    }
+
+    /// Fills in the header of an entry, and writes it to disk.
+    fn append(&mut self, segment: Segment, mut entry: Vec<u8>) -> io::Result<()> {
+        if self.bytes > TAIL_BYTES_MAX {
+            self.bytes = self.store.tail_bytes();
+        }
+        if self.bytes > TAIL_BYTES_MAX {
+            return Err(io::Error::other("The guest writes faster than rounds can follow"));
+        }
+
+        let (room, batch) = entry.split_at_mut(HEADER_BYTES);
+        room.copy_from_slice(&header(segment, batch)?);
+
+        self.bytes += entry.len() as u64;
+        self.file.write_all(&entry)?;
+        self.file.sync_data()
+    }
+}
+
+impl Store {
+    /// Returns whether the store has the first segment of a tail.
+    pub fn has_tail(&self, start: Segment) -> bool {
+        exists(&self.segment(start))
+    }
+
+    /// Returns the segments of all tails.
+    pub fn segments(&self) -> Result<Vec<Segment>, Error> {
+        Ok(names(&self.folder)?.iter().filter_map(|name| segment_of(name)).collect())
+    }
+
+    /// Deletes the segments in `among`, except for those of the tail from `start` on.
+    pub fn prune_tails(&self, start: Option<Segment>, among: &[Segment]) -> Result<(), Error> {
+        for &segment in among {
+            let is_kept =
+                |start: Segment| segment.session == start.session && segment.number >= start.number;
+            if !start.is_some_and(is_kept) {
+                let path = self.segment(segment);
+                dir::gone(fs::remove_file(&path), &path)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn segment(&self, Segment { session, number }: Segment) -> PathBuf {
+        self.folder.entry(&format!("{PREFIX}{session}-{number}"))
+    }
+
+    fn tail_bytes(&self) -> u64 {
+        let segments = self.segments().unwrap_or_default().into_iter();
+        segments.filter_map(|one| Some(fs::metadata(self.segment(one)).ok()?.len())).sum()
+    }
+}
+
+/// Returns the segment that has this name in a store.
+fn segment_of(name: &str) -> Option<Segment> {
+    let (session, number) = name.strip_prefix(PREFIX)?.rsplit_once('-')?;
+    Some(Segment { session: session.parse().ok()?, number: number.parse().ok()? })
+}
+
+fn header(segment: Segment, batch: &[u8]) -> io::Result<Vec<u8>> {
+    let length = u32::try_from(batch.len()).map_err(io::Error::other)?;
+    Ok([&mark(segment)[..], &length.to_be_bytes(), blake3::hash(batch).as_bytes()].concat())
+}
+
+/// Returns the first bytes of each header in a segment. The session is random, so they do not occur in a guest's data.
+fn mark(segment: Segment) -> [u8; MARK_BYTES] {
+    (segment.session.get() ^ i64::from(segment.number)).to_be_bytes()
+}

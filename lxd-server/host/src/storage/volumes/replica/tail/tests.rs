@@ -1,0 +1,130 @@
+//! Tests of tails in a `dir` pool.
+
+use base::id::{InstanceId, TemporaryId};
+use machines::writes::Contents;
+
+use super::replay::Cursor;
+use super::*;
+use crate::storage::Pool;
+use crate::storage::volumes::{Volume, block};
+
+const FIRST: Segment = Segment::first(TemporaryId::new(-7));
+
+struct Holder {
+    directory: tempfile::TempDir,
+    store: Store,
+    tails: Tails,
+}
+
+impl Holder {
+    fn new() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let pool = Pool::for_test("holder", "dir", directory.path());
+        dir::create(&pool).unwrap();
+        let store = Store::new(&pool, InstanceId::new(1), &Volume::custom("default", "data"));
+        let tails = Tails::create(vec![store.clone()], FIRST).unwrap();
+        Self { directory, store, tails }
+    }
+
+    fn append(&mut self, offset: u64, contents: Contents) {
+        let mut batch = Vec::new();
+        Write { disk: 0, offset, contents }.append_to(&mut batch);
+        self.tails.append(&batch).unwrap();
+    }
+
+    /// Returns a disk of six letters after the tail from a segment on.
+    fn replayed(&self, segment: Segment) -> Result<String, Error> {
+        let path = self.directory.path().join("disk");
+        fs::write(&path, "abcdef").unwrap();
+        let disk = block::open(&path).unwrap();
+
+        Replay { cursor: Cursor::new(&self.store, segment), disk }.catch_up()?;
+        Ok(fs::read_to_string(path).unwrap())
+    }
+}
+
+#[test]
+fn segments_are_applied_in_order_from_the_first_kept_one() {
+    let mut holder = Holder::new();
+    holder.append(0, Contents::Data(b"111"));
+    holder.tails.rotate().unwrap();
+    holder.append(2, Contents::Data(b"222"));
+    holder.append(3, Contents::Zeros(1));
+    assert_eq!(holder.replayed(FIRST).unwrap(), "112\x002f");
+
+    holder.store.prune_tails(Some(FIRST.next()), &holder.store.segments().unwrap()).unwrap();
+    assert_eq!(holder.replayed(FIRST.next()).unwrap(), "ab2\x002f");
+    assert!(holder.replayed(FIRST).is_err());
+}
+
+#[test]
+fn only_the_last_segment_may_end_with_a_torn_batch() {
+    let mut holder = Holder::new();
+    holder.append(0, Contents::Data(b"11"));
+    let path = holder.store.segment(FIRST);
+    let confirmed = fs::read(&path).unwrap().len();
+    holder.append(1, Contents::Data(b"22"));
+    let whole = fs::read(&path).unwrap();
+
+    for length in confirmed..whole.len() {
+        let zeros = vec![0; whole.len() - length];
+        for torn in [whole[..length].to_vec(), [&whole[..length], &zeros].concat()] {
+            fs::write(&path, torn).unwrap();
+            assert_eq!(holder.replayed(FIRST).unwrap(), "11cdef", "{length}");
+            assert!(!holder.store.is_tail_damaged(FIRST).unwrap(), "{length}");
+        }
+    }
+
+    holder.tails.rotate().unwrap();
+    assert!(holder.replayed(FIRST).is_err());
+}
+
+#[test]
+fn a_torn_batch_may_lack_its_header() {
+    let mut holder = Holder::new();
+    holder.append(0, Contents::Data(b"11"));
+    let path = holder.store.segment(FIRST);
+    let mut torn = fs::read(&path).unwrap();
+
+    torn[..HEADER_BYTES].fill(0);
+    fs::write(&path, torn).unwrap();
+    assert_eq!(holder.replayed(FIRST).unwrap(), "abcdef");
+}
+
+#[test]
+fn damage_to_any_byte_before_the_last_batch_is_an_error() {
+    let mut holder = Holder::new();
+    holder.append(0, Contents::Data(b"11"));
+    let path = holder.store.segment(FIRST);
+    let confirmed = fs::read(&path).unwrap().len();
+    holder.append(1, Contents::Data(b"22"));
+    let whole = fs::read(&path).unwrap();
+
+    for position in 0..confirmed {
+        let mut damaged = whole.clone();
+        damaged[position] ^= 0x40;
+        fs::write(&path, damaged).unwrap();
+
+        assert!(holder.replayed(FIRST).is_err(), "{position}");
+        assert!(holder.store.is_tail_damaged(FIRST).unwrap(), "{position}");
+    }
+}
+
+#[test]
+fn a_missing_segment_between_others_is_an_error() {
+    let mut holder = Holder::new();
+    holder.tails.rotate().unwrap();
+    holder.tails.rotate().unwrap();
+    assert!(!holder.store.is_tail_damaged(FIRST).unwrap());
+
+    holder.store.prune_tails(None, &[FIRST.next()]).unwrap();
+    assert!(holder.store.has_tail(FIRST) && holder.replayed(FIRST).is_err());
+    assert!(holder.store.is_tail_damaged(FIRST).unwrap());
+}
+
+#[test]
+fn a_write_beyond_the_disk_is_an_error() {
+    let mut holder = Holder::new();
+    holder.append(5, Contents::Data(b"11"));
+    assert!(holder.replayed(FIRST).is_err());
+}
