@@ -123,6 +123,23 @@ fn acknowledged_data_survives_a_power_failure_in_a_btrfs_pool() -> Result<()> {
 }
 
 #[test]
+fn a_member_keeps_its_database_in_a_power_failure_right_after_its_join() -> Result<()> {
+    let mut rack = Rack::new("power-join", Flavour::Ours, 2)?;
+    rack.hosts[1].add_disk(Host::DATA_DISK)?;
+    let _cluster = Cluster::form(&rack)?;
+
+    // The leader cannot send the database again.
+    rack.hosts.iter_mut().rev().try_for_each(Host::power_off)?;
+    rack.reboot(1)?;
+    let host = &rack.hosts[1];
+    Daemon::start(host)?.wait_answer(host)?;
+
+    let profiles = host.lxc(&["query", "/1.0/profiles?max-stale"])?;
+    ensure!(profiles.contains("default"), "{profiles}");
+    rack.finish()
+}
+
+#[test]
 fn a_copy_fails_if_its_data_does_not_reach_the_disk() -> Result<()> {
     let mut rack = Rack::new("failing-flush", Flavour::Ours, 1)?;
     rack.expect_error("thin");

@@ -108,6 +108,11 @@ async fn own_state(replica: &Replica) -> Option<State> {
 pub(super) async fn switch_to(ctx: &Context, replica: Arc<Replica>) -> Result<()> {
     let certificate = PublicCertificate::of(&replica)?;
 
+    // A power failure could otherwise leave the replica without tables until it reaches the leader again.
+    if let Err(error) = replica.db.snapshot().await {
+        tracing::warn!(%error, "The new database was not written to disk at once");
+    }
+
     // From this record on, a restart opens the new replica and `RemoveReplica` keeps it.
     let members: Vec<String> = replica.status().addresses.into_values().collect();
     ctx.local.use_replica(&replica.directory, &members).await?;
