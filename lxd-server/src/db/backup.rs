@@ -1,7 +1,7 @@
 //! Backups of the cluster database. A backup is an SQLite database with the tables of the cluster, and the table
 //! `_backup` with everything else that a new cluster needs.
 
-use super::tables::key_rotation;
+use super::tables::{key_rotation, replicas};
 use super::{EXPECTED, Tx};
 use crate::error::{Error, ErrorContext, Result};
 use jiff::Timestamp;
@@ -128,6 +128,14 @@ pub fn keep_data(tx: &mut Tx<'_>) -> Result<()> {
 /// Forgets a key rotation that was in progress, because later ones may have replaced its authority.
 pub fn forget_rotation(tx: &mut Tx<'_>) -> Result<()> {
     key_rotation::end(tx)
+}
+
+/// Records the synchronous replicas as stale, because their guests may have written past them since the backup.
+pub fn forget_mirrors(tx: &mut Tx<'_>) -> Result<()> {
+    for replica in replicas::list(tx)?.iter().filter(|replica| replica.is_in_sync()) {
+        replicas::make_stale(tx, replica.instance, Some(replica.node))?;
+    }
+    Ok(())
 }
 
 /// Returns the number of objects of each kind.

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use super::failover::{FAILOVER, wait_until_guarded};
 use super::machine_sizes::{attached, create, create_block, sized};
 use super::options::warnings;
-use super::replicas::{WEB, hold_rounds, holders, replicate, replicated, status};
+use super::replicas::{DATA as VOLUME, WEB, hold_rounds, holders, replicate, replicated, status};
 use super::*;
 use crate::daemon::StopReason;
 use crate::db::tables::replicas;
@@ -274,6 +274,63 @@ fn a_damaged_tail_only_allows_a_forced_failover_to_its_point() -> Outcome {
     three.post(FAILOVER, json!({"instance": "web", "force": true}))?;
     assert_eq!(read(&two, ROOT, 0), 1);
     assert!(status(&two, "web")["last_failover"]["loss"].as_u64() > Some(0));
+    Ok(())
+}
+
+#[test]
+fn a_replica_is_stale_after_the_host_has_replaced_a_disk() -> Outcome {
+    let [one, two, _three] = cluster_with_one_holder()?;
+    launch(&one, synchronous())?;
+    one.act("web", "stop")?;
+    one.snapshot(WEB, "first")?;
+    one.snapshot(VOLUME, "first")?;
+    create(&one.on("node1"), "other", sized("8MiB"))?;
+
+    let restore = || json!({"restore": "first"});
+    let changes: [&dyn Fn() -> Outcome; 4] = [
+        &|| one.put(WEB, restore()).map(drop),
+        &|| one.put(VOLUME, restore()).map(drop),
+        &|| one.copy("other", "web", json!({"refresh": true})),
+        &|| one.post(&format!("{WEB}/rebuild"), json!({"source": {"type": "none"}})).map(drop),
+    ];
+    for (number, change) in changes.into_iter().enumerate() {
+        wait_until_eq(|| current(&one), ["node2"]);
+        let _held = hold_rounds(&one, two.ctx().node.id());
+
+        change()?;
+        assert_eq!(current(&one), [""; 0], "change {number}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_replica_stays_stale_when_a_detached_volume_returns() -> Outcome {
+    let [one, two, _three] = cluster_with_one_holder()?;
+    launch(&one, synchronous())?;
+    one.act("web", "stop")?;
+    wait_until_eq(|| current(&one), ["node2"]);
+    let _held = hold_rounds(&one, two.ctx().node.id());
+
+    let mut detached = one.get(WEB)?;
+    detached["devices"] = json!({});
+    one.put(WEB, detached)?;
+    one.block_on(one.ctx().tasks.run_once("mirrors")).unwrap();
+
+    one.patch(WEB, attached())?;
+    assert_eq!(current(&one), [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn a_restored_database_has_no_current_replica() -> Outcome {
+    let [one, two, _three] = cluster_with_one_holder()?;
+    launch(&one, synchronous())?;
+    wait_until_current(&one, "node2");
+    let _held = hold_rounds(&one, two.ctx().node.id());
+
+    one.block_on(one.ctx().db.write_idempotent(crate::db::backup::forget_mirrors)).unwrap();
+    assert_eq!(current(&one), [""; 0]);
+    assert_eq!(holders(&one, "web"), ["node2"]);
     Ok(())
 }
 

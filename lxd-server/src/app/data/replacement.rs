@@ -12,6 +12,7 @@ use crate::app::model::project_limits;
 use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::pools::{mounted_pool, no_pool};
 use crate::context::Context;
+use crate::db::tables::replicas;
 use crate::db::tables::snapshots::{self as table, Snapshot};
 use crate::error::{ErrorContext, Kind, Result};
 use crate::jobs::{Finish, Job, Outcome};
@@ -26,6 +27,9 @@ use serde_json::Value;
 /// The new files and snapshots of a volume, and the snapshots that it loses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Replacement {
+    /// The volume. The jobs of earlier releases do not name it.
+    #[serde(default)]
+    id: Option<VolumeId>,
     /// The temporary snapshot with the new files.
     files: Contents,
     /// The limit of the volume in bytes.
@@ -96,8 +100,9 @@ pub(in crate::app) struct Replaced<'a> {
 }
 
 impl Replacement {
-    /// Describes the change of a volume whose limit is `size` bytes.
+    /// Describes the change of the volume `id`, whose limit is `size` bytes.
     pub(in crate::app) fn new<C: Serialize>(
+        id: VolumeId,
         pool: &Pool,
         volume: &Volume,
         size: Option<u64>,
@@ -113,9 +118,10 @@ impl Replacement {
         };
 
         let new = serde_json::to_value(new).and_then(serde_json::from_value);
-        let id = SnapshotId::random();
+        let files = SnapshotId::random();
         Ok(Self {
-            files: contents(id, temporary(id)),
+            id: Some(id),
+            files: contents(files, temporary(files)),
             size,
             new: new.context("record the snapshots")?,
             outdated: outdated.iter().map(|old| contents(old.id, old.name.clone())).collect(),
@@ -177,7 +183,7 @@ impl Replacement {
     ) -> Result<Self> {
         let Replaced { id, project, pool, volume, size } = target;
         let present = ctx.db.read(|tx| table::of::<Value>(tx, id)).await?;
-        let new = Self::new(pool, volume, size, &[], &without_data(pool, volume, &present))?;
+        let new = Self::new(id, pool, volume, size, &[], &without_data(pool, volume, &present))?;
 
         let files = Box::new(files.clone());
         let project = project.to_owned();
@@ -204,7 +210,7 @@ impl Finish for Replacement {
     const NAME: &'static str = "refresh volume";
 
     async fn finish(self, ctx: &Context) -> Result<Outcome> {
-        let Self { files, size, new, outdated, instance } = &self;
+        let Self { id, files, size, new, outdated, instance } = &self;
         let pool = mounted_pool(ctx, &files.pool).await?.ok_or_else(no_pool)?;
         let volume = &files.volume;
 
@@ -220,6 +226,8 @@ impl Finish for Replacement {
 
         let node = ctx.node.id();
         let stored = ctx.db.write_idempotent(|tx| {
+            id.map_or(Ok(()), |id| replicas::outdate(tx, id))?;
+
             let ids = outdated.iter().map(|old| old.id).chain(new.iter().map(|new| new.id));
             for id in ids {
                 table::require_kept(tx, id, node)?;

@@ -20,9 +20,9 @@ use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::pools::{mounted_pool, no_pool};
 use crate::context::Context;
 use crate::db::Tx;
-use crate::db::tables::failovers;
 use crate::db::tables::images as image_table;
 use crate::db::tables::instances::{self, Instance};
+use crate::db::tables::{failovers, replicas};
 use crate::error::{Error, ErrorContext, Result};
 use crate::jobs::{Finish, Job, Outcome};
 use base::clock;
@@ -184,6 +184,7 @@ impl Finish for RebuildInstance {
         let node = ctx.node.id();
         let stored = ctx.db.write_idempotent(|tx| {
             failovers::require_kept(tx, self.instance.volume(), node)?;
+            replicas::outdate(tx, self.instance.volume())?;
             self.store(tx, &now)
         });
         stored.await?;

@@ -93,8 +93,8 @@ pub(super) async fn replace(
 
         let pool = disk.pool_with(&available_pool(ctx, &found).await?, &missing, quota);
         let volume = instance_volume(&copy.project, &copy.name);
-        let new =
-            Replacement::new(&pool, &volume, disk.limit(), &missing, &outdated)?.of_instance(id);
+        let new = Replacement::new(id.volume(), &pool, &volume, disk.limit(), &missing, &outdated)?
+            .of_instance(id);
         new.receive(ctx, job, &pool, &original).await?;
         new.check_disk(&pool, disk, quota).await?;
 

@@ -112,7 +112,7 @@ impl Scope {
 
     /// Returns the latest time up to which a replica has all data, if it is complete.
     pub(in crate::app) fn taken(&self, replica: &Replica, now: Timestamp) -> Option<Timestamp> {
-        // A restore or a rebuild changes the disks of a stopped machine without its mirror.
+        // Without a guest, no mirror vouches for the disks.
         let is_running = self.report.is_some_and(|report| report.is_running);
         if is_running && self.has_all_writes(replica) { Some(now) } else { replica.taken }
     }

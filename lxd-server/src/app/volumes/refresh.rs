@@ -107,7 +107,8 @@ pub(super) async fn replace(
         } else if !outdated.is_empty() {
             authorize(who, Action::ManageSnapshots, &super::object(&copy))?;
         }
-        let new = Replacement::new(&pool, &volume, quota(&copy), original.snapshots(), &outdated)?;
+        let new =
+            Replacement::new(id, &pool, &volume, quota(&copy), original.snapshots(), &outdated)?;
         new.receive(ctx, job, &pool, &original).await?;
         new.activate(job, &pool).await?;
         for old in outdated {

@@ -18,6 +18,7 @@ use crate::app::model::{projects, protect};
 use crate::context::Context;
 use crate::db::Tx;
 use crate::db::tables::instances::State;
+use crate::db::tables::replicas;
 use crate::db::tables::snapshots::{self as table, SavedVolume, Snapshot, TakenBy};
 use crate::db::tables::volumes::{self, Volume};
 use crate::error::{Error, Result};
@@ -195,6 +196,7 @@ pub(super) async fn restore(ctx: &Context, subject: Subject<'_>, name: &str) -> 
         )
         .await;
         restored.map_err(|error| host_error(&error))?;
+        ctx.db.write_idempotent(|tx| replicas::outdate(tx, id)).await?;
         restore_size(ctx, &volume).await?;
         reached("volume: restored");
         Ok(())

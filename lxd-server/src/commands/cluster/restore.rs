@@ -225,6 +225,7 @@ fn adapt(backup: &mut Backup, own: &Member) -> Result<()> {
         client_tokens::delete_all(tx)?;
         tokens::delete_all(tx)?;
         backup::forget_rotation(tx)?;
+        backup::forget_mirrors(tx)?;
         backup::keep_data(tx)
     })
 }

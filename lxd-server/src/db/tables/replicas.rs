@@ -167,6 +167,17 @@ pub fn make_stale(tx: &mut Tx<'_>, id: InstanceId, holder: Option<MemberId>) -> 
     Ok(())
 }
 
+/// Records the replicas with a block volume as stale, because the host has replaced its disk without a mirror.
+pub fn outdate(tx: &mut Tx<'_>, volume: VolumeId) -> Result<()> {
+    for replica in with_volume(tx, volume)? {
+        let mut copies = replica.contents.iter().flat_map(|held| &held.volumes);
+        if copies.any(|copy| copy.id == volume && copy.length.is_some()) {
+            make_stale(tx, replica.instance, Some(replica.node))?;
+        }
+    }
+    Ok(())
+}
+
 /// Deletes the row of a replica. A missing row is ignored.
 pub fn delete(tx: &mut Tx<'_>, id: InstanceId, holder: MemberId) -> Result<()> {
     let delete = sqlx::query("DELETE FROM replicas WHERE instance_id = ? AND node_id = ?");
@@ -175,8 +186,7 @@ pub fn delete(tx: &mut Tx<'_>, id: InstanceId, holder: MemberId) -> Result<()> {
 
 /// Gives the copies of a volume its new id.
 pub(super) fn follow(tx: &mut Tx<'_>, old: VolumeId, new: VolumeId) -> Result<()> {
-    let query = sqlx::query(AssertSqlSafe(format!("{SELECT} WHERE instr(contents, ?)")));
-    for mut replica in all(tx, query.bind(old.to_string()))? {
+    for mut replica in with_volume(tx, old)? {
         let copies = replica.contents.iter_mut().flat_map(|held| &mut held.volumes);
         copies.filter(|copy| copy.id == old).for_each(|copy| copy.id = new);
         store(tx, &Replica { pending: None, ..replica })?;
@@ -194,6 +204,12 @@ pub(super) fn reverse(tx: &mut Tx<'_>, id: InstanceId, owner: MemberId) -> Resul
         WHERE instance_id = ?1 AND node_id = ?2";
     let update = sqlx::query(update).bind(id).bind(owner);
     tx.execute(update).context("reverse the replica").map(drop)
+}
+
+/// Returns at least the replicas that have a copy of a volume.
+fn with_volume(tx: &mut Tx<'_>, id: VolumeId) -> Result<Vec<Replica>> {
+    let query = sqlx::query(AssertSqlSafe(format!("{SELECT} WHERE instr(contents, ?)")));
+    all(tx, query.bind(id.to_string()))
 }
 
 fn all<'q>(tx: &mut Tx<'_>, query: impl Select<'q, Output = SqliteRow>) -> Result<Vec<Replica>> {

@@ -15,8 +15,7 @@ use crate::app::model::root_disk::{self, RootDisk};
 use crate::app::model::{delete_protection, links, project_limits};
 use crate::app::volumes::substitutes::{self, Substitute};
 use crate::context::Context;
-use crate::db::tables::failovers;
-use crate::db::tables::{instances, snapshots};
+use crate::db::tables::{failovers, instances, replicas, snapshots};
 use crate::db::{Tx, new_id};
 use crate::error::{Error, Kind, Result};
 use crate::jobs::{Finish, Outcome};
@@ -139,6 +138,7 @@ impl Finish for RestoreSnapshot {
         let node = ctx.node.id();
         let stored = ctx.db.write_idempotent(|tx| {
             failovers::require_kept(tx, self.instance.volume(), node)?;
+            replicas::outdate(tx, self.instance.volume())?;
             store_restored(tx, self.device, row.clone())
         });
         stored.await?;

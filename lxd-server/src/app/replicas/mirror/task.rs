@@ -4,6 +4,7 @@ use super::super::scope::{self, Scope};
 use super::super::{live_move_lock, replica_lock};
 use super::{Mirror, all, end, end_locked, find, mirror_lock, record_stale};
 use crate::context::Context;
+use crate::db::tables::replicas::Replica;
 use crate::error::{Error, Result};
 use crate::tasks::Task;
 use base::id::InstanceId;
@@ -52,21 +53,30 @@ async fn end_inherited(ctx: &Context, id: InstanceId) -> Result<()> {
     if find(ctx, id).is_none() { end_locked(ctx, id).await } else { Ok(()) }
 }
 
-/// Records a replica as stale if it counts as in sync although its guest writes past it, as in a restored database.
+/// Records a replica as stale if it counts as in sync although a guest can write past it.
 async fn correct_records(ctx: &Context) -> Result<()> {
-    for replica in scope::own(ctx).await?.iter().flat_map(|scope| &scope.replicas) {
-        let id = replica.instance;
-        let is_bypassed = || {
-            find(ctx, id).is_none_or(|mirror| mirror.link(replica.node).is_none())
-                && ctx.runtime.is_running(id)
-                && ctx.runtime.mark(id) != Some(Mark::Revoked)
-        };
-
-        if replica.is_in_sync() && is_bypassed() {
-            record_stale(ctx, id, Some(replica.node)).await?;
+    for scope in scope::own(ctx).await?.iter() {
+        for replica in &scope.replicas {
+            if replica.is_in_sync() && is_bypassed(ctx, scope, replica) {
+                record_stale(ctx, scope.id(), Some(replica.node)).await?;
+            }
         }
     }
     Ok(())
+}
+
+fn is_bypassed(ctx: &Context, scope: &Scope, replica: &Replica) -> bool {
+    let id = scope.id();
+    if !ctx.runtime.is_running(id) {
+        // Another machine can use a detached volume, and then return it.
+        return replica
+            .volume_ids()
+            .iter()
+            .any(|held| scope.volumes.iter().all(|one| one.id != *held));
+    }
+
+    find(ctx, id).is_none_or(|mirror| mirror.link(replica.node).is_none())
+        && ctx.runtime.mark(id) != Some(Mark::Revoked)
 }
 
 /// Removes the links without a synchronous replica, and the mirror if the machine needs none.
