@@ -33,6 +33,13 @@ pub(crate) fn reset_peak(id: u32) -> Result<f64> {
     peak(id)
 }
 
+/// Returns the bytes that a process has read from files and pipes, including those in the page cache.
+pub(crate) fn bytes_read(id: u32) -> Result<u64> {
+    let text = fs::read_to_string(format!("/proc/{id}/io")).context("read the counters")?;
+    let bytes = text.lines().find_map(|line| line.strip_prefix("rchar: "));
+    bytes.context("find the bytes")?.parse().context("parse the bytes")
+}
+
 fn memory_field(id: u32, file: &str, label: &str) -> Result<f64> {
     let text = fs::read_to_string(format!("/proc/{id}/{file}")).context("read memory")?;
     let line = text.lines().find_map(|line| line.strip_prefix(label)).context("find memory")?;

@@ -38,6 +38,9 @@ pub(crate) const ONCE: &[Part] = &[
     without_lxd("boot of a machine", crate::machines::boot::run),
     without_lxd("import of a disk", crate::machines::disks::import),
     without_lxd("copies of machines", crate::machines::disks::copy),
+    without_lxd("moves and mirrors of a machine", crate::machines::running::run),
+    without_lxd("round of a machine", crate::machines::rounds::reads),
+    without_lxd("rounds of large disks", crate::machines::rounds::memory),
 ];
 
 type Measure = fn(Flavour, &mut Report) -> Result<()>;

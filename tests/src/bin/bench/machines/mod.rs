@@ -1,17 +1,25 @@
 //! Emulated virtual machines, beside plain QEMU and its tools.
 
 pub(crate) mod boot;
+mod dialogue;
 pub(crate) mod disks;
+mod plain;
+pub(crate) mod rounds;
+pub(crate) mod running;
 
 use std::path::Path;
 
 use anyhow::Result;
-use tests::{failover::Driver, flavour::Flavour, rack::Rack};
+use tests::{failover::Driver, flavour::Flavour, host::Host, rack::Rack};
 
 const QEMU: &str = "/usr/bin/qemu-system-x86_64";
 const QEMU_IMG: &str = "/usr/bin/qemu-img";
 /// Number of samples of each row.
 const TIMES: u32 = 3;
+
+/// The name of our machine.
+const GUEST: &str = "guest";
+const MEMORY_MEBIBYTES: u32 = 256;
 
 /// Runs `work` on new hosts without daemons, unless they cannot run machines. The disks are large, so a failure keeps
 /// no files.
@@ -26,10 +34,17 @@ fn on_hosts(flavour: Flavour, count: u8, work: impl FnOnce(&Rack) -> Result<()>)
     rack.expect_error("");
     for host in &mut rack.hosts {
         host.emulate_machines();
+        host.separate_cgroups()?;
     }
 
     let result = work(&rack);
     rack.finish().and(result)
+}
+
+/// Creates our machine on a host, from the image of the small guest.
+fn create_guest(host: &Host, options: &str) -> Result<()> {
+    let keys = format!("-c boot.mode=bios -c limits.memory={MEMORY_MEBIBYTES}MiB");
+    host.sh(&format!("lxc init vm {GUEST} --vm --target {} {keys} {options}", host.name)).map(drop)
 }
 
 /// Returns the root disk of a machine on its host.

@@ -82,6 +82,16 @@ fn verdict(figure: Figure<'_>) -> Option<Verdict> {
             Verdict { target: format!("≥ {factor}× LXD"), is_met, ratio: gain(figure, lxd) }
         }
         Target::Plain(factor) => at_most(factor, figure.median(Source::Plain), line.plain?),
+        Target::PlainPlus { factor, allowance } => {
+            let plain = figure.median(Source::Plain);
+            let Verdict { target, ratio, .. } = at_most(factor, plain, line.plain?);
+            let target = format!("{target} + {}", line.unit.show(allowance));
+            Verdict {
+                target,
+                is_met: judge(1.0, plain.map(|plain| factor * plain + allowance)),
+                ratio,
+            }
+        }
         Target::Growth(factor) => {
             let sizes = rows::all().filter(|(other, _)| other.row == line.row);
             let size = sizes.map(|(_, size)| size).min().filter(|size| *size < figure.size)?;

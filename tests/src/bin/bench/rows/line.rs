@@ -51,6 +51,8 @@ pub(crate) enum Target {
     Lxd(f64),
     /// At most this many times the cost of the plain tool.
     Plain(f64),
+    /// Like [`Self::Plain`], plus an allowance in the row's unit.
+    PlainPlus { factor: f64, allowance: f64 },
     /// At most this many times the cost at the row's smallest size.
     Growth(f64),
     /// A limit in the row's unit, for quantities that do not depend on the speed of the machine.
@@ -82,6 +84,11 @@ impl Line {
     /// Sets [`Target::Plain`].
     pub(super) const fn within(self, factor: f64) -> Self {
         Self { target: Some(Target::Plain(factor)), ..self }
+    }
+
+    /// Sets [`Target::PlainPlus`].
+    pub(super) const fn within_plus(self, factor: f64, allowance: f64) -> Self {
+        Self { target: Some(Target::PlainPlus { factor, allowance }), ..self }
     }
 
     /// Sets [`Target::Growth`], which does not apply to the smallest size.

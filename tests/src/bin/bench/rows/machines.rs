@@ -2,7 +2,7 @@
 
 use super::{
     Line, Row,
-    Unit::{Mebibytes, Seconds},
+    Unit::{Mebibytes, Ms, Percent, Seconds},
     When::Growth,
     line,
 };
@@ -21,9 +21,40 @@ pub(super) const LINES: &[Line] = &[
         .within(1.2),
     copy(Row::MachineCopyDir, "300 MiB on a disk of {} GiB: `lxc copy`, `dir`"),
     copy(Row::MachineCopyMember, "300 MiB on a disk of {} GiB: copy to another member, `dir`"),
+    line(Row::MachineMovePause, Growth, Ms, "longest pause in a live move")
+        .plain("plain QEMU")
+        .within_plus(1.5, 100.0),
+    alone(Row::MachineFlushedAlone, "2,000 flushed writes of 4 kB, without a replica"),
+    mirrored(Row::MachineFlushedMirrored, "2,000 flushed writes of 4 kB, synchronous replica"),
+    alone(Row::MachineSequentialAlone, "128 MiB of sequential writes, without a replica"),
+    mirrored(Row::MachineSequentialMirrored, "128 MiB of sequential writes, synchronous replica"),
+    line(
+        Row::MachineRoundRead,
+        Growth,
+        Percent,
+        "share of a disk that is read after 1 % has changed, `dir`",
+    )
+    .limit(2.0),
+    line(
+        Row::MachineRoundMemory,
+        Growth,
+        Mebibytes,
+        "owner's peak memory in rounds of a disk of {} GiB, `dir`",
+    )
+    .sizes(&[2, 16])
+    .growth(1.1),
 ];
 
 /// Returns a row whose time follows the data of a disk, not its size.
 const fn copy(row: Row, name: &'static str) -> Line {
     line(row, Growth, Seconds, name).sizes(GIBIBYTES).growth(1.5)
+}
+
+const fn alone(row: Row, name: &'static str) -> Line {
+    line(row, Growth, Seconds, name).plain("plain QEMU")
+}
+
+/// Returns a row whose writes reach 70 % of the speed with QEMU's mirror.
+const fn mirrored(row: Row, name: &'static str) -> Line {
+    line(row, Growth, Seconds, name).plain("QEMU's mirror").within(1.42)
 }

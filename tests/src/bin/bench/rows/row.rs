@@ -58,6 +58,13 @@ pub(crate) enum Row {
     MachineImport,
     MachineCopyDir,
     MachineCopyMember,
+    MachineMovePause,
+    MachineFlushedAlone,
+    MachineFlushedMirrored,
+    MachineSequentialAlone,
+    MachineSequentialMirrored,
+    MachineRoundRead,
+    MachineRoundMemory,
     // Moving data
     DataHexMove,
     DataHexExport,
