@@ -31,6 +31,10 @@ for pool in lvm zfs; do
     tr '\0' x </dev/zero | dd of="$(disk $pool copy)" bs=1M count=256 iflag=fullblock conv=notrunc,fsync
     lxc delete copy
     lxc restore v $pool
+
+    lxc --quiet import /srv/disk.qcow2 imported --storage $pool --device root,size=256MiB
+    qemu-img compare /srv/disk.qcow2 "$(disk $pool imported)"
+    lxc delete imported
 done
 
 mkdir /shared

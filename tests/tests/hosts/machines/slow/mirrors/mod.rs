@@ -2,8 +2,15 @@
 
 mod scene;
 
+use std::process::Child;
+
 use anyhow::{Context, Result, ensure};
-use tests::{failover::protection, host::DATA};
+use tests::{
+    cluster,
+    failover::protection::{self, LIMIT},
+    host::DATA,
+    wait::wait_until,
+};
 
 use scene::Scene;
 
@@ -29,18 +36,54 @@ fn a_guest_survives_the_kill_of_a_daemon_at_each_step_of_its_move() -> Result<()
         let victim = if is_owners { scene.owner } else { scene.other() };
         scene.restart(victim, Some(failpoint))?;
 
-        let target = &scene.rack.hosts[scene.other()].name;
-        let mut command = scene.observer().command("/bin/sh")?;
-        command.args(["-c", &format!("lxc move --quiet v --target {target} 2>/dev/null")]);
-        let mut client = scene.observer().spawn(&mut command)?;
-
+        let mut client = begin_move(&scene)?;
         scene.daemon(victim)?.wait_end().context(failpoint)?;
         scene.restart(victim, None)?;
         client.wait()?;
         scene.expect_uninterrupted().context(failpoint)?;
-        protection::wait(scene.observer(), "v", "no replica is left", |found| {
-            found.replicas.is_empty()
+        scene.wait_until_no_replica()?;
+    }
+    scene.rack.finish()
+}
+
+#[test]
+fn no_record_is_lost_in_a_power_failure_at_each_step_of_a_move() -> Result<()> {
+    let mut scene = Scene::new("machines-move-power", "dir")?;
+    for (failpoint, is_owners) in STEPS {
+        let victim = if is_owners { scene.owner } else { scene.other() };
+        scene.restart(victim, Some(failpoint))?;
+
+        let mut client = begin_move(&scene)?;
+        scene.daemon(victim)?.wait_end().context(failpoint)?;
+        scene.rack.hosts[victim].power_off()?;
+        scene.power_on(victim)?;
+        client.wait()?;
+
+        scene.expect_one_guest().context(failpoint)?;
+        scene.wait_until_no_replica()?;
+    }
+    scene.rack.finish()
+}
+
+#[test]
+fn a_guest_survives_a_partition_of_either_member_while_its_memory_moves() -> Result<()> {
+    let mut scene = Scene::new("machines-move-partition", "dir")?;
+    for is_owner in [false, true] {
+        let victim = if is_owner { scene.owner } else { scene.other() };
+        let receiver = &scene.rack.hosts[scene.other()];
+
+        let mut client = begin_move(&scene)?;
+        wait_until("the receiver runs QEMU", LIMIT, || receiver.sh("pgrep qemu-system").ok())?;
+        scene.rack.isolate(victim)?;
+        wait_until("the member is offline", LIMIT, || {
+            let members = cluster::members(scene.observer()).ok()?;
+            members.into_iter().find(|member| member["status"] == "Offline")
         })?;
+
+        scene.rack.restore_links()?;
+        client.wait()?;
+        scene.expect_uninterrupted()?;
+        scene.wait_until_no_replica()?;
     }
     scene.rack.finish()
 }
@@ -102,7 +145,13 @@ fn a_synchronous_replica_in_btrfs_loses_no_write_after_a_move() -> Result<()> {
     scene.rack.restore_links()?;
     scene.start_writer()?;
     scene.wait_until_current()?;
-    scene.rack.hosts[0].power_off()?;
+    scene.daemon(0)?.pause()?;
+    scene.expect_failover().context("a paused owner")?;
+
+    scene.daemon(0)?.resume()?;
+    scene.start_writer()?;
+    scene.wait_until_current()?;
+    scene.rack.hosts[1].power_off()?;
     scene.expect_failover()?;
     scene.rack.finish()
 }
@@ -110,6 +159,14 @@ fn a_synchronous_replica_in_btrfs_loses_no_write_after_a_move() -> Result<()> {
 fn move_live(scene: &Scene) -> Result<()> {
     let target = &scene.rack.hosts[scene.other()].name;
     scene.observer().lxc(&["move", "--quiet", "v", "--target", target]).map(drop)
+}
+
+/// Starts a client whose move may fail.
+fn begin_move(scene: &Scene) -> Result<Child> {
+    let target = &scene.rack.hosts[scene.other()].name;
+    let mut command = scene.observer().command("/bin/sh")?;
+    command.args(["-c", &format!("lxc move --quiet v --target {target} 2>/dev/null")]);
+    scene.observer().spawn(&mut command)
 }
 
 /// Cuts the power of the owner and then of its holder, which only keeps the writes that it has flushed.

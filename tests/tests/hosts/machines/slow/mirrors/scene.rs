@@ -158,6 +158,11 @@ impl Scene {
         protection::wait(self.observer(), "v", "a current replica", is_current).map(drop)
     }
 
+    pub(super) fn wait_until_no_replica(&self) -> Result<()> {
+        let is_gone = |found: &Protection| found.replicas.is_empty();
+        protection::wait(self.observer(), "v", "no replica is left", is_gone).map(drop)
+    }
+
     /// Waits until the guest writes without its holder, which must be recorded as stale by then.
     pub(super) fn expect_stale(&self) -> Result<()> {
         self.wait_for_writes()?;
@@ -182,16 +187,28 @@ impl Scene {
     /// Checks that the guest has run since its boot, only runs on its member, and still has its connection.
     pub(super) fn expect_uninterrupted(&mut self) -> Result<()> {
         self.wait_for_writes()?;
+        ensure!(self.find_guest()? == self.boot, "the guest has booted again");
+        self.check_records()
+    }
+
+    /// Like [`Self::expect_uninterrupted`], but the guest may have booted again.
+    pub(super) fn expect_one_guest(&mut self) -> Result<()> {
+        let boot = self.find_guest()?;
+        self.check_records()?;
+        if boot == self.boot { self.wait_for_writes() } else { self.start_writer() }
+    }
+
+    /// Waits until the guest only runs on its member, and returns the id of its boot.
+    fn find_guest(&mut self) -> Result<String> {
+        let boot = wait("the agent answers", || {
+            in_guest(self.observer(), "cat /proc/sys/kernel/random/boot_id").ok()
+        })?;
         let location = Protection::of(self.observer(), "v")?.location;
         self.owner = usize::from(location == self.rack.hosts[1].name);
 
         let other = &self.rack.hosts[self.other()];
         wait("the other QEMU has ended", || other.sh("pgrep qemu-system").err())?;
-        let boot = wait("the agent answers", || {
-            in_guest(self.observer(), "cat /proc/sys/kernel/random/boot_id").ok()
-        })?;
-        ensure!(boot == self.boot, "the guest has booted again");
-        self.check_records()
+        Ok(boot)
     }
 
     /// Checks that both disks on the owner have all reported records.
