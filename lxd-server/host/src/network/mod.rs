@@ -36,7 +36,7 @@ mod release;
 mod rules;
 mod ruleset;
 mod supervisor;
-mod sysctl;
+pub(crate) mod sysctl;
 mod together;
 mod traffic;
 mod tunnel;

@@ -9,7 +9,7 @@ use super::Error;
 const ROOT: &str = "/proc/sys/net";
 
 /// Returns whether the kernel supports IPv6.
-pub(super) fn has_ipv6() -> bool {
+pub(crate) fn has_ipv6() -> bool {
     Path::new(ROOT).join("ipv6").exists()
 }
 

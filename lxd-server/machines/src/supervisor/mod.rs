@@ -12,7 +12,6 @@ mod nbd;
 mod qmp;
 mod services;
 
-use std::fs;
 use std::io::{Error, Result};
 use std::os::unix::net::UnixListener;
 use std::time::Duration;
@@ -88,9 +87,6 @@ fn prepare_sandbox() -> Result<()> {
     let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
     mount("tmpfs", "/run", "tmpfs", flags, c"size=4m,mode=755")?;
     mount("tmpfs", "/tmp", "tmpfs", flags, c"size=4m,mode=1777")?;
-
-    // The sandbox would claim the guest's link-local address. A host without IPv6 lacks the file.
-    let _ = fs::write("/proc/sys/net/ipv6/conf/all/disable_ipv6", "1");
     Ok(())
 }
 

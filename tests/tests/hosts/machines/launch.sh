@@ -19,3 +19,6 @@ qemu=/proc/$(pgrep qemu-system)
 prints '^CapPrm:\s0+$' cat "$qemu/status"
 prints '^Seccomp:\s2$' cat "$qemu/status"
 for path in /etc /home /var "$LXD_DIR"; do [ ! -e "$qemu/root$path" ]; done
+
+# A packet of the sandbox would have the MAC address of the guest, and divert its traffic during a live move.
+prints '^Ip6OutRequests\s+0$' cat "$qemu/net/snmp6"

@@ -13,6 +13,7 @@ use shared_api::config::machine;
 
 use super::{hypervisor, volume};
 use crate::instance::{Error, Instance, ids};
+use crate::network::sysctl;
 
 /// The directories of the host with programs and libraries. Most are links into the first.
 const SYSTEM: [&str; 3] = ["usr", "lib", "lib64"];
@@ -101,7 +102,7 @@ impl Sandbox {
             devices,
             limits: limits(instance)?,
             guest_api,
-            settings: vec![role],
+            settings: [role].into_iter().chain(without_ipv6()).collect(),
             nesting: false,
             syscalls: Syscalls::default(),
             apparmor: instance.config.get("raw.apparmor").cloned().unwrap_or_default(),
@@ -162,6 +163,13 @@ pub(super) fn limits(instance: &Instance) -> Result<Limits, Error> {
         key => key.starts_with("limits.cpu."),
     });
     crate::instance::limits::all(&instance)
+}
+
+/// Returns the setting that keeps the sandbox's interfaces silent from their creation on.
+///
+/// They have the MAC addresses of the guest. During a live move, one packet of theirs would draw its traffic to this host.
+fn without_ipv6() -> Option<Setting> {
+    Setting::sysctl("net.ipv6.conf.all.disable_ipv6", "1").ok().filter(|_| sysctl::has_ipv6())
 }
 
 fn directory(container: &Container) -> PathBuf {
