@@ -14,7 +14,8 @@ pub(crate) const FULL_BATCH_BYTES: usize = 8 << 20;
 /// The size of the largest batch.
 pub const BATCH_BYTES_MAX: usize = FULL_BATCH_BYTES + 2 * DATA_BYTES_MAX as usize;
 
-const HEADER_BYTES: usize = 15;
+/// The size of a write without its data.
+pub const HEADER_BYTES: usize = 15;
 
 /// A change of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,16 +57,26 @@ impl<'a> Write<'a> {
 
     /// Adds the write to a batch.
     pub fn append_to(&self, batch: &mut Vec<u8>) {
-        batch.put_u16(self.disk);
-        batch.put_u64(self.offset);
-        batch.put_u32(self.length());
+        batch.extend(self.header());
+        batch.extend(self.data());
+    }
 
+    /// Returns the bytes that precede [`Self::data`] in a batch.
+    pub fn header(&self) -> [u8; HEADER_BYTES] {
+        let mut header = [0; HEADER_BYTES];
+        let mut rest = &mut header[..];
+        rest.put_u16(self.disk);
+        rest.put_u64(self.offset);
+        rest.put_u32(self.length());
+        rest.put_u8(matches!(self.contents, Contents::Data(_)).into());
+        header
+    }
+
+    /// Returns the bytes that follow the header, of which a write of zeros has none.
+    pub fn data(&self) -> &'a [u8] {
         match self.contents {
-            Contents::Zeros(_) => batch.push(0),
-            Contents::Data(data) => {
-                batch.push(1);
-                batch.extend_from_slice(data);
-            }
+            Contents::Zeros(_) => &[],
+            Contents::Data(data) => data,
         }
     }
 

@@ -265,7 +265,7 @@ fn a_damaged_tail_only_allows_a_forced_failover_to_its_point() -> Outcome {
     let mut paths = entries.map(|entry| entry.unwrap().path());
     let tail = paths.find(|path| path.to_str().unwrap().contains("/tail-")).unwrap();
     let tail = File::options().write(true).open(tail).unwrap();
-    tail.write_all_at(b"damage", tail.metadata().unwrap().len() / 2).unwrap();
+    tail.write_all_at(b"damage", 50).unwrap();
 
     one.power_off();
     wait_until_eq(|| current(&three), [""; 0]);

@@ -8,14 +8,14 @@ use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::nbd::target::{self, Request};
 use super::qmp::Qmp;
-use crate::writes::FULL_BATCH_BYTES;
+use crate::writes::{FULL_BATCH_BYTES, HEADER_BYTES};
 
 /// The writes to one disk that QEMU has in flight.
 const IN_FLIGHT: usize = 16;
@@ -163,18 +163,16 @@ async fn serve(
 async fn forward(mut held: mpsc::Receiver<Held>, daemon: UnixStream, released: CancellationToken) {
     let mut waiting = Vec::new();
     let mirrored = async {
-        let mut daemon = daemon;
+        let mut daemon = BufWriter::new(daemon);
         while let Some(first) = held.recv().await {
-            let mut batch = first.request.encoded.clone();
             waiting.push(first);
-            while batch.len() < FULL_BATCH_BYTES
+            while size(&waiting) < FULL_BATCH_BYTES
                 && let Ok(next) = held.try_recv()
             {
-                batch.extend_from_slice(&next.request.encoded);
                 waiting.push(next);
             }
 
-            if store(&mut daemon, &batch).await.is_err() {
+            if store(&mut daemon, &waiting).await.is_err() {
                 return std::future::pending().await;
             }
             waiting.drain(..).for_each(Held::confirm);
@@ -192,10 +190,19 @@ async fn confirm_all(held: &mut mpsc::Receiver<Held>) {
     }
 }
 
-async fn store(daemon: &mut UnixStream, batch: &[u8]) -> Result<()> {
-    daemon.write_u32(batch.len().try_into().map_err(Error::other)?).await?;
-    daemon.write_all(batch).await?;
+async fn store(daemon: &mut BufWriter<UnixStream>, batch: &[Held]) -> Result<()> {
+    daemon.write_u32(size(batch).try_into().map_err(Error::other)?).await?;
+    for Held { request, .. } in batch {
+        daemon.write_all(&request.header).await?;
+        daemon.write_all(&request.data).await?;
+    }
+
+    daemon.flush().await?;
     daemon.read_u8().await.map(drop)
+}
+
+fn size(batch: &[Held]) -> usize {
+    batch.iter().map(|held| HEADER_BYTES + held.request.data.len()).sum()
 }
 
 impl Held {
@@ -217,18 +224,18 @@ mod tests {
         let released = CancellationToken::new();
         tokio::spawn(forward(held, near, released.clone()));
         let write = async |cookie| {
-            let request = Request { cookie, encoded: vec![7] };
+            let request = Request { cookie, header: [0; HEADER_BYTES], data: vec![7] };
             writes.send(Held { request, confirmations: confirmations.clone() }).await.unwrap();
         };
 
         write(1).await;
-        daemon.read_exact(&mut [0; 5]).await.unwrap();
+        daemon.read_exact(&mut [0; 20]).await.unwrap();
         assert!(confirmed.is_empty());
         daemon.write_u8(0).await.unwrap();
         assert_eq!(confirmed.recv().await, Some(1));
 
         write(2).await;
-        daemon.read_exact(&mut [0; 5]).await.unwrap();
+        daemon.read_exact(&mut [0; 20]).await.unwrap();
         drop(daemon);
         write(3).await;
         for _ in 0..100 {

@@ -7,7 +7,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{GREETING, HANDSHAKE_FLAGS, OPTION_BYTES_MAX, OPTION_GO, OPTION_REPLY_MAGIC};
 use super::{REPLY_ACK, REPLY_ERROR_BIT, REQUEST_MAGIC, invalid, put_field, read_field};
-use crate::writes::{Contents, DATA_BYTES_MAX, Write};
+use crate::writes::{Contents, DATA_BYTES_MAX, HEADER_BYTES, Write};
 
 const SIMPLE_REPLY_MAGIC: u32 = 0x6744_6698;
 
@@ -27,8 +27,9 @@ const COMMAND_WRITE_ZEROES: u16 = 6;
 /// A write for whose confirmation QEMU waits.
 pub(in crate::supervisor) struct Request {
     pub cookie: u64,
-    /// The write, in the format of batches.
-    pub encoded: Vec<u8>,
+    /// The two parts of the write in a batch.
+    pub header: [u8; HEADER_BYTES],
+    pub data: Vec<u8>,
 }
 
 /// Offers a disk of this size.
@@ -75,7 +76,7 @@ pub(in crate::supervisor) async fn receive(
     let cookie = qemu.read_u64().await?;
     let offset = qemu.read_u64().await?;
 
-    let data;
+    let mut data = Vec::new();
     let contents = match command {
         COMMAND_WRITE => {
             data = read_field(qemu, DATA_BYTES_MAX).await?;
@@ -86,9 +87,8 @@ pub(in crate::supervisor) async fn receive(
         _ => return Err(invalid()),
     };
 
-    let mut encoded = Vec::new();
-    Write { disk, offset, contents }.append_to(&mut encoded);
-    Ok(Some(Request { cookie, encoded }))
+    let header = Write { disk, offset, contents }.header();
+    Ok(Some(Request { cookie, header, data }))
 }
 
 /// Reports the success of a write. There is no reply for errors, because QEMU would ignore them.

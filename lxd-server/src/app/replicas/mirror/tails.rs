@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::spawn_blocking;
+use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::timeout;
 use tokio_util::bytes::Bytes;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
@@ -80,11 +80,9 @@ async fn append_all(
         });
         let Some(frame) = next.await.flatten() else { return Ok(()) };
 
-        let stored = blocking(move || {
-            let stored = if frame == ROTATE { tails.rotate() } else { tails.append(&frame) };
-            stored.map(|()| tails)
-        });
-        tails = stored.await?;
+        // The guest would also wait for two changes of the thread.
+        let store = || if frame == ROTATE { tails.rotate() } else { tails.append(&frame) };
+        block_in_place(store).map_err(store_error)?;
     }
 }
 

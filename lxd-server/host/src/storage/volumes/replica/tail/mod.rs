@@ -10,8 +10,8 @@ mod tests;
 pub use replay::Replay;
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, BufWriter, Write as _};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 
 use base::id::Segment;
@@ -30,6 +30,12 @@ const MARK_BYTES: usize = size_of::<i64>();
 /// The bytes before each batch in a segment: the mark of the segment, and the length and digest of the batch.
 const HEADER_BYTES: usize = MARK_BYTES + size_of::<u32>() + blake3::OUT_LEN;
 
+/// The zeros that are written ahead of small batches. Overwriting them changes no metadata, which halves the time of a
+/// flush. Only the last segment ends with such zeros.
+const PADDING_BYTES: usize = 256 << 10;
+/// The size from which a batch would use up the zeros too soon.
+const SMALL_BATCH_BYTES: usize = PADDING_BYTES / 8;
+
 /// The open segments for all disks of a machine.
 pub struct Tails {
     segment: Segment,
@@ -38,7 +44,11 @@ pub struct Tails {
 
 struct Appender {
     store: Store,
-    file: File,
+    file: BufWriter<File>,
+    /// The end of the last batch.
+    end: u64,
+    /// The end of the last padding.
+    padded: u64,
     /// The size of all segments in the store, unless some were deleted since it was measured.
     bytes: u64,
 }
@@ -52,6 +62,10 @@ impl Tails {
 
     /// Continues with the next segment.
     pub fn rotate(&mut self) -> Result<(), Error> {
+        for disk in &self.disks {
+            disk.close().map_err(Error::host("close", &disk.store.segment(self.segment)))?;
+        }
+
         let stores = self.disks.iter().map(|disk| disk.store.clone()).collect();
         *self = Self::create(stores, self.segment.next())?;
         Ok(())
@@ -59,15 +73,15 @@ impl Tails {
 
     /// Stores a batch durably. After an error, nothing may be added.
     pub fn append(&mut self, batch: &[u8]) -> Result<(), Error> {
-        let mut entries = vec![vec![0; HEADER_BYTES]; self.disks.len()];
+        let mut shares = vec![Vec::new(); self.disks.len()];
         for write in Write::parse_all(batch).map_err(|_| Error::Interrupted)? {
-            write.append_to(entries.get_mut(usize::from(write.disk)).ok_or(Error::Interrupted)?);
+            shares.get_mut(usize::from(write.disk)).ok_or(Error::Interrupted)?.push(write);
         }
 
-        for (disk, entry) in self.disks.iter_mut().zip(entries) {
-            if entry.len() > HEADER_BYTES {
+        for (disk, writes) in self.disks.iter_mut().zip(shares) {
+            if !writes.is_empty() {
                 let path = disk.store.segment(self.segment);
-                disk.append(self.segment, entry).map_err(Error::host("write", &path))?;
+                disk.append(self.segment, &writes).map_err(Error::host("write", &path))?;
             }
         }
         Ok(())
@@ -79,16 +93,17 @@ impl Appender {
         store.create_folder()?;
 
         let path = store.segment(segment);
-        let file = File::options().append(true).create_new(true).mode(0o600).open(&path);
+        let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
         let file = file.map_err(Error::host("create", &path))?;
         flush::entry(&path)?;
         flush::entry(&store.folder)?;
 
-        Ok(Self { bytes: store.tail_bytes(), store, file })
+        let bytes = store.tail_bytes();
+        Ok(Self { store, file: BufWriter::new(file), end: 0, padded: 0, bytes })
     }
 
-    /// Fills in the header of an entry, and writes it to disk.
-    fn append(&mut self, segment: Segment, mut entry: Vec<u8>) -> io::Result<()> {
+    /// Writes a batch to disk.
+    fn append(&mut self, segment: Segment, writes: &[Write]) -> io::Result<()> {
         if self.bytes > TAIL_BYTES_MAX {
             self.bytes = self.store.tail_bytes();
         }
@@ -96,12 +111,32 @@ impl Appender {
             return Err(io::Error::other("The guest writes faster than rounds can follow"));
         }
 
-        let (room, batch) = entry.split_at_mut(HEADER_BYTES);
-        room.copy_from_slice(&header(segment, batch)?);
+        let mut digest = blake3::Hasher::new();
+        for write in writes {
+            digest.update(&write.header()).update(write.data());
+        }
 
-        self.bytes += entry.len() as u64;
-        self.file.write_all(&entry)?;
-        self.file.sync_data()
+        self.file.write_all(&header(segment, &digest)?)?;
+        for write in writes {
+            self.file.write_all(&write.header())?;
+            self.file.write_all(write.data())?;
+        }
+        self.file.flush()?;
+
+        let bytes = HEADER_BYTES as u64 + digest.count();
+        self.bytes += bytes;
+        self.end += bytes;
+        if self.end > self.padded && bytes < SMALL_BATCH_BYTES as u64 {
+            self.file.get_ref().write_all_at(&vec![0; PADDING_BYTES], self.end)?;
+            self.padded = self.end + PADDING_BYTES as u64;
+        }
+        self.file.get_ref().sync_data()
+    }
+
+    /// Removes the padding durably.
+    fn close(&self) -> io::Result<()> {
+        self.file.get_ref().set_len(self.end)?;
+        self.file.get_ref().sync_data()
     }
 }
 
@@ -145,9 +180,10 @@ fn segment_of(name: &str) -> Option<Segment> {
     Some(Segment { session: session.parse().ok()?, number: number.parse().ok()? })
 }
 
-fn header(segment: Segment, batch: &[u8]) -> io::Result<Vec<u8>> {
-    let length = u32::try_from(batch.len()).map_err(io::Error::other)?;
-    Ok([&mark(segment)[..], &length.to_be_bytes(), blake3::hash(batch).as_bytes()].concat())
+/// Returns the header for the batch that a hasher has read.
+fn header(segment: Segment, batch: &blake3::Hasher) -> io::Result<Vec<u8>> {
+    let length = u32::try_from(batch.count()).map_err(io::Error::other)?;
+    Ok([&mark(segment)[..], &length.to_be_bytes(), batch.finalize().as_bytes()].concat())
 }
 
 /// Returns the first bytes of each header in a segment. The session is random, so they do not occur in a guest's data.

@@ -8,7 +8,7 @@ use base::id::{PointId, Segment};
 use machines::writes::{BATCH_BYTES_MAX, Contents, Write};
 use rustix::io::Errno;
 
-use super::{HEADER_BYTES, MARK_BYTES, Store, header, mark};
+use super::{HEADER_BYTES, MARK_BYTES, PADDING_BYTES, Store, header, mark};
 use crate::storage::Error;
 use crate::storage::volumes::tree::holes;
 use crate::storage::volumes::{Claim, block, flush};
@@ -72,7 +72,10 @@ impl Cursor {
     }
 
     /// Passes all further batches to a function.
-    fn advance(&mut self, mut each: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+    pub(super) fn advance(
+        &mut self,
+        mut each: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
         loop {
             // A segment no longer grows once a later one exists.
             let Segment { session, number } = self.segment;
@@ -83,6 +86,12 @@ impl Cursor {
             let length = file.metadata()?.len();
             self.read_intact(&file, length, &mut each)?;
             if self.offset < length && (is_closed || self.has_successor(&file, length)?) {
+                // The batch may have replaced the padding since it was read.
+                let offset = self.offset;
+                self.read_intact(&file, length, &mut each)?;
+                if self.offset > offset {
+                    continue;
+                }
                 return Err(io::Error::new(ErrorKind::InvalidData, "Confirmed writes are damaged"));
             }
 
@@ -114,7 +123,7 @@ impl Cursor {
     /// Returns whether another batch was begun after the present one, which proves that the present one was confirmed.
     fn has_successor(&self, mut file: &File, length: u64) -> io::Result<bool> {
         let bytes = length - self.offset;
-        if bytes > (HEADER_BYTES + BATCH_BYTES_MAX) as u64 {
+        if bytes > (HEADER_BYTES + BATCH_BYTES_MAX + PADDING_BYTES) as u64 {
             return Ok(true);
         }
 
@@ -142,7 +151,7 @@ fn read_batch(from: &mut impl Read, segment: Segment) -> io::Result<Option<Vec<u
     let length = (u32::from_be_bytes(*length) as usize).min(BATCH_BYTES_MAX);
     let mut batch = Vec::with_capacity(length);
     from.take(length as u64).read_to_end(&mut batch)?;
-    Ok((header(segment, &batch)? == found).then_some(batch))
+    Ok((header(segment, blake3::Hasher::new().update(&batch))? == found).then_some(batch))
 }
 
 fn apply(batch: &[u8], disk: &File) -> io::Result<()> {

@@ -32,6 +32,11 @@ impl Holder {
         self.tails.append(&batch).unwrap();
     }
 
+    /// Returns the size of the batches in the last segment.
+    fn end(&self) -> usize {
+        self.tails.disks[0].end.try_into().unwrap()
+    }
+
     /// Returns a disk of six letters after the tail from a segment on.
     fn replayed(&self, segment: Segment) -> Result<String, Error> {
         let path = self.directory.path().join("disk");
@@ -62,9 +67,9 @@ fn only_the_last_segment_may_end_with_a_torn_batch() {
     let mut holder = Holder::new();
     holder.append(0, Contents::Data(b"11"));
     let path = holder.store.segment(FIRST);
-    let confirmed = fs::read(&path).unwrap().len();
+    let confirmed = holder.end();
     holder.append(1, Contents::Data(b"22"));
-    let whole = fs::read(&path).unwrap();
+    let whole = &fs::read(&path).unwrap()[..holder.end()];
 
     for length in confirmed..whole.len() {
         let zeros = vec![0; whole.len() - length];
@@ -96,7 +101,7 @@ fn damage_to_any_byte_before_the_last_batch_is_an_error() {
     let mut holder = Holder::new();
     holder.append(0, Contents::Data(b"11"));
     let path = holder.store.segment(FIRST);
-    let confirmed = fs::read(&path).unwrap().len();
+    let confirmed = holder.end();
     holder.append(1, Contents::Data(b"22"));
     let whole = fs::read(&path).unwrap();
 
@@ -108,6 +113,44 @@ fn damage_to_any_byte_before_the_last_batch_is_an_error() {
         assert!(holder.replayed(FIRST).is_err(), "{position}");
         assert!(holder.store.is_tail_damaged(FIRST).unwrap(), "{position}");
     }
+}
+
+#[test]
+fn small_batches_do_not_extend_the_segment() {
+    let mut holder = Holder::new();
+    let path = holder.store.segment(FIRST);
+    let length = || usize::try_from(path.metadata().unwrap().len()).unwrap();
+    holder.append(0, Contents::Data(b"1"));
+    let padded = length();
+
+    holder.append(1, Contents::Data(b"2"));
+    assert_eq!(length(), padded);
+    assert_eq!(holder.replayed(FIRST).unwrap(), "12cdef");
+
+    holder.append(0, Contents::Data(&vec![3; PADDING_BYTES]));
+    assert_eq!(length(), holder.end());
+    assert!(!holder.store.is_tail_damaged(FIRST).unwrap());
+}
+
+#[test]
+fn a_tail_that_grows_while_it_is_read_is_not_damaged() {
+    let mut holder = Holder::new();
+    holder.append(0, Contents::Data(b"1"));
+    let mut cursor = Cursor::new(&holder.store, FIRST);
+
+    // The reader has buffered the padding, which two batches then replace.
+    let mut batches = 0;
+    let read = cursor.advance(|_| {
+        batches += 1;
+        if batches == 1 {
+            holder.append(1, Contents::Data(b"2"));
+            holder.append(2, Contents::Data(b"3"));
+        }
+        Ok(())
+    });
+
+    read.unwrap();
+    assert_eq!(batches, 3);
 }
 
 #[test]
