@@ -14,6 +14,8 @@ const SOCKET: &str = "migration";
 
 /// The bytes per second that QEMU may send. The default is a gigabit.
 const BANDWIDTH: u64 = 1 << 40;
+/// The milliseconds in which QEMU must expect to send the rest, before it pauses the guest. The default is 300.
+const DOWNTIME: u64 = 50;
 
 /// Returns the versioned type of the machine, such as `pc-q35-7.2`.
 pub(super) async fn machine_type(qmp: &mut Qmp) -> Result<String> {
@@ -31,7 +33,8 @@ pub(super) async fn obstacle(qmp: &mut Qmp) -> Result<Option<String>> {
 pub(super) async fn send(qmp: &mut Qmp, socket: impl AsFd) -> Result<()> {
     let capabilities = json!([{"capability": "auto-converge", "state": true}]);
     qmp.call("migrate-set-capabilities", json!({"capabilities": capabilities})).await?;
-    qmp.call("migrate-set-parameters", json!({"max-bandwidth": BANDWIDTH})).await?;
+    let parameters = json!({"max-bandwidth": BANDWIDTH, "downtime-limit": DOWNTIME});
+    qmp.call("migrate-set-parameters", parameters).await?;
 
     begin(qmp, "migrate", socket).await
 }

@@ -140,7 +140,8 @@ fn measure_ours(rack: &Rack, report: &mut Report) -> Result<()> {
 fn migrate(qemu: &mut Monitor, address: &str) -> Result<()> {
     let capabilities = json!([{"capability": "auto-converge", "state": true}]);
     qemu.call("migrate-set-capabilities", json!({"capabilities": capabilities}))?;
-    qemu.call("migrate-set-parameters", json!({"max-bandwidth": 1_u64 << 40}))?;
+    let parameters = json!({"max-bandwidth": 1_u64 << 40, "downtime-limit": 50});
+    qemu.call("migrate-set-parameters", parameters)?;
     qemu.call("migrate", json!({"uri": address}))?;
 
     wait_until_with_interval("the migration is complete", LIMIT, POLL, || {
