@@ -69,11 +69,8 @@ fn check_processor(needed: &Processor, own: &Processor) -> Result<(), String> {
 
 /// Returns an error if a type of machine, such as `pc-q35-7.2`, is newer than QEMU.
 fn check_version(machine_type: &str, version: &str) -> Result<(), String> {
-    let numbers =
-        |text: &str| Vec::from_iter(text.split('.').map_while(|part| part.parse::<u32>().ok()));
     let needed = machine_type.rsplit('-').next().unwrap_or_default();
-
-    match numbers(version) < numbers(needed) {
+    match hypervisor::is_older(version, needed) {
         true => {
             Err(format!("QEMU {version} is older than {needed}, with which the guest has booted"))
         }

@@ -14,6 +14,10 @@ pub(super) const KVM: &str = "/dev/kvm";
 /// The directories of QEMU's modules in the common distributions.
 const MODULES: [&str; 3] = ["/usr/lib/x86_64-linux-gnu/qemu", "/usr/lib64/qemu", "/usr/lib/qemu"];
 
+/// The bytes that keep the memory of a guest from filling whole words of the dirty bitmap. With whole words, the emulator
+/// of QEMU before 9.0 misses writes during a migration. Without them, each migration begins with a pause.
+const EMULATOR_PADDING: u64 = 8 << 10;
+
 /// The way in which QEMU runs guests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hypervisor {
@@ -52,6 +56,19 @@ impl Hypervisor {
         let mut words = banner.map_err(|failed| failed.to_string())?.split_whitespace();
         Ok(words.find(|word| word.starts_with(char::is_numeric)).unwrap_or_default().to_owned())
     }
+
+    /// Returns the bytes of memory that a guest gets beyond its limit.
+    pub(super) async fn padding(self) -> Result<u64, String> {
+        let is_needed = self == Self::Emulator && is_older(&self.version().await?, "9.0");
+        Ok(if is_needed { EMULATOR_PADDING } else { 0 })
+    }
+}
+
+/// Returns whether a version of QEMU precedes another one.
+pub(super) fn is_older(version: &str, other: &str) -> bool {
+    let numbers =
+        |text: &str| Vec::from_iter(text.split('.').map_while(|part| part.parse::<u32>().ok()));
+    numbers(version) < numbers(other)
 }
 
 /// Returns the path of `lxd-agent`, which is installed beside the daemon.

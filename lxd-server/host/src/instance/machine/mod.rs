@@ -32,10 +32,6 @@ pub use client::Machine;
 pub use hypervisor::Hypervisor;
 pub(super) use state::{Record, is_sandbox};
 
-/// The bytes that an emulated guest gets beyond its limit. If its memory fills whole words of the dirty bitmap, QEMU 7.2
-/// misses writes of the emulated processors during a migration.
-const EMULATOR_PADDING: u64 = 8 << 10;
-
 /// Starts a machine, and returns once its firmware runs.
 pub(super) async fn start(
     container: &Container,
@@ -43,7 +39,9 @@ pub(super) async fn start(
     hypervisor: Hypervisor,
     guest_api: Option<PathBuf>,
 ) -> Result<(), Error> {
-    let hardware = hardware(instance, hypervisor)?;
+    let mut hardware = hardware(instance, hypervisor)?;
+    hardware.memory += hypervisor.padding().await.map_err(Error::Machine)?;
+
     if let Err(error) = repeat_templates(container, instance).await {
         tracing::warn!(instance = instance.name, %error, "Undelivered templates could not be recorded");
     }
@@ -130,7 +128,7 @@ async fn launch(
     let record = Record {
         volume: instance.volume.clone(),
         cpus: hardware.cpus,
-        memory: hardware.memory - padding(hardware.is_emulated),
+        memory: whole_mebibytes(hardware.memory),
         template_event,
     };
     record.write(container).map_err(Error::host("record the virtual machine"))?;
@@ -195,7 +193,7 @@ fn hardware(instance: &Instance, hypervisor: Hypervisor) -> Result<Hardware, Err
         uuid: uuid.map(|uuid| uuid.to_string()),
         is_emulated,
         cpus: machine::cpus(config).try_into().unwrap_or(u32::MAX),
-        memory: (memory >> 20 << 20) + padding(is_emulated),
+        memory: whole_mebibytes(memory),
         uefi: firmware.map(|firmware| firmware.uefi),
         has_tpm,
         has_spice: hypervisor::has_spice(),
@@ -205,6 +203,6 @@ fn hardware(instance: &Instance, hypervisor: Hypervisor) -> Result<Hardware, Err
     })
 }
 
-fn padding(is_emulated: bool) -> u64 {
-    if is_emulated { EMULATOR_PADDING } else { 0 }
+fn whole_mebibytes(bytes: u64) -> u64 {
+    bytes >> 20 << 20
 }
