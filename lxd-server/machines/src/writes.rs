@@ -3,7 +3,7 @@
 //! A *batch* is a sequence of writes. On the socket of a mirror, its length in four bytes precedes it, and the daemon
 //! confirms it with one byte.
 
-use std::io::{ErrorKind, Result};
+use std::io::{self, ErrorKind, Result};
 
 use bytes::{Buf, BufMut};
 
@@ -56,13 +56,16 @@ impl<'a> Write<'a> {
     }
 
     /// Adds the write to a batch.
-    pub fn append_to(&self, batch: &mut Vec<u8>) {
-        batch.extend(self.header());
-        batch.extend(self.data());
+    pub fn append_to(&self, batch: &mut impl io::Write) -> Result<()> {
+        batch.write_all(&self.header())?;
+        match self.contents {
+            Contents::Zeros(_) => Ok(()),
+            Contents::Data(data) => batch.write_all(data),
+        }
     }
 
-    /// Returns the bytes that precede [`Self::data`] in a batch.
-    pub fn header(&self) -> [u8; HEADER_BYTES] {
+    /// Returns the bytes that precede the data in a batch.
+    pub(crate) fn header(&self) -> [u8; HEADER_BYTES] {
         let mut header = [0; HEADER_BYTES];
         let mut rest = &mut header[..];
         rest.put_u16(self.disk);
@@ -70,14 +73,6 @@ impl<'a> Write<'a> {
         rest.put_u32(self.length());
         rest.put_u8(matches!(self.contents, Contents::Data(_)).into());
         header
-    }
-
-    /// Returns the bytes that follow the header, of which a write of zeros has none.
-    pub fn data(&self) -> &'a [u8] {
-        match self.contents {
-            Contents::Zeros(_) => &[],
-            Contents::Data(data) => data,
-        }
     }
 
     /// Returns the number of changed bytes.
@@ -102,7 +97,7 @@ mod tests {
         let stored = b"\0\x01\0\0\0\0\0\0\0\x02\0\0\0\x03\x01abc\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0";
 
         let mut batch = Vec::new();
-        writes.iter().for_each(|write| write.append_to(&mut batch));
+        writes.iter().for_each(|write| write.append_to(&mut batch).unwrap());
         assert_eq!(batch, stored);
         assert_eq!(Write::parse_all(stored).unwrap(), writes);
 

@@ -251,6 +251,8 @@ fn the_loss_of_one_volume_leaves_the_tails_of_the_others() -> Outcome {
 
 #[test]
 fn a_damaged_tail_only_allows_a_forced_failover_to_its_point() -> Outcome {
+    const WITHIN_FIRST_BATCH: u64 = 50;
+
     let [mut one, two, three] = cluster_with_one_holder()?;
     launch(&one, synchronous())?;
     store(&one, ROOT, 0, 1);
@@ -265,7 +267,7 @@ fn a_damaged_tail_only_allows_a_forced_failover_to_its_point() -> Outcome {
     let mut paths = entries.map(|entry| entry.unwrap().path());
     let tail = paths.find(|path| path.to_str().unwrap().contains("/tail-")).unwrap();
     let tail = File::options().write(true).open(tail).unwrap();
-    tail.write_all_at(b"damage", 50).unwrap();
+    tail.write_all_at(b"damage", WITHIN_FIRST_BATCH).unwrap();
 
     one.power_off();
     wait_until_eq(|| current(&three), [""; 0]);

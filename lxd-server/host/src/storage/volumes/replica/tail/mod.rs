@@ -30,8 +30,8 @@ const MARK_BYTES: usize = size_of::<i64>();
 /// The bytes before each batch in a segment: the mark of the segment, and the length and digest of the batch.
 const HEADER_BYTES: usize = MARK_BYTES + size_of::<u32>() + blake3::OUT_LEN;
 
-/// The zeros that are written ahead of small batches. Overwriting them changes no metadata, which halves the time of a
-/// flush. Only the last segment ends with such zeros.
+/// The zeros that are written ahead of small batches. Overwriting them does not extend the file, so a flush on ext4
+/// needs no commit of the journal. Only the last segment ends with such zeros.
 const PADDING_BYTES: usize = 256 << 10;
 /// The size from which a batch would use up the zeros too soon.
 const SMALL_BATCH_BYTES: usize = PADDING_BYTES / 8;
@@ -112,15 +112,10 @@ impl Appender {
         }
 
         let mut digest = blake3::Hasher::new();
-        for write in writes {
-            digest.update(&write.header()).update(write.data());
-        }
+        writes.iter().try_for_each(|write| write.append_to(&mut digest))?;
 
         self.file.write_all(&header(segment, &digest)?)?;
-        for write in writes {
-            self.file.write_all(&write.header())?;
-            self.file.write_all(write.data())?;
-        }
+        writes.iter().try_for_each(|write| write.append_to(&mut self.file))?;
         self.file.flush()?;
 
         let bytes = HEADER_BYTES as u64 + digest.count();

@@ -28,7 +28,7 @@ impl Holder {
 
     fn append(&mut self, offset: u64, contents: Contents) {
         let mut batch = Vec::new();
-        Write { disk: 0, offset, contents }.append_to(&mut batch);
+        Write { disk: 0, offset, contents }.append_to(&mut batch).unwrap();
         self.tails.append(&batch).unwrap();
     }
 
