@@ -10,6 +10,8 @@ use super::{GUEST, MEMORY_MEBIBYTES, QEMU, root_disk};
 /// The files of a plain guest, which all hosts can use.
 pub(super) struct Plain {
     folder: PathBuf,
+    /// The argument of `-m`.
+    memory: String,
 }
 
 impl Plain {
@@ -26,7 +28,15 @@ impl Plain {
                 "ip tuntap add plain mode tap && ip link set plain master {BRIDGE} up"
             ))?;
         }
-        Ok(Self { folder })
+        Ok(Self { folder, memory: MEMORY_MEBIBYTES.to_string() })
+    }
+
+    /// Takes the exact size of the memory from our running machine. It avoids a fault with which the emulator of QEMU 7.2
+    /// loses writes in a migration.
+    pub(super) fn with_memory_of_guest(self, owner: &Host) -> Result<Self> {
+        let arguments = owner.sh("pgrep --list-full '^qemu-system'")?;
+        let memory = arguments.split(' ').skip_while(|word| *word != "-m").nth(1);
+        Ok(Self { memory: memory.context("find the size of the memory")?.to_owned(), ..self })
     }
 
     /// Replaces the disk by a copy of our machine's, and empties the console.
@@ -45,9 +55,10 @@ impl Plain {
     /// Returns the command that runs the guest on a host. The node of its disk is `root`.
     pub(super) fn command(&self, host: &Host) -> Result<Command> {
         let folder = self.folder.display();
+        let memory = &self.memory;
         let arguments = format!(
             "-nodefaults -no-user-config -display none -serial file:{folder}/console
-            -machine q35,sata=off -accel tcg -cpu Nehalem -smp 1 -m {MEMORY_MEBIBYTES}
+            -machine q35,sata=off -accel tcg -cpu Nehalem -smp 1 -m {memory}
             -blockdev driver=file,node-name=root,filename={folder}/root.img,drop-cache=off
             -device virtio-scsi-pci -device scsi-hd,drive=root,bootindex=0
             -netdev tap,id=eth0,ifname=plain,script=no,downscript=no -device virtio-net-pci,netdev=eth0,romfile=

@@ -11,15 +11,16 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::json;
 use tests::{
     cluster::{BRIDGE, Cluster},
-    failover::protection::{self, LIMIT},
+    failover::protection::{self, LIMIT, Protection},
     flavour::Flavour,
+    host::Host,
     image,
     rack::Rack,
     wait::{wait_until, wait_until_with_interval},
 };
 
 use super::{
-    GUEST, TIMES, create_guest,
+    GUEST, create_guest,
     dialogue::{Dialogue, Monitor, OFFER_SHELL, PEER, Shell},
     on_hosts,
     plain::Plain,
@@ -30,18 +31,45 @@ use crate::{meter, report::Report, round::milliseconds, rows::Row};
 const ALONE: [Row; 2] = [Row::MachineFlushedAlone, Row::MachineSequentialAlone];
 const MIRRORED: [Row; 2] = [Row::MachineFlushedMirrored, Row::MachineSequentialMirrored];
 
-/// The writes of these rows, behind the partitions. Without its write cache, the disk flushes each write.
-const WRITES: [&str; 2] = [
-    "cache=$(echo /sys/block/sda/device/scsi_disk/*/cache_type); echo 'write through' >$cache
-    dd if=/tmp/data of=/dev/sda bs=4k count=2000 seek=65536 oflag=direct; echo 'write back' >$cache",
-    "for seek in 256 288 320 352; do dd if=/tmp/data of=/dev/sda bs=1M seek=$seek oflag=direct conv=fsync; done",
+/// The writes of these rows, behind the partitions.
+const WRITES: [Writes; 2] = [
+    // Without its write cache, the disk flushes each write.
+    Writes {
+        commands: "cache=$(echo /sys/block/sda/device/scsi_disk/*/cache_type); echo 'write through' >$cache
+        dd if=/tmp/data of=/dev/sda bs=4k count=2000 seek=65536 oflag=direct; echo 'write back' >$cache",
+        turn: 1,
+    },
+    // These writes cause rounds, which would delay later samples of plain QEMU.
+    Writes {
+        commands: "for seek in 256 288 320 352; do dd if=/tmp/data of=/dev/sda bs=1M seek=$seek oflag=direct conv=fsync; done",
+        turn: TIMES as usize,
+    },
 ];
 const DISK: &str = "512M";
 
 /// The time between two polls of a migration.
 const POLL: Duration = Duration::from_millis(100);
 
-/// Measures plain QEMU, and then our machine on the same hosts.
+/// The number of samples of each row. Other load on the machine can double the time of single ones.
+const TIMES: u32 = 7;
+
+/// A script for a guest.
+struct Writes {
+    commands: &'static str,
+    /// The number of samples after which the other guest follows.
+    turn: usize,
+}
+
+/// Our machine and plain QEMU. Their samples alternate, so that changes in the speed of the hosts affect both.
+struct Guests<'a> {
+    rack: &'a Rack,
+    our_shell: Shell,
+    plain: Plain,
+    plain_shell: Shell,
+    qemu: Monitor,
+}
+
+/// Measures both guests on the same two hosts.
 pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
     if !report.includes(&[&ALONE[..], &MIRRORED, &[Row::MachineMovePause]].concat()) {
         return Ok(());
@@ -65,75 +93,94 @@ pub(crate) fn run(flavour: Flavour, report: &mut Report) -> Result<()> {
             ip address add {subnet}.12/24 dev eth0; echo {subnet}.10 {PEER} >>/etc/hosts
             {OFFER_SHELL}"
         );
-        measure_plain(rack, &Plain::prepare(rack, &script)?, report).context("plain QEMU")?;
-        measure_ours(rack, report)
+        let mut guests = Guests::start(rack, Plain::prepare(rack, &script)?)?;
+
+        let moves = count(report, Row::MachineMovePause);
+        for target in rack.hosts.iter().cycle().skip(1).take(moves) {
+            guests.relocate(target, report)?;
+        }
+        guests.write(ALONE, report)?;
+        guests.write_mirrored(&rack.hosts[(moves + 1) % 2], report)
     })
 }
 
-fn measure_plain(rack: &Rack, plain: &Plain, report: &mut Report) -> Result<()> {
-    let first = &rack.hosts[0];
-    plain.copy_disk(first)?;
-    let (mut shell, mut qemu) =
-        Shell::accept(first, || Monitor::start(first, plain.command(first)?))?;
+impl<'a> Guests<'a> {
+    fn start(rack: &'a Rack, plain: Plain) -> Result<Self> {
+        let first = &rack.hosts[0];
+        let exec = |line: &str| first.lxc(&["exec", GUEST, "--", "sh", "-c", line]);
+        plain.copy_disk(first)?;
+        first.lxc(&["start", GUEST])?;
+        wait_until_with_interval("the agent answers", LIMIT, 10 * POLL, || exec("true").ok())?;
 
-    let moves = count(report, &[Row::MachineMovePause]);
-    for target in rack.hosts.iter().cycle().skip(1).take(moves) {
+        let offer = format!("setsid sh -c '{OFFER_SHELL}' </dev/null >/dev/null 2>&1 &");
+        let (our_shell, _) = Shell::accept(first, || exec(&offer))?;
+
+        let plain = plain.with_memory_of_guest(first)?;
+        let (plain_shell, qemu) =
+            Shell::accept(first, || Monitor::start(first, plain.command(first)?))?;
+        Ok(Self { rack, our_shell, plain, plain_shell, qemu })
+    }
+
+    /// Measures a live move of each guest.
+    fn relocate(&mut self, target: &Host, report: &mut Report) -> Result<()> {
+        let first = &self.rack.hosts[0];
         let address = format!("tcp:{}:4444", target.address);
-        let mut command = plain.command(target)?;
+        let mut command = self.plain.command(target)?;
         command.args(["-incoming", &address]);
         let receiver = Monitor::start(target, command)?;
 
-        let pause = longest_pause(rack, &mut shell, || migrate(&mut qemu, &address))?;
+        let migrated = || migrate(&mut self.qemu, &address).context("plain QEMU");
+        let pause = longest_pause(first, &mut self.plain_shell, migrated)?;
         report.add_plain(Row::MachineMovePause, 0, pause);
-        qemu = receiver;
+        self.qemu = receiver;
+
+        let moved = || first.lxc(&["move", GUEST, "--target", &target.name]).map(drop);
+        let pause = longest_pause(first, &mut self.our_shell, moved)?;
+        report.add(first.flavour, Row::MachineMovePause, pause);
+        Ok(())
     }
 
-    for (row, seconds) in write(&mut shell, ALONE, report)? {
-        report.add_plain(row, 0, seconds);
+    /// Measures the selected kinds of [`WRITES`].
+    fn write(&mut self, rows: [Row; 2], report: &mut Report) -> Result<()> {
+        let first = &self.rack.hosts[0];
+        let seconds = |shell: &mut Shell, commands: &str| -> Result<f64> {
+            shell.run("[ -e /tmp/data ] || head -c 33554432 /dev/urandom >/tmp/data")?;
+            first.sh("sync")?;
+
+            let begin = Instant::now();
+            shell.run(commands)?;
+            Ok(begin.elapsed().as_secs_f64())
+        };
+
+        for (row, Writes { commands, turn }) in rows.into_iter().zip(WRITES) {
+            for samples in Vec::from_iter(0..count(report, row)).chunks(turn) {
+                for _ in samples {
+                    report.add_plain(row, 0, seconds(&mut self.plain_shell, commands)?);
+                }
+                for _ in samples {
+                    report.add(first.flavour, row, seconds(&mut self.our_shell, commands)?);
+                }
+            }
+        }
+        Ok(())
     }
 
-    let _target = mirror(rack, (moves + 1) % 2, &mut qemu)?;
-    for (row, seconds) in write(&mut shell, MIRRORED, report)? {
-        report.add_plain(row, 0, seconds);
+    /// Measures the writes with a copy on the host that does not run the guests.
+    fn write_mirrored(&mut self, holder: &Host, report: &mut Report) -> Result<()> {
+        let first = &self.rack.hosts[0];
+        let is_current = |found: &Protection| found.replicas.iter().any(|one| one.current);
+        let _server = mirror(self.rack, holder, &mut self.qemu).context("plain QEMU")?;
+        first.lxc(&["config", "set", GUEST, "replicas.count=1", "replicas.mode=synchronous"])?;
+        protection::wait(first, GUEST, "a current replica", is_current)?;
+
+        self.write(MIRRORED, report)?;
+
+        // A stale replica would not have delayed the writes.
+        let logs = Vec::from_iter(self.rack.hosts.iter().map(tests::daemon::log));
+        ensure!(!logs.concat().contains("A replica is stale: The holder"), "the replica was stale");
+        ensure!(is_current(&Protection::of(first, GUEST)?), "the replica is stale");
+        Ok(())
     }
-    Ok(())
-}
-
-fn measure_ours(rack: &Rack, report: &mut Report) -> Result<()> {
-    let first = &rack.hosts[0];
-    let exec = |line: &str| first.lxc(&["exec", GUEST, "--", "sh", "-c", line]);
-    first.lxc(&["start", GUEST])?;
-    wait_until_with_interval("the agent answers", LIMIT, 10 * POLL, || exec("true").ok())?;
-
-    let offer = format!("setsid sh -c '{OFFER_SHELL}' </dev/null >/dev/null 2>&1 &");
-    let (mut shell, _) = Shell::accept(first, || exec(&offer))?;
-
-    let moves = count(report, &[Row::MachineMovePause]);
-    for target in rack.hosts.iter().cycle().skip(1).take(moves) {
-        let relocate = || first.lxc(&["move", GUEST, "--target", &target.name]).map(drop);
-        report.add(
-            first.flavour,
-            Row::MachineMovePause,
-            longest_pause(rack, &mut shell, relocate)?,
-        );
-    }
-
-    for (row, seconds) in write(&mut shell, ALONE, report)? {
-        report.add(first.flavour, row, seconds);
-    }
-
-    let is_current = |found: &protection::Protection| found.replicas.iter().any(|one| one.current);
-    first.lxc(&["config", "set", GUEST, "replicas.count=1", "replicas.mode=synchronous"])?;
-    protection::wait(first, GUEST, "a current replica", is_current)?;
-    for (row, seconds) in write(&mut shell, MIRRORED, report)? {
-        report.add(first.flavour, row, seconds);
-    }
-
-    // A stale replica would not have delayed the writes.
-    let logs = Vec::from_iter(rack.hosts.iter().map(tests::daemon::log));
-    ensure!(!logs.concat().contains("A replica is stale: The holder"), "the replica was stale");
-    ensure!(is_current(&protection::Protection::of(first, GUEST)?), "the replica is stale");
-    Ok(())
 }
 
 /// Migrates a guest whose disk both hosts share, with the parameters of our supervisor.
@@ -151,8 +198,7 @@ fn migrate(qemu: &mut Monitor, address: &str) -> Result<()> {
 }
 
 /// Makes each write wait for a server of NBD on a host that syncs it. Returns that server.
-fn mirror(rack: &Rack, host: usize, qemu: &mut Monitor) -> Result<Dialogue> {
-    let host = &rack.hosts[host];
+fn mirror(rack: &Rack, host: &Host, qemu: &mut Monitor) -> Result<Dialogue> {
     let file = rack.folder.join("mirror.img");
     host.sh(&format!("truncate --size {DISK} {}", file.display()))?;
 
@@ -174,12 +220,12 @@ fn mirror(rack: &Rack, host: usize, qemu: &mut Monitor) -> Result<Dialogue> {
 
 /// Returns the longest time in ms in which the guest answers no ping during a move. Fails if its shell loses the connection.
 fn longest_pause(
-    rack: &Rack,
+    first: &Host,
     shell: &mut Shell,
     relocate: impl FnOnce() -> Result<()>,
 ) -> Result<f64> {
     let address = shell.run(r"ip -4 address show eth0 | sed -n 's|.*inet \(.*\)/.*|\1|p'")?;
-    let mut pings = Dialogue::in_peer(&rack.hosts[0], &format!("ping -i 0.01 {}", address.trim()))?;
+    let mut pings = Dialogue::in_peer(first, &format!("ping -i 0.01 {}", address.trim()))?;
     while !pings.read()?.contains("seq=") {}
 
     let has_ended = AtomicBool::new(false);
@@ -200,21 +246,6 @@ fn longest_pause(
     })
 }
 
-/// Returns the seconds of the selected kinds of [`WRITES`].
-fn write(shell: &mut Shell, rows: [Row; 2], report: &Report) -> Result<Vec<(Row, f64)>> {
-    shell.run("[ -e /tmp/data ] || head -c 33554432 /dev/urandom >/tmp/data")?;
-
-    let mut samples = Vec::new();
-    for (row, commands) in rows.into_iter().zip(WRITES) {
-        for _ in 0..count(report, &[row]) {
-            let begin = Instant::now();
-            shell.run(commands)?;
-            samples.push((row, begin.elapsed().as_secs_f64()));
-        }
-    }
-    Ok(samples)
-}
-
-fn count(report: &Report, rows: &[Row]) -> usize {
-    if report.includes(rows) { report.scaled(TIMES) as usize } else { 0 }
+fn count(report: &Report, row: Row) -> usize {
+    if report.includes(&[row]) { report.scaled(TIMES) as usize } else { 0 }
 }
