@@ -5,7 +5,6 @@ PS4='+ $SECONDS '
 dpkg --install /srv/lxd.deb
 lxd init --auto
 lxc --quiet image import /srv/{lxd.tar.xz,disk.qcow2} --alias vm
-# UEFI in the guest makes the QEMU 7.2 that emulates this host fail an assertion in tcg_handle_interrupt.
 lxc profile set default limits.memory=256MiB boot.mode=bios
 
 guest() { lxc exec v -- sh -ec "$1" </dev/null; }
