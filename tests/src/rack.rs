@@ -197,10 +197,13 @@ pub fn plug(switch: &Namespace, number: u8, host: &Host) -> Result<()> {
     let port = format!("p{number}");
     let init = host.namespace().init();
     let address = host.address;
+    // With a new MAC address after a reboot, the other hosts could send to the former one for eight seconds.
+    let hwaddr = format!("02:00:00:00:04:{number:02x}");
+
     // The port of a host that has just ended may still exist.
     let line = format!(
         "ip link delete {port} 2>/dev/null; \
-         ip link add {port} type veth peer name eth0 netns {init} && ip link set {port} master switch up"
+         ip link add {port} type veth peer name eth0 address {hwaddr} netns {init} && ip link set {port} master switch up"
     );
     // The host's process id is valid outside its process namespace only, so only the network is entered.
     switch

@@ -35,6 +35,18 @@ fn links_can_be_cut_in_one_direction_and_restored() -> Result<()> {
 }
 
 #[test]
+fn a_host_keeps_its_mac_address_in_a_reboot() -> Result<()> {
+    let mut rack = Rack::new("harness-reboot", Flavour::Ours, 2)?;
+    let hwaddr = |host: &Host| host.sh("cat /sys/class/net/eth0/address");
+    let before = hwaddr(&rack.hosts[0])?;
+
+    rack.reboot(0)?;
+    ensure!(hwaddr(&rack.hosts[0])? == before);
+    ensure!(hwaddr(&rack.hosts[1])? != before);
+    rack.finish()
+}
+
+#[test]
 fn hosts_are_isolated_from_each_other() -> Result<()> {
     let rack = Rack::new("harness-hosts", Flavour::Ours, 2)?;
     let seen =
