@@ -7,13 +7,14 @@ pub mod sockets;
 mod work;
 
 use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use serde_json::{Map, Value};
 use shared_api::operations::{Class, Operation, StatusCode};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -71,11 +72,23 @@ type Work<'a> = Box<dyn FnOnce(Progress) -> BoxFuture<'static, Result<()>> + 'a>
 tokio::task_local! {
     /// The decision for the request that the task serves.
     static PERMIT: Permit;
+    /// The sender of which each operation of the request keeps a clone until its work has begun.
+    static STARTING: mpsc::Sender<Infallible>;
 }
 
 /// Runs the handler of a request. The operations that it starts belong to the holder of the permit.
 pub async fn under<T>(permit: Permit, handler: impl Future<Output = T>) -> T {
-    PERMIT.scope(permit, handler).await
+    PERMIT.scope(permit, begin_operations(handler)).await
+}
+
+/// Runs a handler, and waits until the work of each of its operations has reached its first wait. Work that begins with
+/// a lock is then ahead of the client's next request.
+async fn begin_operations<T>(handler: impl Future<Output = T>) -> T {
+    let (starting, mut begun) = mpsc::channel(1);
+    let response = STARTING.scope(starting, handler).await;
+
+    begun.recv().await;
+    response
 }
 
 impl Operations {
@@ -124,8 +137,10 @@ impl Operations {
         let work = cancellable(entry.cancel.clone(), work(progress.clone()));
         let registry = self.clone();
         let id = running.id;
+        let starting = STARTING.try_with(mpsc::Sender::clone).ok();
         tokio::spawn(async move {
-            work::run(work, &progress).await;
+            // `join` polls the work first.
+            join(work::run(work, &progress), async { drop(starting) }).await;
             registry.0.running.send_modify(|running| *running -= 1);
             tokio::time::sleep(limits::OPERATION_LINGER).await;
             if let Some(entry) = registry.entries().get_mut(&id) {

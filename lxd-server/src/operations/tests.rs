@@ -46,6 +46,23 @@ async fn states_and_progress_are_published() {
 }
 
 #[tokio::test]
+async fn an_operation_waits_for_its_lock_before_the_request_is_answered() {
+    let operations = registry();
+    let order = Arc::new(tokio::sync::Mutex::new(Vec::new()));
+    let held = order.lock().await;
+
+    let shared = Arc::clone(&order);
+    let work = |_| async move {
+        shared.lock().await.push("operation");
+        Ok(())
+    };
+    begin_operations(async { operations.spawn(task("a"), work) }).await.unwrap();
+
+    drop(held);
+    assert_eq!(*order.lock().await, ["operation"]);
+}
+
+#[tokio::test]
 async fn errors_and_panics_fail_the_operation() {
     let operations = registry();
     let rejected = operations.spawn(task("a"), |_| async { Err(Error::conflict("taken")) });

@@ -4,8 +4,8 @@ mod model;
 mod protected;
 mod random_steps;
 
-use anyhow::{Result, bail, ensure};
-use serde_json::{Value, json};
+use anyhow::{Result, ensure};
+use serde_json::json;
 use tests::{
     api::Api,
     cluster::Cluster,
@@ -91,10 +91,6 @@ fn waiting_and_failing_requests_keep_the_snapshots() -> Result<()> {
             .map(|url| api.get(&format!("/1.0/{url}/snapshots")).map(|all| all.to_string()));
         anyhow::Ok(stored + &listed.into_iter().collect::<Result<String>>()?)
     };
-    let succeeds = |operation: &Value| {
-        let id = operation["id"].as_str().unwrap_or_default();
-        anyhow::Ok(api.get(&format!("/1.0/operations/{id}/wait"))?["status"] == "Success")
-    };
     let before = state()?;
 
     // The refresh holds the lock of the copy while the owner of the original does not answer.
@@ -102,27 +98,16 @@ fn waiting_and_failing_requests_keep_the_snapshots() -> Result<()> {
     let source = json!({"type": "copy", "source": "web", "refresh": true, "instance_only": true});
     api.post("/1.0/instances", &json!({"name": "copy", "source": source}))?;
     let snapshots = "/1.0/instances/copy/snapshots";
-    let renaming = api.post(&format!("{snapshots}/a"), &json!({"name": "keep"}))?;
-    let creation = api.post(snapshots, &json!({"name": "a"}))?;
-    let deletion = api.delete(&format!("{snapshots}/a"))?;
+    api.post(&format!("{snapshots}/a"), &json!({"name": "keep"}))?;
+    api.post(snapshots, &json!({"name": "a"}))?;
+    api.delete(&format!("{snapshots}/a"))?;
     cluster.daemons[2].resume()?;
-
-    // On a busy machine, an operation can overtake an earlier one. The results must be those of one order.
-    let names: &[&str] = match [succeeds(&renaming)?, succeeds(&creation)?, succeeds(&deletion)?] {
-        [true, true, true] | [true, false, false] => &["keep"],
-        [true, true, false] => &["keep", "a"],
-        [false, true, true] => &["a"],
-        [false, false, true] => &[],
-        results => bail!("no order of the operations has the results {results:?}"),
-    };
-    let folders = names.iter().rev().map(|name| format!("containers-snapshots/copy/{name} "));
-    let urls = Vec::from_iter(names.iter().map(|name| format!("{snapshots}/{name}")));
-    let expected = before
-        .replace("containers-snapshots/copy/a ", &String::from_iter(folders))
-        .replace(&json!([format!("{snapshots}/a")]).to_string(), &json!(urls).to_string());
-    wait_until("the snapshots follow the results", LIMIT, || {
+    let renamed = before
+        .replace("/copy/a ", "/copy/keep ")
+        .replace("copy/snapshots/a\"][", "copy/snapshots/keep\"][");
+    wait_until("only the renamed snapshot remains", LIMIT, || {
         let is_idle = api.get("/1.0/operations").ok()?["running"].is_null();
-        (is_idle && state().ok()? == expected).then_some(())
+        (is_idle && state().ok()? == renamed).then_some(())
     })?;
 
     cluster.daemons.remove(2).kill()?;
@@ -143,7 +128,7 @@ fn waiting_and_failing_requests_keep_the_snapshots() -> Result<()> {
         let ended = api.get(&format!("/1.0/operations/{id}/wait"))?;
         ensure!(ended["status"] == "Failure", "{ended}");
     }
-    ensure!(state()? == expected, "{}", state()?);
+    ensure!(state()? == renamed, "{}", state()?);
     rack.finish()
 }
 
