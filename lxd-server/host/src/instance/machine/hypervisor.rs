@@ -15,7 +15,7 @@ pub(super) const KVM: &str = "/dev/kvm";
 const MODULES: [&str; 3] = ["/usr/lib/x86_64-linux-gnu/qemu", "/usr/lib64/qemu", "/usr/lib/qemu"];
 
 /// The bytes that keep the memory of a guest from filling whole words of the dirty bitmap. With whole words, the emulator
-/// of QEMU before 9.0 misses writes during a migration. Without them, each migration begins with a pause.
+/// of QEMU before 9.0 misses writes during a migration. The price is a pause at the beginning of each migration.
 const EMULATOR_PADDING: u64 = 8 << 10;
 
 /// The way in which QEMU runs guests.
@@ -57,10 +57,9 @@ impl Hypervisor {
         Ok(words.find(|word| word.starts_with(char::is_numeric)).unwrap_or_default().to_owned())
     }
 
-    /// Returns the bytes of memory that a guest gets beyond its limit.
-    pub(super) async fn padding(self) -> Result<u64, String> {
-        let is_needed = self == Self::Emulator && is_older(&self.version().await?, "9.0");
-        Ok(if is_needed { EMULATOR_PADDING } else { 0 })
+    /// Returns the bytes of memory that a guest gets beyond its limit with this version of QEMU.
+    pub(super) fn padding(self, version: &str) -> u64 {
+        if self == Self::Emulator && is_older(version, "9.0") { EMULATOR_PADDING } else { 0 }
     }
 }
 
@@ -84,5 +83,19 @@ pub(super) fn require_program(path: &str, package: &str) -> Result<(), String> {
     match Path::new(path).exists() {
         true => Ok(()),
         false => Err(format!("The program {path} is missing; install the package {package}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_emulators_before_9_0_pad_the_memory() {
+        assert_eq!(Hypervisor::Emulator.padding("7.2.19"), 8192);
+        assert_eq!(Hypervisor::Emulator.padding("8.2.2"), 8192);
+        assert_eq!(Hypervisor::Emulator.padding("9.0.0"), 0);
+        assert_eq!(Hypervisor::Emulator.padding("10.0.2"), 0);
+        assert_eq!(Hypervisor::Kvm.padding("7.2.19"), 0);
     }
 }

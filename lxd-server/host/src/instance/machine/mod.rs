@@ -40,7 +40,8 @@ pub(super) async fn start(
     guest_api: Option<PathBuf>,
 ) -> Result<(), Error> {
     let mut hardware = hardware(instance, hypervisor)?;
-    hardware.memory += hypervisor.padding().await.map_err(Error::Machine)?;
+    let version = hypervisor.version().await.map_err(Error::Machine)?;
+    hardware.memory += hypervisor.padding(&version);
 
     if let Err(error) = repeat_templates(container, instance).await {
         tracing::warn!(instance = instance.name, %error, "Undelivered templates could not be recorded");
