@@ -3,6 +3,7 @@
 //! QEMU acknowledges writes when the target of a mirror fails. The target is therefore the supervisor, which never fails
 //! a write. Without a daemon, it holds them until a request releases them.
 
+use std::fs::File;
 use std::io::{Error, Result};
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,6 +14,7 @@ use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::devices::DiskFile;
 use super::nbd::target::{self, Request};
 use super::qmp::Qmp;
 use crate::writes::{FULL_BATCH_BYTES, HEADER_BYTES};
@@ -21,6 +23,9 @@ use crate::writes::{FULL_BATCH_BYTES, HEADER_BYTES};
 const IN_FLIGHT: usize = 16;
 /// The confirmations that can wait for QEMU, which is far more than it ever expects.
 const CONFIRMATIONS_MAX: usize = 1024;
+/// The size of the largest batch that the local disk begins to write during the wait for the holders. Guests often flush
+/// such writes at once, and larger ones would block the supervisor.
+const EARLY_BYTES_MAX: usize = 64 << 10;
 
 /// The mirrors of all writable disks.
 pub(super) struct Mirror {
@@ -38,6 +43,8 @@ pub(super) struct Release(Arc<Mutex<CancellationToken>>);
 /// A write that the guest waits for.
 struct Held {
     request: Request,
+    /// The file to which QEMU has already written the data.
+    file: Arc<File>,
     confirmations: mpsc::Sender<u64>,
 }
 
@@ -81,17 +88,18 @@ impl Mirror {
         self.established.cancel();
     }
 
-    /// Adds the node of a disk with this size and position. All later writes pass through the mirror.
+    /// Adds the node of a disk with this position. All later writes pass through the mirror.
     pub(super) async fn add(
         &mut self,
         qmp: &mut Qmp,
         node: &str,
-        bytes: u64,
+        file: &DiskFile,
         disk: u16,
     ) -> Result<()> {
         let name = format!("mirror-{node}");
         let (near, far) = std::os::unix::net::UnixStream::pair()?;
-        tokio::spawn(serve(open(near)?, bytes, disk, self.writes.clone()));
+        let shared = Arc::new(file.file.try_clone()?);
+        tokio::spawn(serve(open(near)?, shared, file.bytes, disk, self.writes.clone()));
 
         qmp.name_file(&name, far).await?;
         let server = json!({"type": "fd", "str": name});
@@ -134,6 +142,7 @@ fn open(socket: std::os::unix::net::UnixStream) -> Result<UnixStream> {
 /// Serves the target of one disk until QEMU removes it.
 async fn serve(
     mut qemu: UnixStream,
+    file: Arc<File>,
     bytes: u64,
     disk: u16,
     writes: mpsc::Sender<Held>,
@@ -145,7 +154,8 @@ async fn serve(
     let receive = async move {
         let mut from = BufReader::new(from);
         while let Some(request) = target::receive(&mut from, disk).await? {
-            let held = Held { request, confirmations: confirmations.clone() };
+            let held =
+                Held { request, file: Arc::clone(&file), confirmations: confirmations.clone() };
             writes.send(held).await.map_err(Error::other)?;
         }
         Ok(())
@@ -198,6 +208,10 @@ async fn store(daemon: &mut BufWriter<UnixStream>, batch: &[Held]) -> Result<()>
     }
 
     daemon.flush().await?;
+
+    if size(batch) <= EARLY_BYTES_MAX {
+        batch.iter().for_each(Held::start_writeback);
+    }
     daemon.read_u8().await.map(drop)
 }
 
@@ -206,6 +220,14 @@ fn size(batch: &[Held]) -> usize {
 }
 
 impl Held {
+    fn start_writeback(&self) {
+        let Request { offset, ref data, .. } = self.request;
+        if !data.is_empty() {
+            // An error of the disk remains for QEMU's flush.
+            let _ = containers::start_writeback_of(&*self.file, offset..offset + data.len() as u64);
+        }
+    }
+
     fn confirm(self) {
         // The channel has room for all writes in flight, and is only closed when QEMU has disconnected.
         let _ = self.confirmations.try_send(self.request.cookie);
@@ -224,8 +246,12 @@ mod tests {
         let released = CancellationToken::new();
         tokio::spawn(forward(held, near, released.clone()));
         let write = async |cookie| {
-            let request = Request { cookie, header: [0; HEADER_BYTES], data: vec![7] };
-            writes.send(Held { request, confirmations: confirmations.clone() }).await.unwrap();
+            let request = Request { cookie, offset: 0, header: [0; HEADER_BYTES], data: vec![7] };
+            let file = Arc::new(File::open("/dev/null").unwrap());
+            writes
+                .send(Held { request, file, confirmations: confirmations.clone() })
+                .await
+                .unwrap();
         };
 
         write(1).await;

@@ -27,6 +27,7 @@ const COMMAND_WRITE_ZEROES: u16 = 6;
 /// A write for whose confirmation QEMU waits.
 pub(in crate::supervisor) struct Request {
     pub cookie: u64,
+    pub offset: u64,
     /// The two parts of the write in a batch.
     pub header: [u8; HEADER_BYTES],
     pub data: Vec<u8>,
@@ -88,7 +89,7 @@ pub(in crate::supervisor) async fn receive(
     };
 
     let header = Write { disk, offset, contents }.header();
-    Ok(Some(Request { cookie, header, data }))
+    Ok(Some(Request { cookie, offset, header, data }))
 }
 
 /// Reports the success of a write. There is no reply for errors, because QEMU would ignore them.
