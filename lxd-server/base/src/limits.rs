@@ -258,7 +258,7 @@ pub const OVN_BACKENDS_MAX: usize = 500;
 pub const MIRROR_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The bytes that a machine with synchronous replicas writes before a round is due, whatever its interval.
-pub const TAIL_BYTES: u64 = 256 << 20;
+pub const TAIL_BYTES: u64 = 1 << 30;
 
 /// The bytes of writes that a holder keeps for one disk between rounds. Beyond that, the replica becomes stale.
 pub const TAIL_BYTES_MAX: u64 = 8 << 30;
