@@ -31,20 +31,13 @@ use crate::{meter, report::Report, round::milliseconds, rows::Row};
 const ALONE: [Row; 2] = [Row::MachineFlushedAlone, Row::MachineSequentialAlone];
 const MIRRORED: [Row; 2] = [Row::MachineFlushedMirrored, Row::MachineSequentialMirrored];
 
-/// The writes of these rows, behind the partitions.
-const WRITES: [Writes; 2] = [
-    // Without its write cache, the disk flushes each write.
-    Writes {
-        commands: "cache=$(echo /sys/block/sda/device/scsi_disk/*/cache_type); echo 'write through' >$cache
-        dd if=/tmp/data of=/dev/sda bs=4k count=2000 seek=65536 oflag=direct; echo 'write back' >$cache",
-        turn: 1,
-    },
-    // These writes cause rounds, which would delay later samples of plain QEMU.
-    Writes {
-        commands: "for seek in 256 288 320 352; do dd if=/tmp/data of=/dev/sda bs=1M seek=$seek oflag=direct conv=fsync; done",
-        turn: TIMES as usize,
-    },
-];
+/// Flushed writes behind the partitions. Without its write cache, the disk flushes each write.
+const FLUSHED: &str = "cache=$(echo /sys/block/sda/device/scsi_disk/*/cache_type); echo 'write through' >$cache
+    dd if=/tmp/data of=/dev/sda bs=4k count=2000 seek=65536 oflag=direct; echo 'write back' >$cache";
+/// One pass of sequential writes over 128 MiB.
+const SEQUENTIAL: &str = "for seek in 256 288 320 352; do dd if=/tmp/data of=/dev/sda bs=1M seek=$seek oflag=direct conv=fsync; done\n";
+/// The passes of one sample. Together they write enough to start a round, so that the samples include its cost.
+const PASSES: u32 = 8;
 const DISK: &str = "512M";
 
 /// The time between two polls of a migration.
@@ -52,13 +45,6 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// The number of samples of each row. Other load on the machine can double the time of single ones.
 const TIMES: u32 = 7;
-
-/// A script for a guest.
-struct Writes {
-    commands: &'static str,
-    /// The number of samples after which the other guest follows.
-    turn: usize,
-}
 
 /// Our machine and plain QEMU. Their samples alternate, so that changes in the speed of the hosts affect both.
 struct Guests<'a> {
@@ -140,8 +126,8 @@ impl<'a> Guests<'a> {
         Ok(())
     }
 
-    /// Measures the selected kinds of [`WRITES`].
-    fn write(&mut self, rows: [Row; 2], report: &mut Report) -> Result<()> {
+    /// Measures flushed and sequential writes, if their rows are selected.
+    fn write(&mut self, [flushed, sequential]: [Row; 2], report: &mut Report) -> Result<()> {
         let first = &self.rack.hosts[0];
         let seconds = |shell: &mut Shell, commands: &str| -> Result<f64> {
             shell.run("[ -e /tmp/data ] || head -c 33554432 /dev/urandom >/tmp/data")?;
@@ -152,15 +138,18 @@ impl<'a> Guests<'a> {
             Ok(begin.elapsed().as_secs_f64())
         };
 
-        for (row, Writes { commands, turn }) in rows.into_iter().zip(WRITES) {
-            for samples in Vec::from_iter(0..count(report, row)).chunks(turn) {
-                for _ in samples {
-                    report.add_plain(row, 0, seconds(&mut self.plain_shell, commands)?);
-                }
-                for _ in samples {
-                    report.add(first.flavour, row, seconds(&mut self.our_shell, commands)?);
-                }
-            }
+        for _ in 0..count(report, flushed) {
+            report.add_plain(flushed, 0, seconds(&mut self.plain_shell, FLUSHED)?);
+            report.add(first.flavour, flushed, seconds(&mut self.our_shell, FLUSHED)?);
+        }
+
+        // Plain QEMU takes all its samples first, because our rounds would delay them.
+        let passes = SEQUENTIAL.repeat(report.scaled(PASSES) as usize);
+        for _ in 0..count(report, sequential) {
+            report.add_plain(sequential, 0, seconds(&mut self.plain_shell, &passes)?);
+        }
+        for _ in 0..count(report, sequential) {
+            report.add(first.flavour, sequential, seconds(&mut self.our_shell, &passes)?);
         }
         Ok(())
     }

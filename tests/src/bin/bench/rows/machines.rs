@@ -26,8 +26,8 @@ pub(super) const LINES: &[Line] = &[
         .within_plus(1.5, 100.0),
     alone(Row::MachineFlushedAlone, "2,000 flushed writes of 4 kB, without a replica"),
     mirrored(Row::MachineFlushedMirrored, "2,000 flushed writes of 4 kB, synchronous replica"),
-    alone(Row::MachineSequentialAlone, "128 MiB of sequential writes, without a replica"),
-    mirrored(Row::MachineSequentialMirrored, "128 MiB of sequential writes, synchronous replica"),
+    alone(Row::MachineSequentialAlone, "1 GiB of sequential writes, without a replica"),
+    mirrored(Row::MachineSequentialMirrored, "1 GiB of sequential writes, synchronous replica"),
     line(
         Row::MachineRoundRead,
         Growth,
