@@ -98,6 +98,11 @@ impl Mirror {
     ) -> Result<()> {
         let name = format!("mirror-{node}");
         let (near, far) = std::os::unix::net::UnixStream::pair()?;
+
+        // A killed supervisor closes its sockets before QEMU is killed. QEMU would acknowledge the held writes meanwhile,
+        // unless it keeps this end open too. It makes the socket blocking, so this comes before `open`.
+        qmp.name_file(&keeper(&name), &near).await?;
+
         let shared = Arc::new(file.file.try_clone()?);
         tokio::spawn(serve(open(near)?, shared, file.bytes, disk, self.writes.clone()));
 
@@ -125,9 +130,15 @@ impl Mirror {
             let _ = qmp.call("block-job-cancel", json!({"device": name, "force": true})).await;
             qmp.poll_while("query-block-jobs", |jobs| find(jobs, name).is_some()).await?;
             qmp.call("blockdev-del", json!({"node-name": name})).await?;
+            qmp.call("closefd", json!({"fdname": keeper(name)})).await?;
         }
         Ok(())
     }
+}
+
+/// Returns the name under which QEMU keeps the supervisor's end of a target.
+fn keeper(target: &str) -> String {
+    format!("{target}-server")
 }
 
 fn find<'a>(jobs: &'a Value, name: &str) -> Option<&'a Value> {

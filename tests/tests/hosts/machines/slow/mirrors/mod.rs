@@ -115,6 +115,7 @@ fn a_synchronous_replica_in_a_directory_loses_no_write() -> Result<()> {
     scene.restart(0, None)?;
     scene.expect_uninterrupted().context("a killed owner")?;
     scene.wait_until_current()?;
+    scene.expect_kept_sockets()?;
 
     lose_both_hosts(&mut scene)?;
     scene.rack.finish()
@@ -133,6 +134,7 @@ fn a_synchronous_replica_in_btrfs_loses_no_write_after_a_move() -> Result<()> {
     move_live(&scene)?;
     scene.expect_uninterrupted()?;
     scene.wait_until_current()?;
+    scene.expect_kept_sockets()?;
 
     // The guest keeps its host, but no write of it may be acknowledged.
     scene.rack.isolate(1)?;

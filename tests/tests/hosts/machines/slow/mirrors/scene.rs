@@ -163,6 +163,18 @@ impl Scene {
         protection::wait(self.observer(), "v", "no replica is left", is_gone).map(drop)
     }
 
+    /// Checks that QEMU has the supervisor's socket for each disk open. Otherwise, it would acknowledge the held writes
+    /// in the moment between the kill of the supervisor and its own, which is too short for a test to hit reliably.
+    pub(super) fn expect_kept_sockets(&self) -> Result<()> {
+        let shared = self.rack.hosts[self.owner].sh(
+            "sockets() { readlink /proc/$1/fd/* | grep ^socket | sort --unique; }
+            qemu=$(pgrep '^qemu-system')
+            { sockets $qemu; sockets $(ps -o ppid= $qemu); } | sort | uniq --repeated",
+        )?;
+        ensure!(shared.lines().count() == 2, "QEMU and its supervisor share {shared:?}");
+        Ok(())
+    }
+
     /// Waits until the guest writes without its holder, which must be recorded as stale by then.
     pub(super) fn expect_stale(&self) -> Result<()> {
         self.wait_for_writes()?;
