@@ -30,11 +30,13 @@ const MARK_BYTES: usize = size_of::<i64>();
 /// The bytes before each batch in a segment: the mark of the segment, and the length and digest of the batch.
 const HEADER_BYTES: usize = MARK_BYTES + size_of::<u32>() + blake3::OUT_LEN;
 
-/// The zeros that are written ahead of small batches. Overwriting them does not extend the file, so a flush on ext4
-/// needs no commit of the journal. Only the last segment ends with such zeros.
+/// The zeros that are written ahead of a series of small batches. Overwriting them does not extend the file, so a flush
+/// on ext4 needs no commit of the journal. Only the last segment ends with such zeros.
 const PADDING_BYTES: usize = 256 << 10;
 /// The size from which a batch would use up the zeros too soon.
 const SMALL_BATCH_BYTES: usize = PADDING_BYTES / 8;
+/// The small batches that make a series. Guests split large writes, and the zeros would be wasted on the remainders.
+const SERIES: usize = 4;
 
 /// The open segments for all disks of a machine.
 pub struct Tails {
@@ -49,6 +51,8 @@ struct Appender {
     end: u64,
     /// The end of the last padding.
     padded: u64,
+    /// The number of batches since the last large one.
+    small_batches: usize,
     /// The size of all segments in the store, unless some were deleted since it was measured.
     bytes: u64,
 }
@@ -99,7 +103,7 @@ impl Appender {
         flush::entry(&store.folder)?;
 
         let bytes = store.tail_bytes();
-        Ok(Self { store, file: BufWriter::new(file), end: 0, padded: 0, bytes })
+        Ok(Self { store, file: BufWriter::new(file), end: 0, padded: 0, small_batches: 0, bytes })
     }
 
     /// Writes a batch to disk.
@@ -121,7 +125,10 @@ impl Appender {
         let bytes = HEADER_BYTES as u64 + digest.count();
         self.bytes += bytes;
         self.end += bytes;
-        if self.end > self.padded && bytes < SMALL_BATCH_BYTES as u64 {
+
+        let is_small = bytes < SMALL_BATCH_BYTES as u64;
+        self.small_batches = if is_small { self.small_batches + 1 } else { 0 };
+        if self.end > self.padded && self.small_batches >= SERIES {
             self.file.get_ref().write_all_at(&vec![0; PADDING_BYTES], self.end)?;
             self.padded = self.end + PADDING_BYTES as u64;
         }

@@ -32,6 +32,16 @@ impl Holder {
         self.tails.append(&batch).unwrap();
     }
 
+    /// Appends enough small batches to get a padding.
+    fn append_series(&mut self) {
+        (0..SERIES).for_each(|_| self.append(0, Contents::Data(b"1")));
+    }
+
+    /// Returns the size of the first segment.
+    fn length(&self) -> usize {
+        self.store.segment(FIRST).metadata().unwrap().len().try_into().unwrap()
+    }
+
     /// Returns the size of the batches in the last segment.
     fn end(&self) -> usize {
         self.tails.disks[0].end.try_into().unwrap()
@@ -51,6 +61,7 @@ impl Holder {
 #[test]
 fn segments_are_applied_in_order_from_the_first_kept_one() {
     let mut holder = Holder::new();
+    holder.append_series();
     holder.append(0, Contents::Data(b"111"));
     holder.tails.rotate().unwrap();
     holder.append(2, Contents::Data(b"222"));
@@ -118,24 +129,33 @@ fn damage_to_any_byte_before_the_last_batch_is_an_error() {
 #[test]
 fn small_batches_do_not_extend_the_segment() {
     let mut holder = Holder::new();
-    let path = holder.store.segment(FIRST);
-    let length = || usize::try_from(path.metadata().unwrap().len()).unwrap();
-    holder.append(0, Contents::Data(b"1"));
-    let padded = length();
+    holder.append_series();
+    let padded = holder.length();
 
     holder.append(1, Contents::Data(b"2"));
-    assert_eq!(length(), padded);
+    assert_eq!(holder.length(), padded);
     assert_eq!(holder.replayed(FIRST).unwrap(), "12cdef");
 
     holder.append(0, Contents::Data(&vec![3; PADDING_BYTES]));
-    assert_eq!(length(), holder.end());
+    assert_eq!(holder.length(), holder.end());
     assert!(!holder.store.is_tail_damaged(FIRST).unwrap());
+}
+
+#[test]
+fn the_remainders_of_large_writes_get_no_padding() {
+    let mut holder = Holder::new();
+    for _ in 0..SERIES {
+        for kib in [1016, 8] {
+            holder.append(0, Contents::Data(&vec![1; kib << 10]));
+            assert_eq!(holder.length(), holder.end());
+        }
+    }
 }
 
 #[test]
 fn a_tail_that_grows_while_it_is_read_is_not_damaged() {
     let mut holder = Holder::new();
-    holder.append(0, Contents::Data(b"1"));
+    holder.append_series();
     let mut cursor = Cursor::new(&holder.store, FIRST);
 
     // The reader has buffered the padding, which two batches then replace.
@@ -150,7 +170,7 @@ fn a_tail_that_grows_while_it_is_read_is_not_damaged() {
     });
 
     read.unwrap();
-    assert_eq!(batches, 3);
+    assert_eq!(batches, SERIES + 2);
 }
 
 #[test]
