@@ -257,7 +257,8 @@ pub const OVN_BACKENDS_MAX: usize = 500;
 /// The time for which a write of a machine waits for the holder of a synchronous replica.
 pub const MIRROR_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The bytes that a machine with synchronous replicas writes before a round is due, whatever its interval.
+/// The bytes that a machine with synchronous replicas writes before a round is due, whatever its interval. Each round
+/// sends the changed blocks again, and slows the guest's writes meanwhile.
 pub const TAIL_BYTES: u64 = 1 << 30;
 
 /// The bytes of writes that a holder keeps for one disk between rounds. Beyond that, the replica becomes stale.

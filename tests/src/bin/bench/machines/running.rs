@@ -46,7 +46,7 @@ const POLL: Duration = Duration::from_millis(100);
 /// The number of samples of each row. Other load on the machine can double the time of single ones.
 const TIMES: u32 = 7;
 
-/// Our machine and plain QEMU. Their samples alternate, so that changes in the speed of the hosts affect both.
+/// Our machine and plain QEMU. Where possible their samples alternate, so that a change in the hosts' speed affects both.
 struct Guests<'a> {
     rack: &'a Rack,
     our_shell: Shell,
