@@ -1,7 +1,8 @@
-//! The writes of a guest as its supervisor passes them on. Holders store this format, so it never changes.
+//! The writes of a guest. Holders store this format, so it never changes.
 //!
-//! A *batch* is a sequence of writes. On the socket of a mirror, its length in four bytes precedes it, and the daemon
-//! confirms it with one byte.
+//! A *batch* is a sequence of writes that are confirmed together. The socket of a mirror carries only their headers,
+//! because the daemon reads the data from the disks. The length of these headers in four bytes precedes them, and the
+//! daemon confirms them with one byte.
 
 use std::io::{self, ErrorKind, Result};
 
@@ -14,13 +15,24 @@ pub(crate) const FULL_BATCH_BYTES: usize = 8 << 20;
 /// The size of the largest batch.
 pub const BATCH_BYTES_MAX: usize = FULL_BATCH_BYTES + 2 * DATA_BYTES_MAX as usize;
 
-/// The size of a write without its data.
+/// The size of a [`Header`].
 pub const HEADER_BYTES: usize = 15;
+
+/// A write without its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Header {
+    /// The position of the disk in the request for the mirror.
+    pub disk: u16,
+    pub offset: u64,
+    /// The number of changed bytes.
+    pub length: u32,
+    /// Whether the new contents are data instead of zeros.
+    pub has_data: bool,
+}
 
 /// A change of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Write<'a> {
-    /// The position of the disk in the request for the mirror.
     pub disk: u16,
     pub offset: u64,
     pub contents: Contents<'a>,
@@ -34,45 +46,74 @@ pub enum Contents<'a> {
     Zeros(u32),
 }
 
+impl Header {
+    /// Returns the headers in a message of the supervisor.
+    pub fn parse_all(mut message: &[u8]) -> Result<Vec<Self>> {
+        let mut all = Vec::new();
+        while !message.is_empty() {
+            all.push(Self::take(&mut message)?);
+        }
+        Ok(all)
+    }
+
+    pub fn to_bytes(self) -> [u8; HEADER_BYTES] {
+        let mut header = [0; HEADER_BYTES];
+        let mut rest = &mut header[..];
+        rest.put_u16(self.disk);
+        rest.put_u64(self.offset);
+        rest.put_u32(self.length);
+        rest.put_u8(self.has_data.into());
+        header
+    }
+
+    /// Returns the size of the data that follows the header in a batch.
+    pub const fn data_bytes(self) -> usize {
+        if self.has_data { self.length as usize } else { 0 }
+    }
+
+    /// Returns the size of the write in a batch.
+    pub const fn batch_bytes(self) -> usize {
+        HEADER_BYTES + self.data_bytes()
+    }
+
+    fn take(from: &mut &[u8]) -> Result<Self> {
+        let mut header = from.split_off(..HEADER_BYTES).ok_or(ErrorKind::InvalidData)?;
+        Ok(Self {
+            disk: header.get_u16(),
+            offset: header.get_u64(),
+            length: header.get_u32(),
+            has_data: header.get_u8() != 0,
+        })
+    }
+}
+
 impl<'a> Write<'a> {
     /// Returns the writes of a batch.
     pub fn parse_all(mut batch: &'a [u8]) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         while !batch.is_empty() {
-            let mut header = batch.split_off(..HEADER_BYTES).ok_or(ErrorKind::InvalidData)?;
-            let disk = header.get_u16();
-            let offset = header.get_u64();
-            let length = header.get_u32();
+            let header = Header::take(&mut batch)?;
+            let data = batch.split_off(..header.data_bytes()).ok_or(ErrorKind::InvalidData)?;
 
-            let contents = match header.get_u8() {
-                0 => Contents::Zeros(length),
-                _ => Contents::Data(
-                    batch.split_off(..length as usize).ok_or(ErrorKind::InvalidData)?,
-                ),
-            };
-            all.push(Self { disk, offset, contents });
+            let contents =
+                if header.has_data { Contents::Data(data) } else { Contents::Zeros(header.length) };
+            all.push(Self { disk: header.disk, offset: header.offset, contents });
         }
         Ok(all)
     }
 
     /// Adds the write to a batch.
     pub fn append_to(&self, batch: &mut impl io::Write) -> Result<()> {
-        batch.write_all(&self.header())?;
+        batch.write_all(&self.header().to_bytes())?;
         match self.contents {
             Contents::Zeros(_) => Ok(()),
             Contents::Data(data) => batch.write_all(data),
         }
     }
 
-    /// Returns the bytes that precede the data in a batch.
-    pub(crate) fn header(&self) -> [u8; HEADER_BYTES] {
-        let mut header = [0; HEADER_BYTES];
-        let mut rest = &mut header[..];
-        rest.put_u16(self.disk);
-        rest.put_u64(self.offset);
-        rest.put_u32(self.length());
-        rest.put_u8(matches!(self.contents, Contents::Data(_)).into());
-        header
+    pub fn header(&self) -> Header {
+        let has_data = matches!(self.contents, Contents::Data(_));
+        Header { disk: self.disk, offset: self.offset, length: self.length(), has_data }
     }
 
     /// Returns the number of changed bytes.

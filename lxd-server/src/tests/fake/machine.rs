@@ -150,8 +150,7 @@ impl Guest {
 impl Mirror {
     fn send(&self, disk: &Path, offset: u64, data: &[u8]) {
         let disk = self.disks.iter().position(|file| file == disk).unwrap().try_into().unwrap();
-        let mut batch = Vec::new();
-        Write { disk, offset, contents: Contents::Data(data) }.append_to(&mut batch).unwrap();
+        let batch = Write { disk, offset, contents: Contents::Data(data) }.header().to_bytes();
 
         // Without a daemon, the write waits until it is released.
         let length = u32::try_from(batch.len()).unwrap().to_be_bytes();

@@ -1,13 +1,13 @@
-//! The server to which QEMU mirrors a disk. It has no contents, and only receives writes.
+//! The server to which QEMU mirrors a disk. It has no contents, and only learns of writes.
 
-use std::io::Result;
+use std::io::{ErrorKind, Result};
 
 use bytes::BufMut;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy_buf, sink};
 
 use super::{GREETING, HANDSHAKE_FLAGS, OPTION_BYTES_MAX, OPTION_GO, OPTION_REPLY_MAGIC};
 use super::{REPLY_ACK, REPLY_ERROR_BIT, REQUEST_MAGIC, invalid, put_field, read_field};
-use crate::writes::{Contents, DATA_BYTES_MAX, HEADER_BYTES, Write};
+use crate::writes::{DATA_BYTES_MAX, Header};
 
 const SIMPLE_REPLY_MAGIC: u32 = 0x6744_6698;
 
@@ -25,12 +25,10 @@ const COMMAND_TRIM: u16 = 4;
 const COMMAND_WRITE_ZEROES: u16 = 6;
 
 /// A write for whose confirmation QEMU waits.
+#[derive(Clone, Copy)]
 pub(in crate::supervisor) struct Request {
     pub cookie: u64,
-    pub offset: u64,
-    /// The two parts of the write in a batch.
-    pub header: [u8; HEADER_BYTES],
-    pub data: Vec<u8>,
+    pub header: Header,
 }
 
 /// Offers a disk of this size.
@@ -64,7 +62,7 @@ pub(in crate::supervisor) async fn negotiate(
     qemu.write_all(&reply(OPTION_GO, REPLY_ACK, &[])).await
 }
 
-/// Returns the next write to the disk with this position, or `None` when QEMU disconnects.
+/// Returns the next write to the disk with this position, or `None` when QEMU disconnects. Its data follows.
 pub(in crate::supervisor) async fn receive(
     qemu: &mut (impl AsyncRead + Unpin),
     disk: u16,
@@ -76,20 +74,25 @@ pub(in crate::supervisor) async fn receive(
     let command = qemu.read_u16().await?;
     let cookie = qemu.read_u64().await?;
     let offset = qemu.read_u64().await?;
+    let length = qemu.read_u32().await?;
 
-    let mut data = Vec::new();
-    let contents = match command {
-        COMMAND_WRITE => {
-            data = read_field(qemu, DATA_BYTES_MAX).await?;
-            Contents::Data(&data)
-        }
-        COMMAND_TRIM | COMMAND_WRITE_ZEROES => Contents::Zeros(qemu.read_u32().await?),
+    let has_data = match command {
+        COMMAND_WRITE if length <= DATA_BYTES_MAX => true,
+        COMMAND_TRIM | COMMAND_WRITE_ZEROES => false,
         COMMAND_DISCONNECT => return Ok(None),
         _ => return Err(invalid()),
     };
+    Ok(Some(Request { cookie, header: Header { disk, offset, length, has_data } }))
+}
 
-    let header = Write { disk, offset, contents }.header();
-    Ok(Some(Request { cookie, offset, header, data }))
+/// Discards the data of a write.
+pub(in crate::supervisor) async fn skip_data(
+    qemu: &mut (impl AsyncBufRead + Unpin),
+    header: Header,
+) -> Result<()> {
+    let bytes = header.data_bytes() as u64;
+    let skipped = copy_buf(&mut qemu.take(bytes), &mut sink()).await?;
+    if skipped == bytes { Ok(()) } else { Err(ErrorKind::UnexpectedEof.into()) }
 }
 
 /// Reports the success of a write. There is no reply for errors, because QEMU would ignore them.

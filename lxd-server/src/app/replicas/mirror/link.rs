@@ -1,9 +1,11 @@
 //! The connection through which the owner of a machine sends its writes to one holder.
 //!
-//! The first frame is a [`Session`]. The holder answers each frame, with an empty one or with the text of its error.
+//! The first frame is a [`Session`], and each later one begins with its kind. The holder answers all frames except for
+//! [`PART`], with an empty one or with the text of its error.
 
 use super::super::holder::replaced;
 use super::super::scope::Scope;
+use super::parts::Parts;
 use crate::db::tables::replicas::Replicated;
 use crate::error::{Error, ErrorContext, Result};
 use crate::peers::Upgraded;
@@ -11,18 +13,24 @@ use crate::peers::lookup::OtherMember;
 use base::id::{InstanceId, MemberId, Segment, TemporaryId};
 use base::limits::{MIRROR_TIMEOUT, TAIL_BYTES};
 use futures::{SinkExt, StreamExt};
-use host::instance::writes::BATCH_BYTES_MAX;
+use host::instance::writes::{BATCH_BYTES_MAX, Header};
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
-use tokio_util::bytes::Bytes;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-/// The frame that begins the next segment. It is shorter than any write.
-pub(super) const ROTATE: &[u8] = b"rotate";
+/// The kind of frame with writes of a batch that continues.
+pub(super) const PART: u8 = 0;
+/// The kind of frame with the last writes of a batch.
+pub(super) const LAST_PART: u8 = 1;
+/// The kind of frame that begins the next segment.
+pub(super) const ROTATE: u8 = 2;
+
+type Frames = Framed<Upgraded, LengthDelimitedCodec>;
 
 /// The subject of a link.
 #[derive(Serialize, Deserialize)]
@@ -37,30 +45,43 @@ pub(super) struct Session {
 pub(in crate::app::replicas) struct Link {
     /// The node id of the holder.
     pub(super) holder: MemberId,
+    /// The files of the session's volumes.
+    disks: Vec<PathBuf>,
     connection: Mutex<Connection>,
     is_closed: AtomicBool,
     /// The size of the present segment.
     bytes: AtomicU64,
 }
 
+/// The frames that get one answer.
+enum Message<'a> {
+    Frame(Vec<u8>),
+    Batch(Parts<'a>),
+}
+
 struct Connection {
     /// `None` while a frame is unanswered, so that a cancelled exchange leaves no usable stream.
-    frames: Option<Framed<Upgraded, LengthDelimitedCodec>>,
+    frames: Option<Frames>,
     segment: Segment,
 }
 
 impl Link {
-    pub(super) async fn open(scope: &Scope, holder: &OtherMember) -> Result<Self> {
+    pub(super) async fn open(
+        scope: &Scope,
+        disks: Vec<PathBuf>,
+        holder: &OtherMember,
+    ) -> Result<Self> {
         let id = TemporaryId::random();
         let session = Session { id, instance: scope.id(), volumes: scope.volumes.clone() };
         let session = serde_json::to_vec(&session).context("describe the disks")?;
 
         let frames = Some(framed(holder.remote.upgrade(paths::INTERNAL_TAIL).await?));
         let mut connection = Connection { frames, segment: Segment::first(id) };
-        connection.exchange(session.into()).await?;
+        connection.exchange(Message::Frame(session)).await?;
 
         Ok(Self {
             holder: holder.id,
+            disks,
             connection: Mutex::new(connection),
             is_closed: AtomicBool::new(false),
             bytes: AtomicU64::new(0),
@@ -81,50 +102,79 @@ impl Link {
     }
 
     /// Waits until the holder has stored a batch durably.
-    pub(super) async fn append(&self, batch: Bytes) -> Result<()> {
-        self.bytes.fetch_add(batch.len() as u64, Ordering::Relaxed);
-        self.send(&mut *self.connection.lock().await, batch).await
+    pub(super) async fn append(&self, batch: &[Header]) -> Result<()> {
+        let bytes = batch.iter().map(|header| header.batch_bytes() as u64).sum();
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+
+        let message = Message::Batch(Parts::new(&self.disks, batch));
+        self.send(&mut *self.connection.lock().await, message).await
     }
 
     /// Checks that the holder still stores batches.
     pub(super) async fn probe(&self) -> Result<()> {
-        self.append(Bytes::new()).await
+        self.append(&[]).await
     }
 
     /// Begins the next segment, and returns it.
     pub(super) async fn rotate(&self) -> Result<Segment> {
         let mut connection = self.connection.lock().await;
-        self.send(&mut connection, Bytes::from_static(ROTATE)).await?;
+        self.send(&mut connection, Message::Frame(vec![ROTATE])).await?;
 
         self.bytes.store(0, Ordering::Relaxed);
         connection.segment = connection.segment.next();
         Ok(connection.segment)
     }
 
-    async fn send(&self, connection: &mut Connection, frame: Bytes) -> Result<()> {
+    async fn send(&self, connection: &mut Connection, message: Message<'_>) -> Result<()> {
         if !self.is_intact() {
             return Err(replaced());
         }
-        connection.exchange(frame).await.inspect_err(|_| self.close())
+        connection.exchange(message).await.inspect_err(|_| self.close())
     }
 }
 
 impl Connection {
-    async fn exchange(&mut self, frame: Bytes) -> Result<()> {
-        let lost = || Error::unavailable("The holder has not confirmed the writes in time");
+    async fn exchange(&mut self, message: Message<'_>) -> Result<()> {
         let mut frames = self.frames.take().ok_or_else(lost)?;
         let answer = timeout(MIRROR_TIMEOUT, async {
-            frames.send(frame).await.ok()?;
-            frames.next().await?.ok()
+            message.send(&mut frames).await?;
+            frames.next().await.and_then(Result::ok).ok_or_else(lost)
         });
 
-        let answer = answer.await.ok().flatten().ok_or_else(lost)?;
+        let answer = answer.await.map_err(|_| lost())??;
         if !answer.is_empty() {
             return Err(Error::unavailable(String::from_utf8_lossy(&answer)));
         }
         self.frames = Some(frames);
         Ok(())
     }
+}
+
+impl Message<'_> {
+    async fn send(self, frames: &mut Frames) -> Result<()> {
+        let mut parts = match self {
+            Self::Frame(frame) => return frames.send(&frame[..]).await.map_err(|_| lost()),
+            Self::Batch(parts) => parts,
+        };
+
+        let mut frame = vec![PART];
+        loop {
+            frame.truncate(1);
+            parts.read_into(&mut frame).context("read the writes of the guest")?;
+            if parts.is_empty() {
+                frame[0] = LAST_PART;
+            }
+
+            frames.send(&frame[..]).await.map_err(|_| lost())?;
+            if parts.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+fn lost() -> Error {
+    Error::unavailable("The holder has not confirmed the writes in time")
 }
 
 /// Divides a stream into frames of up to one batch, each of which follows its length.

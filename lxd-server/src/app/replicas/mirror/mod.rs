@@ -4,6 +4,7 @@
 //! that. Before a write may bypass a holder, the owner records the replica as *stale*, which also cancels its round.
 
 mod link;
+mod parts;
 pub mod tails;
 mod task;
 
@@ -21,6 +22,7 @@ use crate::peers::lookup::OtherMember;
 use base::id::{InstanceId, MemberId, Segment};
 use futures::StreamExt;
 use futures::future::join_all;
+use host::instance::writes::Header;
 use host::instance::{Machine, Mark};
 use link::Link;
 use std::collections::HashMap;
@@ -30,7 +32,6 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
-use tokio_util::bytes::Bytes;
 
 /// The pause between two attempts to record a replica as stale.
 const RETRY: Duration = Duration::from_millis(200);
@@ -104,7 +105,7 @@ pub(super) async fn attach(
     let link = match mirror.link(holder.id) {
         Some(link) => link,
         None => {
-            let link = Arc::new(Link::open(scope, holder).await?);
+            let link = Arc::new(Link::open(scope, files(&mirror.disks), holder).await?);
             mirror.links().insert(holder.id, Arc::clone(&link));
             link
         }
@@ -182,8 +183,7 @@ async fn start(ctx: &Context, scope: &Scope) -> Result<Arc<Mirror>> {
     }
 
     let disks = disks(ctx, scope);
-    let files = disks.iter().map(|disk| disk.file.clone()).collect();
-    let socket = match Machine::new(&*ctx.runtime, id).mirror(files).await {
+    let socket = match Machine::new(&*ctx.runtime, id).mirror(files(&disks)).await {
         Ok(socket) => socket,
         Err(error) => {
             // The request may have taken effect.
@@ -203,8 +203,9 @@ impl Mirror {
     /// for the instance's lock or the supervisor meanwhile.
     async fn run(self: Arc<Self>, ctx: Context, socket: UnixStream) {
         let mut batches = link::framed(socket);
-        while let Some(Ok(batch)) = batches.next().await {
-            let batch = batch.freeze();
+        while let Some(Ok(message)) = batches.next().await
+            && let Ok(batch) = Header::parse_all(&message)
+        {
             let links = Vec::from_iter(self.links().values().cloned());
             let outcomes =
                 join_all(links.iter().map(|link| self.deliver(&ctx, link, &batch))).await;
@@ -225,8 +226,8 @@ impl Mirror {
     }
 
     /// Waits until a holder has a batch or is recorded as stale. Returns `false` if the machine ends before that.
-    async fn deliver(&self, ctx: &Context, link: &Arc<Link>, batch: &Bytes) -> bool {
-        let Err(error) = link.append(batch.clone()).await else { return true };
+    async fn deliver(&self, ctx: &Context, link: &Arc<Link>, batch: &[Header]) -> bool {
+        let Err(error) = link.append(batch).await else { return true };
 
         while ctx.runtime.is_running(self.id) {
             if self.abandon(ctx, link, &error).await.is_ok() {
@@ -297,6 +298,10 @@ async fn record_stale(ctx: &Context, id: InstanceId, holder: Option<MemberId>) -
 fn disks(ctx: &Context, scope: &Scope) -> Vec<Disk> {
     let files = scope.volumes.iter().map(|volume| tracking::disk_of(ctx, volume));
     files.map(|file| Disk { bytes: file.metadata().map_or(0, |found| found.len()), file }).collect()
+}
+
+fn files(disks: &[Disk]) -> Vec<PathBuf> {
+    disks.iter().map(|disk| disk.file.clone()).collect()
 }
 
 fn find(ctx: &Context, id: InstanceId) -> Option<Arc<Mirror>> {

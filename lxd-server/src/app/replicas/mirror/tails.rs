@@ -1,7 +1,7 @@
 //! The holder's end of a link, which appends the writes of a machine to the tails of its volumes.
 
 use super::super::{shared, store, store_error};
-use super::link::{self, ROTATE, Session};
+use super::link::{self, LAST_PART, PART, ROTATE, Session};
 use crate::context::Context;
 use crate::db::tables::replicas;
 use crate::error::{Error, ErrorContext, Result};
@@ -73,16 +73,33 @@ async fn append_all(
     }
     let mut tails = blocking(move || Tails::create(stores, Segment::first(id))).await?;
 
+    // The owner only reads an error when it has sent all parts of its batch.
+    let mut stored = Ok(());
+    let mut is_answer_due = true;
     loop {
         let next = closed.run_until_cancelled(async {
-            frames.send(Bytes::new()).await.ok()?;
+            if is_answer_due {
+                frames.send(Bytes::new()).await.ok()?;
+            }
             frames.next().await?.ok()
         });
         let Some(frame) = next.await.flatten() else { return Ok(()) };
 
         // The guest would also wait for two changes of the thread.
-        let store = || if frame == ROTATE { tails.rotate() } else { tails.append(&frame) };
-        block_in_place(store).map_err(store_error)?;
+        stored = stored.and_then(|()| block_in_place(|| apply(&mut tails, &frame)));
+        is_answer_due = frame.first() != Some(&PART);
+        if is_answer_due && stored.is_err() {
+            return stored.map_err(store_error);
+        }
+    }
+}
+
+fn apply(tails: &mut Tails, frame: &[u8]) -> Result<(), storage::Error> {
+    match frame {
+        [PART, writes @ ..] => tails.add(writes),
+        [LAST_PART, writes @ ..] => tails.complete(writes),
+        [ROTATE] => tails.rotate(),
+        _ => Err(storage::Error::Interrupted),
     }
 }
 

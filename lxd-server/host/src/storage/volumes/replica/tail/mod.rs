@@ -11,12 +11,14 @@ pub use replay::Replay;
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write as _};
+use std::num::NonZero;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 
 use base::id::Segment;
 use base::limits::TAIL_BYTES_MAX;
-use machines::writes::Write;
+use machines::writes::{BATCH_BYTES_MAX, Write};
+use rustix::fs::{Advice, fadvise};
 
 use super::{Store, exists, names};
 use crate::path::Directory;
@@ -49,6 +51,8 @@ struct Appender {
     file: BufWriter<File>,
     /// The end of the last batch.
     end: u64,
+    /// The hasher that has read the writes of the next batch so far.
+    pending: blake3::Hasher,
     /// The end of the last padding.
     padded: u64,
     /// The number of batches since the last large one.
@@ -75,18 +79,34 @@ impl Tails {
         Ok(())
     }
 
-    /// Stores a batch durably. After an error, nothing may be added.
-    pub fn append(&mut self, batch: &[u8]) -> Result<(), Error> {
-        let mut shares = vec![Vec::new(); self.disks.len()];
-        for write in Write::parse_all(batch).map_err(|_| Error::Interrupted)? {
-            shares.get_mut(usize::from(write.disk)).ok_or(Error::Interrupted)?.push(write);
-        }
+    /// Adds writes to a batch that continues, and lets the disks begin to store them. After an error, nothing may be added.
+    pub fn add(&mut self, writes: &[u8]) -> Result<(), Error> {
+        self.distribute(writes)?;
+        self.for_pending(|disk, _| containers::start_writeback(disk.file.get_ref()))
+    }
 
-        for (disk, writes) in self.disks.iter_mut().zip(shares) {
-            if !writes.is_empty() {
-                let path = disk.store.segment(self.segment);
-                disk.append(self.segment, &writes).map_err(Error::host("write", &path))?;
-            }
+    /// Adds the last writes to a batch, and stores it durably. After an error, nothing may be added.
+    pub fn complete(&mut self, writes: &[u8]) -> Result<(), Error> {
+        self.distribute(writes)?;
+        self.for_pending(Appender::complete)
+    }
+
+    fn distribute(&mut self, writes: &[u8]) -> Result<(), Error> {
+        let segment = self.segment;
+        for write in Write::parse_all(writes).map_err(|_| Error::Interrupted)? {
+            let disk = self.disks.get_mut(usize::from(write.disk)).ok_or(Error::Interrupted)?;
+            disk.add(segment, &write).map_err(|error| disk.failed(segment, error))?;
+        }
+        self.for_pending(|disk, _| disk.file.flush())
+    }
+
+    /// Calls a function for each disk that has writes in the present batch.
+    fn for_pending(
+        &mut self,
+        work: impl Fn(&mut Appender, Segment) -> io::Result<()>,
+    ) -> Result<(), Error> {
+        for disk in self.disks.iter_mut().filter(|disk| disk.pending.count() > 0) {
+            work(disk, self.segment).map_err(|error| disk.failed(self.segment, error))?;
         }
         Ok(())
     }
@@ -103,11 +123,25 @@ impl Appender {
         flush::entry(&store.folder)?;
 
         let bytes = store.tail_bytes();
-        Ok(Self { store, file: BufWriter::new(file), end: 0, padded: 0, small_batches: 0, bytes })
+        let file = BufWriter::new(file);
+        let pending = blake3::Hasher::new();
+        Ok(Self { store, file, end: 0, pending, padded: 0, small_batches: 0, bytes })
     }
 
-    /// Writes a batch to disk.
-    fn append(&mut self, segment: Segment, writes: &[Write]) -> io::Result<()> {
+    fn add(&mut self, segment: Segment, write: &Write) -> io::Result<()> {
+        if self.pending.count() == 0 {
+            self.begin(segment)?;
+        }
+
+        write.append_to(&mut self.pending)?;
+        if self.pending.count() > BATCH_BYTES_MAX as u64 {
+            return Err(io::Error::other("The batch is too large"));
+        }
+        write.append_to(&mut self.file)
+    }
+
+    /// Writes a header that only has its mark, so that readers find the batch incomplete.
+    fn begin(&mut self, segment: Segment) -> io::Result<()> {
         if self.bytes > TAIL_BYTES_MAX {
             self.bytes = self.store.tail_bytes();
         }
@@ -115,24 +149,38 @@ impl Appender {
             return Err(io::Error::other("The guest writes faster than rounds can follow"));
         }
 
-        let mut digest = blake3::Hasher::new();
-        writes.iter().try_for_each(|write| write.append_to(&mut digest))?;
+        self.file.write_all(&mark(segment))?;
+        self.file.write_all(&[0; HEADER_BYTES - MARK_BYTES])
+    }
 
-        self.file.write_all(&header(segment, &digest)?)?;
-        writes.iter().try_for_each(|write| write.append_to(&mut self.file))?;
-        self.file.flush()?;
+    /// Writes the header of the pending batch, and the batch to disk.
+    fn complete(&mut self, segment: Segment) -> io::Result<()> {
+        let file = self.file.get_ref();
+        let start = self.end;
+        file.write_all_at(&header(segment, &self.pending)?, start)?;
 
-        let bytes = HEADER_BYTES as u64 + digest.count();
+        let bytes = HEADER_BYTES as u64 + self.pending.count();
+        self.pending.reset();
         self.bytes += bytes;
         self.end += bytes;
 
         let is_small = bytes < SMALL_BATCH_BYTES as u64;
         self.small_batches = if is_small { self.small_batches + 1 } else { 0 };
         if self.end > self.padded && self.small_batches >= SERIES {
-            self.file.get_ref().write_all_at(&vec![0; PADDING_BYTES], self.end)?;
+            file.write_all_at(&vec![0; PADDING_BYTES], self.end)?;
             self.padded = self.end + PADDING_BYTES as u64;
         }
-        self.file.get_ref().sync_data()
+        file.sync_data()?;
+
+        // Most tails are never read, so they should not displace other files from the page cache.
+        if !is_small && let Some(earlier) = NonZero::new(start) {
+            let _ = fadvise(file, 0, Some(earlier), Advice::DontNeed);
+        }
+        Ok(())
+    }
+
+    fn failed(&self, segment: Segment, error: io::Error) -> Error {
+        Error::host("write", &self.store.segment(segment))(error)
     }
 
     /// Removes the padding durably.

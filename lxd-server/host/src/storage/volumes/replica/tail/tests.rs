@@ -27,9 +27,7 @@ impl Holder {
     }
 
     fn append(&mut self, offset: u64, contents: Contents) {
-        let mut batch = Vec::new();
-        Write { disk: 0, offset, contents }.append_to(&mut batch).unwrap();
-        self.tails.append(&batch).unwrap();
+        self.tails.complete(&part(offset, contents)).unwrap();
     }
 
     /// Appends enough small batches to get a padding.
@@ -58,6 +56,12 @@ impl Holder {
     }
 }
 
+fn part(offset: u64, contents: Contents) -> Vec<u8> {
+    let mut part = Vec::new();
+    Write { disk: 0, offset, contents }.append_to(&mut part).unwrap();
+    part
+}
+
 #[test]
 fn segments_are_applied_in_order_from_the_first_kept_one() {
     let mut holder = Holder::new();
@@ -71,6 +75,27 @@ fn segments_are_applied_in_order_from_the_first_kept_one() {
     holder.store.prune_tails(Some(FIRST.next()), &holder.store.segments().unwrap()).unwrap();
     assert_eq!(holder.replayed(FIRST.next()).unwrap(), "ab2\x002f");
     assert!(holder.replayed(FIRST).is_err());
+}
+
+#[test]
+fn no_part_of_a_batch_counts_before_its_last() {
+    let mut holder = Holder::new();
+    holder.append_series();
+    holder.tails.add(&part(1, Contents::Data(b"2"))).unwrap();
+    holder.tails.add(&part(2, Contents::Data(b"3"))).unwrap();
+    assert_eq!(holder.replayed(FIRST).unwrap(), "1bcdef");
+
+    holder.tails.complete(&[]).unwrap();
+    assert_eq!(holder.replayed(FIRST).unwrap(), "123def");
+}
+
+#[test]
+fn a_batch_that_no_reader_would_accept_is_an_error() {
+    let mut holder = Holder::new();
+    let half = part(0, Contents::Data(&vec![1; BATCH_BYTES_MAX / 2]));
+    holder.tails.add(&half).unwrap();
+    assert!(holder.tails.complete(&half).is_err());
+    assert_eq!(holder.replayed(FIRST).unwrap(), "abcdef");
 }
 
 #[test]
