@@ -133,6 +133,23 @@ fn a_failover_keeps_all_acknowledged_writes_to_all_disks() -> Outcome {
 }
 
 #[test]
+fn a_failover_keeps_a_write_that_was_sent_in_parts() -> Outcome {
+    let [mut one, two, _three] = cluster_with_one_holder()?;
+    launch(&one, synchronous())?;
+    wait_until_current(&one, "node2");
+
+    let data = Vec::from_iter((0..=250).cycle().take(1 << 20));
+    wait_until_eq(|| one.containers.write("web", &file(&one, ROOT), 512, &data), true);
+    one.power_off();
+
+    wait_until_eq(|| two.places(), "web Running node2");
+    let mut found = vec![0; data.len()];
+    File::open(file(&two, ROOT)).unwrap().read_exact_at(&mut found, 512).unwrap();
+    assert!(found == data);
+    Ok(())
+}
+
+#[test]
 fn a_holder_that_misses_a_write_is_stale_until_it_has_caught_up() -> Outcome {
     let [one, mut two, _three] = cluster_with_one_holder()?;
     launch(&one, synchronous())?;

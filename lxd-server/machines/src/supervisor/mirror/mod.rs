@@ -2,9 +2,6 @@
 //!
 //! QEMU acknowledges writes when the target of a mirror fails. The target is therefore the supervisor, which never fails
 //! a write. Without a daemon, it holds them until a request releases them.
-//!
-//! QEMU writes to its disk first, and holds back overlapping writes until the target has answered. The daemon therefore
-//! finds the data of each held write on the disk.
 
 use std::io::{Error, ErrorKind, Result};
 use std::os::fd::OwnedFd;
@@ -57,7 +54,8 @@ struct Events {
 #[derive(Clone, Default)]
 pub(super) struct Release(Arc<Mutex<CancellationToken>>);
 
-/// A write that the guest waits for.
+/// A write that the guest waits for. Its data is on the disk, because QEMU writes there first and holds back overlapping
+/// writes.
 struct Held {
     request: Request,
     confirmations: mpsc::Sender<u64>,

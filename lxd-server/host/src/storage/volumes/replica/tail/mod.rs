@@ -172,7 +172,7 @@ impl Appender {
         }
         file.sync_data()?;
 
-        // Most tails are never read, so they should not displace other files from the page cache.
+        // A tail is rarely read, so it should not displace other files from the page cache.
         if !is_small && let Some(earlier) = NonZero::new(start) {
             let _ = fadvise(file, 0, Some(earlier), Advice::DontNeed);
         }
