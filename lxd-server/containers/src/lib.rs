@@ -81,7 +81,7 @@ pub use files::{
     FILE_FRAME_BYTES, FileAnswer, FileError, FileInfo, FileKind, FileRequest, FileTree, Modify,
     NewFile,
 };
-pub use flush::start_writeback;
+pub use flush::{start_writeback, start_writeback_of};
 pub use guard::{Guard, Mark, RetiredGuard};
 pub use inspection::{Inspection, inspect};
 pub use interfaces::{Counters, Interface};

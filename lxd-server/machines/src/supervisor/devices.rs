@@ -41,7 +41,7 @@ struct Undo {
 }
 
 pub(super) struct DiskFile {
-    file: File,
+    pub file: File,
     /// The path on the host.
     pub source: PathBuf,
     /// The size that the guest knows.

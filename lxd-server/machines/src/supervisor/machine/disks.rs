@@ -91,7 +91,7 @@ impl Machine {
             };
 
             let added = match (0..).zip(disks).find(|(_, disk)| **disk == file.source) {
-                Some((disk, _)) => mirror.add(&mut self.qmp, &plugged.id, file.bytes, disk).await,
+                Some((disk, _)) => mirror.add(&mut self.qmp, &plugged.id, file, disk).await,
                 None => Err(Error::other("It is not a volume of the instance")),
             };
             added.map_err(|error| failed("mirror", name, &error))?;

@@ -3,6 +3,7 @@
 //! QEMU acknowledges writes when the target of a mirror fails. The target is therefore the supervisor, which never fails
 //! a write. Without a daemon, it holds them until a request releases them.
 
+use std::fs::File;
 use std::io::{Error, ErrorKind, Result};
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,6 +15,7 @@ use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::devices::DiskFile;
 use super::nbd::target::{self, Request};
 use super::qmp::Qmp;
 use crate::process;
@@ -25,6 +27,9 @@ const IN_FLIGHT: usize = 16;
 const CONFIRMATIONS_MAX: usize = 1024;
 /// The bytes of one read from QEMU.
 const BUFFER_BYTES: usize = 64 << 10;
+/// The size of the largest batch that the local disk begins to write during the wait for the holders. Guests often flush
+/// such writes at once, and larger ones would block the supervisor.
+const EARLY_BYTES_MAX: usize = 64 << 10;
 
 /// The mirrors of all writable disks.
 pub(super) struct Mirror {
@@ -54,10 +59,18 @@ struct Events {
 #[derive(Clone, Default)]
 pub(super) struct Release(Arc<Mutex<CancellationToken>>);
 
+/// The source of a target.
+struct Disk {
+    position: u16,
+    file: Arc<File>,
+    bytes: u64,
+}
+
 /// A write that the guest waits for. Its data is on the disk, because QEMU writes there first and holds back overlapping
 /// writes.
 struct Held {
     request: Request,
+    file: Arc<File>,
     confirmations: mpsc::Sender<u64>,
 }
 
@@ -103,7 +116,7 @@ impl Mirror {
         &mut self,
         qmp: &mut Qmp,
         node: &str,
-        bytes: u64,
+        file: &DiskFile,
         disk: u16,
     ) -> Result<()> {
         let name = format!("mirror-{node}");
@@ -112,7 +125,10 @@ impl Mirror {
         // A killed supervisor closes its sockets before QEMU is killed. QEMU would acknowledge the held writes meanwhile,
         // unless it keeps this end open too. It makes the socket blocking, so this comes before `open`.
         qmp.name_file(&keeper(&name), &near).await?;
-        tokio::spawn(serve(open(near)?, bytes, disk, self.relay.clone()));
+
+        let disk =
+            Disk { position: disk, file: Arc::new(file.file.try_clone()?), bytes: file.bytes };
+        tokio::spawn(serve(open(near)?, disk, self.relay.clone()));
 
         qmp.name_file(&name, far).await?;
         let server = json!({"type": "fd", "str": name});
@@ -159,9 +175,9 @@ fn open(socket: std::os::unix::net::UnixStream) -> Result<UnixStream> {
 }
 
 /// Serves the target of one disk until QEMU removes it.
-async fn serve(mut qemu: UnixStream, bytes: u64, disk: u16, relay: Relay) -> Result<()> {
-    if target::negotiate(&mut qemu, bytes).await.is_ok()
-        && let Err(error) = hold_all(&mut qemu, disk, &relay.writes).await
+async fn serve(mut qemu: UnixStream, disk: Disk, relay: Relay) -> Result<()> {
+    if target::negotiate(&mut qemu, disk.bytes).await.is_ok()
+        && let Err(error) = hold_all(&mut qemu, &disk, &relay.writes).await
         && error.kind() == ErrorKind::InvalidData
     {
         // The daemon finds its socket closed, and records the replicas as stale before it releases the writes.
@@ -175,7 +191,7 @@ async fn serve(mut qemu: UnixStream, bytes: u64, disk: u16, relay: Relay) -> Res
 }
 
 /// Passes on the writes to one disk, and their confirmations.
-async fn hold_all(qemu: &mut UnixStream, disk: u16, writes: &mpsc::Sender<Held>) -> Result<()> {
+async fn hold_all(qemu: &mut UnixStream, disk: &Disk, writes: &mpsc::Sender<Held>) -> Result<()> {
     let mut qemu = BufReader::with_capacity(BUFFER_BYTES, qemu);
     let (confirmations, mut confirmed) = mpsc::channel(CONFIRMATIONS_MAX);
 
@@ -183,8 +199,10 @@ async fn hold_all(qemu: &mut UnixStream, disk: u16, writes: &mpsc::Sender<Held>)
         tokio::select! {
             Some(cookie) = confirmed.recv() => target::confirm(&mut qemu, cookie).await?,
             _ = qemu.fill_buf() => {
-                let Some(request) = target::receive(&mut qemu, disk).await? else { return Ok(()) };
-                let held = Held { request, confirmations: confirmations.clone() };
+                let request = target::receive(&mut qemu, disk.position).await?;
+                let Some(request) = request else { return Ok(()) };
+                let file = Arc::clone(&disk.file);
+                let held = Held { request, file, confirmations: confirmations.clone() };
 
                 writes.send(held).await.map_err(Error::other)?;
                 target::skip_data(&mut qemu, request.header).await?;
@@ -230,8 +248,11 @@ async fn store(daemon: &mut BufWriter<UnixStream>, batch: &[Held]) -> Result<()>
     for held in batch {
         daemon.write_all(&held.request.header.to_bytes()).await?;
     }
-
     daemon.flush().await?;
+
+    if size(batch) <= EARLY_BYTES_MAX {
+        batch.iter().for_each(Held::start_writeback);
+    }
     daemon.read_u8().await.map(drop)
 }
 
@@ -240,6 +261,15 @@ fn size(batch: &[Held]) -> usize {
 }
 
 impl Held {
+    fn start_writeback(&self) {
+        let header = self.request.header;
+        let range = header.offset..header.offset.saturating_add(header.data_bytes() as u64);
+        if !range.is_empty() {
+            // An error of the disk remains for QEMU's flush.
+            let _ = containers::start_writeback_of(&*self.file, range);
+        }
+    }
+
     fn confirm(self) {
         // The channel has room for all writes in flight, and is only closed when QEMU has disconnected.
         let _ = self.confirmations.try_send(self.request.cookie);

@@ -24,7 +24,9 @@ impl Sockets {
 
         let (near, far) = std::os::unix::net::UnixStream::pair().unwrap();
         let kept = near.try_clone().unwrap().into();
-        tokio::spawn(serve(open(near).unwrap(), 1 << 30, 5, mirror.relay));
+        let file = Arc::new(File::open("/dev/null").unwrap());
+        let disk = Disk { position: 5, file, bytes: 1 << 30 };
+        tokio::spawn(serve(open(near).unwrap(), disk, mirror.relay));
 
         let mut qemu = open(far).unwrap();
         qemu.write_all(b"\0\0\0\x01IHAVEOPT\0\0\0\x07\0\0\0\0").await.unwrap();
