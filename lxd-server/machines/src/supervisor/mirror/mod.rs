@@ -49,7 +49,7 @@ struct Relay {
 struct Events {
     /// The mirror has all disks, and holds their writes.
     established: CancellationToken,
-    /// A target no longer understands QEMU.
+    /// A target can no longer serve QEMU.
     broken: CancellationToken,
     /// Writes no longer wait.
     released: CancellationToken,
@@ -111,7 +111,7 @@ impl Mirror {
         self.relay.events.established.cancel();
     }
 
-    /// Adds the node of a disk with this size and position. All later writes pass through the mirror.
+    /// Adds the node of a disk with this position. All later writes pass through the mirror.
     pub(super) async fn add(
         &mut self,
         qmp: &mut Qmp,
@@ -178,7 +178,7 @@ fn open(socket: std::os::unix::net::UnixStream) -> Result<UnixStream> {
 async fn serve(mut qemu: UnixStream, disk: Disk, relay: Relay) -> Result<()> {
     if target::negotiate(&mut qemu, disk.bytes).await.is_ok()
         && let Err(error) = hold_all(&mut qemu, &disk, &relay.writes).await
-        && error.kind() == ErrorKind::InvalidData
+        && !is_closed(&error)
     {
         // The daemon finds its socket closed, and records the replicas as stale before it releases the writes.
         process::report(error);
@@ -188,6 +188,14 @@ async fn serve(mut qemu: UnixStream, disk: Disk, relay: Relay) -> Result<()> {
 
     // Closing the socket would not end the connection, because QEMU has this end too.
     Ok(shutdown(&qemu, Shutdown::Both)?)
+}
+
+/// Returns whether an error means that QEMU has closed its end, and therefore waits for no write.
+fn is_closed(error: &Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
+    )
 }
 
 /// Passes on the writes to one disk, and their confirmations.
