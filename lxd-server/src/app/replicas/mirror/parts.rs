@@ -1,10 +1,11 @@
 //! The division of a batch into parts. The owner reads one part while the holder receives and stores the earlier ones.
 
 use host::instance::writes::Header;
-use std::collections::VecDeque;
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io::{ErrorKind, Read, Result, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The most data of one part.
 const PART_BYTES: u32 = 256 << 10;
@@ -12,12 +13,14 @@ const PART_BYTES: u32 = 256 << 10;
 /// The writes of a batch that have not been read yet.
 pub(super) struct Parts<'a> {
     disks: &'a [PathBuf],
+    /// The disks that were read, by position. They close with the batch, so that their volumes can be unmounted.
+    files: HashMap<u16, File>,
     rest: VecDeque<Header>,
 }
 
 impl<'a> Parts<'a> {
     pub(super) fn new(disks: &'a [PathBuf], batch: &[Header]) -> Self {
-        Self { disks, rest: batch.iter().copied().collect() }
+        Self { disks, files: HashMap::new(), rest: batch.iter().copied().collect() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -32,8 +35,7 @@ impl<'a> Parts<'a> {
         {
             frame.extend(header.to_bytes());
             if header.has_data {
-                let disk = self.disks.get(usize::from(header.disk)).ok_or(ErrorKind::NotFound)?;
-                read_data(disk, header, frame)?;
+                read_data(self.file(header.disk)?, header, frame)?;
                 room -= header.length;
             }
         }
@@ -52,11 +54,18 @@ impl<'a> Parts<'a> {
         next.length -= room;
         Some(beginning)
     }
+
+    fn file(&mut self, disk: u16) -> Result<&File> {
+        let path = self.disks.get(usize::from(disk)).ok_or(ErrorKind::NotFound)?;
+        Ok(match self.files.entry(disk) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(closed) => closed.insert(File::open(path)?),
+        })
+    }
 }
 
-/// Adds the data of a write to a frame. The disk does not stay open, which would keep its volume from being unmounted.
-fn read_data(disk: &Path, header: Header, frame: &mut Vec<u8>) -> Result<()> {
-    let mut disk = File::open(disk)?;
+/// Adds the data of a write to a frame.
+fn read_data(mut disk: &File, header: Header, frame: &mut Vec<u8>) -> Result<()> {
     disk.seek(SeekFrom::Start(header.offset))?;
 
     frame.reserve(header.data_bytes());
