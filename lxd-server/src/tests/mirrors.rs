@@ -4,6 +4,9 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
+use host::instance::writes::BATCH_BYTES_MAX;
+use host::storage::volumes::replica::SEGMENT_BYTES;
+
 use super::failover::{FAILOVER, wait_until_guarded};
 use super::machine_sizes::{attached, create, create_block, sized};
 use super::options::warnings;
@@ -67,6 +70,17 @@ pub(super) fn current(client: &Client) -> Vec<String> {
 pub(super) fn wait_until_current(client: &Client, holder: &str) {
     wait_until_eq(|| current(client), [holder]);
     wait_until_eq(|| status(client, "web")["readiness"].take(), "ready");
+}
+
+/// Waits until the failover of `node1` only lacks a current replica.
+#[track_caller]
+fn wait_until_force_is_needed(client: &Client) {
+    let plan =
+        || client.get(&format!("{FAILOVER}?member=node1")).map(|mut all| all[0]["reason"].take());
+    wait_until_eq(
+        || plan().ok(),
+        Some(json!("No replica is current, so only a forced failover is possible")),
+    );
 }
 
 fn file(member: &Member, volume: &str) -> PathBuf {
@@ -150,6 +164,65 @@ fn a_failover_keeps_a_write_that_was_sent_in_parts() -> Outcome {
 }
 
 #[test]
+fn a_failover_keeps_the_writes_in_a_reused_segment() -> Outcome {
+    let [mut one, two, _three] = cluster_with_one_holder()?;
+    launch(&one, synchronous())?;
+    wait_until_current(&one, "node2");
+
+    let id = one.containers.instance("web").unwrap().id;
+    let spares = || {
+        let entries = two.path(&format!("local/.replicas/{id}/root")).read_dir().unwrap();
+        let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        names.filter(|name| name.starts_with("spare-")).count()
+    };
+    let fill_segment = |byte: u8| {
+        let data = vec![byte; 1 << 20];
+        for _ in 0..SEGMENT_BYTES >> 20 {
+            wait_until_eq(|| one.containers.write("web", &file(&one, ROOT), 0, &data), true);
+        }
+    };
+
+    let held = hold_rounds(&one, two.ctx().node.id());
+    fill_segment(1);
+    drop(held);
+    replicate(&one);
+    assert_eq!(spares(), 1);
+
+    let _held = hold_rounds(&one, two.ctx().node.id());
+    fill_segment(u8::MAX);
+    store(&one, ROOT, 0, 3);
+    store(&one, DATA, 0, 4);
+    assert_eq!(spares(), 0);
+    one.power_off();
+
+    wait_until_eq(|| two.places(), "web Running node2");
+    assert_eq!([read(&two, ROOT, 0), read(&two, ROOT, 1), read(&two, DATA, 0)], [3, u64::MAX, 4]);
+    assert_eq!(status(&two, "web")["last_failover"]["loss"], 0);
+    Ok(())
+}
+
+#[test]
+fn a_holder_that_fails_within_a_batch_is_stale_and_keeps_no_part_of_it() -> Outcome {
+    let [mut one, two, three] = cluster_with_one_holder()?;
+    launch(&one, synchronous())?;
+    one.patch(WEB, sized("16MiB"))?;
+    wait_until_current(&one, "node2");
+    let _held = hold_rounds(&one, two.ctx().node.id());
+    store(&one, ROOT, 0, 1);
+
+    // The holder rejects the part that exceeds its limit, and further parts follow.
+    let data = vec![2; BATCH_BYTES_MAX + (1 << 20)];
+    assert!(one.containers.write("web", &file(&one, ROOT), 0, &data));
+    assert_eq!(current(&one), [""; 0]);
+
+    one.power_off();
+    wait_until_force_is_needed(&three);
+    three.post(FAILOVER, json!({"instance": "web", "force": true}))?;
+    assert_eq!([read(&two, ROOT, 0), read(&two, ROOT, 1)], [1, 0]);
+    Ok(())
+}
+
+#[test]
 fn a_holder_that_misses_a_write_is_stale_until_it_has_caught_up() -> Outcome {
     let [one, mut two, _three] = cluster_with_one_holder()?;
     launch(&one, synchronous())?;
@@ -180,12 +253,7 @@ fn a_stale_replica_only_takes_over_by_force_with_its_last_consistent_state() -> 
 
     one.power_off();
     two.start();
-    let plan =
-        || three.get(&format!("{FAILOVER}?member=node1")).map(|mut all| all[0]["reason"].take());
-    wait_until_eq(
-        || plan().ok(),
-        Some(json!("No replica is current, so only a forced failover is possible")),
-    );
+    wait_until_force_is_needed(&three);
     rejected(three.post(FAILOVER, json!({"instance": "web"})), "No replica is current");
 
     three.post(FAILOVER, json!({"instance": "web", "force": true}))?;

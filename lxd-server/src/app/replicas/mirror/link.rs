@@ -14,6 +14,7 @@ use base::id::{InstanceId, MemberId, Segment, TemporaryId};
 use base::limits::{MIRROR_TIMEOUT, TAIL_BYTES};
 use futures::{SinkExt, StreamExt};
 use host::instance::writes::{BATCH_BYTES_MAX, Header};
+use host::storage::volumes::replica::SEGMENT_BYTES;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::path::PathBuf;
@@ -49,7 +50,7 @@ pub(in crate::app::replicas) struct Link {
     disks: Vec<PathBuf>,
     connection: Mutex<Connection>,
     is_closed: AtomicBool,
-    /// The size of the present segment.
+    /// The size of the writes since the last round began.
     bytes: AtomicU64,
 }
 
@@ -63,6 +64,8 @@ struct Connection {
     /// `None` while a frame is unanswered, so that a cancelled exchange leaves no usable stream.
     frames: Option<Frames>,
     segment: Segment,
+    /// The size of the writes in this segment.
+    segment_bytes: u64,
 }
 
 impl Link {
@@ -76,7 +79,7 @@ impl Link {
         let session = serde_json::to_vec(&session).context("describe the disks")?;
 
         let frames = Some(framed(holder.remote.upgrade(paths::INTERNAL_TAIL).await?));
-        let mut connection = Connection { frames, segment: Segment::first(id) };
+        let mut connection = Connection { frames, segment: Segment::first(id), segment_bytes: 0 };
         connection.exchange(Message::Frame(session)).await?;
 
         Ok(Self {
@@ -103,11 +106,16 @@ impl Link {
 
     /// Waits until the holder has stored a batch durably.
     pub(super) async fn append(&self, batch: &[Header]) -> Result<()> {
+        let mut connection = self.connection.lock().await;
+        if connection.segment_bytes >= SEGMENT_BYTES {
+            self.rotate(&mut connection).await?;
+        }
+
         let bytes = batch.iter().map(|header| header.batch_bytes() as u64).sum();
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        connection.segment_bytes += bytes;
 
-        let message = Message::Batch(Parts::new(&self.disks, batch));
-        self.send(&mut *self.connection.lock().await, message).await
+        self.send(&mut connection, Message::Batch(Parts::new(&self.disks, batch))).await
     }
 
     /// Checks that the holder still stores batches.
@@ -115,14 +123,21 @@ impl Link {
         self.append(&[]).await
     }
 
-    /// Begins the next segment, and returns it.
-    pub(super) async fn rotate(&self) -> Result<Segment> {
+    /// Begins the tail for the point of a round, and returns its first segment.
+    pub(super) async fn begin_tail(&self) -> Result<Segment> {
         let mut connection = self.connection.lock().await;
-        self.send(&mut connection, Message::Frame(vec![ROTATE])).await?;
+        self.rotate(&mut connection).await?;
 
         self.bytes.store(0, Ordering::Relaxed);
-        connection.segment = connection.segment.next();
         Ok(connection.segment)
+    }
+
+    async fn rotate(&self, connection: &mut Connection) -> Result<()> {
+        self.send(connection, Message::Frame(vec![ROTATE])).await?;
+
+        connection.segment = connection.segment.next();
+        connection.segment_bytes = 0;
+        Ok(())
     }
 
     async fn send(&self, connection: &mut Connection, message: Message<'_>) -> Result<()> {
@@ -177,7 +192,7 @@ fn lost() -> Error {
     Error::unavailable("The holder has not confirmed the writes in time")
 }
 
-/// Divides a stream into frames of up to one batch, each of which follows its length.
+/// Divides a stream into frames, each of which follows its length. A batch without data needs a single frame.
 pub(super) fn framed<S: AsyncRead + AsyncWrite>(stream: S) -> Framed<S, LengthDelimitedCodec> {
     LengthDelimitedCodec::builder().max_frame_length(BATCH_BYTES_MAX).new_framed(stream)
 }

@@ -112,7 +112,7 @@ pub(super) async fn attach(
     };
 
     // Each write in an earlier segment has reached the disk before, so the point will have it.
-    Ok(Assurance::Tail { start: link.rotate().await?, link })
+    Ok(Assurance::Tail { start: link.begin_tail().await?, link })
 }
 
 /// Returns whether the tail on a holder has grown so much that a round should shorten it.

@@ -13,7 +13,7 @@ mod tests;
 mod zfs;
 
 pub use capture::{Capture, Source};
-pub use tail::{Replay, Tails};
+pub use tail::{Replay, SEGMENT_BYTES, Tails};
 
 use std::fs;
 use std::io::ErrorKind;
@@ -61,7 +61,8 @@ pub struct Part {
 
 /// The points of one volume of an instance in a pool.
 ///
-/// Except for the [`label`] and the [segments](base::id::Segment) of tails, the name of every entry in its folder starts with a point:
+/// Except for the [`label`] and the [segments](base::id::Segment) of tails with their spares, the name of every entry in
+/// its folder starts with a point:
 ///
 /// | Name | Contents |
 /// | --- | --- |

@@ -117,6 +117,7 @@ fn a_synchronous_replica_in_a_directory_loses_no_write() -> Result<()> {
     scene.wait_until_current()?;
     scene.expect_kept_sockets()?;
 
+    scene.write_until_reuse()?;
     lose_both_hosts(&mut scene)?;
     scene.rack.finish()
 }

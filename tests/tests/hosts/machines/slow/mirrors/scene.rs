@@ -1,6 +1,6 @@
 //! A guest that writes numbered records to two disks, and reports each acknowledged one to a container on `node3`.
 
-use std::time::Duration;
+use std::{collections::HashSet, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use tests::{
@@ -144,6 +144,25 @@ impl Scene {
         let wanted = self.acknowledged()? + 3;
         wait("the guest reports writes", || self.acknowledged().ok().filter(|last| *last >= wanted))
             .map(drop)
+    }
+
+    /// Lets the guest write much data behind its records, until the holder stores them in a former spare.
+    pub(super) fn write_until_reuse(&self) -> Result<()> {
+        // The time of its creation distinguishes a file from a later one with the same inode.
+        let files = |pattern: &str| {
+            let store = format!("{DATA}/storage-pools/tested/.replicas/*/*");
+            let list = format!("stat --format '%i %w' {store}/{pattern}");
+            self.rack.hosts[self.other()].sh(&list).unwrap_or_default()
+        };
+
+        // Linux probes the disks concurrently, so either can have this name.
+        let write = "dd if=/dev/zero of=/dev/sda bs=1M seek=224 count=16 oflag=direct";
+        let mut spares = HashSet::new();
+        wait("the holder reuses a spare", || {
+            spares.extend(files("spare-*").lines().map(str::to_owned));
+            in_guest(self.observer(), write).ok()?;
+            files("tail-*").lines().any(|file| spares.contains(file)).then_some(())
+        })
     }
 
     pub(super) fn make_synchronous(&self) -> Result<()> {

@@ -4,29 +4,27 @@
 //! no common moment. All functions block.
 
 mod replay;
+mod segments;
 #[cfg(test)]
 mod tests;
 
 pub use replay::Replay;
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
-use std::num::NonZero;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
-use std::path::PathBuf;
+use std::os::unix::fs::FileExt;
 
 use base::id::Segment;
 use base::limits::TAIL_BYTES_MAX;
 use machines::writes::{BATCH_BYTES_MAX, Write};
-use rustix::fs::{Advice, fadvise};
 
-use super::{Store, exists, names};
-use crate::path::Directory;
-use crate::storage::volumes::flush;
-use crate::storage::{Error, dir};
+use super::Store;
+use crate::storage::Error;
 
-/// The start of the names of segments.
-const PREFIX: &str = "tail-";
+/// The bytes of writes after which the owner begins the next segment.
+pub const SEGMENT_BYTES: u64 = 32 << 20;
+/// The most bytes that follow the last confirmed batch of a tail: a torn batch, a padding, or the rest of a spare.
+const UNUSED_BYTES_MAX: u64 = SEGMENT_BYTES + BATCH_BYTES_MAX as u64;
 
 const MARK_BYTES: usize = size_of::<i64>();
 /// The bytes before each batch in a segment: the mark of the segment, and the length and digest of the batch.
@@ -114,16 +112,8 @@ impl Tails {
 
 impl Appender {
     fn create(store: Store, segment: Segment) -> Result<Self, Error> {
-        store.create_folder()?;
-
-        let path = store.segment(segment);
-        let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
-        let file = file.map_err(Error::host("create", &path))?;
-        flush::entry(&path)?;
-        flush::entry(&store.folder)?;
-
         let bytes = store.tail_bytes();
-        let file = BufWriter::new(file);
+        let file = BufWriter::new(store.create_segment(segment)?);
         let pending = blake3::Hasher::new();
         Ok(Self { store, file, end: 0, pending, padded: 0, small_batches: 0, bytes })
     }
@@ -170,64 +160,18 @@ impl Appender {
             file.write_all_at(&vec![0; PADDING_BYTES], self.end)?;
             self.padded = self.end + PADDING_BYTES as u64;
         }
-        file.sync_data()?;
-
-        // A tail is rarely read, so it should not displace other files from the page cache.
-        if !is_small && let Some(earlier) = NonZero::new(start) {
-            let _ = fadvise(file, 0, Some(earlier), Advice::DontNeed);
-        }
-        Ok(())
+        file.sync_data()
     }
 
     fn failed(&self, segment: Segment, error: io::Error) -> Error {
         Error::host("write", &self.store.segment(segment))(error)
     }
 
-    /// Removes the padding durably.
+    /// Removes the padding, or the rest of a spare, durably.
     fn close(&self) -> io::Result<()> {
         self.file.get_ref().set_len(self.end)?;
         self.file.get_ref().sync_data()
     }
-}
-
-impl Store {
-    /// Returns whether the store has the first segment of a tail.
-    pub fn has_tail(&self, start: Segment) -> bool {
-        exists(&self.segment(start))
-    }
-
-    /// Returns the segments of all tails.
-    pub fn segments(&self) -> Result<Vec<Segment>, Error> {
-        Ok(names(&self.folder)?.iter().filter_map(|name| segment_of(name)).collect())
-    }
-
-    /// Deletes the segments in `among`, except for those of the tail from `start` on.
-    pub fn prune_tails(&self, start: Option<Segment>, among: &[Segment]) -> Result<(), Error> {
-        for &segment in among {
-            let is_kept =
-                |start: Segment| segment.session == start.session && segment.number >= start.number;
-            if !start.is_some_and(is_kept) {
-                let path = self.segment(segment);
-                dir::gone(fs::remove_file(&path), &path)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn segment(&self, Segment { session, number }: Segment) -> PathBuf {
-        self.folder.entry(&format!("{PREFIX}{session}-{number}"))
-    }
-
-    fn tail_bytes(&self) -> u64 {
-        let segments = self.segments().unwrap_or_default().into_iter();
-        segments.filter_map(|one| Some(fs::metadata(self.segment(one)).ok()?.len())).sum()
-    }
-}
-
-/// Returns the segment that has this name in a store.
-fn segment_of(name: &str) -> Option<Segment> {
-    let (session, number) = name.strip_prefix(PREFIX)?.rsplit_once('-')?;
-    Some(Segment { session: session.parse().ok()?, number: number.parse().ok()? })
 }
 
 /// Returns the header for the batch that a hasher has read.

@@ -6,9 +6,10 @@ use std::os::unix::fs::FileExt;
 
 use base::id::{PointId, Segment};
 use machines::writes::{BATCH_BYTES_MAX, Contents, Write};
+use memchr::memmem;
 use rustix::io::Errno;
 
-use super::{HEADER_BYTES, MARK_BYTES, PADDING_BYTES, Store, header, mark};
+use super::{HEADER_BYTES, MARK_BYTES, Store, UNUSED_BYTES_MAX, header, mark};
 use crate::storage::Error;
 use crate::storage::volumes::tree::holes;
 use crate::storage::volumes::{Claim, block, flush};
@@ -123,7 +124,7 @@ impl Cursor {
     /// Returns whether another batch was begun after the present one, which proves that the present one was confirmed.
     fn has_successor(&self, mut file: &File, length: u64) -> io::Result<bool> {
         let bytes = length - self.offset;
-        if bytes > (HEADER_BYTES + BATCH_BYTES_MAX + PADDING_BYTES) as u64 {
+        if bytes > UNUSED_BYTES_MAX {
             return Ok(true);
         }
 
@@ -131,8 +132,7 @@ impl Cursor {
         file.seek(SeekFrom::Start(self.offset))?;
         file.take(bytes).read_to_end(&mut rest)?;
 
-        let mark = mark(self.segment);
-        Ok(rest.windows(MARK_BYTES).skip(1).any(|found| found == mark))
+        Ok(memmem::find_iter(&rest, &mark(self.segment)).any(|position| position > 0))
     }
 
     fn failed(&self, action: &'static str, error: io::Error) -> Error {

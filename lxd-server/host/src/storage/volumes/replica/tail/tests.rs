@@ -1,12 +1,16 @@
 //! Tests of tails in a `dir` pool.
 
+use std::fs;
+
 use base::id::{InstanceId, TemporaryId};
+use base::limits::TAIL_BYTES;
 use machines::writes::Contents;
 
 use super::replay::Cursor;
+use super::segments::SPARE_BYTES;
 use super::*;
-use crate::storage::Pool;
 use crate::storage::volumes::{Volume, block};
+use crate::storage::{Pool, dir};
 
 const FIRST: Segment = Segment::first(TemporaryId::new(-7));
 
@@ -26,6 +30,17 @@ impl Holder {
         Self { directory, store, tails }
     }
 
+    /// Returns two holders whose tails replace the first letter.
+    fn without_and_with_padding() -> [Self; 2] {
+        let mut plain = Self::new();
+        plain.append(0, Contents::Data(b"1"));
+
+        let mut padded = Self::new();
+        padded.append_series();
+        assert!(padded.length() > padded.end());
+        [plain, padded]
+    }
+
     fn append(&mut self, offset: u64, contents: Contents) {
         self.tails.complete(&part(offset, contents)).unwrap();
     }
@@ -33,6 +48,30 @@ impl Holder {
     /// Appends enough small batches to get a padding.
     fn append_series(&mut self) {
         (0..SERIES).for_each(|_| self.append(0, Contents::Data(b"1")));
+    }
+
+    /// Closes the last segment, and extends its file to this size.
+    fn rotate_at(&mut self, bytes: u64) {
+        let file = self.tails.disks[0].file.get_ref().try_clone().unwrap();
+        self.tails.rotate().unwrap();
+        file.set_len(bytes).unwrap();
+    }
+
+    /// Removes all segments before a tail, and returns the number of spares.
+    fn prune(&self, start: Option<Segment>) -> usize {
+        self.store.prune_tails(start, &self.store.segments().unwrap()).unwrap();
+        self.store.spares().unwrap().len()
+    }
+
+    /// Continues in a spare whose batches replace each letter, and returns that segment.
+    fn reuse(&mut self, bytes: u64) -> Segment {
+        (0..6).for_each(|offset| self.append(offset, Contents::Data(b"x")));
+        self.rotate_at(bytes);
+        self.prune(Some(self.tails.segment));
+
+        self.tails.rotate().unwrap();
+        assert_eq!(self.store.tail_bytes(), bytes);
+        self.tails.segment
     }
 
     /// Returns the size of the first segment.
@@ -72,7 +111,7 @@ fn segments_are_applied_in_order_from_the_first_kept_one() {
     holder.append(3, Contents::Zeros(1));
     assert_eq!(holder.replayed(FIRST).unwrap(), "112\x002f");
 
-    holder.store.prune_tails(Some(FIRST.next()), &holder.store.segments().unwrap()).unwrap();
+    holder.prune(Some(FIRST.next()));
     assert_eq!(holder.replayed(FIRST.next()).unwrap(), "ab2\x002f");
     assert!(holder.replayed(FIRST).is_err());
 }
@@ -122,32 +161,34 @@ fn only_the_last_segment_may_end_with_a_torn_batch() {
 
 #[test]
 fn a_torn_batch_may_lack_its_header() {
-    let mut holder = Holder::new();
-    holder.append(0, Contents::Data(b"11"));
-    let path = holder.store.segment(FIRST);
-    let mut torn = fs::read(&path).unwrap();
+    for mut holder in Holder::without_and_with_padding() {
+        let confirmed = holder.end();
+        holder.append(1, Contents::Data(b"22"));
+        let path = holder.store.segment(FIRST);
+        let mut torn = fs::read(&path).unwrap();
 
-    torn[..HEADER_BYTES].fill(0);
-    fs::write(&path, torn).unwrap();
-    assert_eq!(holder.replayed(FIRST).unwrap(), "abcdef");
+        torn[confirmed..][..HEADER_BYTES].fill(0);
+        fs::write(&path, torn).unwrap();
+        assert_eq!(holder.replayed(FIRST).unwrap(), "1bcdef");
+    }
 }
 
 #[test]
 fn damage_to_any_byte_before_the_last_batch_is_an_error() {
-    let mut holder = Holder::new();
-    holder.append(0, Contents::Data(b"11"));
-    let path = holder.store.segment(FIRST);
-    let confirmed = holder.end();
-    holder.append(1, Contents::Data(b"22"));
-    let whole = fs::read(&path).unwrap();
+    for mut holder in Holder::without_and_with_padding() {
+        let confirmed = holder.end();
+        holder.append(1, Contents::Data(b"22"));
+        let path = holder.store.segment(FIRST);
+        let whole = fs::read(&path).unwrap();
 
-    for position in 0..confirmed {
-        let mut damaged = whole.clone();
-        damaged[position] ^= 0x40;
-        fs::write(&path, damaged).unwrap();
+        for position in 0..confirmed {
+            let mut damaged = whole.clone();
+            damaged[position] ^= 0x40;
+            fs::write(&path, damaged).unwrap();
 
-        assert!(holder.replayed(FIRST).is_err(), "{position}");
-        assert!(holder.store.is_tail_damaged(FIRST).unwrap(), "{position}");
+            assert!(holder.replayed(FIRST).is_err(), "{position}");
+            assert!(holder.store.is_tail_damaged(FIRST).unwrap(), "{position}");
+        }
     }
 }
 
@@ -215,4 +256,64 @@ fn a_write_beyond_the_disk_is_an_error() {
     let mut holder = Holder::new();
     holder.append(5, Contents::Data(b"11"));
     assert!(holder.replayed(FIRST).is_err());
+}
+
+#[test]
+fn the_former_batches_of_a_spare_are_neither_applied_nor_damage() {
+    let mut holder = Holder::new();
+    let start = holder.reuse(*SPARE_BYTES.end());
+    assert_eq!(holder.replayed(start).unwrap(), "abcdef");
+
+    // This batch ends exactly where a former one begins.
+    holder.append(0, Contents::Data(b"1"));
+    assert_eq!(holder.replayed(start).unwrap(), "1bcdef");
+
+    holder.tails.add(&part(1, Contents::Data(b"2"))).unwrap();
+    assert_eq!(holder.replayed(start).unwrap(), "1bcdef");
+
+    holder.tails.complete(&[]).unwrap();
+    holder.tails.rotate().unwrap();
+    holder.append(2, Contents::Data(b"3"));
+    assert_eq!(holder.replayed(start).unwrap(), "123def");
+}
+
+#[test]
+fn a_former_batch_in_place_of_a_confirmed_one_is_damage() {
+    let mut holder = Holder::new();
+    let start = holder.reuse(*SPARE_BYTES.start());
+    let mut former = fs::read(holder.store.segment(start)).unwrap();
+    holder.append(0, Contents::Data(b"1"));
+    former.truncate(holder.end());
+    holder.append(1, Contents::Data(b"2"));
+
+    holder.tails.disks[0].file.get_ref().write_all_at(&former, 0).unwrap();
+    assert!(holder.store.is_tail_damaged(start).unwrap());
+}
+
+#[test]
+fn spares_have_the_size_of_one_tail_at_most_and_last_until_the_next_round() {
+    let mut holder = Holder::new();
+    let most = TAIL_BYTES / SEGMENT_BYTES;
+    (0..=most).for_each(|_| holder.rotate_at(SEGMENT_BYTES));
+
+    assert_eq!(holder.prune(Some(holder.tails.segment)) as u64, most);
+    assert_eq!(holder.store.segments().unwrap(), [holder.tails.segment]);
+    assert_eq!(holder.prune(Some(holder.tails.segment)), 0);
+}
+
+#[test]
+fn only_segments_of_the_same_session_and_a_fitting_size_become_spares() {
+    let other = Segment::first(TemporaryId::new(8)).next();
+    for (bytes, start) in [
+        (SEGMENT_BYTES, None),
+        (SEGMENT_BYTES, Some(other)),
+        (SPARE_BYTES.start() - 1, Some(FIRST.next())),
+        (SPARE_BYTES.end() + 1, Some(FIRST.next())),
+    ] {
+        let mut holder = Holder::new();
+        holder.rotate_at(bytes);
+
+        assert_eq!(holder.prune(start), 0, "{bytes} {start:?}");
+        assert!(!holder.store.has_tail(FIRST));
+    }
 }
