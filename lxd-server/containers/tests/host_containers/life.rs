@@ -7,7 +7,7 @@ use std::process::Command;
 
 use containers::{Ids, Target, Watch, end_of, shift, supports_idmap};
 
-use crate::sandbox::{HELPER, MAPPED, exec, inside, on_host, run, sh, start, text};
+use crate::sandbox::{HELPER, MAPPED, exec, inside, on_host, run, sh, start, text, wait_until};
 
 #[test]
 fn containers_run_with_each_kind_of_ids() {
@@ -157,6 +157,30 @@ fn failed_start_reports_the_reason() {
         let error = container.prepare(&spec, HELPER.as_ref()).unwrap_err();
         let expected = format!("user 1000000 has no search permission for {}", closed.display());
         assert_eq!(error.to_string(), expected);
+    });
+}
+
+/// The daemon kills the helper of a start that takes too long, and may then start the instance on another host.
+#[test]
+fn an_abandoned_start_leaves_no_container() {
+    inside("life::an_abandoned_start_leaves_no_container", |sandbox| async move {
+        let pipe = sandbox.path("pipe");
+        on_host(&format!("mkfifo {}", pipe.display()));
+
+        let container = sandbox.container("1");
+        let mut spec = sandbox.spec("1", MAPPED);
+        spec.raw = format!("lxc.hook.pre-start = /bin/cat {}", pipe.display());
+        container.prepare(&spec, HELPER.as_ref()).unwrap();
+
+        // The hook delays the monitor for as long as the pipe is open.
+        let mut helper = Command::new(HELPER).args(container.start_arguments()).spawn().unwrap();
+        let delay = fs::File::create(pipe).unwrap();
+        helper.kill().unwrap();
+        helper.wait().unwrap();
+        drop(delay);
+
+        wait_until("the end of the container", || container.ended().is_some());
+        wait_until("the end of its monitor", || container.running().is_none());
     });
 }
 
