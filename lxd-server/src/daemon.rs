@@ -81,6 +81,8 @@ pub fn run(global: &Global, witness: Option<&Witness>) -> Result<()> {
         let hypervisor =
             if crate::args::emulates_machines() { Hypervisor::Emulator } else { Hypervisor::Kvm };
         let runtime = Arc::new(Liblxc::new(&dir, hypervisor));
+        runtime.settle_starts().await;
+
         let life = Box::pin(async {
             let ctx = match witness {
                 Some(witness) => start_witness(&dir, group, events, witness).await?,

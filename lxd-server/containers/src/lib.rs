@@ -58,6 +58,7 @@ mod setting;
 mod sftp;
 mod shift;
 mod spec;
+mod starts;
 mod statistics;
 mod tap;
 mod terminal;

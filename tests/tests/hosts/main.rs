@@ -90,6 +90,7 @@ mod restarts;
 mod restrictions;
 mod terraform;
 mod tunnel_probes;
+mod unfinished_starts;
 mod upgrades;
 mod values;
 mod visibility;

@@ -3,9 +3,10 @@
 use std::fs;
 use std::io::Read;
 use std::os::unix::fs::{MetadataExt, chown};
+use std::path::PathBuf;
 use std::process::Command;
 
-use containers::{Ids, Target, Watch, end_of, shift, supports_idmap};
+use containers::{Ids, Spec, Target, Watch, end_of, shift, supports_idmap};
 
 use crate::sandbox::{HELPER, MAPPED, exec, inside, on_host, run, sh, start, text, wait_until};
 
@@ -160,27 +161,41 @@ fn failed_start_reports_the_reason() {
     });
 }
 
-/// The daemon kills the helper of a start that takes too long, and may then start the instance on another host.
 #[test]
-fn an_abandoned_start_leaves_no_container() {
-    inside("life::an_abandoned_start_leaves_no_container", |sandbox| async move {
-        let pipe = sandbox.path("pipe");
-        on_host(&format!("mkfifo {}", pipe.display()));
-
+fn an_aborted_start_leaves_nothing() {
+    inside("life::an_aborted_start_leaves_nothing", |sandbox| async move {
+        let (other, _) = sandbox.start("11", MAPPED);
         let container = sandbox.container("1");
-        let mut spec = sandbox.spec("1", MAPPED);
-        spec.raw = format!("lxc.hook.pre-start = /bin/cat {}", pipe.display());
-        container.prepare(&spec, HELPER.as_ref()).unwrap();
+        let spec = sandbox.spec("1", MAPPED);
 
-        // The hook delays the monitor for as long as the pipe is open.
-        let mut helper = Command::new(HELPER).args(container.start_arguments()).spawn().unwrap();
-        let delay = fs::File::create(pipe).unwrap();
-        helper.kill().unwrap();
-        helper.wait().unwrap();
-        drop(delay);
+        // The hook links to itself and to its parent, and hangs.
+        let script = sandbox.path("hang");
+        let links = ["hang.own", "hang.parent"].map(|name| sandbox.path(name));
+        let lines = "PATH=/bin; ln -sfn /proc/$$ $0.own; ln -sfn /proc/$PPID $0.parent; sleep 999";
+        fs::write(&script, lines).unwrap();
+        let is_alive = |link: &PathBuf| link.join("exe").exists();
 
-        wait_until("the end of the container", || container.ended().is_some());
-        wait_until("the end of its monitor", || container.running().is_none());
+        for (hook, has_record) in [("pre-start", false), ("start-host", true)] {
+            let raw = format!("lxc.hook.{hook} = /bin/sh {}", script.display());
+            container.prepare(&Spec { raw, ..spec.clone() }, HELPER.as_ref()).unwrap();
+            assert!(!container.is_starting());
+
+            let arguments = container.start_arguments();
+            let mut helper = Command::new(HELPER).args(arguments).spawn().unwrap();
+            wait_until(hook, || links.iter().all(is_alive));
+            assert_eq!(container.is_starting(), !has_record, "{hook}");
+            assert_eq!(container.running().is_some(), has_record, "{hook}");
+
+            container.abort_start().unwrap();
+
+            assert!(!container.is_starting() && container.running().is_none(), "{hook}");
+            assert!(!helper.wait().unwrap().success());
+            wait_until("the end of the hook and the monitor", || !links.iter().any(is_alive));
+            on_host(&format!("! mountpoint -q {}", spec.root.display()));
+        }
+
+        assert!(other.running().is_some());
+        start(&container, &spec);
     });
 }
 

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use base::id::InstanceId;
 use containers::{Container, Crash, Guard, LibraryInfo, Mark, RetiredGuard, Statistics, Target};
 use futures::FutureExt;
-use futures::future::{BoxFuture, ok};
+use futures::future::{BoxFuture, join_all, ok};
 use machines::spec::Blueprint;
 use machines::{Request, State};
 use serde_json::Value;
@@ -54,6 +54,17 @@ impl Liblxc {
             host_names,
             retired: Mutex::default(),
         }
+    }
+
+    /// Ends the starts that an earlier daemon has left unfinished. Afterwards, no container starts without a request.
+    pub async fn settle_starts(&self) {
+        join_all(self.recorded().map(|id| start::settle(self.container(id)))).await;
+    }
+
+    /// Returns the instances that have records on this host.
+    fn recorded(&self) -> impl Iterator<Item = InstanceId> {
+        let records = fs::read_dir(self.root.join("run")).into_iter().flatten().flatten();
+        records.filter_map(|record| record.file_name().to_str()?.parse().ok())
     }
 
     fn container(&self, id: InstanceId) -> Container {
@@ -109,9 +120,7 @@ impl Runtime for Liblxc {
     }
 
     fn running(&self, is_wanted: &dyn Fn(InstanceId) -> bool) -> Vec<RunningContainer> {
-        let records = fs::read_dir(self.root.join("run")).into_iter().flatten().flatten();
-        let ids = records.filter_map(|record| record.file_name().to_str()?.parse().ok());
-        let running = ids.filter(|id| is_wanted(*id)).filter_map(|id| {
+        let running = self.recorded().filter(|id| is_wanted(*id)).filter_map(|id| {
             let container = self.container(id);
             let init = container.running()?.init;
             let volume = volume(&container).unwrap_or_default();

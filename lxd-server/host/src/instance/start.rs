@@ -4,6 +4,8 @@ use containers::{Container, IdKind, Setting, Spec};
 use shared_api::config::{Effective, setting};
 use std::os::unix::fs::chown;
 use std::path::PathBuf;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 use super::{
     Error, Instance, devices, ids, limits, nics, reason, requirements, settings, syscalls,
@@ -47,8 +49,38 @@ pub(super) async fn launch(
     work.await.expect("the work does not panic and is not cancelled")?;
     let helper = Program::helper().map_err(Error::host("open the daemon's program"))?;
     let helper = helper.args(container.start_arguments()).limit(START_TIMEOUT);
-    helper.run().await.map_err(|failed| Error::Start(reason(failed)))?;
+    if let Err(failed) = helper.run().await {
+        // Only a helper with an exit code has seen the end of the start.
+        if failed.code().is_none() {
+            abort(container).await;
+        }
+        return Err(Error::Start(reason(failed)));
+    }
+
     container.running().map(drop).ok_or_else(|| Error::Start("it ended at once".to_owned()))
+}
+
+/// Gives the start of an earlier daemon a moment to end, and aborts it otherwise.
+pub(super) async fn settle(container: Container) {
+    const GRACE: Duration = Duration::from_secs(1);
+
+    let ended = async {
+        while container.is_starting() {
+            sleep(GRACE / 20).await;
+        }
+    };
+    if timeout(GRACE, ended).await.is_err() {
+        tracing::warn!(id = container.id(), "Aborting an unfinished start of a container");
+        abort(&container).await;
+    }
+}
+
+async fn abort(container: &Container) {
+    let starting = container.clone();
+    let aborted = tokio::task::spawn_blocking(move || starting.abort_start()).await;
+    if let Err(error) = aborted.unwrap_or_else(|error| Err(error.into())) {
+        tracing::warn!(id = container.id(), %error, "Could not clean up after an aborted start");
+    }
 }
 
 /// Applies the limits and devices of an instance to its running container. If a device fails, the container keeps its

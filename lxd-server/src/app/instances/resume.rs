@@ -198,7 +198,7 @@ pub(in crate::app) async fn start_unattended(ctx: &Context, one: &Expanded) -> b
 
     match ctx.runtime.mark(id) {
         Some(Mark::Revoked) => {}
-        // A container can start after its time limit. If the record stays, the next daemon deletes it.
+        // A client may have started the instance. If the record stays, the next daemon deletes it.
         _ if ctx.runtime.is_running(id) => drop(outages::end(ctx, id)),
         // If this fails, the instance keeps its former record.
         Some(Mark::Guarded) if !lease::is_held(ctx) => drop(ctx.local.set_running(id, true).await),

@@ -284,7 +284,7 @@ pub(in crate::app) async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
         ctx.runtime.start(&on_host).await.map_err(|error| host_error(&error))
     };
     if let Err(error) = started.await {
-        // A container that has started too late still needs its filters.
+        // A container that could not be ended still needs its filters.
         if !ctx.runtime.is_running(id) {
             apply::remove_rules(ctx, id).await?;
         }
