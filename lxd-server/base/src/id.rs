@@ -189,7 +189,7 @@ impl VolumeId {
     }
 }
 
-/// One file of a tail, which has the writes of a machine since a point. Each round begins a new one.
+/// One file of a tail, which has the writes of a machine since a point. A round or a full file begins a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Segment {
     /// The connection that has delivered the writes. No other one continues its segments.
