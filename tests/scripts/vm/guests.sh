@@ -37,6 +37,18 @@ lxc config set small limits.memory.swap=false
 lxc config set small limits.memory.swap= limits.memory.enforce=soft
 [ "$(limits)" = "max $((32 << 20)) max" ]
 allocate 72M
+
+# A start that exceeds its time limit is aborted, and does not prevent the next one.
+has_monitor() { grep -qsa '^\[lxc monitor\]' /proc/[0-9]*/cmdline; }
+has_monitor
+lxc stop --force small
+lxc config set small 'raw.lxc=lxc.hook.pre-mount = /bin/sleep 999'
+lxc start small 2>&1 | grep 'timed out after 120 seconds'
+fails has_monitor
+fails grep containers/small /proc/mounts
+lxc config unset small raw.lxc
+lxc start small
+confined "$(pid small)"
 lxc delete --force small
 
 lxc profile create kubernetes
