@@ -287,8 +287,8 @@ fail_disk() {
     local table status=0
     table=$(dmsetup table "$2")
     dmsetup wipe_table --noudevsync --nolockfs "$2"
-    # ZFS only notices the failure when it writes.
-    timeout 20 lxc exec "$1" touch /lost </dev/null || :
+    # ZFS only notices the failure when it writes. The command can hang, and lxc would only pass SIGTERM on to it.
+    timeout --foreground --signal KILL 20 lxc exec "$1" touch /lost </dev/null || :
     await prints two lxc list "$1" --columns L --format csv && await prints kept inside "$1" 'cat /file' || status=1
 
     # A suspended zpool would prevent the shutdown.
