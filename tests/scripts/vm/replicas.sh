@@ -282,13 +282,22 @@ launch_on_disk() {
     guard "$name"
 }
 
+# Gives later containers a new tree of cgroups with this name, because they start beside the host's init.
+separate_cgroups() {
+    mkdir --parents "/sys/fs/cgroup/$1/init.scope"
+    echo 1 >"/sys/fs/cgroup/$1/init.scope/cgroup.procs"
+}
+
 # fail_disk INSTANCE DEVICE: the instance fails over while a device of the device mapper returns errors.
 fail_disk() {
     local table status=0
+    # In the shared kernel, processes that wait for the disk would occupy the cgroups that the next owner needs.
+    separate_cgroups "$1"
+
     table=$(dmsetup table "$2")
     dmsetup wipe_table --noudevsync --nolockfs "$2"
-    # ZFS only notices the failure when it writes. The command can hang, and lxc would only pass SIGTERM on to it.
-    timeout --foreground --signal KILL 20 lxc exec "$1" touch /lost </dev/null || :
+    # ZFS only notices the failure when it writes. The command then hangs, and lxc would only pass SIGTERM on to it.
+    timeout --foreground --signal KILL 20 lxc exec "$1" -- dd if=/file of=/lost conv=fsync </dev/null || :
     await prints two lxc list "$1" --columns L --format csv && await prints kept inside "$1" 'cat /file' || status=1
 
     # A suspended zpool would prevent the shutdown.
