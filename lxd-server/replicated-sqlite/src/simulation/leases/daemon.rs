@@ -10,7 +10,7 @@ use rand::Rng;
 use rand::seq::IteratorRandom;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The schema step of the daemons. `lifted` counts the fences that their members have deleted.
 pub(super) const SCHEMA: &str = "
@@ -110,6 +110,7 @@ impl Daemon {
 
     async fn keep_lease(&self) {
         loop {
+            let began = Instant::now();
             self.site.open().renewing.insert(self.id);
             let renewal = self.renew().await;
             self.site.open().renewing.remove(&self.id);
@@ -125,7 +126,7 @@ impl Daemon {
                     tokio::spawn(self.clone().lower_bound(lengths));
                 }
             }
-            sleep(self.timing().period).await;
+            sleep(self.timing().period.saturating_sub(began.elapsed())).await;
         }
     }
 
