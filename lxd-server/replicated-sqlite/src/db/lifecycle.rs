@@ -6,7 +6,7 @@ use crate::group::freshness::Freshness;
 use crate::group::parts::Parts;
 use crate::group::quorum::Quorum;
 use crate::group::view::{GroupView, ViewWatch};
-use crate::group::{beat, election, log_retention, read_index, slow_disk_handover};
+use crate::group::{beat, bypass, election, log_retention, read_index, slow_disk_handover};
 use crate::log::store::LogStore;
 use crate::metrics::Recorder;
 use crate::options::Options;
@@ -128,7 +128,7 @@ impl Db {
         if member.options.elect_on_reset {
             self.spawn(election::on_reset(raft, resets));
         }
-        self.spawn(election::bypass_bad_link(member));
+        self.spawn(bypass::run(member));
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

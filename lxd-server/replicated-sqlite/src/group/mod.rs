@@ -1,6 +1,7 @@
 //! The group of members: this member's view of its leader and quorum, and background tasks that maintain the group.
 
 pub(crate) mod beat;
+pub(crate) mod bypass;
 pub(crate) mod election;
 pub(crate) mod freshness;
 pub(crate) mod log_retention;

@@ -8,6 +8,7 @@ use crate::transport::{Duplex, Lost, Transport, frame};
 use crate::types::{MemberIdentity, NodeId, Submission, Verdict, Vote};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use openraft::raft::VoteRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::Ordering;
@@ -181,6 +182,13 @@ impl Links {
             Response::Verdicts(verdicts) => Ok(verdicts),
             _ => Err(Lost::Silent),
         }
+    }
+
+    /// Returns the vote of a voter. The request is a pre-vote with this member's `own`, which changes nothing.
+    pub(crate) async fn vote_of(&self, voter: NodeId, own: Vote) -> Option<Vote> {
+        let request = Request::PreVote(VoteRequest::new(own, None).into());
+        let answer = self.call(voter, request, self.0.options.silence()).await;
+        Some(answer.ok()?.voted()?.vote)
     }
 
     /// Asks a voter to start an election as if the leader with this vote had transferred the leadership to it. Returns

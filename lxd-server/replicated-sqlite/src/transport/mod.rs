@@ -5,7 +5,7 @@
 
 pub(crate) mod compression;
 pub(crate) mod frame;
-mod link;
+pub(crate) mod link;
 pub(crate) mod links;
 pub(crate) mod pace;
 pub(crate) mod peer;
