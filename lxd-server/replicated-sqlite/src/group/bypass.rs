@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// longer than a short outage of the link.
 const SILENCES: u32 = 2;
 
-/// Bypasses bad links whenever this member has a quorum.
+/// Bypasses bad links whenever this member has a quorum, until Raft stops.
 pub(crate) async fn run(member: Parts) {
     let mut quorum = member.quorum.watch();
     loop {
@@ -21,6 +21,7 @@ pub(crate) async fn run(member: Parts) {
         tokio::select! {
             () = bypass_repeatedly(&member), if has_quorum => {}
             changed = quorum.changed() => if changed.is_err() { return },
+            () = member.view.stopped() => return,
         }
     }
 }
@@ -98,7 +99,7 @@ fn is_bad(member: &Parts, contact: &Contact) -> bool {
 
 /// Returns the time from which a link is bad if it stays silent.
 fn bad_from(member: &Parts, contact: &Contact) -> Instant {
-    contact.last.unwrap_or(contact.since) + patience(member)
+    contact.silent_since() + patience(member)
 }
 
 fn patience(member: &Parts) -> Duration {

@@ -101,7 +101,7 @@ fn last_majority(voters: &BTreeSet<NodeId>, own: NodeId, links: &Links) -> Insta
     let mut times: Vec<Instant> = voters
         .iter()
         .map(|voter| match contacts.get(voter) {
-            Some(contact) if *voter != own => contact.last.unwrap_or(contact.since),
+            Some(contact) if *voter != own => contact.silent_since(),
             // This member itself, or one that is about to be called.
             _ => now,
         })

@@ -87,6 +87,13 @@ pub(crate) struct Contact {
     pub(crate) removed: bool,
 }
 
+impl Contact {
+    /// Returns the time of the last contact, or of the first attempt if there was none.
+    pub(crate) fn silent_since(&self) -> Instant {
+        self.last.unwrap_or(self.since)
+    }
+}
+
 impl Link {
     pub(super) fn new(
         target: NodeId,
