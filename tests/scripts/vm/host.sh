@@ -49,6 +49,7 @@ lxd waitready
 
 . /srv/quotas.sh
 . /srv/network.sh
+. /srv/zvols.sh
 . /srv/storage.sh
 
 # Since Debian 13, systemd needs nesting in a privileged container.

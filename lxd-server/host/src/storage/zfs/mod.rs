@@ -3,6 +3,8 @@
 //!
 //! A property marks the datasets that were created for a pool, so that nothing else is ever deleted.
 
+mod zvol;
+
 use std::fs;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,6 +16,7 @@ use super::{Error, Pool, Resources, device, file};
 use crate::programs::{Failed, Program};
 use base::failpoint::reached;
 use base::limits;
+use zvol::Zvol;
 
 /// The key with the name of the zpool or dataset.
 const NAME_KEY: &str = "zfs.pool_name";
@@ -103,13 +106,6 @@ impl Dataset {
 
     fn volume(&self, id: &str) -> String {
         format!("{}/{id}", self.dataset())
-    }
-
-    /// Returns the block device with the pool's directory.
-    fn device(&self) -> Result<String, Failed> {
-        // udev creates the link.
-        run("udevadm", &["settle"])?;
-        Ok(format!("/dev/zvol/{}", self.volume(POOL)))
     }
 
     /// Returns whether a dataset was created for the pool.
@@ -239,7 +235,9 @@ impl Manager for Dataset {
         }
         // ZFS cannot exchange links before version 2.2.
         run("zfs", &["create", "-s", "-V", POOL_SIZE, &self.volume(id)])?;
-        device::format(&self.device()?)
+
+        let zvol = Zvol::open(&self.volume(id))?;
+        device::format(&zvol.path)
     }
 
     fn copy_volume(&self, from: &str, id: &str) -> Result<(), Error> {
@@ -251,11 +249,17 @@ impl Manager for Dataset {
     }
 
     fn mount_volume(&self, id: &str, at: &Path) -> Result<(), Error> {
-        let mount = match id {
-            POOL => Program::new("mount").args(["--types", "ext4"]).arg(self.device()?),
-            _ => Program::new("mount").args(["--types", "zfs"]).arg(self.volume(id)),
+        let volume = self.volume(id);
+        let mount = |kind: &str, source: &str| {
+            device::run(Program::new("mount").args(["--types", kind, source]).arg(at))
         };
-        device::run(mount.arg(at))?;
+
+        if id == POOL {
+            let zvol = Zvol::open(&volume)?;
+            mount("ext4", &zvol.path)?;
+        } else {
+            mount("zfs", &volume)?;
+        }
         Ok(())
     }
 
