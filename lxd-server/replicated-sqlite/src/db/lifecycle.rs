@@ -149,7 +149,7 @@ impl Db {
     /// # Errors
     /// `Refused` if it already belongs to a group.
     pub async fn bootstrap(&self, address: &str) -> Result<(), Error> {
-        let Parts { identity, raft, quorum, .. } = &self.0.member;
+        let Parts { identity, raft, .. } = &self.0.member;
         let first = BTreeMap::from([(identity.node, address.to_owned())]);
         raft.initialize(first).await.map_err(|error| Error::Refused(error.to_string()))?;
         // `current_leader` in the metrics is not enough. It is set before the vote is on disk, and until then the
@@ -159,9 +159,7 @@ impl Db {
             loop {
                 let leads = raft.as_leader().is_ok();
                 if leads && raft.ensure_linearizable(ReadPolicy::ReadIndex).await.is_ok() {
-                    let mut quorum = quorum.watch();
-                    let reached = quorum.wait_for(|has_quorum| *has_quorum).await.is_ok();
-                    return reached.then_some(());
+                    return Some(());
                 }
                 metrics.changed().await.ok()?;
             }

@@ -12,6 +12,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether there is a quorum. Clones share it.
+///
+/// A member without a group has no quorum to lose. The value follows the group with a delay, so it would otherwise
+/// reject the first requests of a new member.
 #[derive(Clone)]
 pub(crate) struct Quorum(watch::Receiver<bool>);
 
@@ -62,7 +65,7 @@ async fn update(
         // After a recovery, the members that were given up may still be a majority of the former group. They must not
         // continue when the recovered member is down.
         is_removed |= links.contacts().values().any(|contact| contact.removed);
-        let has_quorum = !is_removed && until.is_some_and(|until| until > now);
+        let has_quorum = !is_removed && until.is_none_or(|until| until > now);
         if sender.send_if_modified(|last| std::mem::replace(last, has_quorum) != has_quorum) {
             tracing::info!(has_quorum, "Quorum gained or lost");
         }
