@@ -1,4 +1,4 @@
-//! `tests/release`, which has to run every suite.
+//! `tests/release`, which has to run every suite, and the images that suites share.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -39,12 +39,37 @@ fn a_release_only_repeats_what_has_not_passed_on_the_same_files() {
         release --again good
         touch new; release --list good; release good
         release unknown"#;
-    #[allow(clippy::disallowed_methods, reason = "the script is the subject of the test")]
-    let mut command = Command::new("bash");
-    command.args(["-c", script, TESTS]).env_remove("CARGO_TARGET_DIR");
-    let output = command.output().unwrap();
 
     let expected = "130 good bad\ngood | passed bad | FAILED stop | unfinished late | not run\n\
                     1 bad\n0\n0 good\n1\n0 good\n2\n";
+    assert_prints(script, expected);
+}
+
+#[test]
+fn concurrent_suites_build_a_shared_image_once() {
+    let script = r#"
+        here=$(mktemp -d); trap 'rm -rf "$here"' EXIT; cd "$here"
+        target=$here/target
+        mkdir scripts; cp "$0"/scripts/{cached,suite}.sh scripts; . scripts/cached.sh
+        echo 'echo built >>log; touch "$1/first"
+            until [ "$(wc -l <callers)" = 4 ]; do sleep 0.1; done
+            touch "$1/last"' >scripts/image.sh
+
+        # A mount namespace would need root.
+        unshare() { "${@:2}"; }
+        use_image() { echo >>callers; ls "$(cached image image.sh)" | xargs; }
+        for _ in 1 2 3 4; do use_image & done
+        wait; cat log"#;
+
+    assert_prints(script, "first last\nfirst last\nfirst last\nfirst last\nbuilt\n");
+}
+
+/// Checks the output of a script, whose `$0` is the folder of the suites.
+fn assert_prints(script: &str, expected: &str) {
+    #[allow(clippy::disallowed_methods, reason = "the script is the subject of the test")]
+    let mut command = Command::new("bash");
+    command.args(["-c", script, TESTS]).env_remove("CARGO_TARGET_DIR");
+    let output = command.output().expect("bash is installed");
+
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");
 }
