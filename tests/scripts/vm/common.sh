@@ -2,7 +2,10 @@
 set -eEux
 fail() {
     lxc list || :
-    for name in $(lxc list --format csv --columns n); do lxc info --show-log "$name" || :; done
+    for name in $(lxc list --format csv --columns n); do
+        lxc info --show-log "$name" || :
+        lxc console --show-log "$name" | tail --lines 30
+    done
     journalctl --no-pager --dmesg --grep DENIED --lines 10 || :
     journalctl --no-pager --identifier lxd --lines 30
     systemctl poweroff
