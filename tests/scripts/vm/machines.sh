@@ -9,8 +9,13 @@ lxc --quiet image import /srv/{lxd.tar.xz,disk.qcow2} --alias vm
 lxc profile set default limits.memory=256MiB boot.mode=bios
 
 guest() { lxc exec v -- sh -ec "$1" </dev/null; }
-# Waits until a line succeeds in the guest.
-await() { timeout 900 sh -c 'until lxc exec v -- sh -ec "$0" </dev/null; do sleep 10; done' "$1"; }
+# Waits until a line succeeds in the guest. Each start of lxc takes seconds of the only processor, which a booting guest
+# needs, so the attempts begin when it has an address.
+await() {
+    timeout 900 sh -c '
+        until grep --quiet "^[0-9]" /var/lib/lxd/networks/lxdbr0/dnsmasq.leases; do sleep 10; done
+        until lxc exec v -- sh -ec "$0" </dev/null; do sleep 10; done' "$1"
+}
 # disk POOL INSTANCE: prints the path of a root disk.
 disk() { echo "/var/lib/lxd/storage-pools/$1/containers/$2/root.img"; }
 
