@@ -6,9 +6,10 @@ use std::{
     process::{Child, Command, ExitStatus},
     sync::mpsc::{Receiver, channel},
     thread,
+    time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use nix::{
     pty::openpty,
     sys::termios::{LocalFlags, tcgetattr},
@@ -99,17 +100,8 @@ impl Terminal {
     }
 
     fn wait_for(&mut self, what: &str, is_complete: impl Fn(&str) -> bool) -> Result<()> {
-        while !is_complete(&self.screen) {
-            match self.shown.recv_timeout(LIMIT) {
-                Ok(more) => self.screen.push_str(&more),
-                Err(_) => bail!(
-                    "{what:?} does not appear at the end of\
-{}",
-                    self.screen
-                ),
-            }
-        }
-        Ok(())
+        read_until(&self.shown, &mut self.screen, LIMIT, is_complete)
+            .with_context(|| format!("{what:?} does not appear at the end of\n{}", self.screen))
     }
 
     /// Types keys.
@@ -139,5 +131,43 @@ impl Terminal {
         self.wait_for("the end", |screen| screen.ends_with('\x04'))?;
         self.screen.pop();
         Ok(status)
+    }
+}
+
+/// Appends output to `screen` until it is complete. Fails after `limit`, even if the program keeps printing.
+fn read_until(
+    shown: &Receiver<String>,
+    screen: &mut String,
+    limit: Duration,
+    is_complete: impl Fn(&str) -> bool,
+) -> Result<()> {
+    let start = Instant::now();
+    while !is_complete(screen) {
+        let remaining = limit.saturating_sub(start.elapsed());
+        ensure!(!remaining.is_zero(), "timeout after {limit:?}");
+
+        screen.push_str(&shown.recv_timeout(remaining).context("wait for output")?);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn further_output_does_not_extend_a_wait() {
+        let (sender, shown) = channel();
+        for text in ["33 99\n", "33 99\n", "# "] {
+            sender.send(text.to_owned()).unwrap();
+        }
+        let has_prompt = |screen: &str| screen.ends_with("# ");
+        let mut screen = String::new();
+
+        let error = read_until(&shown, &mut screen, Duration::ZERO, has_prompt).unwrap_err();
+        assert_eq!(error.to_string(), "timeout after 0ns");
+
+        read_until(&shown, &mut screen, LIMIT, has_prompt).unwrap();
+        assert_eq!(screen, "33 99\n33 99\n# ");
     }
 }
