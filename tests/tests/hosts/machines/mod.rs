@@ -11,7 +11,7 @@ use tests::{
     host::Host,
     image::{self, Image},
     rack::Rack,
-    terminal::Terminal,
+    terminal::{CTRL_C, Terminal},
     wait::wait_until,
 };
 
@@ -49,9 +49,10 @@ fn use_terminals(host: &Host) -> Result<()> {
         Terminal::start(host, &host.client(Flavour::Ours, &["exec", "v", "--", "sh"])?)?;
     shell.wait_text("# ")?;
     shell.resize(99, 33)?;
-    shell.press("while sleep 0.1; do stty size; done\n")?;
+    // The subshell makes the loop one job. Otherwise Ctrl-C is lost if it reaches a command that is just ending.
+    shell.press("(while sleep 0.1; do stty size; done)\n")?;
     shell.wait_text("33 99")?;
-    shell.press("\x03")?;
+    shell.press(CTRL_C)?;
     shell.wait_text("# ")?;
     shell.press("exit 5\n")?;
     ensure!(shell.wait_end()?.code() == Some(5));
