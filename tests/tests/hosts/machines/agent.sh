@@ -1,5 +1,9 @@
 # shellcheck shell=bash disable=SC2016
 # Programs, files and pauses in the machine v.
+
+# No wait includes a boot. With the default limit, nextest would end the test before a wait reports its failure.
+export WAIT=180
+
 prints '^blue 7 /tmp$' lxc exec v --user 7 --cwd /tmp -- sh -c 'echo $COLOUR $(id -u) $PWD'
 lxc exec v -- sh -c 'echo out; echo error >&2; exit 3' >out 2>error || echo $? >code
 [ "$(cat out error code | xargs)" = "out error 3" ]
