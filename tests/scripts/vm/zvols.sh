@@ -1,4 +1,4 @@
-# zvols.sh: tests that a pool in ZFS is created and mounted while another zpool locks all of them. Part of host.sh.
+# zvols.sh: tests pools in ZFS while another zpool locks all of them, or a program has their device open. Part of host.sh.
 
 # The creation of a zpool in a frozen file system holds the lock.
 truncate --size 256M /frozen.img
@@ -42,3 +42,27 @@ create_disturbed mkfs.ext4 'lock_zpools; mkfs.ext4 "$@"'
 create_disturbed mount 'lock_zpools; mount "$@"'
 
 umount /frozen
+
+# while_open POOL DATASET COMMAND…: runs a command while the device of a pool is open, as during a scan of LVM or udev.
+# The device is closed three seconds after the pool was unmounted.
+while_open() {
+    local device
+    exec {device}<"/dev/zvol/$2/pool"
+    (set +x; while grep -q "/storage-pools/$1 " /proc/mounts; do sleep 0.5; done; sleep 3) &
+    exec {device}<&-
+
+    "${@:3}"
+    wait $!
+}
+
+lxc storage create whole zfs size=256MiB
+lxc storage create part zfs source=whole
+while_open part whole/part lxc storage delete part
+fails zfs list whole/part
+
+while_open whole whole/whole lxd shutdown
+fails zpool list whole
+lxd waitready
+
+while_open whole whole/whole lxc storage delete whole
+fails zpool list whole

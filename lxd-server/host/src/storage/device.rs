@@ -5,6 +5,7 @@ use std::fs::{self, OpenOptions};
 use std::io::ErrorKind;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::libc::O_EXCL;
@@ -21,6 +22,22 @@ const NOT_FOUND: i32 = 2;
 /// Runs a program to its end and returns what it printed.
 pub(super) fn run(program: Program) -> Result<String, Failed> {
     Handle::current().block_on(program.run())
+}
+
+/// Repeats an attempt for up to `limit` while a device is in use. Scans of udev and LVM only open it for a moment.
+pub(super) fn while_busy<T>(
+    limit: Duration,
+    attempt: impl Fn() -> T,
+    is_busy: impl Fn(&T) -> bool,
+) -> T {
+    let started = Instant::now();
+    loop {
+        let result = attempt();
+        if !is_busy(&result) || started.elapsed() > limit {
+            return result;
+        }
+        std::thread::sleep(Duration::from_secs(1));
+    }
 }
 
 /// Returns whether a path refers to a block device.

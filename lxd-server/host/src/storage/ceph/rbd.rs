@@ -7,7 +7,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
 
 use nix::libc::{EBUSY, ENOENT, ENOTEMPTY, EPERM};
 use shared_api::config::pool::PRISTINE;
@@ -78,7 +77,8 @@ impl Manager for Images {
             let status = query(program(&self.0, "rbd").args(["status", &self.image(POOL)]));
             status.map(|status| !status["watchers"][0].is_null())
         };
-        match while_busy(is_watched, |result| matches!(result, Ok(true)))? {
+        let is_busy = |result: &Result<_, _>| matches!(result, Ok(true));
+        match device::while_busy(limits::RBD_BUSY_TIMEOUT, is_watched, is_busy)? {
             true => Err(Error::MappedElsewhere(self.image(POOL))),
             false => Ok(()),
         }
@@ -264,7 +264,8 @@ impl Images {
     }
 
     pub(super) fn rbd(&self, arguments: &[&str]) -> Result<String, Failed> {
-        while_busy(
+        device::while_busy(
+            limits::RBD_BUSY_TIMEOUT,
             || device::run(self.command(arguments)),
             |result| result.as_ref().is_err_and(|failed| failed.code() == Some(EBUSY)),
         )
@@ -301,19 +302,6 @@ pub(in crate::storage) fn devices() -> impl Iterator<Item = String> {
     Mapped::all()
         .filter(|mapped| mapped.read("name").starts_with(PREFIX))
         .map(|mapped| mapped.device())
-}
-
-/// Repeats an attempt while an image is in use. udev and other commands only open it for a moment, and Ceph forgets a host
-/// that has crashed.
-fn while_busy<T>(attempt: impl Fn() -> T, is_busy: impl Fn(&T) -> bool) -> T {
-    let started = Instant::now();
-    loop {
-        let result = attempt();
-        if !is_busy(&result) || started.elapsed() > limits::RBD_BUSY_TIMEOUT {
-            return result;
-        }
-        std::thread::sleep(Duration::from_secs(1));
-    }
 }
 
 fn missing(osd_pool: &str) -> Error {

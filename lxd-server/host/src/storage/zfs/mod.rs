@@ -8,6 +8,7 @@ mod zvol;
 use std::fs;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use shared_api::config::{Effective, Map, setting};
 
@@ -25,6 +26,8 @@ const PROPERTY: &str = "lxd:pool";
 
 /// The size of the file system with the pool's directory. It only uses the space that it needs.
 const POOL_SIZE: &str = "1G";
+/// Time to wait for another program to close the device of a pool.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The dataset of a storage pool, which contains its volumes.
 pub(super) struct Dataset(pub(super) Pool);
@@ -183,7 +186,7 @@ impl Manager for Dataset {
     fn stop(&self) -> Result<(), Error> {
         let exports = Effective::pool(&self.0.config).is_on(setting::pool::ZFS_EXPORT);
         if exports && !matches!(Source::of(&self.0), Source::Existing(_)) {
-            run("zpool", &["export", self.parent()])?;
+            run_when_closed("zpool", &["export", self.parent()])?;
         }
         Ok(())
     }
@@ -193,7 +196,7 @@ impl Manager for Dataset {
         let dataset = self.dataset();
         if let Source::Existing(_) = Source::of(&self.0) {
             if self.is_own(&dataset)? {
-                run("zfs", &["destroy", "-r", &dataset])?;
+                run_when_closed("zfs", &["destroy", "-r", &dataset])?;
             }
             return Ok(());
         }
@@ -207,7 +210,7 @@ impl Manager for Dataset {
                 |options: &[&str]| run("zpool", &[&["list", "-H", "-v", "-L"], options].concat());
             let devices = list(&["-P", parent])?;
             let disks = list(&[parent])?;
-            run("zpool", &["destroy", parent])?;
+            run_when_closed("zpool", &["destroy", parent])?;
             let names = devices.lines().chain(disks.lines());
             for name in names.filter_map(|line| line.split_whitespace().next()) {
                 let device = Path::new("/dev").join(name);
@@ -318,6 +321,15 @@ fn number(dataset: &str, name: &str) -> Result<Option<u64>, Failed> {
         Err(failed) if failed.stderr.contains("does not exist") => Ok(None),
         value => Ok(value?.parse().ok()),
     }
+}
+
+/// Runs a command that removes the device of a pool. ZFS rejects it while any program has the device open.
+fn run_when_closed(program: &'static str, arguments: &[&str]) -> Result<String, Failed> {
+    device::while_busy(
+        BUSY_TIMEOUT,
+        || run(program, arguments),
+        |result| result.as_ref().is_err_and(|failed| failed.stderr.contains(" is busy")),
+    )
 }
 
 fn run(program: &'static str, arguments: &[&str]) -> Result<String, Failed> {
