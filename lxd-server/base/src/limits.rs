@@ -145,6 +145,8 @@ pub const CEPH_TIMEOUT: Duration = Duration::from_secs(20);
 pub const CEPH_COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval at which members check whether a pool in Ceph is almost full. `ceph df` is expensive.
 pub const CEPH_USAGE_INTERVAL: Duration = Duration::from_secs(300);
+/// Time to wait for another program to close the device of a pool in ZFS.
+pub const ZFS_BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time to wait for an RBD image that is in use. Ceph notices after 30 seconds that a host has crashed.
 pub const RBD_BUSY_TIMEOUT: Duration = Duration::from_secs(40);
 /// Number of images that an RBD clone may depend on. The kernel cannot map it with more than 16.

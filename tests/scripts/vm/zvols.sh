@@ -66,3 +66,20 @@ lxd waitready
 
 while_open whole whole/whole lxc storage delete whole
 fails zpool list whole
+
+# A dataset survives that is created after the first attempt to destroy its zpool has found the device open.
+lxc storage create shared zfs size=256MiB
+cat >/usr/local/bin/zpool <<'END'
+#!/bin/bash
+[ "$1" = destroy ] || exec /sbin/zpool "$@"
+rm "$0"
+trap 'zfs create shared/foreign' EXIT
+/sbin/zpool "$@" </dev/zvol/shared/shared/pool
+END
+chmod +x /usr/local/bin/zpool
+
+fails lxc storage delete shared 2>/run/error
+grep 'contains data that does not belong to the storage pool' /run/error
+zfs destroy shared/foreign
+lxc storage delete shared
+fails zpool list shared

@@ -8,7 +8,6 @@ mod zvol;
 use std::fs;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use shared_api::config::{Effective, Map, setting};
 
@@ -26,8 +25,6 @@ const PROPERTY: &str = "lxd:pool";
 
 /// The size of the file system with the pool's directory. It only uses the space that it needs.
 const POOL_SIZE: &str = "1G";
-/// Time to wait for another program to close the device of a pool.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The dataset of a storage pool, which contains its volumes.
 pub(super) struct Dataset(pub(super) Pool);
@@ -115,6 +112,19 @@ impl Dataset {
     fn is_own(&self, dataset: &str) -> Result<bool, Failed> {
         Ok(exists(dataset)? && property(dataset, PROPERTY)? == self.0.name.as_str())
     }
+
+    /// Destroys the zpool, unless it contains datasets that do not belong to the pool.
+    fn destroy_zpool(&self) -> Result<(), Error> {
+        let parent = self.parent();
+        let dataset = self.dataset();
+        let all = run("zfs", &["list", "-H", "-o", "name", "-d", "1", parent])?;
+        if all.lines().any(|name| name != parent && name != dataset) {
+            return Err(Error::HasOthers(format!("Zpool \"{parent}\"")));
+        }
+
+        run("zpool", &["destroy", parent])?;
+        Ok(())
+    }
 }
 
 impl Manager for Dataset {
@@ -186,7 +196,7 @@ impl Manager for Dataset {
     fn stop(&self) -> Result<(), Error> {
         let exports = Effective::pool(&self.0.config).is_on(setting::pool::ZFS_EXPORT);
         if exports && !matches!(Source::of(&self.0), Source::Existing(_)) {
-            run_when_closed("zpool", &["export", self.parent()])?;
+            when_closed(|| Ok(run("zpool", &["export", self.parent()])?))?;
         }
         Ok(())
     }
@@ -196,21 +206,17 @@ impl Manager for Dataset {
         let dataset = self.dataset();
         if let Source::Existing(_) = Source::of(&self.0) {
             if self.is_own(&dataset)? {
-                run_when_closed("zfs", &["destroy", "-r", &dataset])?;
+                when_closed(|| Ok(run("zfs", &["destroy", "-r", &dataset])?))?;
             }
             return Ok(());
         }
         if self.is_own(parent)? {
-            let all = run("zfs", &["list", "-H", "-o", "name", "-d", "1", parent])?;
-            if all.lines().any(|name| name != parent && name != dataset) {
-                return Err(Error::HasOthers(format!("Zpool \"{parent}\"")));
-            }
             // With -P, the names are those of the partitions that ZFS creates on a whole disk.
             let list =
                 |options: &[&str]| run("zpool", &[&["list", "-H", "-v", "-L"], options].concat());
             let devices = list(&["-P", parent])?;
             let disks = list(&[parent])?;
-            run_when_closed("zpool", &["destroy", parent])?;
+            when_closed(|| self.destroy_zpool())?;
             let names = devices.lines().chain(disks.lines());
             for name in names.filter_map(|line| line.split_whitespace().next()) {
                 let device = Path::new("/dev").join(name);
@@ -323,13 +329,12 @@ fn number(dataset: &str, name: &str) -> Result<Option<u64>, Failed> {
     }
 }
 
-/// Runs a command that removes the device of a pool. ZFS rejects it while any program has the device open.
-fn run_when_closed(program: &'static str, arguments: &[&str]) -> Result<String, Failed> {
-    device::while_busy(
-        BUSY_TIMEOUT,
-        || run(program, arguments),
-        |result| result.as_ref().is_err_and(|failed| failed.stderr.contains(" is busy")),
-    )
+/// Repeats an attempt to remove the device of a pool. ZFS rejects it while any program has the device open.
+fn when_closed<T>(attempt: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+    device::while_busy(limits::ZFS_BUSY_TIMEOUT, attempt, |result| match result {
+        Err(Error::Program(failed)) => failed.stderr.contains(" is busy"),
+        _ => false,
+    })
 }
 
 fn run(program: &'static str, arguments: &[&str]) -> Result<String, Failed> {
