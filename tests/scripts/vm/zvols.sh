@@ -67,14 +67,16 @@ lxd waitready
 while_open whole whole/whole lxc storage delete whole
 fails zpool list whole
 
-# A dataset survives that is created after the first attempt to destroy its zpool has found the device open.
+# A dataset survives that is created after the first attempt to destroy its zpool has found it busy. An open file system
+# causes that, because ZFS 2.3 would wait for an open device.
 lxc storage create shared zfs size=256MiB
 cat >/usr/local/bin/zpool <<'END'
 #!/bin/bash
 [ "$1" = destroy ] || exec /sbin/zpool "$@"
 rm "$0"
-trap 'zfs create shared/foreign' EXIT
-/sbin/zpool "$@" </dev/zvol/shared/shared/pool
+mount --mkdir --types zfs shared/shared /run/busy
+trap 'umount /run/busy; zfs create shared/foreign' EXIT
+/sbin/zpool "$@" </run/busy
 END
 chmod +x /usr/local/bin/zpool
 
