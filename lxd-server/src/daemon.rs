@@ -407,6 +407,7 @@ pub async fn stop(ctx: &Context, reason: StopReason) {
     ctx.dns.stop().await;
     if reason == StopReason::Shutdown {
         instances::stop_all(ctx, |_| true).await;
+        everywhere::gate::close_for_shutdown(ctx).await;
         ctx.networks.stop().await;
         pools::stop_all(ctx).await;
     }

@@ -46,6 +46,8 @@ pub const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that running requests get to finish when the daemon stops or a listener is closed.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for which `lxd shutdown` waits for pools and networks that are being started.
+pub const SHUTDOWN_STARTS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval of WebSocket pings, and timeout for sending a frame.
 pub const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// Operations in memory, including finished ones.

@@ -1,6 +1,7 @@
-//! The status and the roles of a member after `lxd shutdown`.
+//! The status, the roles and the pools of a member after `lxd shutdown`.
 
 use super::*;
+use crate::app::pools;
 use crate::daemon::StopReason;
 
 #[test]
@@ -20,5 +21,18 @@ fn a_member_is_shown_as_shut_down_and_is_no_standby_until_it_returns() -> Outcom
 
     two.start();
     wait_until_eq(shown, running);
+    Ok(())
+}
+
+#[test]
+fn work_that_outlasts_a_shutdown_cannot_mount_a_pool_again() -> Outcome {
+    let [mut one] = cluster()?;
+    let ctx = one.ctx().clone();
+    let pool = one.block_on(pools::find_on_host(&ctx, "local")).unwrap().unwrap();
+
+    one.stop(StopReason::Shutdown);
+
+    let mounted = tokio::runtime::Runtime::new().unwrap().block_on(pools::mount(&ctx, &pool));
+    assert_eq!(mounted.unwrap_err().chain(), "The daemon is stopping");
     Ok(())
 }

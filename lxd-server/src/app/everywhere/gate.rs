@@ -1,4 +1,4 @@
-//! Keeps the starts of objects apart from their deletion by a change of the membership.
+//! Keeps the starts of objects apart from their deletion by a change of the membership, and from a shutdown.
 //!
 //! A start learns of an ordinary deletion from the database. A server that leaves its cluster cannot write to it, so its
 //! replica lists the objects until it is replaced.
@@ -6,6 +6,7 @@
 use super::shared;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use base::limits;
 use tokio::sync::{RwLock, RwLockReadGuard};
 
 /// The permission to start objects. Its holder must neither lock objects nor ask for a second one.
@@ -24,6 +25,9 @@ pub(in crate::app) async fn enter(ctx: &Context) -> Result<Permit<'_>> {
     let permit = of(ctx).read().await;
     match *permit {
         Gate::Open => Ok(permit),
+        Gate::Closed if ctx.stop.is_cancelled() => {
+            Err(Error::unavailable("The daemon is stopping"))
+        }
         Gate::Closed => Err(Error::conflict("This server is leaving its cluster")),
     }
 }
@@ -31,6 +35,13 @@ pub(in crate::app) async fn enter(ctx: &Context) -> Result<Permit<'_>> {
 /// Waits for the starts in progress, and prevents further ones until [`open`].
 pub(in crate::app) async fn close(ctx: &Context) {
     *of(ctx).write().await = Gate::Closed;
+}
+
+/// Closes the gate, so that tasks and jobs cannot start what a shutdown stops. The gate stays open if a start hangs.
+pub async fn close_for_shutdown(ctx: &Context) {
+    if tokio::time::timeout(limits::SHUTDOWN_STARTS_TIMEOUT, close(ctx)).await.is_err() {
+        tracing::warn!("A storage pool or network is still being started");
+    }
 }
 
 /// Allows starts again.
