@@ -63,17 +63,20 @@ struct State {
 /// Creates the hosts and the cluster, and reports each member to `progress`. If this fails, only the log of the first
 /// member is kept.
 pub fn up(folder: &Path, flavour: Flavour, progress: impl Fn(&str)) -> Result<()> {
+    fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
+    let _lock = lock(folder)?;
+
     if let Ok(state) = State::load(folder) {
         ensure!(!state.is_running(), "the demo is already running");
     }
-    down(folder)?;
+    remove(folder)?;
     for name in ["lxd", "lxc"] {
         flavour.program(name)?;
     }
     let Err(cause) = form(folder, flavour, &progress) else { return Ok(()) };
     let log = folder.with_extension("log");
     let has_log = fs::copy(folder.join("node1/lxd.log"), &log).is_ok();
-    if let Err(error) = down(folder) {
+    if let Err(error) = remove(folder) {
         progress(&format!("The hosts were not removed: {error:#}"));
     }
     if has_log {
@@ -84,14 +87,12 @@ pub fn up(folder: &Path, flavour: Flavour, progress: impl Fn(&str)) -> Result<()
 
 /// Ends the hosts and removes their files, if there are any.
 pub fn down(folder: &Path) -> Result<()> {
-    if let Ok(state) = State::load(folder) {
-        for entry in state.entries.iter().filter(|entry| entry.is_running()) {
-            let mut host = state.host(folder, entry);
-            host.end();
-            wait_end(&host, entry)?;
-        }
+    if !folder.exists() {
+        return Ok(());
     }
-    keep::remove(folder)
+
+    let _lock = lock(folder)?;
+    remove(folder)
 }
 
 /// Returns a directory for backups, which all hosts share and [`down`] keeps.
@@ -102,6 +103,7 @@ pub fn backups(folder: &Path) -> PathBuf {
 
 /// Kills all processes of a host at once and silences it on the network. Its files remain.
 pub fn power_off(folder: &Path, name: &str) -> Result<()> {
+    let _lock = lock(folder)?;
     let state = State::running(folder)?;
     let entry = state.member(name)?;
     ensure!(entry.is_running(), "{name} is already powered off");
@@ -112,6 +114,7 @@ pub fn power_off(folder: &Path, name: &str) -> Result<()> {
 
 /// Boots a host from its files and starts its daemon. Without a quorum, the daemon is not ready yet.
 pub fn power_on(folder: &Path, name: &str) -> Result<()> {
+    let _lock = lock(folder)?;
     let mut state = State::running(folder)?;
     let entry = state.member(name)?;
     ensure!(!entry.is_running(), "{name} is already powered on");
@@ -168,6 +171,7 @@ pub fn add_image(folder: &Path, image: &Image) -> Result<()> {
 
 /// Starts OVN on all hosts, and creates an uplink and an OVN network.
 pub fn add_ovn(folder: &Path) -> Result<()> {
+    let _lock = lock(folder)?;
     let mut state = State::running(folder)?;
     ensure!(!state.has_ovn, "the demo already has OVN");
     let members = state.entries[1..].iter().map(|entry| host(folder, &entry.name));
@@ -189,6 +193,28 @@ pub fn host(folder: &Path, name: &str) -> Result<Host> {
     let entry = state.member(name)?;
     ensure!(entry.is_running(), "{name} is powered off; run ./tests/demo power-on {name}");
     Ok(state.host(folder, entry))
+}
+
+/// Waits for other commands that change the demo, and blocks later ones until the file is closed.
+fn lock(folder: &Path) -> Result<File> {
+    // `down` removes the folder, so the file is next to it.
+    let path = folder.with_extension("lock");
+    let file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
+
+    file.lock().context("lock the demo")?;
+    Ok(file)
+}
+
+/// Ends the hosts and removes their files. The caller holds the [`lock`].
+fn remove(folder: &Path) -> Result<()> {
+    if let Ok(state) = State::load(folder) {
+        for entry in state.entries.iter().filter(|entry| entry.is_running()) {
+            let mut host = state.host(folder, entry);
+            host.end();
+            wait_end(&host, entry)?;
+        }
+    }
+    keep::remove(folder)
 }
 
 /// Waits until the processes of a killed host have ended, and removes their cgroups.
@@ -328,7 +354,10 @@ impl State {
     }
 
     fn save(&self, folder: &Path) -> Result<()> {
-        let path = folder.join("hosts.json");
-        fs::write(&path, serde_json::to_vec(&self)?).context("write the list of the demo's hosts")
+        // Readers do not take the lock, so the file is replaced in one step.
+        let new = folder.join("hosts.new");
+        fs::write(&new, serde_json::to_vec(&self)?)
+            .and_then(|()| fs::rename(&new, folder.join("hosts.json")))
+            .context("write the list of the demo's hosts")
     }
 }

@@ -1,6 +1,9 @@
 //! Runs the demo with its own program.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    thread,
+};
 
 use anyhow::{Context, Result, ensure};
 use tests::{daemon::LIMIT, flavour::Flavour, keep, program, rack::Rack, wait::wait_until};
@@ -35,7 +38,9 @@ fn the_demo_starts_and_stops() -> Result<()> {
     );
     ensure!(demo(folder, &["up"]).is_err(), "the other hosts are still running");
     open_console(demo(folder, &["webui"])?.trim())?;
-    demo(folder, &["power-on", "node1"])?;
+    demo(folder, &["power-off", "node3"])?;
+    let booted = power_on_at_once(folder, ["node1", "node1", "node3"]);
+    ensure!(booted[0].is_ok() != booted[1].is_ok() && booted[2].is_ok(), "{booted:?}");
     ensure!(demo(folder, &["power-on", "node1"]).is_err(), "node1 is already powered on");
     wait_until("the instance runs again", LIMIT, || {
         demo(folder, &["exec", "node3", "sh", "-c", "lxc exec web -- ping -c 1 -W 1 db"]).ok()
@@ -59,6 +64,13 @@ fn a_failed_start_reports_its_cause() -> Result<()> {
         "{output}"
     );
     rack.finish()
+}
+
+fn power_on_at_once(folder: &Path, hosts: [&str; 3]) -> [Result<String>; 3] {
+    thread::scope(|scope| {
+        let commands = hosts.map(|host| scope.spawn(move || demo(folder, &["power-on", host])));
+        commands.map(|command| command.join().expect("a command does not panic"))
+    })
 }
 
 /// Fetches the page of a login link from this machine.
