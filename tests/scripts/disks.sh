@@ -35,7 +35,7 @@ inspect() {
     copy /run/disk-copies
     cd /run/disk-copies
     export -f boot attach
-    unshare --mount bash -ec 'boot; rm -- *; sh -c "$0"' "$1"
+    unshare --mount bash -ec 'boot; rm -- *; sh -ec "$0"' "$1"
 }
 
 # copy FOLDER: copies the state of all disks at one moment.

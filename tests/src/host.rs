@@ -187,7 +187,7 @@ impl Host {
     /// Hides all storage drivers except `dir` from daemons that are started later, because `lxd init` asks additional
     /// questions if others are installed.
     pub fn hide_drivers(&self) -> Result<()> {
-        let hide = "for tool in btrfs lvm zpool ceph radosgw-admin; do path=$(command -v $tool) && mount --bind /dev/null $path; done; :";
+        let hide = "for tool in btrfs lvm zpool ceph radosgw-admin; do path=$(command -v $tool) || continue; mount --bind /dev/null $path; done";
         self.sh(hide).map(drop)
     }
 
@@ -259,8 +259,8 @@ impl Host {
         Ok(self.sh("cat /sys/class/net/eth0/statistics/rx_bytes")?.trim().parse()?)
     }
 
-    /// Returns the stdout of a shell command.
+    /// Returns the stdout of a shell script, which stops at its first failure.
     pub fn sh(&self, line: &str) -> Result<String> {
-        self.stdout(self.command("/bin/sh")?.args(["-c", line]), "")
+        self.stdout(self.command("/bin/sh")?.args(["-ec", line]), "")
     }
 }

@@ -202,12 +202,12 @@ pub fn plug(switch: &Namespace, number: u8, host: &Host) -> Result<()> {
 
     // The port of a host that has just ended may still exist.
     let line = format!(
-        "ip link delete {port} 2>/dev/null; \
+        "ip link delete {port} 2>/dev/null || :; \
          ip link add {port} type veth peer name eth0 address {hwaddr} netns {init} && ip link set {port} master switch up"
     );
     // The host's process id is valid outside its process namespace only, so only the network is entered.
     switch
-        .enter_network(|| program::stdout(program::command("/bin/sh").args(["-c", &line]), ""))?;
+        .enter_network(|| program::stdout(program::command("/bin/sh").args(["-ec", &line]), ""))?;
     host.sh(&format!("ip address add {address}/24 dev eth0 && ip link set eth0 up"))?;
     Ok(())
 }

@@ -31,7 +31,7 @@ incus start web
 for state in first second last; do
     incus config set web user.state=$state
     incus storage volume set default data user.state=$state
-    incus exec web -- sh -c "echo $state | tee /state >/data/state; chown 1000:1001 /state /data/state"
+    incus exec web -- sh -ec "echo $state | tee /state >/data/state; chown 1000:1001 /state /data/state"
     [ $state != last ] || break
     incus snapshot create web $state
     incus storage volume snapshot create default data $state
@@ -51,7 +51,7 @@ incus storage volume create default mapped
 incus create busybox mapped --config raw.idmap='uid 1000 0'
 incus storage volume attach default mapped mapped /data
 incus start mapped
-incus exec mapped -- sh -c 'touch /data/root; echo last >/data/state; chown 1000:1001 /data/state'
+incus exec mapped -- sh -ec 'touch /data/root; echo last >/data/state; chown 1000:1001 /data/state'
 
 mkdir /var/tmp/exports
 cd /var/tmp/exports

@@ -94,7 +94,7 @@ join() {
 # launch NUMBER NAME: starts a container with a web server on a host.
 launch() {
     on "$1" "lxc --quiet launch busybox $2 --target node$1 --config limits.memory=64MiB
-        lxc exec $2 -- sh -c 'echo hello >/mnt/index.html; httpd -h /mnt </dev/null >/dev/null 2>&1'" </dev/null
+        lxc exec $2 -- sh -ec 'echo hello >/mnt/index.html; httpd -h /mnt </dev/null >/dev/null 2>&1'" </dev/null
 }
 
 # reaches NAME HOST: succeeds if a container gets the page of a web server.

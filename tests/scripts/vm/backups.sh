@@ -50,4 +50,4 @@ new_volume() {
 }
 
 # has_file INSTANCE TEXT: succeeds if the file of instance_returns has this text and its owner.
-has_file() { [ "$(lxc exec "$1" -- sh -c 'cat /file; stat -c %u /file' | xargs)" = "$2 1000" ]; }
+has_file() { [ "$(lxc exec "$1" -- sh -ec 'cat /file; stat -c %u /file' | xargs)" = "$2 1000" ]; }

@@ -94,7 +94,7 @@ lxc profile edit docker </srv/docker.yaml
 lxc --quiet launch docker builder --profile default --profile docker
 boots builder
 lxc exec builder -- cloud-init status --wait --long | grep DataSourceLXD
-[ "$(lxc exec builder -- sh -c 'cat /greeting; id -Gn builder; hostname' | xargs)" = "hello builder docker builder" ]
+[ "$(lxc exec builder -- sh -ec 'cat /greeting; id -Gn builder; hostname' | xargs)" = "hello builder docker builder" ]
 confined "$(pid builder)"
 lxc exec builder -- unshare --user true
 lxc exec builder bash </srv/docker.sh

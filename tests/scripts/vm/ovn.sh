@@ -9,7 +9,7 @@ database() {
     serve ovsdb-server "/run/ovn/$1.db" "--remote=punix:$2"
     await test -S "$2"
 }
-inside() { lxc exec "$1" -- sh -c "$2"; }
+inside() { lxc exec "$1" -- sh -ec "$2"; }
 
 ip netns add internet
 ip link add upstream up type veth peer name eth0 netns internet

@@ -31,7 +31,7 @@ both() {
 }
 # Succeeds if a command prints a text.
 prints() { [ "$("${@:2}")" = "$1" ]; }
-inside() { lxc exec "$1" -- sh -c "$2" </dev/null; }
+inside() { lxc exec "$1" -- sh -ec "$2" </dev/null; }
 # Prints the text and the checksum of the data that an instance has written.
 content() { inside "$1" 'cat /file; md5sum /large; wc -c /f*'; }
 

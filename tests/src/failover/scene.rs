@@ -104,7 +104,7 @@ impl Scene {
         let pool = driver.pool();
         let member = &host.name;
         host.sh(&format!(
-            "set -e; lxc storage volume create {pool} data --target {member}
+            "lxc storage volume create {pool} data --target {member}
             lxc storage volume attach {pool} data {INSTANCE} {VOLUME}; lxc start {INSTANCE}
             lxc config set {INSTANCE} replicas.count={replicas} replicas.interval=10s"
         ))?;

@@ -178,7 +178,8 @@ fn backups_that_are_larger_than_their_volumes_are_restored() -> Result<()> {
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
     let host = &rack.hosts[0];
-    host.sh("set -e; lxc storage create fast btrfs size=300MiB --target node1; lxc storage create fast btrfs
+    host.sh(
+        "lxc storage create fast btrfs size=300MiB --target node1; lxc storage create fast btrfs
         lxc init demo:busybox web --storage fast; lxc config device set web root size=6MiB
         lxc storage volume create fast data size=6MiB; lxc project create small -c limits.disk=1GiB
         cd /run/lxd/storage-pools/fast
@@ -190,7 +191,8 @@ fn backups_that_are_larger_than_their_volumes_are_restored() -> Result<()> {
         lxc storage volume export fast data /run/data --compression none
         lxc storage volume import fast /run/data copy
         cmp custom/default_data/sub/file custom/default_copy/sub/file
-        lxc config device set copy root size=50MiB; lxc start copy; lxc stop --force copy")?;
+        lxc config device set copy root size=50MiB; lxc start copy; lxc stop --force copy",
+    )?;
     let limited = host.sh("lxc storage volume import fast /run/data --project small");
     crate::commands::refused(limited, "exceeds the size of the volume")?;
     rack.finish()

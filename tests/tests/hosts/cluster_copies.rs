@@ -317,7 +317,7 @@ fn fill(host: &Host) -> Result<()> {
 
 /// Runs commands in the directory of the pool, until one fails.
 fn script(host: &Host, lines: &str) -> Result<String> {
-    let lines = format!("set -e; lxc() {{ command lxc --quiet \"$@\"; }}; cd {POOL_PATH}; {lines}");
+    let lines = format!("lxc() {{ command lxc --quiet \"$@\"; }}; cd {POOL_PATH}; {lines}");
     host.sh(&lines)
 }
 

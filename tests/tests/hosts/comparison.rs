@@ -479,7 +479,7 @@ fn shell(host: &Host, client: Flavour, line: &str) -> Result<Printed> {
     let folder = client.program("lxc")?;
     let folder = folder.parent().unwrap_or(&folder).display().to_string();
     let mut command: Command = host.command("/bin/sh")?;
-    command.args(["-c", line]).env("PATH", format!("{folder}:/usr/bin:/bin"));
+    command.args(["-ec", line]).env("PATH", format!("{folder}:/usr/bin:/bin"));
     let output = host.capture(&mut command, "")?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let code = output.status.code().unwrap_or(-1);

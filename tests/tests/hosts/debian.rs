@@ -54,7 +54,7 @@ fn debian_boots_has_network_access_and_survives_an_upgrade() -> Result<()> {
     other.lxc(&["image", "import", &metadata, &rootfs, "--alias", "debian"])?;
     other.lxc(&["launch", "debian", "web", "--target", &owner.name])?;
     check_booted(other)?;
-    let page = other.lxc(&["exec", "web", "--", "bash", "-c", VISIT])?;
+    let page = other.lxc(&["exec", "web", "--", "bash", "-ec", VISIT])?;
     ensure!(page.contains(&format!("client {}", owner.address)), "{page}");
 
     let before = init(other)?;

@@ -155,7 +155,8 @@ fn both_clients_create_and_delete_btrfs_pools() -> Result<()> {
         pools_in_files_grow(first, second)?;
         lxc("storage delete p")?;
         ensure!(disk.signatures()?.is_empty(), "{}", disk.signatures()?);
-        let remaining = first.sh("ls /run/lxd/disks /run/lxd/storage-pools; losetup --list")?;
+        let remaining =
+            first.sh("ls /run/lxd/disks /run/lxd/storage-pools || :; losetup --list")?;
         ensure!(!remaining.contains("p.img") && !remaining.contains("\np\n"), "{remaining}");
     }
     a_failed_part_is_created_later(first, second)?;
@@ -389,8 +390,9 @@ fn state(host: &Host) -> Result<Value> {
     for path in ["/1.0/cluster", "/1.0/certificates", "/1.0/storage-pools", "/1.0/networks"] {
         found.push(Api::of(host).get(path)?);
     }
-    let files = "cd /run/lxd && ls -A storage-pools networks; ls -A disks; cat /proc/mounts";
-    found.push(host.sh(files).unwrap_or_default().into());
+    let files =
+        "cd /run/lxd; ls -A storage-pools networks || :; ls -A disks || :; cat /proc/mounts";
+    found.push(host.sh(files)?.into());
     let mut found = Value::from(found);
     sort(&mut found);
     Ok(found)

@@ -19,7 +19,7 @@ use crate::instances::{address, in_web, state};
 /// The address of a forward at node3.
 const LISTEN: &str = "192.0.2.5";
 /// Keeps moving a file to the next of 1,000 directories, and records each step. A circuit takes several rounds.
-const TOKEN_RING: &str = "mkdir /ring && cd /ring && mkdir $(seq 0 999) && touch 0/token; at=0
+const TOKEN_RING: &str = "mkdir /ring; cd /ring; mkdir $(seq 0 999); touch 0/token; at=0
     while mv $at/token $(((at + 1) % 1000)); do
         echo >>/steps; at=$(((at + 1) % 1000)); sleep 0.03
     done >/dev/null 2>&1 &";
@@ -28,21 +28,21 @@ const TOKEN_RING: &str = "mkdir /ring && cd /ring && mkdir $(seq 0 999) && touch
 fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
     let mut site = Site::form("failover-power", 3, Driver::Btrfs)?;
     site.create(0, "web", "httpd -p 80 -h /srv")?;
-    site.host(0).sh("set -e; lxc storage volume create fast data --target node1
+    site.host(0).sh("lxc storage volume create fast data --target node1
         lxc storage volume attach fast data web /srv; lxc start web
-        lxc exec web -- sh -c 'echo hello >/srv/index.html; echo old >/file'
+        lxc exec web -- sh -ec 'echo hello >/srv/index.html; echo old >/file'
         lxc snapshot web first; lxc storage volume snapshot fast data early")?;
     let web = address(site.host(0), "web")?;
     let client = site.host(2);
     client.sh(&format!(
-        "set -e; ip address add {LISTEN}/32 dev lo
+        "ip address add {LISTEN}/32 dev lo
         lxc network forward create {BRIDGE} {LISTEN} target_address={web} --target node3
         lxc config set web replicas.count=1 replicas.interval=10s"
     ))?;
     wait_page(client)?;
     // The snapshots follow the first round.
     let holder = protection::wait_round(client, "web")?.replicas.remove(0).member;
-    let status = client.sh("lxc protect status --format csv; test $? = 1")?;
+    let status = client.sh("code=0; lxc protect status --format csv || code=$?; test $code = 1")?;
     ensure!(status.contains("web") && status.contains(&holder), "{status}");
     ensure!(status.contains("AUTOMATIC"), "{status}");
     ensure!(status.contains(&format!("The forward {LISTEN} fails with")), "{status}");
@@ -61,7 +61,7 @@ fn an_instance_survives_a_power_loss_and_keeps_its_newer_data() -> Result<()> {
     ensure!(lost.starts_with("lost-"), "{lost:?}");
     ensure!(site.host(0).sh("pgrep httpd").is_err(), "the former owner runs the instance");
     let rescued = client.sh(&format!(
-        "set -e; lxc copy --quiet web/{lost} rescue; lxc file pull --quiet rescue/file -; lxc delete rescue"
+        "lxc copy --quiet web/{lost} rescue; lxc file pull --quiet rescue/file -; lxc delete rescue"
     ))?;
     ensure!(rescued == "newer\n", "{rescued}");
     let snapshot = format!("{}/custom-snapshots/default_data/{lost}", Driver::Btrfs.directory());

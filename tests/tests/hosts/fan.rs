@@ -114,7 +114,7 @@ fn fan_instances_reach_each_other_by_name_across_subnets() -> Result<()> {
     ensure!(lxc(&format!("exec db -- nslookup {web}"))?.contains("web.lxd"));
     ensure!(lxc("exec db -- cat /sys/class/net/eth0/mtu")? == "1450\n");
     lxc(&format!("network forward create lxdfan0 192.0.2.1 target_address={db}"))?;
-    script(host, "lxc exec db -- sh -c 'echo hello >/tmp/index.html; httpd -h /tmp'")?;
+    script(host, "lxc exec db -- sh -ec 'echo hello >/tmp/index.html; httpd -h /tmp'")?;
     ensure!(host.sh("busybox wget -q -O - http://192.0.2.1/")? == "hello\n");
     ensure!(host.sh("lxc network list-allocations")?.contains("240.0.0.0/8"));
     rack.finish()
@@ -135,7 +135,7 @@ fn fan_leases_come_from_the_local_member() -> Result<()> {
     let ping = format!("busybox ping -c 1 -W 1 {web}");
     wait_until("the other member reaches the instance", LIMIT, || other.sh(&ping).ok())?;
     other.sh("nft list table ip seen | grep 'packets 0 '")?;
-    let servers = "lxc exec web -- sh -c 'ip route; cat /etc/resolv.conf' | grep -cw 240.0.1.1";
+    let servers = "lxc exec web -- sh -ec 'ip route; cat /etc/resolv.conf' | grep -cw 240.0.1.1";
     wait_until("the member is the gateway and the name server", LIMIT, || {
         owner.sh(servers).ok().filter(|count| count == "2\n")
     })?;

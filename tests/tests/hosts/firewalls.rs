@@ -17,7 +17,7 @@ use crate::instances;
 
 /// The policy and the chain that Docker adds, with the module `br_netfilter`.
 const DOCKER: &str = "for tool in iptables-VARIANT ip6tables-VARIANT; do
-    $tool -N DOCKER-USER && $tool -A FORWARD -j DOCKER-USER && $tool -P FORWARD DROP
+    $tool -N DOCKER-USER; $tool -A FORWARD -j DOCKER-USER; $tool -P FORWARD DROP
 done
 for key in /proc/sys/net/bridge/bridge-nf-call-ip*; do echo 1 >$key; done";
 

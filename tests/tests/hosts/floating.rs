@@ -127,7 +127,9 @@ fn a_host_does_not_answer_for_an_address_without_its_firewall_rules() -> Result<
     answers.wait_for(first)?;
 
     for host in [site.host(1), first] {
-        host.sh("set -e; cp $(which nft) ~/nft; mount --bind /bin/false $(which nft); ~/nft flush ruleset")?;
+        host.sh(
+            "cp $(which nft) ~/nft; mount --bind /bin/false $(which nft); ~/nft flush ruleset",
+        )?;
     }
     wait_for_warning(first, "The firewall rules are missing")?;
     answers.wait_for_silence()?;
@@ -186,7 +188,7 @@ fn start_service(site: &Site) -> Result<()> {
     let host = site.host(1);
     site.create(0, "web", &format!("ip address add {WEB_V6}/64 dev eth0; {SERVICE}"))?;
     host.sh(&format!(
-        "set -e; lxc network set {BRIDGE} ipv6.address=fd42:1::1/64 ipv6.dhcp.stateful=true
+        "lxc network set {BRIDGE} ipv6.address=fd42:1::1/64 ipv6.dhcp.stateful=true
         lxc config device override web eth0 ipv6.address={WEB_V6}
         lxc config set web replicas.count=1 replicas.interval=10s; lxc start web"
     ))?;
@@ -197,7 +199,7 @@ fn start_service(site: &Site) -> Result<()> {
     ensure!(status.contains(&format!("The forward {FLOATING} fails with \"node2\"")), "{status}");
 
     host.sh(&format!(
-        "set -e; lxc network forward set {BRIDGE} {FLOATING} floating=true
+        "lxc network forward set {BRIDGE} {FLOATING} floating=true
         lxc network load-balancer create {BRIDGE} {FLOATING_V6} floating=true
         lxc network load-balancer backend add {BRIDGE} {FLOATING_V6} web {WEB_V6}
         lxc network load-balancer port add {BRIDGE} {FLOATING_V6} tcp 80 web"

@@ -33,7 +33,7 @@ fn the_umask_and_a_relative_data_directory_do_not_affect_instances() -> Result<(
     let rack = Rack::new("umask", Flavour::Ours, 1)?;
     let host = &rack.hosts[0];
     let mut daemon = host.command("/bin/sh")?;
-    daemon.args(["-c", "umask 077; cd /run; LXD_DIR=lxd exec lxd"]).stderr(Stdio::null());
+    daemon.args(["-ec", "umask 077; cd /run; LXD_DIR=lxd exec lxd"]).stderr(Stdio::null());
     let _daemon = host.spawn(&mut daemon)?;
     host.lxd(&["waitready", "--timeout", "60"], "")?;
     cluster::bootstrap(host)?;
@@ -65,7 +65,7 @@ fn containers_start_if_sbin_contains_newuidmap() -> Result<()> {
     let rack = Rack::new("merged-sbin", Flavour::Ours, 1)?;
     let host = &rack.hosts[0];
     // liblxc runs the programs if they are setuid. Without entries in /etc/subuid, they fail like these.
-    host.sh("set -e; mkdir /run/sbin
+    host.sh("mkdir /run/sbin
         for name in newuidmap newgidmap; do install -m 4755 /bin/false /run/sbin/$name; done
         mount -t overlay -o lowerdir=/run/sbin:/usr/sbin overlay /usr/sbin")?;
     let _cluster = Cluster::form(&rack)?;

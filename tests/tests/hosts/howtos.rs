@@ -106,7 +106,7 @@ fn run(host: &Host, scratch: &Path, line: &str) -> Result<Output> {
     };
 
     let mut command = host.command("/usr/bin/timeout")?;
-    command.args(["--signal=KILL", "180", "/bin/sh", "-c", &script]).current_dir(scratch);
+    command.args(["--signal=KILL", "180", "/bin/sh", "-ec", &script]).current_dir(scratch);
     host.capture(&mut command, "")
 }
 

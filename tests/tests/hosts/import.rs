@@ -60,7 +60,7 @@ lxc snapshot db new --project shop
 lxc init busybox legacy
 lxc storage volume attach outside data legacy /mnt
 lxc start legacy
-lxc exec legacy -- sh -c 'echo one | tee /file /mnt/file; chown 12:34 /file /mnt/file'
+lxc exec legacy -- sh -ec 'echo one | tee /file /mnt/file; chown 12:34 /file /mnt/file'
 lxc snapshot legacy first
 lxc storage volume snapshot outside data first
 lxc exec legacy -- sh -c 'echo two | tee /file /mnt/file'
@@ -71,7 +71,8 @@ lxc config device add db card unix-hotplug vendorid=1234 --project shop
 const IMPORT: &str = "lxd import-lxd old --skip instances/shop/db:card \
     --skip instances/shop/db:migration.incremental.memory.goal --skip profiles/shop/default:migration.stateful";
 const CHECKSUM: &str = "tar --create --sparse --sort=name old outside | cksum";
-const FILES: &str = "lxc exec legacy -- sh -c 'cat /file /mnt/file; stat -c %u:%g /file /mnt/file'";
+const FILES: &str =
+    "lxc exec legacy -- sh -ec 'cat /file /mnt/file; stat -c %u:%g /file /mnt/file'";
 
 #[test]
 fn a_stopped_lxd_is_imported_despite_a_crash() -> Result<()> {
@@ -172,7 +173,11 @@ fn a_cluster_of_lxd_is_imported_member_by_member() -> Result<()> {
     two.lxd(&["init", "--preseed"], &json!({"cluster": join}).to_string())?;
 
     fails(one, "lxd import-lxd old", &["can be out of date"])?;
-    fails(one, "head -n 500 ../lxd.sql >part; lxd import-lxd part", &["not the complete output"])?;
+    fails(
+        one,
+        "head -n 500 ../lxd.sql >part && lxd import-lxd part",
+        &["not the complete output"],
+    )?;
     fails(two, "lxd import-lxd ../lxd.sql", &["--member: node1, node2"])?;
     fails(two, "lxd import-lxd ../lxd.sql --data old --member node1", &["/one is missing"])?;
     // An interrupted import can leave a pool that is only defined for some members.
@@ -261,7 +266,7 @@ pub(crate) fn fails(host: &Host, lines: &str, texts: &[&str]) -> Result<()> {
 
 /// Runs commands in the folder of the host, until the first one fails.
 pub(crate) fn script(host: &Host, lines: &str) -> Result<String> {
-    host.sh(&format!("set -e; cd {}\n{lines}", host.folder.display()))
+    host.sh(&format!("cd {}\n{lines}", host.folder.display()))
 }
 
 /// Stops LXD, moves its data to the folder `old`, and installs this daemon.

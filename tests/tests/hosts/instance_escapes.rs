@@ -53,7 +53,7 @@ fn text_of_a_client_is_neither_syntax_nor_a_burden() -> Result<()> {
         ["-c", "environment.'A=b'", "-c", "environment.B=c ", "-c", "limits.kernel.nofile=900"];
     host.lxc(&[&["launch", "demo:busybox", "ignore"], &settings[..]].concat())?;
     let script = "tr '\\0' '|' </proc/1/environ; grep 'open files' /proc/1/limits";
-    let found = host.lxc(&["exec", "ignore", "--", "sh", "-c", script])?;
+    let found = host.lxc(&["exec", "ignore", "--", "sh", "-ec", script])?;
     ensure!(["'A=b'|", "B=c |", " 900 "].iter().all(|text| found.contains(text)), "{found}");
     ensure!(host.sh("lxc exec ignore -- sh -c 'ulimit -n'")? == "900\n");
     crate::instances::address(host, "ignore")?;
@@ -98,7 +98,7 @@ fn device_files_are_not_read_as_templates() -> Result<()> {
     let rack = Rack::new("instance-escapes-templates", Flavour::Ours, 1)?;
     let host = &rack.hosts[0];
     let _cluster = Cluster::form(&rack)?;
-    host.sh("set -e; lxc init --empty web; cd /run/lxd/storage-pools/local/containers/web
+    host.sh("lxc init --empty web; cd /run/lxd/storage-pools/local/containers/web
         mkdir -p templates; mknod templates/zero c 1 5")?;
     crate::restrictions::rejects(
         host,
@@ -109,7 +109,7 @@ fn device_files_are_not_read_as_templates() -> Result<()> {
 }
 
 fn succeeds(host: &Host, attempt: &str) -> Result<bool> {
-    let arguments = ["exec", "web", "--", "sh", "-c", attempt];
+    let arguments = ["exec", "web", "--", "sh", "-ec", attempt];
     let output = host.capture(&mut host.client(Flavour::Ours, &arguments)?, "")?;
     let code = output.status.code().context("lxc was killed")?;
     ensure!(code != 127, "a program is missing: {attempt}");

@@ -10,7 +10,7 @@ use tests::{
 
 /// Creates files to push: two directories, a link, an empty file and a large one.
 const TREE: &str = "
-mkdir -p /run/tree/sub/deep && cd /run/tree
+mkdir -p /run/tree/sub/deep; cd /run/tree
 echo one >sub/one; : >sub/empty; chmod 640 sub/one; ln -s one sub/link; echo two >sub/deep/two
 head -c 40000000 /dev/urandom >large";
 /// Changes files in a mounted directory. Argument: the directory.
@@ -181,7 +181,7 @@ fn debian(host: &Host, words: &[&str]) -> Result<String> {
 
 /// Pushes `.`, a pipe and `/dev/null`, and pulls a private directory. The expected values are those of LXD 5.0.
 fn check_short_forms(host: &Host) -> Result<()> {
-    let shown = host.sh("set -e; mkdir -p -m 700 /run/short/private; cd /run/short
+    let shown = host.sh("mkdir -p -m 700 /run/short/private; cd /run/short
         lxc file push -rp . running/d
         echo piped | lxc file push /dev/stdin running/d/pipe
         lxc file push /dev/null running/d/null

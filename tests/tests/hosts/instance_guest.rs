@@ -89,7 +89,7 @@ fn get(host: &Host, name: &str, path: &str) -> Result<String> {
 }
 
 fn sh(host: &Host, name: &str, line: &str) -> Result<String> {
-    host.lxc(&["exec", name, "--", "sh", "-c", line])
+    host.lxc(&["exec", name, "--", "sh", "-ec", line])
 }
 
 fn parse(text: &str) -> Result<Value> {

@@ -59,7 +59,7 @@ fn the_guest_api_serves_the_id_for_cloud_init() -> Result<()> {
             "lxc init demo:busybox first -c {CLOUD_INIT_ID}={id}
         lxc config device add first usr disk source=/usr path=/usr readonly=true
         lxc export first $HOME/first.tar.gz; lxc import $HOME/first.tar.gz web; lxc start web
-        lxc exec web -- sh -c 'ln -s usr/lib /lib; ln -s usr/lib64 /lib64'"
+        lxc exec web -- sh -ec 'ln -s usr/lib /lib; ln -s usr/lib64 /lib64'"
         ),
     )?;
     let is_served = |id: &str| -> Result<bool> {

@@ -17,7 +17,7 @@ fn a_killed_rebuild_leaves_the_former_or_the_new_files() -> Result<()> {
     let rebuild = "lxc rebuild demo:busybox web";
     fails(host, rebuild, &["stop it first or pass --force"])?;
     let check = |expected: &str| {
-        let found = in_web(host, "cat /etc/hostname; echo; ls /old 2>/dev/null; touch /old")?;
+        let found = in_web(host, "cat /etc/hostname; echo; ls /old || :; touch /old")?;
         ensure!(Vec::from_iter(found.split_whitespace()).join(" ") == expected, "{found}");
         Ok(())
     };

@@ -102,7 +102,7 @@ fn a_killed_daemon_leaves_a_whole_snapshot_or_none() -> Result<()> {
 /// Writes a file in the instance `web`.
 fn write(host: &Host, text: &str) -> Result<()> {
     let script = format!("echo {text} >/mnt/phase");
-    debian(host, &["exec", "web", "--", "sh", "-c", &script]).map(drop)
+    debian(host, &["exec", "web", "--", "sh", "-ec", &script]).map(drop)
 }
 
 /// Returns the names of the snapshots of the instance `web`.
@@ -114,7 +114,9 @@ fn snapshots(host: &Host) -> Result<Vec<String>> {
 
 /// Returns the names of all snapshots on a host's disk, one per line.
 fn stored(host: &Host) -> Result<String> {
-    host.sh(&format!("cd /run/lxd/storage-pools/{POOL} && ls -1 .new; ls -1 containers-snapshots/* 2>/dev/null; :"))
+    host.sh(&format!(
+        "cd /run/lxd/storage-pools/{POOL}; ls -1 .new; ls -1 containers-snapshots/* || :"
+    ))
 }
 
 fn debian(host: &Host, words: &[&str]) -> Result<String> {

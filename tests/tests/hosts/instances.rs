@@ -63,7 +63,7 @@ fn instances_run_on_any_member_and_are_used_from_all() -> Result<()> {
 /// Checks the exit code, the streams and the environment of a program.
 fn check_exec(host: &Host, client: Flavour, name: &str) -> Result<()> {
     let script = "cat; hostname; echo problem >&2; echo $WORD; exit 3";
-    let words = ["exec", name, "--env", "WORD=a b", "--", "sh", "-c", script];
+    let words = ["exec", name, "--env", "WORD=a b", "--", "sh", "-ec", script];
     let output = host.capture(&mut host.client(client, &words)?, "input\n")?;
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -78,7 +78,7 @@ fn check_exec(host: &Host, client: Flavour, name: &str) -> Result<()> {
 fn check_recording(host: &Host, name: &str) -> Result<()> {
     let api = Api::of(host);
     let path = format!("/1.0/instances/{name}");
-    let command = json!(["sh", "-c", "echo out; echo problem >&2"]);
+    let command = json!(["sh", "-ec", "echo out; echo problem >&2"]);
     let request = json!({"command": command, "record-output": true});
     let operation = api.post(&format!("{path}/exec"), &request)?;
     let id = operation["id"].as_str().context("no operation")?;
@@ -218,7 +218,7 @@ pub(crate) fn address(host: &Host, name: &str) -> Result<String> {
 
 /// Returns the output of a shell script in the instance `web`.
 pub(crate) fn in_web(host: &Host, script: &str) -> Result<String> {
-    host.lxc(&["exec", "web", "--", "sh", "-c", script])
+    host.lxc(&["exec", "web", "--", "sh", "-ec", script])
 }
 
 pub(crate) fn state(host: &Host, name: &str) -> Result<Value> {
@@ -235,9 +235,8 @@ fn bridge_address(host: &Host) -> Result<String> {
 fn nothing_is_left(host: &Host) -> Result<()> {
     let pool = format!("/run/lxd/storage-pools/{}", cluster::POOL);
     let left = host.sh(&format!(
-        "ls /run/lxd/run; ls {pool}/containers {pool}/.new 2>/dev/null; ls /run/lxd/networks/*/dnsmasq.hosts"
-    ));
-    let left = left.unwrap_or_default();
+        "ls /run/lxd/run {pool}/containers {pool}/.new /run/lxd/networks/*/dnsmasq.hosts || :"
+    ))?;
     let left: Vec<_> =
         left.lines().filter(|line| !line.is_empty() && !line.ends_with(':')).collect();
     ensure!(left.is_empty(), "{left:?}");

@@ -305,10 +305,10 @@ fn a_joiner_keeps_a_matching_pool_and_deletes_the_rest() -> Result<()> {
     let pool = Api::of(first).get("/1.0/storage-pools/local?target=node3")?;
     ensure!(pool["config"]["source"] == "/run/own", "{pool}");
     ensure!(joiner.sh(&format!("cat {kept}"))? == "data\n");
-    let left = joiner.sh(
-        "ls /run/other /run/lxd/storage-pools /run/lxd/networks; grep /run/lxd/storage-pools/other \
-         /proc/mounts; ip -brief link show br7 2>&1; nft list ruleset | grep br7; :",
-    )?;
+    let left = joiner.sh("ls /run/other /run/lxd/storage-pools /run/lxd/networks || :
+        grep /run/lxd/storage-pools/other /proc/mounts || :
+        ip -brief link show br7 2>&1 || :
+        nft list ruleset | grep br7 || :")?;
     ensure!(!left.contains("other\n") && !left.contains("containers"), "{left}");
     ensure!(left.contains("\"br7\" does not exist") && !left.contains("br7\n"), "{left}");
     rack.finish()

@@ -100,7 +100,7 @@ fn command_lines_of_lxd_have_their_effect() -> Result<()> {
     let host = &rack.hosts[0];
     let _cluster = Cluster::form(&rack)?;
     rack.serve_images()?;
-    host.sh("set -e; lxc init demo:busybox c --target node2; lxc snapshot c s
+    host.sh("lxc init demo:busybox c --target node2; lxc snapshot c s
         lxc storage volume create local v --target node2")?;
     for line in
         read("commands.txt")?.lines().filter(|line| !line.is_empty() && !line.starts_with('#'))

@@ -37,7 +37,7 @@ fn both_clients_move_and_copy_instances_between_drivers() -> Result<()> {
         ensure!(format!("{refused:#}").contains(text), "{refused:#}");
         near.lxc(&["storage", "volume", "create", "fast", "data", "--target", other])?;
         near.lxc(&["storage", "volume", "attach", "fast", "data", "old", "/srv"])?;
-        lxc(&["exec", "old", "--", "sh", "-c", "echo attached >/srv/file"])?;
+        lxc(&["exec", "old", "--", "sh", "-ec", "echo attached >/srv/file"])?;
         lxc(&["move", "old", "--stateless", "--target", member])?;
         ensure!(lxc(&["exec", "old", "cat", "/mnt/phase", "/srv/file"])? == "one\nattached\n");
 
@@ -122,7 +122,7 @@ fn a_running_instance_stops_only_for_its_last_changes() -> Result<()> {
     let far = &rack.hosts[1];
     let sizes = ["--member", "node1:size=200MiB", "--member", "node2:size=200MiB"];
     near.lxc(&[&["storage", "create", "fast", "btrfs"][..], &sizes].concat())?;
-    let exec = |line: &str| near.lxc(&["exec", "web", "--", "sh", "-c", line]);
+    let exec = |line: &str| near.lxc(&["exec", "web", "--", "sh", "-ec", line]);
     let arrived = || far.received_bytes();
     for pool in ["local", "fast"] {
         near.lxc(&["launch", "demo:busybox", "web", "--target", "node1", "--storage", pool])?;
@@ -208,8 +208,8 @@ fn check_volume(rack: &Rack, place: &str) -> Result<()> {
 /// Returns the volumes and snapshots on a host's disk, one a line.
 fn stored(host: &Host) -> Result<String> {
     host.sh("cd /run/lxd/storage-pools && for pool in *; do \
-        find $pool/.new $pool/containers -mindepth 1 -maxdepth 1; \
-        find $pool/containers-snapshots -mindepth 2 -maxdepth 2; done | sort")
+        find $pool/.new $pool/containers -mindepth 1 -maxdepth 1 || :; \
+        find $pool/containers-snapshots -mindepth 2 -maxdepth 2 || :; done | sort")
 }
 
 /// Writes a file in the stopped instance `web`.

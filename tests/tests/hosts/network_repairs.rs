@@ -11,7 +11,7 @@ use tests::{
 };
 
 /// Commands that lead to every kind of firewall rule.
-const RULES: &str = "set -e
+const RULES: &str = "
     lxc network acl create web
     lxc network acl rule add web ingress action=allow protocol=tcp destination_port=80,443 state=logged
     lxc network set lxdbr0 security.acls=web ipv6.address=fd42::1/64 \

@@ -138,7 +138,7 @@ fn load_balancers_use_the_healthy_instances_of_all_members() -> Result<()> {
     ensure!(taken.is_err_and(|error| format!("{error:#}").contains("overlaps")));
 
     let second = "echo second >/tmp/index.html; httpd -p 80 -h /tmp";
-    let start_second = || other.lxc(&["exec", "web2", "--", "sh", "-c", second]);
+    let start_second = || other.lxc(&["exec", "web2", "--", "sh", "-ec", second]);
     start_second()?;
     let responds = |member: &Host, page: &str| {
         let is_page = || (get(outside, member, 8081).ok()? == page).then_some(());

@@ -45,7 +45,7 @@ fn a_dead_leader_is_one_mail_and_the_loss_of_the_quorum_another() -> Result<()> 
     let leader = cluster::leader(&rack, &rack.hosts[0])?;
     let name = rack.hosts[leader].name.clone();
     rack.hosts[0].sh(&format!(
-        "set -e; lxc config set cluster.offline_threshold=11
+        "lxc config set cluster.offline_threshold=11
         lxc launch demo:busybox web --target {name} -c replicas.count=1
         lxc init --empty scratch --target {name}"
     ))?;
@@ -92,7 +92,7 @@ fn a_failed_backup_reaches_alertmanager_and_a_mail_server_with_tls() -> Result<(
     let host = &rack.hosts[0];
     let mailbox = Mailbox::in_folder(&rack.folder);
     let folder = mailbox.folder.display();
-    let run = |lines: &str| host.sh(&format!("set -e; mkdir -p {folder}; cd {folder}; {lines}"));
+    let run = |lines: &str| host.sh(&format!("mkdir -p {folder}; cd {folder}; {lines}"));
     run(&format!("printf {PASSWORD} >password {CERTIFICATE} {ALERTMANAGER}"))?;
     mailbox.serve(rack.switch())?;
     let _cluster = Cluster::form(&rack)?;

@@ -56,9 +56,9 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
     let url = Repository::create(&rack.folder.join("repository"))?.url();
     let lost = form(&rack.hosts[..3])?;
     offsite::add_target(&rack.hosts[0], "former", &url, "")?;
-    run(&rack.hosts[0], OBJECTS)?;
-    run(&rack.hosts[2], &format!("echo loose >{LOOSE}"))?;
-    run(&rack.hosts[0], BACKUPS)?;
+    rack.hosts[0].sh(OBJECTS)?;
+    rack.hosts[2].sh(&format!("echo loose >{LOOSE}"))?;
+    rack.hosts[0].sh(BACKUPS)?;
     lost.into_iter().try_for_each(Daemon::kill)?;
     rack.hosts[..3].iter_mut().try_for_each(Host::power_off)?;
 
@@ -66,13 +66,13 @@ fn a_smaller_cluster_restores_everything_from_the_repository() -> Result<()> {
     let host = &rack.hosts[3];
     let other = &rack.hosts[4];
     offsite::add_target(host, "offsite", &url, "")?;
-    run(host, "lxc backup create offsite --database; lxc backup restore offsite --all")?;
+    host.sh("lxc backup create offsite --database; lxc backup restore offsite --all")?;
 
     for name in ["web", "app"] {
-        let files = run(host, &format!("lxc exec {name} --project shop cat /name /srv/phase"))?;
+        let files = host.sh(&format!("lxc exec {name} --project shop cat /name /srv/phase"))?;
         ensure!(files == format!("{name}\nnew\n"), "{files}");
     }
-    ensure!(run(other, &format!("cat {LOOSE}"))? == "loose\n");
+    ensure!(other.sh(&format!("cat {LOOSE}"))? == "loose\n");
     let api = Api::of(host);
     for (url, key, value) in [
         ("/1.0", "images.auto_update_interval", "12"),
@@ -104,9 +104,4 @@ fn form(hosts: &[Host]) -> Result<Vec<Daemon>> {
         cluster::join(host, &cluster::token(&hosts[0], &host.name)?)?;
     }
     cluster::wait_online(&hosts[0], hosts.len()).map(|()| daemons)
-}
-
-/// Runs commands until one fails.
-fn run(host: &Host, lines: &str) -> Result<String> {
-    host.sh(&format!("set -e; {lines}"))
 }

@@ -20,7 +20,7 @@ fn the_disk_of_a_directory_fails_returns_and_is_replaced() -> Result<()> {
     let rack = Rack::new("disk-dir", Flavour::Ours, 1)?;
     let _cluster = Cluster::form(&rack)?;
     let host = &rack.hosts[0];
-    host.sh("set -e; cd /run; mkdir data moved
+    host.sh("cd /run; mkdir data moved
         for disk in old new; do truncate -s 8M $disk.img; mkfs.ext4 -q $disk.img; done
         mount old.img data
         lxc storage create data dir source=/run/data

@@ -20,7 +20,7 @@ use crate::commands::refused;
 
 /// Creates an image with a template.
 const IMAGE: &str = r#"
-    mkdir -p /run/tiny/rootfs/etc /run/tiny/templates && cd /run/tiny
+    mkdir -p /run/tiny/rootfs/etc /run/tiny/templates; cd /run/tiny
     seq 2000 >rootfs/etc/numbers
     ln -s numbers rootfs/etc/link
     echo '{{ instance.name }}' >templates/name.tpl
@@ -147,7 +147,7 @@ fn a_copy_fails_if_its_data_does_not_reach_the_disk() -> Result<()> {
     Cluster::form(&rack)?;
 
     // As in a thin pool, the file system has more room than its disk, which holds the volume once.
-    host.sh("set -e; cd /run; mkdir small thin; mount -t tmpfs -o size=16M tmpfs small
+    host.sh("cd /run; mkdir small thin; mount -t tmpfs -o size=16M tmpfs small
         truncate --size 64M small/disk; mkfs.ext4 -q -b 4096 -N 256 small/disk
         mount small/disk thin; rmdir thin/lost+found
         lxc storage create thin dir --member node1:source=/run/thin; lxc storage volume create thin data
@@ -178,11 +178,9 @@ fn new_instances_and_snapshots_do_not_flush_the_files_of_others() -> Result<()> 
         states.all(|state| !state.contains("TracerPid:\t0")).then_some(())
     })?;
 
-    host.sh("set -e; lxc init tiny a; lxc init tiny b --storage fast --device root,size=50MiB
+    host.sh("lxc init tiny a; lxc init tiny b --storage fast --device root,size=50MiB
         for name in a b; do lxc snapshot $name one; lxc restore $name one; lxc copy $name copy-$name; done")?;
-    host.sh(
-        "set -e; lxc export a /run/a.tar.gz; lxc delete a; lxc import /run/a.tar.gz --storage fast",
-    )?;
+    host.sh("lxc export a /run/a.tar.gz; lxc delete a; lxc import /run/a.tar.gz --storage fast")?;
     daemon.kill()?;
     strace.wait()?;
 
@@ -242,7 +240,7 @@ fn form(pool: &Pool) -> Result<Rack> {
     first.sh(&format!(
         "lxc storage create tested {driver} --member node1:{key} --member node2:{key}"
     ))?;
-    first.sh(&format!("set -e; {SETTINGS}{IMAGE}"))?;
+    first.sh(&format!("{SETTINGS}{IMAGE}"))?;
     image::busybox()?.import(first)?;
 
     let repository = Repository::create(&rack.folder.join("repository"))?;
@@ -262,7 +260,7 @@ fn check_commands(rack: &Rack, pool: &Pool, lines: &str) -> Result<()> {
     let mut losses = Vec::new();
 
     for line in lines.trim().lines().map(str::trim) {
-        rack.hosts[0].sh(&format!("set -e; {line}"))?;
+        rack.hosts[0].sh(line)?;
         let after = list_all(rack)?;
         ensure!(after != before, "{line} has changed no file");
 
@@ -310,6 +308,6 @@ fn files(list: &str) -> Files {
 impl Pool {
     fn after_power_failure(&self, host: &Host, line: &str) -> Result<String> {
         let mount = format!("mount --mkdir {} /run/lxd/storage-pools/tested", self.mount);
-        host.sh_after_power_failure(&format!("set -e; {mount}; {line}"))
+        host.sh_after_power_failure(&format!("{mount}; {line}"))
     }
 }

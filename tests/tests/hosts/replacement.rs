@@ -5,7 +5,7 @@ use tests::{cluster::Cluster, daemon::Daemon, flavour::Flavour, host::Host, rack
 
 use crate::commands::refused;
 
-const SETUP: &str = "set -e
+const SETUP: &str = "
 lxc cluster group create gpu
 lxc cluster group assign node2 gpu
 lxc cluster set node2 failure_domain=rack7 user.slot=2

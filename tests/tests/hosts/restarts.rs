@@ -121,7 +121,7 @@ fn networks_start_together_even_if_one_fails() -> Result<()> {
     priority::wrap(&mut rack.hosts[0], "nft", nft)?;
     let _cluster = Cluster::form(&rack)?;
     rack.hosts[0].sh(
-        "set -e; for i in 1 2 3 4; do
+        "for i in 1 2 3 4; do
             lxc network create n$i ipv4.address=10.1.$i.1/24 ipv4.nat=true ipv4.routes=10.2.$i.0/24 ipv6.address=none
         done",
     )?;

@@ -41,7 +41,7 @@ fn accepted_changes_leave_instances_that_start() -> Result<()> {
             rejects(host, &format!("lxc {command} d {words}"), error)?;
         }
     }
-    host.sh("set -e; lxc start web; lxc stop --force web
+    host.sh("lxc start web; lxc stop --force web
         lxc config set web limits.memory=6MiB limits.cpu=0-0 limits.cpu.allowance=1000ms/1000ms \
             limits.processes=4194304 limits.kernel.nofile=100:200 linux.sysctl.net.ipv4.ip_default_ttl=33 \
             raw.lxc=lxc.environment=A=b

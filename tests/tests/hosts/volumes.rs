@@ -43,7 +43,7 @@ fn instances_with_different_ids_see_the_same_owners_in_a_volume() -> Result<()> 
             "web",
             "--",
             "sh",
-            "-c",
+            "-ec",
             "echo one >/data/phase; chown 7:8 /data/phase",
         ])?;
         ensure!(lxc("exec app -- stat -c %u:%g /srv/data /srv/data/phase")? == "0:0\n7:8\n");
@@ -261,7 +261,7 @@ fn check(rack: &Rack, place: &str) -> Result<()> {
     ensure!(names.eq([(pool, &Value::from(member)); 2]), "{found:?}");
     for host in &rack.hosts {
         let stored = host
-            .sh("cd /run/lxd/storage-pools && find */.new */custom -mindepth 1 -maxdepth 1; \
+            .sh("cd /run/lxd/storage-pools; find */.new */custom -mindepth 1 -maxdepth 1; \
             find */custom-snapshots -mindepth 2 -maxdepth 2")?;
         let count = if host.name == member { 2 } else { 0 };
         ensure!(stored.lines().count() == count, "{}: {stored}", host.name);

@@ -11,7 +11,7 @@ fn a_full_storage_pool_is_reported_until_it_has_space_again() -> Result<()> {
     host.lxc(&["storage", "create", "small", "btrfs", "size=300MiB"])?;
     for (name, files) in [("inodes80", 850), ("inodes95", 960)] {
         host.sh(&format!(
-            "set -e; mkdir /run/{name}; mount -t tmpfs -o nr_inodes=1000 tmpfs /run/{name}
+            "mkdir /run/{name}; mount -t tmpfs -o nr_inodes=1000 tmpfs /run/{name}
             lxc storage create {name} dir source=/run/{name}; cd /run/{name}; touch $(seq {files})"
         ))?;
     }

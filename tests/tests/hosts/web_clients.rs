@@ -15,7 +15,7 @@ use tests::{
 use tokio_tungstenite::tungstenite::Message;
 
 /// Creates one object of each kind, and a second project with an instance and a volume.
-const OBJECTS: &str = "set -e
+const OBJECTS: &str = "
 lxc launch demo:busybox web --target node2
 lxc snapshot web
 lxc storage volume create local data --target node1
@@ -72,7 +72,7 @@ fn metrics_address_serves_nothing_else() -> Result<()> {
     let host = &rack.hosts[0];
     let daemon = Daemon::start_ready(host)?;
     // Without extensions, OpenSSL creates a certificate of version 1.
-    host.sh("set -e; cd; openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
+    host.sh("cd; openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
             -subj /CN=old -keyout key | openssl x509 -req -signkey key -out old.crt
         lxc config trust add old.crt
         lxc config set core.https_address=127.0.0.1 core.metrics_address=127.0.0.1")?;

@@ -15,7 +15,7 @@ use tests::{
 use crate::commands::refused;
 
 const FIRST_START: [&str; 3] = ["witness", "--token-file", "/run/token"];
-const HIDE: &str = "set -e; for file in $(which nft dnsmasq) /usr/lib/*/liblxc.so.1; do mount --bind /dev/null $file; done";
+const HIDE: &str = "for file in $(which nft dnsmasq) /usr/lib/*/liblxc.so.1; do mount --bind /dev/null $file; done";
 
 #[test]
 fn either_member_continues_with_the_witness() -> Result<()> {
@@ -67,13 +67,11 @@ fn a_witness_hosts_nothing_even_after_it_has_lost_its_replica() -> Result<()> {
     ordinary.stop()?;
     let witness = Daemon::start_with(third, &FIRST_START, None)?;
     wait_for_vote(third)?;
-    one.sh(
-        "set -e; lxc storage create fast dir --all-members; lxc network create blue --all-members
+    one.sh("lxc storage create fast dir --all-members; lxc network create blue --all-members
         lxc storage volume create local data; lxc cluster rotate-keys
         lxc cluster backup /run/backup; lxc storage delete fast
         lxd cluster restore /run/backup --object storage_pools/fast
-        for name in a b c; do lxc init demo:busybox $name; done",
-    )?;
+        for name in a b c; do lxc init demo:busybox $name; done")?;
     for line in [
         "init demo:busybox d --target node3",
         "move a --target node3",

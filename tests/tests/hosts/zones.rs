@@ -60,7 +60,7 @@ fn check_keys(outside: &Host, member: &Host) -> Result<()> {
     let reverse = "2.4.d.f.ip6.arpa";
     let peer = outside.address;
     member.sh(&format!(
-        "set -e; lxc network zone create {reverse} peers.ns.address={peer}
+        "lxc network zone create {reverse} peers.ns.address={peer}
         lxc network set {BRIDGE} ipv6.address=fd42::1/64 dns.zone.reverse.ipv6={reverse}
         lxc network zone set lxd.example.net network.nat=false dns.nameservers=ns1.example.org"
     ))?;

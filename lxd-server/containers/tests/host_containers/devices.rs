@@ -269,8 +269,7 @@ fn devices_of_running_containers_change() {
 
             wanted.clear();
             change(&container, &wanted).unwrap();
-            let gone =
-                "grep /srv /proc/self/mountinfo; ls /dev/zero2 2>/dev/null; ls /sys/class/net";
+            let gone = "grep /srv /proc/self/mountinfo || :; ls /dev/zero2 || :; ls /sys/class/net";
             assert_eq!(sh(&running, gone), "lo");
             assert!(fs::read_dir("/sys/class/net").unwrap().count() <= 1);
         }
@@ -382,7 +381,7 @@ fn device_files_in_volumes_are_unusable() {
             change(&container, &spec.devices).unwrap();
             for path in ["/", "/cold", "/hot"] {
                 let script = format!(
-                    "test -b {path}/node && {{ mount -o remount,bind,rw,dev {path}; head -n 1 {path}/node; }} 2>&1 | tail -n 1"
+                    "test -b {path}/node && {{ mount -o remount,bind,rw,dev {path} || :; head -n 1 {path}/node; }} 2>&1 | tail -n 1"
                 );
                 let output = sh(&running, &script);
                 assert!(output.ends_with("node: Permission denied"), "{ids:?} {path}: {output}");

@@ -158,7 +158,7 @@ pub(crate) fn run(running: &Running, exec: &Exec) -> Output {
 
 /// Returns the output of a shell script that succeeds in a container.
 pub(crate) fn sh(running: &Running, script: &str) -> String {
-    let output = run(running, &exec(script));
+    let output = run(running, &exec(&format!("set -e; {script}")));
     assert!(output.status.success(), "{script}: {}: {}", output.status, text(&output.stderr));
     text(&output.stdout).trim().to_owned()
 }

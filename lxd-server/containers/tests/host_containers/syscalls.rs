@@ -17,7 +17,7 @@ fn intercepting(sandbox: &Sandbox) -> (Container, Spec) {
     spec.syscalls = Syscalls { mknod: true, setxattr: true, ..Syscalls::default() };
     let host = sandbox.path("host");
     on_host(&format!(
-        "mkdir -m 755 {0} && mkdir -m 777 {0}/shared && cd {1} && rm -f bin/setfattr
+        "mkdir -m 755 {0}; mkdir -m 777 {0}/shared; cd {1}; rm -f bin/setfattr
          cp --parents /usr/bin/setfattr $(ldd /usr/bin/setfattr | grep -o '/[^ ]*') .",
         host.display(),
         spec.root.display(),
@@ -126,7 +126,7 @@ fn denied_calls_fail_in_init_and_in_programs() {
         let denied = [("mknodat", Some(38)), ("mknod", Some(38)), ("sync", None)];
         spec.syscalls.denied = denied.map(|(name, errno)| (name.to_owned(), errno)).into();
         spec.syscalls.mknod = true;
-        let script = "(mknod /null c 1 3; /bin/sync; echo $?) 2>&1 | grep -v Bad";
+        let script = "(mknod /null c 1 3 || :; /bin/sync || echo $?) 2>&1 | grep -v Bad";
         let init = fs::read_to_string(spec.root.join("sbin/init")).unwrap();
         let init = init.replace("echo started", &format!("{script} >/new; mv /new /result"));
         fs::write(spec.root.join("sbin/init"), init).unwrap();

@@ -10,7 +10,7 @@ use tests::{
 const PAGE: &str = r#"<!doctype html><script type="module" src="/ui/assets/page.js"></script>"#;
 
 /// Imports a certificate into the browser, which presents it to all sites instead of asking its user.
-const CERTIFICATE: &str = r#"set -e; cd
+const CERTIFICATE: &str = r#"cd
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=browser -keyout browser.key -out browser.crt
 openssl pkcs12 -export -passout pass:x -inkey browser.key -in browser.crt -out browser.pfx
 mkdir -p .pki/nssdb

@@ -134,5 +134,5 @@ fn waiting_and_failing_requests_keep_the_snapshots() -> Result<()> {
 
 /// Runs commands in the folder of a host until one fails.
 fn script(host: &Host, lines: &str) -> Result<String> {
-    host.sh(&format!("set -e; cd {}; {lines}", host.folder.display()))
+    host.sh(&format!("cd {}; {lines}", host.folder.display()))
 }

@@ -59,7 +59,7 @@ fn only_clients_of_the_domain_get_an_uploaded_certificate() -> Result<()> {
 
 /// Runs a script in the home directory of a host.
 fn run(host: &Host, script: &str) -> Result<String> {
-    host.sh(&format!("set -e; cd; {script}"))
+    host.sh(&format!("cd; {script}"))
 }
 
 fn fails(result: Result<String>, cause: &str) -> Result<()> {

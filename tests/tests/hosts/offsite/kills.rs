@@ -62,7 +62,7 @@ fn killed_backups_and_prunes_do_not_block_other_members() -> Result<()> {
         scene.run(
             0,
             &format!(
-                "lxc exec {name} -- sh -c 'for f in a b; do head -c 1000000 /dev/urandom >$f; done'"
+                "lxc exec {name} -- sh -ec 'for f in a b; do head -c 1000000 /dev/urandom >$f; done'"
             ),
         )?;
         interrupt(&mut scene, victim, &format!("create offsite {name}"))?;

@@ -18,8 +18,8 @@ pub(super) const TARGET: &str = "/1.0/backup-targets/offsite";
 
 /// Lists the data of the pools, down to the snapshots of each volume and the unfinished data.
 const POOLS: &str = "cd /run/lxd/storage-pools
-    find */containers/ */custom/ -mindepth 1 -maxdepth 1
-    find */*-snapshots/ -mindepth 2 -maxdepth 2; find */.new/ -mindepth 1 -maxdepth 1";
+    find */containers/ */custom/ -mindepth 1 -maxdepth 1 || :
+    find */*-snapshots/ -mindepth 2 -maxdepth 2 || :; find */.new/ -mindepth 1 -maxdepth 1";
 
 /// A cluster with the image `busybox` and the target `offsite`.
 pub(super) struct Scene {
@@ -42,7 +42,7 @@ impl Scene {
 
     /// Runs commands in the home directory of a host until one fails.
     pub(super) fn run(&self, index: usize, lines: &str) -> Result<String> {
-        self.host(index).sh(&format!("set -e; cd; {lines}"))
+        self.host(index).sh(&format!("cd; {lines}"))
     }
 
     /// Starts `lxc ARGUMENTS` on a host.

@@ -55,7 +55,7 @@ pub(super) fn form_site(name: &str, count: u8) -> Result<Site> {
 pub(super) fn check_open(host: &Host, at: &Place) -> Result<()> {
     let disk = pools::disk(at);
     let script = format!(
-        "for id in $(pgrep '^qemu-system'); do find -L /proc/$id/fd -maxdepth 1 -samefile {disk}; done | grep ."
+        "for id in $(pgrep '^qemu-system'); do find -L /proc/$id/fd -maxdepth 1 -samefile {disk} || :; done | grep ."
     );
     host.sh(&script).map(drop).with_context(|| format!("QEMU does not use {disk}"))
 }

@@ -38,7 +38,7 @@ fn interrupted_imports_of_disks_leave_nothing() -> Result<()> {
     let (rack, mut cluster) = form("machines-interrupted", &image::machine()?)?;
     let host = &rack.hosts[0];
     let import = "lxc import /run/disk.qcow2 new --target node1";
-    let list = "cd /run/lxd; lxc list --format csv; find backups storage-pools/local/.new -name upload -o -name root.img
+    let list = "cd /run/lxd; lxc list --format csv; find backups storage-pools/local/.new -name upload -o -name root.img || :
         ls storage-pools/local/containers";
     host.sh("qemu-img create -f qcow2 /run/disk.qcow2 1M")?;
 

@@ -52,7 +52,7 @@ fn interfaces_are_checked_replaced_and_survive_an_outage() -> Result<()> {
 /// Routes a subnet of the uplink and an inner one to `web`, without routes on its host.
 fn check_routes(scene: &Scene) -> Result<()> {
     scene.sh("lxc config device set web eth0 ipv4.routes.external=203.0.113.8/30 ipv4.routes=10.99.0.0/24
-        lxc exec web -- sh -c 'ip address add 203.0.113.9/32 dev lo; ip address add 10.99.0.1/32 dev lo'")?;
+        lxc exec web -- sh -ec 'ip address add 203.0.113.9/32 dev lo; ip address add 10.99.0.1/32 dev lo'")?;
     scene.wait_page_from_outside("203.0.113.9", "web")?;
     ensure!(!scene.sh("ip route")?.contains("10.99."));
     scene.sh("lxc project create shop -c features.images=false -c restricted=true

@@ -49,7 +49,7 @@ impl Scene {
 
         let key = if driver == "dir" { "source=/run/pool" } else { "size=1GiB" };
         first.sh(&format!(
-            "set -e
+            "
             lxc storage create tested {driver} {key} --all-members
             lxc cluster group create observers
             lxc cluster group assign node3 observers
