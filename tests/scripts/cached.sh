@@ -1,12 +1,13 @@
 # cached.sh: keeps the root file systems of tests in target/vm. Needs the variables here and target.
-. "$here/scripts/suite.sh"
+. "${here:?}/scripts/suite.sh"
 
 # cached NAME SCRIPT [ARGUMENT…]: prints the folder that a script has filled. The script only runs again if it or its
 # arguments have changed. Each release of Debian has its own folders.
 cached() (
     local sources=("$here/scripts/$2")
     [[ $2 != *machine.sh ]] || sources+=("$here/scripts/machine/common.sh")
-    local folder=$target/vm/$1$DEBIAN-$({ cat "${sources[@]}"; echo "${*:3}"; } | sha256sum | cut -c 1-12)
+    local folder
+    folder=${target:?}/vm/$1$DEBIAN-$({ cat "${sources[@]}"; echo "${*:3}"; } | sha256sum | cut -c 1-12)
 
     # Another suite may be filling the same folder. The lock ends with this subshell.
     mkdir -p "$target/vm"

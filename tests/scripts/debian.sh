@@ -9,7 +9,7 @@ mount -t tmpfs -o mode=755 tmpfs /mnt
 root=/mnt/rootfs
 packages=systemd-sysv,systemd-resolved,udev,dbus,iproute2${2:+,$2}
 # It does the same as debootstrap in a third of the time.
-if ! mmdebstrap --mode=root --variant=minbase --include=$packages "$suite" "$root" >/mnt/log 2>&1; then
+if ! mmdebstrap --mode=root --variant=minbase --include="$packages" "$suite" "$root" >/mnt/log 2>&1; then
     tail /mnt/log >&2
     exit 1
 fi

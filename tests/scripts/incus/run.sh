@@ -1,6 +1,5 @@
 #!/bin/bash
 # run.sh: runs our daemon on the first host and Incus on the second one, which the first knows as the remote "old".
-# shellcheck source=/dev/null
 . "$(dirname "$0")/../install/hosts.sh"
 
 stop() {

@@ -1,7 +1,8 @@
 #!/bin/bash
-# Runs a Ceph cluster of one node, and an emulated host that uses it. Started by tests/vm, in separate namespaces.
+# Runs a Ceph cluster of one node, and an emulated host that uses it. Started by vm.sh, in separate namespaces.
 # Only the clients need the kernel of the emulated host.
 set -eu
+: "${here:?}" "${root:?}" "${work:?}"
 connect
 
 # The cluster and its user do not have the default names, so that commands without them fail.

@@ -26,8 +26,8 @@ wait_for() {
         timeout 300 sh -c "until lxc storage show $pool --target one | grep 'status: $1'; do sleep 2; done"
     done
 }
-login='ceph.cluster_name=lab ceph.user.name=lxd'
-fs_login=${login//ceph/cephfs}
+login=(ceph.cluster_name=lab ceph.user.name=lxd)
+fs_login=("${login[@]//ceph/cephfs}")
 
 wire=$(basename /sys/class/net/e*)
 ip address replace 10.0.0.2/24 dev "$wire"
@@ -38,17 +38,17 @@ daemon two
 lxc --quiet image import /srv/busybox.{tar.xz,squashfs} --alias busybox
 
 # Invalid pools leave nothing behind.
-rejects 'must not differ' lxc storage create bad ceph $login source=a ceph.osd.pool_name=b
-rejects 'OSD pool "a" doesn' lxc storage create bad ceph $login ceph.osd.data_pool_name=a
+rejects 'must not differ' lxc storage create bad ceph "${login[@]}" source=a ceph.osd.pool_name=b
+rejects 'OSD pool "a" doesn' lxc storage create bad ceph "${login[@]}" ceph.osd.data_pool_name=a
 rejects 'Failed to run: rbd' lxc storage create bad ceph
-rejects 'file system "a" doesn' lxc storage create bad cephfs $fs_login source=a
+rejects 'file system "a" doesn' lxc storage create bad cephfs "${fs_login[@]}" source=a
 mount.ceph :/ /mnt -o name=lxd,conf=/etc/ceph/lab.conf,noshare
 touch /mnt/kept
-rejects "isn't empty" lxc storage create bad cephfs $fs_login source=files
+rejects "isn't empty" lxc storage create bad cephfs "${fs_login[@]}" source=files
 [ ! -e $pools/bad ]
 
 # The keys apply to images, and an OSD pool with other data remains.
-lxc storage create part ceph $login ceph.osd.pool_name=other ceph.osd.pg_num=1 ceph.osd.data_pool_name=existing \
+lxc storage create part ceph "${login[@]}" ceph.osd.pool_name=other ceph.osd.pg_num=1 ceph.osd.data_pool_name=existing \
     ceph.rbd.features=exclusive-lock,object-map volume.block.mount_options=noatime volume.size=32MiB
 volume create part data
 volume copy part/data part/copy
@@ -60,8 +60,8 @@ lab rados --pool other put kept /etc/hostname
 lxc storage delete part
 lab rados --pool other stat kept
 
-lxc storage create rbd ceph $login source=images ceph.osd.pg_num=2 volume.size=64MiB
-lxc storage create fs cephfs $fs_login source=files/lxd/shared cephfs.fscache=true
+lxc storage create rbd ceph "${login[@]}" source=images ceph.osd.pg_num=2 volume.size=64MiB
+lxc storage create fs cephfs "${fs_login[@]}" source=files/lxd/shared cephfs.fscache=true
 findmnt $pools/fs | grep fsc
 lxc storage info rbd | grep 'total space: 3.*GiB'
 rejects 'cannot change' lxc storage set rbd ceph.osd.pool_name=other
@@ -80,9 +80,9 @@ PRESEED
 [ "$(lab ceph osd pool get images pg_num)" = 'pg_num: 2' ]
 
 # Two members create and delete pools together.
-lxc storage create both ceph --all-members $login ceph.osd.pool_name=both ceph.osd.pg_num=1
-lxc storage create files cephfs --all-members $fs_login cephfs.path=files/both
-[ "$(lab rbd ls both | wc -l) $(ls /mnt/both/.new | wc -l)" = '2 2' ]
+lxc storage create both ceph --all-members "${login[@]}" ceph.osd.pool_name=both ceph.osd.pg_num=1
+lxc storage create files cephfs --all-members "${fs_login[@]}" cephfs.path=files/both
+[ "$(lab rbd ls both | wc -l) $(find /mnt/both/.new/ -mindepth 1 -maxdepth 1 ! -name '.*' | wc -l)" = '2 2' ]
 for pool in both files; do lxc storage delete $pool; done
 [ -z "$(lab ceph osd pool ls | grep both)$(ls -A /mnt/both)" ]
 
@@ -95,15 +95,15 @@ volume set rbd data size=96MiB
 fallocate --length 70M $data/large
 rm $data/large
 for round in {0..6}; do
-    echo $round >>$data/file
+    echo "$round" >>$data/file
     volume snapshot rbd data
     echo lost >$data/file
-    volume restore rbd data snap$round
+    volume restore rbd data "snap$round"
 done
 [ "$(xargs <$data/file)" = "$(echo {0..6})" ]
 [ "$(grep --count image_id "$(device $data/file)/parent")" = 2 ]
 # Only the volume and the directories of both members are mapped.
-[ "$(ls /sys/bus/rbd/devices | wc -l)" = 3 ]
+[ "$(find /sys/bus/rbd/devices/ -mindepth 1 -maxdepth 1 | wc -l)" = 3 ]
 
 # Another member clones the image, and does not need the original. That has the snapshot of an interrupted copy.
 volume copy rbd/data rbd/copy --volume-only --destination-target two
@@ -123,7 +123,7 @@ await() { timeout 300 sh -c "until $1; do sleep 2; done"; }
 return_two() {
     daemon two
     await "lxc query '/1.0/protection?instance=$1' | grep 'pending.: false'"
-    [ "$(ls $two/containers $two/custom $two/containers-snapshots | grep --count "$1\|tables")" = 0 ]
+    [ "$(find $two/{containers,custom,containers-snapshots}/ -mindepth 1 -maxdepth 1 -printf '%f\n' | grep --count "$1\|tables")" = 0 ]
 }
 for name in tables other; do volume create rbd $name --target two; done
 lxc --quiet launch busybox db --storage rbd --target two
@@ -256,7 +256,7 @@ lxc start web
 # The OSD pool is only deleted if no image is left, not even in the trash. An existing one always remains.
 lxc delete --force web
 volume delete fs data
-lxc storage create part ceph $login source=existing
+lxc storage create part ceph "${login[@]}" source=existing
 for pool in rbd fs part; do lxc storage delete $pool; done
 [ "$(lab ceph osd pool ls | grep -E 'images|existing')" = existing ]
 [ -z "$(find /mnt/lxd/shared /sys/bus/rbd/devices $pools -mindepth 1)" ]

@@ -1,7 +1,8 @@
 #!/bin/bash
-# Forms a cluster with a new emulated host, and reboots that host with "lxc cluster maintain". Started by tests/vm, in
+# Forms a cluster with a new emulated host, and reboots that host with "lxc cluster maintain". Started by vm.sh, in
 # separate namespaces.
 set -eux
+: "${here:?}" "${programs:?}" "${root:?}" "${work:?}"
 connect
 export PATH=$programs:$PATH LXD_DIR=/run/lxd LXD_CONF=/run/client
 lxd &

@@ -33,7 +33,7 @@ reaches() {
     at "$1" ping -c 1 -W 3 -p 534543524554 "${@:4}" "${addresses[$2,$3]}"
 }
 # has_mtu NETWORK MTU: succeeds if a network has an MTU, and carries packets of that size.
-has_mtu() { shows "mtu $2 " at one ip link show "$1" && reaches one two "$1" -M do -s $(($2 - 28)); }
+has_mtu() { shows "mtu $2 " at one ip link show "$1" && reaches one two "$1" -M 'do' -s $(($2 - 28)); }
 all_connected() { reaches one two blue && reaches two three blue && reaches three one blue; }
 
 # Starts to capture the link between the members in a file.
@@ -140,7 +140,7 @@ several_networks() {
     check "a port is not shared" shows 'already uses port 4790' lxc network create red "${options[@]}"
     check "a bound port is reported" shows 'Port 67/udp is already in use' \
         lxc network create red "${options[@]}" tunnel.cluster.port=67
-    for name in one two three; do lxc network create red tunnel.cluster.local=fd00::${numbers[$name]} --target $name; done
+    for name in one two three; do lxc network create red "tunnel.cluster.local=fd00::${numbers[$name]}" --target $name; done
     lxc network create red ipv4.address=10.6.0.1/24 "${options[@]}" tunnel.cluster.port=4791
     lxc network create fan bridge.mode=fan fan.underlay_subnet=10.0.0.0/24 "${options[1]}" tunnel.cluster.port=4792
     lxc network create grey ipv4.address=10.7.0.1/24 ipv6.address=none
@@ -240,6 +240,6 @@ remove
 inspect_capture
 switch_off
 trap - ERR
-[ $failures = 0 ] || journalctl --no-pager --identifier lxd --output cat --grep 'WARN|ERROR' --lines 60
+[ "${failures:?}" = 0 ] || journalctl --no-pager --identifier lxd --output cat --grep 'WARN|ERROR' --lines 60
 systemctl stop one two
 ip link delete switch

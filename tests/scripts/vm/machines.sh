@@ -5,7 +5,7 @@ PS4='+ $SECONDS '
 dpkg --install /srv/lxd.deb
 lxd init --auto
 lxc --quiet image import /srv/{lxd.tar.xz,disk.qcow2} --alias vm
-# The BIOS boots faster under emulation, and tests/machines covers UEFI.
+# The BIOS boots faster under emulation, and tests/run machines covers UEFI.
 lxc profile set default limits.memory=256MiB boot.mode=bios
 
 guest() { lxc exec v -- sh -ec "$1" </dev/null; }

@@ -10,9 +10,9 @@ lxc --quiet image import /srv/busybox.{tar.xz,squashfs} --alias busybox
 lxc --quiet launch busybox web </dev/null
 
 failed=
-for script in $(cat /srv/scripts); do
+while read -r script; do
     bash -c ". /srv/common.sh; trap - ERR; . /srv/$script.sh" </dev/null || failed+=" $script"
-done
+done </srv/scripts
 [ -z "$failed" ]
 touch /srv/passed
 systemctl poweroff

@@ -38,7 +38,7 @@ inside west 'nc -ll -p 80 -e head -c 1000000 /dev/zero >/dev/null 2>&1 </dev/nul
 check "TCP works between instances" await shows '^1000000$' inside east 'nc -w 5 west.lxd 80 | wc -c'
 check "an instance reaches the gateway of the uplink" await inside east 'ping -c 1 -W 3 10.8.0.1'
 check "an instance reaches the outside" await inside east 'ping -c 1 -W 3 198.51.100.2'
-[ $failures = 0 ] || { ovs-vsctl show; ovn-sbctl show; journalctl --no-pager --identifier ovn --lines 20; }
+[ "${failures:?}" = 0 ] || { ovs-vsctl show; ovn-sbctl show; journalctl --no-pager --identifier ovn --lines 20; }
 
 lxc delete --force east west
 for name in logical uplink; do lxc network delete $name; done

@@ -101,7 +101,7 @@ form_cluster() {
 launch() {
     local name key=lvm.vg_name
     [ "$1" = lvm ] || key=zfs.pool_name
-    for name in one two; do lxc storage create "$1" "$1" size=2GiB $key=$1-$name --target $name; done
+    for name in one two; do lxc storage create "$1" "$1" size=2GiB "$key=$1-$name" --target $name; done
     lxc storage create "$1" "$1" volume.size=32MiB
     lxc --quiet launch busybox "$1" --storage "$1" --target two --device root,size=32MiB </dev/null
     inside "$1" 'echo first >/file; dd if=/dev/urandom of=/large bs=1M count=8'

@@ -42,8 +42,8 @@ for driver in lvm zfs; do
     # A running instance moves in rounds, from and to the pool.
     for pool in default $driver; do
         lxc exec $driver-old -- sh -c "echo $pool >/file"
-        lxc move $driver-old --storage $pool --stateless
-        [ "$(content $driver-old)" = $pool ]
+        lxc move $driver-old --storage "$pool" --stateless
+        [ "$(content $driver-old)" = "$pool" ]
     done
 
     # The copies do not need the original, and other pools and backups have the same contents.

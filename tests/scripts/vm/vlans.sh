@@ -25,7 +25,7 @@ macvlans_share_a_vlan_until_the_last_one_leaves() {
     plug left 10.7.0.11 nictype=macvlan parent=trunk vlan=7 gvrp=true
     plug right 10.7.0.12 nictype=macvlan parent=trunk vlan=7
     ip -details link show "$(created_vlans)" | grep 'id 7 .*GVRP'
-    [ -z "$(ip address show "$(created_vlans)" | grep inet)" ]
+    [[ $(ip address show "$(created_vlans)") != *inet* ]]
     pings left 10.7.0.2
     unplug left
     pings right 10.7.0.2
@@ -81,7 +81,7 @@ the_host_routes_into_a_vlan() {
 }
 
 ipvlan_in_mode_l3s_is_reachable_and_leaves_nothing() {
-    local keys=(nictype=ipvlan parent=trunk ipv4.address=192.0.2.11,192.0.2.12 ipv6.address=2001:db8::11 ipv4.host_table=77)
+    local keys=(nictype=ipvlan parent=trunk 'ipv4.address=192.0.2.11,192.0.2.12' ipv6.address=2001:db8::11 ipv4.host_table=77)
     forward ipv4 trunk 0
     forward ipv6 all 1
     rejects 'IPVLAN in L3S mode requires sysctl net.ipv4.conf.trunk.forwarding=1' left "${keys[@]}"
@@ -200,7 +200,7 @@ a_tag_does_not_pass_the_address_filter() {
     plug right '' network=blue ipv4.address=10.5.0.12 security.ipv4_filtering=true
     within right 'ip link add link eth1 name tagged type vlan id 1; ip address add 10.5.0.99/24 dev tagged; ip link set tagged up'
     is_cut_off right 10.5.0.1
-    [ -z "$(ip -netns west neighbour show 10.5.0.99 | grep lladdr)" ]
+    [[ $(ip -netns west neighbour show 10.5.0.99) != *lladdr* ]]
 }
 
 # Runs each case in a subshell, which ends at its first error.

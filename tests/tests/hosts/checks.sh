@@ -1,4 +1,3 @@
-# shellcheck shell=bash
 # The start of the tests that are scripts. WAIT is the limit of each wait in seconds.
 set -eux
 cd "$(mktemp --directory --tmpdir="$HOME")" || exit

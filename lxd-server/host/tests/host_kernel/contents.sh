@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2016
 # Fills the present directory with every kind of file, or describes it. `$2` is a directory outside of it.
 
 # An access control list that allows the user 1234 to read.
@@ -14,7 +15,7 @@ read_only() {
 }
 
 files() (
-    cd "./$1"
+    cd "./$1" || exit
     echo "$1" >file; chown 1000:1001 file; chmod 6750 file; ln file hard
     ln -s "$outside" absolute; ln -s ../missing relative; mkfifo -m 622 fifo
     mknod character c 1 3; mknod block b 7 250

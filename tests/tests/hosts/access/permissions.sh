@@ -1,4 +1,3 @@
-# shellcheck shell=bash
 # The administrator works at node3, the clients connect to node1, and node2 has the instance.
 DENIED='not authorized'
 lxc launch demo:busybox c1 --target node2 -c environment.PASSWORD=sekret

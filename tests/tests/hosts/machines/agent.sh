@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # Programs, files and pauses in the machine v.
 
 # No wait includes a boot. With the default limit, nextest would end the test before a wait reports its failure.

@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # Debian's lxc and pylxd launch and use a machine, and clients reach its screen with SPICE and VNC.
 /usr/bin/lxc launch demo:vm old --vm -c security.csm=true -c limits.memory=256MiB --target node2
 eventually /usr/bin/lxc exec old -- true

@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # The functions of the scripts in this folder. They run on node1, and IMAGE is the folder of the small guest.
 . "$0/../checks.sh"
 

@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # One disk passes through snapshots, copies, moves, an export, an image and an off-site backup.
 everywhere storage fast btrfs size=3GiB
 small a --storage fast

@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # Debian boots with Secure Boot, and cloud-init reads its data through the guest API.
 lxc launch --quiet demo:debian-vm server --vm -d root,size=3GiB -c cloud-init.user-data='#cloud-config
 runcmd: [touch /configured]'

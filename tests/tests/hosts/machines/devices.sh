@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # Secure Boot, the TPM, and devices that are added to and removed from a running machine.
 lxc init --quiet demo:vm d --vm --target node1 -c limits.memory=512MiB -c limits.cpu=2 -d root,size=1GiB
 lxc config device add d chip tpm

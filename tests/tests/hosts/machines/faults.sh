@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # A failed start, a full pool, a killed QEMU, and a stop during the boot.
 everywhere storage tiny btrfs size=512MiB
 small f --storage tiny -c raw.qemu=-unknown

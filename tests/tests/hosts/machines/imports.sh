@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # Disks of other hypervisors, and an installation from an ISO.
 qemu-img convert -O raw "$IMAGE/disk.qcow2" original
 for format in qcow2 vmdk vhdx raw; do

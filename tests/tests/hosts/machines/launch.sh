@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # Starts the machine v, which reaches a container of another member by name.
 lxc launch --quiet demo:busybox web --target node2
 small v -c user.note=hello -c environment.COLOUR=blue -d root,size=1GiB

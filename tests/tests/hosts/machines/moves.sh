@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # A machine with Secure Boot, a TPM and changed devices moves without a restart, and its disks grow under their mirror.
 lxc launch --quiet demo:busybox web --target node3
 lxc init --quiet demo:vm m --vm --target node1 -c limits.memory=512MiB -d root,size=1GiB

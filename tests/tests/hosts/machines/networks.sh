@@ -1,4 +1,3 @@
-# shellcheck shell=bash disable=SC2016
 # A machine behind a forward and an ACL, on a Fan, and on OVN.
 small n
 lxc start n

@@ -1,4 +1,3 @@
-# shellcheck shell=bash
 # The code flow of a browser, whose name for the cluster leads to another member during the login.
 . "$0/sso/common.sh"
 

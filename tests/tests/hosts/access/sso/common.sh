@@ -1,4 +1,3 @@
-# shellcheck shell=bash
 # The functions of the scripts in this folder. The provider logs everyone in as ops@example.com of the group staff.
 ISSUER=https://10.0.0.250:9443
 

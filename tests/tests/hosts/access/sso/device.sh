@@ -1,4 +1,3 @@
-# shellcheck shell=bash
 # The login of lxc, the groups of the provider, and the renewal of sessions.
 . "$0/sso/common.sh"
 
@@ -42,7 +41,7 @@ end_sessions
 lxc storage volume import work:local - copy <data.tar.gz
 
 # Without a valid refresh token, only a command in a terminal asks for a login.
-browse --fail $ISSUER/token/revocation -d client_id=lxd -d "token=$(jq -r .refresh.secret ~/.config/lxc/tokens/work.json)"
+browse --fail "$ISSUER/token/revocation" -d client_id=lxd -d "token=$(jq -r .refresh.secret ~/.config/lxc/tokens/work.json)"
 end_sessions
 rejected 'in a terminal' lxc list work:
 prints c1 answer confirm script --quiet --return --command 'lxc list work:' /dev/null

@@ -1,4 +1,3 @@
-# shellcheck shell=bash
 # The provider has stopped, and node1 has restarted since.
 . "$0/sso/common.sh"
 
