@@ -1,5 +1,5 @@
 #!/bin/bash
-# postgresql.sh STEP: the commands of tests/postgresql. Runs in the container.
+# postgresql.sh STEP: the commands of tests/run postgresql. Runs in the container.
 set -eux
 cd /
 PATH=$PATH:$(echo /usr/lib/postgresql/*/bin)

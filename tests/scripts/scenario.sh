@@ -1,5 +1,5 @@
 #!/bin/bash
-# scenario.sh STEP ARGUMENT…: the commands of tests/scenario. Runs on the first member.
+# scenario.sh STEP ARGUMENT…: the commands of tests/run scenario. Runs on the first member.
 set -eux
 here=$(dirname "$(readlink -f "$0")")
 

@@ -47,7 +47,7 @@ impl Flavour {
         let how = match self {
             Self::Ours => "run cargo build --workspace --bins in the same profile",
             Self::Debian => "run apt-get install --no-install-recommends lxd lxd-client",
-            Self::Released(_) => "run tests/upgrade",
+            Self::Released(_) => "use ./tests/run upgrade",
             Self::Other(_) => "name a folder with lxd and lxc",
         };
         ensure!(path.exists(), "{} is missing; {how}", path.display());

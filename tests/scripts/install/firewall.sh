@@ -4,7 +4,7 @@
 . "$(dirname "$0")/hosts.sh"
 for number in 1 2; do
     create_host $number
-    on $number 'install /srv/target/release/* /usr/local/bin'
+    on $number 'install /srv/programs/* /usr/local/bin'
 done
 on 1 "for name in iptables ip6tables; do update-alternatives --quiet --set \$name /usr/sbin/\$name-$2; done"
 case $1 in

@@ -1,4 +1,4 @@
-//! PostgreSQL under write load loses its host, and must recover from the replica. `tests/postgresql` creates the image
+//! PostgreSQL under write load loses its host, and must recover from the replica. `tests/run postgresql` creates the image
 //! and runs this.
 
 #![allow(clippy::print_stdout, reason = "the output is the result of this program")]

@@ -1,5 +1,5 @@
 //! The first day of an operator: a cluster from a preseed of LXD launches Debian through a proxy, runs Docker in it, and
-//! copies it to a second cluster. `tests/scenario` creates the image and runs this.
+//! copies it to a second cluster. `tests/run scenario` creates the image and runs this.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Upgrades clusters of the releases to the present programs. `tests/upgrade` builds the releases and runs this.
+//! Upgrades clusters of the releases to the present programs. `tests/run upgrade` builds the releases and runs this.
 
 use std::{fs, time::Instant};
 

@@ -1,4 +1,4 @@
-//! Hosts that cannot encrypt tunnels. `tests/vm networks` tests the encryption itself, which needs WireGuard in the kernel.
+//! Hosts that cannot encrypt tunnels. `tests/run vm-networks` tests the encryption itself, which needs WireGuard in the kernel.
 
 use anyhow::{Result, ensure};
 use tests::{

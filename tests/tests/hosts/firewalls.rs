@@ -1,4 +1,4 @@
-//! Firewalls of other programs. `tests/install` repeats this with Docker, ufw and firewalld themselves.
+//! Firewalls of other programs. `tests/run install-firewalls` repeats this with Docker, ufw and firewalld themselves.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Follows the how-tos of LXD's documentation with Debian's programs and with ours. `tests/howtos` runs these tests.
+//! Follows the how-tos of LXD's documentation with Debian's programs and with ours. `tests/run howtos` runs these tests.
 //!
 //! Each line of `howtos/TOPIC.txt` is a shell command for the first host. It must succeed with both, or fail if it
 //! begins with `! `, and print the same on stdout. Intended differences are left out, and listed in the manual.

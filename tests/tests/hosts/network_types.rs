@@ -117,7 +117,7 @@ fn a_tunnel_connects_a_network_to_another_host() -> Result<()> {
     rack.finish()
 }
 
-/// Adds interfaces to `web` that need optional parts of the kernel. `tests/vm` sends packets through them.
+/// Adds interfaces to `web` that need optional parts of the kernel. `tests/run vm-networks` sends packets through them.
 fn names_missing_features(host: &Host) -> Result<()> {
     for (keys, feature) in [
         ("nictype=macvlan parent=eth0 vlan=7", "VLANs (module 8021q)"),

@@ -1,4 +1,4 @@
-//! The data directories and interfaces of the releases, as `tests/upgrade --record` has stored them.
+//! The data directories and interfaces of the releases, as `tests/run upgrade -- --record` has stored them.
 
 use std::fs;
 

@@ -1,48 +1,98 @@
-//! `tests/release`, which has to run every suite, and the images that suites share.
+//! `tests/run`, its table of suites, and the images that suites share.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
+use tests::flavour::workspace;
+
 const TESTS: &str = env!("CARGO_MANIFEST_DIR");
-/// The scripts that check nothing, or nothing beyond the others.
-const TOOLS: [&str; 5] = ["compare", "demo", "packages", "quick", "release"];
+
+/// Creates a repository with four suites. Its function `run` prints the exit status and the suites that have run.
+const REPOSITORY: &str = r#"
+    work=$(mktemp -d); trap 'rm -rf "$work"' EXIT; cd "$work"
+    mkdir -p target tests/scripts one two; touch one/file two/file; echo target >.gitignore
+    cp "$0/run" tests; cp "$0"/scripts/{cached,common,suite}.sh tests/scripts
+    printf '%s\n' 'covers one' 'suite good echo good >>target/ran' '' 'covers two' \
+        'suite bad echo bad >>target/ran; false; true' 'suite stop kill $RUN' 'suite late true' >tests/suites.txt
+
+    commit() { git add .; git -c user.name=test -c user.email=test@example.com commit -qm test; }
+    git init -q; commit
+
+    run() {
+        local status=0
+        : >target/ran
+        (export RUN=$BASHPID; exec tests/run "$@" >target/table) || status=$?
+        echo $status $(cat target/ran)
+    }
+    column() { cut -d '|' -f "2,$1" target/table | tail -n +3 | xargs; }
+"#;
 
 #[test]
-fn a_release_runs_every_suite() {
-    let parts = fs::read_to_string(Path::new(TESTS).join("scripts/suites.txt")).unwrap();
+fn the_table_has_every_script_of_a_suite() {
+    let commands = values("suite").join("\n");
 
-    for entry in fs::read_dir(TESTS).unwrap().map(Result::unwrap) {
-        let found = entry.metadata().unwrap();
-        let name = entry.file_name().into_string().unwrap();
-        if found.is_file() && found.permissions().mode() & 0o100 != 0 && !TOOLS.contains(&&*name) {
-            assert!(parts.contains(&format!(" tests/{name}")), "add {name} to suites.txt");
-        }
+    for entry in fs::read_dir(Path::new(TESTS).join("scripts/suites")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        assert!(commands.contains(&format!("suites/{name}")), "add {name} to suites.txt");
     }
 }
 
 #[test]
-fn a_release_only_repeats_what_has_not_passed_on_the_same_files() {
-    let script = r#"
-        work=$(mktemp -d); trap 'rm -rf "$work"' EXIT; cd "$work"
-        mkdir -p tests/scripts; cp "$0/release" tests; echo target >.gitignore
-        printf '%s\n' 'good echo good >>target/ran' 'bad echo bad >>target/ran; false' 'stop kill $PPID' 'late true' \
-            >tests/scripts/suites.txt
-        git init -q; git add .; git -c user.name=test -c user.email=test@example.com commit -qm test
+fn the_folders_and_tests_in_the_table_exist() {
+    for path in values("covers").join(" ").split_whitespace() {
+        assert!(workspace().join(path).exists(), "suites.txt: {path} is missing");
+    }
 
-        mkdir target
-        release() { : >target/ran; tests/release "$@" >target/table; echo $? $(cat target/ran); }
-        release; cut -d '|' -f 2,4 target/table | tail -n +3 | xargs
-        release '*d'
-        release good
-        release --again good
-        touch new; release --list good; release good
-        release unknown"#;
+    for test in values("host") {
+        let (module, name) = test.rsplit_once("::").unwrap();
+        let file = format!("{TESTS}/tests/hosts/{}.rs", module.replace("::", "/"));
+        let source = fs::read_to_string(file).unwrap_or_default();
+        assert!(source.contains(&format!("fn {name}(")), "suites.txt: {test} is missing");
+    }
+}
+
+#[test]
+fn a_resumed_run_only_repeats_what_has_not_passed_on_the_same_files() {
+    let script = "
+        run --resume; column 4
+        run --resume '*d'
+        run --resume good
+        run good
+        touch new; run --list good; run --resume good
+        run unknown";
 
     let expected = "130 good bad\ngood | passed bad | FAILED stop | unfinished late | not run\n\
-                    1 bad\n0\n0 good\n1\n0 good\n2\n";
-    assert_prints(script, expected);
+                    1 bad\n0\n0 good\n0\n0 good\n2\n";
+    assert_prints(&format!("{REPOSITORY}{script}"), expected);
+}
+
+#[test]
+fn a_suite_is_affected_until_it_passes_on_its_present_folders() {
+    let script = "
+        touch one/new; run --list --since HEAD good late; column 6
+        run good -- part; run --affected good
+        touch two/new; commit; run --affected good
+        echo changed >one/file; run --affected good
+        rm one/file; run --affected good";
+
+    let expected = "0\ngood | yes late | no\n0 good part\n0 good\n0\n0 good\n0 good\n";
+    assert_prints(&format!("{REPOSITORY}{script}"), expected);
+}
+
+#[test]
+fn the_runner_selects_tests_and_reports_their_failures() {
+    let script = r#"
+        work=$(mktemp -d); trap 'rm -rf "$work"' EXIT; cd "$work"
+        echo '[ "$1" != --list ] || printf "%s: test\n" bad good slow; [ "$2" != bad ]' | tee unit-1 >hosts-1
+        chmod +x unit-1 hosts-1
+
+        for program in unit-1 hosts-1; do
+            RESULTS=results SKIPPED=slow ON_HOSTS=good "$0/scripts/runner.sh" ./$program >&2 || echo failure
+            awk '{ print $4, $1 }' results | sort; rm results
+        done"#;
+
+    assert_prints(script, "failure\nbad FAILED\ngood passed\ngood passed\n");
 }
 
 #[test]
@@ -64,11 +114,21 @@ fn concurrent_suites_build_a_shared_image_once() {
     assert_prints(script, "first last\nfirst last\nfirst last\nfirst last\nbuilt\n");
 }
 
+/// Returns the values of a field in the table of suites.
+fn values(field: &str) -> Vec<String> {
+    let table = fs::read_to_string(Path::new(TESTS).join("suites.txt")).expect("the table exists");
+    let values = table.lines().filter_map(|line| line.strip_prefix(field));
+    values.map(|value| value.trim().to_owned()).collect()
+}
+
 /// Checks the output of a script, whose `$0` is the folder of the suites.
 fn assert_prints(script: &str, expected: &str) {
     #[allow(clippy::disallowed_methods, reason = "the script is the subject of the test")]
     let mut command = Command::new("bash");
-    command.args(["-c", script, TESTS]).env_remove("CARGO_TARGET_DIR");
+    command.args(["-ec", script, TESTS]);
+    for name in ["CARGO_TARGET_DIR", "DEBIAN", "PROGRAMS", "SCRIPTS"] {
+        command.env_remove(name);
+    }
     let output = command.output().expect("bash is installed");
 
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");

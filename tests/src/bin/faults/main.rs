@@ -15,6 +15,7 @@ use tests::{
 
 /// Inject faults into clusters under load and check the guarantees
 #[derive(Parser)]
+#[command(args_override_self = true)]
 struct Arguments {
     /// Run the cells of the database only with this number of members: 3 or 5
     #[arg(long)]

@@ -1,4 +1,4 @@
-//! Identities with real clients and containers. `tests/sso` runs the module `sso`.
+//! Identities with real clients and containers. `tests/run sso` runs the module `sso`.
 
 mod sso;
 

@@ -1,4 +1,4 @@
-//! Clients that are too large for `tests/all`. `tests/clients` installs them and runs these tests.
+//! Clients that are too large for `tests/all`. `tests/run clients` installs them and runs these tests.
 
 mod ansible;
 mod chromium;

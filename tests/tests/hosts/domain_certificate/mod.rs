@@ -1,4 +1,4 @@
-//! The certificate for `acme.domain`. Only `tests/acme` runs the tests of orders.
+//! The certificate for `acme.domain`. Only `tests/run acme` runs the tests of orders.
 
 mod orders;
 mod pebble;

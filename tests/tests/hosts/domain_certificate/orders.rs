@@ -1,4 +1,4 @@
-//! Orders from pebble. `tests/acme` installs the programs and runs these tests.
+//! Orders from pebble. `tests/run acme` installs the programs and runs these tests.
 
 use std::fs;
 

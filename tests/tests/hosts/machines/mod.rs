@@ -1,4 +1,4 @@
-//! Virtual machines with emulated QEMU. The gate boots two guests, and `tests/machines` also runs the module `slow`.
+//! Virtual machines with emulated QEMU. The gate boots two guests, and `tests/run machines` also runs the module `slow`.
 
 mod slow;
 

@@ -1,4 +1,4 @@
-//! Targets on rclone's servers of S3 and of restic's REST protocol. `tests/offsite` installs rclone and runs these
+//! Targets on rclone's servers of S3 and of restic's REST protocol. `tests/run offsite` installs rclone and runs these
 //! tests.
 
 use std::{fs, fs::File, path::Path, process::Child};
@@ -87,7 +87,7 @@ fn serve(scene: &Scene, home: &Path, arguments: &[&str]) -> Result<Child> {
     rclone.current_dir(home).stderr(File::create(home.join("rclone.log"))?);
     rclone.arg("serve").args(arguments).args(["served", "--addr", ADDRESS]);
     rclone.args(["--cert", "server.crt", "--key", "server.key"]);
-    let server = host.spawn(&mut rclone).context("run tests/offsite")?;
+    let server = host.spawn(&mut rclone).context("use ./tests/run offsite")?;
     wait_until("rclone listens", LIMIT, || host.sh(&format!("ss -ltn | grep {ADDRESS}")).ok())?;
     Ok(server)
 }

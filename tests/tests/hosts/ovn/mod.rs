@@ -1,4 +1,4 @@
-//! OVN networks with real containers and traffic. Only `./tests/ovn` runs the tests in `slow`.
+//! OVN networks with real containers and traffic. Only `./tests/run ovn` runs the tests in `slow`.
 
 mod readiness;
 mod scene;

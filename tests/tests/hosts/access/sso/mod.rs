@@ -1,4 +1,4 @@
-//! Single sign-on with npm's oidc-provider, which `tests/sso` installs.
+//! Single sign-on with npm's oidc-provider, which `tests/run sso` installs.
 
 use std::{fs::File, process::Child};
 

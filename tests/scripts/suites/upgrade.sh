@@ -1,13 +1,11 @@
 #!/bin/bash
-# upgrade [--only TEXT] [--record]: upgrades clusters of each release in CONTRIBUTING.md to the present code. Needs root.
+# upgrade.sh [--only TEXT] [--record]: upgrades clusters of each release in CONTRIBUTING.md to the present code. Needs root.
 # The programs of a release are built once, and kept in target/releases/COMMIT.
-set -euo pipefail
-cd "$(dirname "$(readlink -f "$0")")/.."
-tests/packages git btrfs-progs openssl restic ovn-central ovn-host ethtool
-command -v cargo >/dev/null || PATH=$HOME/.cargo/bin:$PATH
-target=$(readlink -m "${CARGO_TARGET_DIR:-target}")
+. "$(dirname "$0")/../common.sh"
+set -o pipefail
 
-for commit in $(sed -n 's/^| `\([0-9a-f]\{7,8\}\)` |.*/\1/p' CONTRIBUTING.md); do
+commits=$(sed -n 's/^| `\([0-9a-f]\{7,8\}\)` |.*/\1/p' CONTRIBUTING.md)
+for commit in $commits; do
     programs=$target/releases/$commit
     [ -d "$programs" ] && continue
     echo "Building release $commit" >&2
@@ -21,6 +19,4 @@ for commit in $(sed -n 's/^| `\([0-9a-f]\{7,8\}\)` |.*/\1/p' CONTRIBUTING.md); d
     rm -rf "$programs.build"
 done
 rm -rf "$target/releases/cargo"
-# With this profile and a test among the targets, this shares the build of tests/all.
-cargo build --locked --profile test --workspace --bin lxd --bin lxc --bin upgrade --test tidy
-exec "$target/debug/upgrade" "$@"
+program dev upgrade "$@"

@@ -1,10 +1,7 @@
 #!/bin/bash
-# offsite [NAME]: tests off-site backups with rclone as a server of S3 and of restic's REST protocol, as root. Debian's
+# offsite.sh [NAME]: tests off-site backups with rclone as a server of S3 and of restic's REST protocol, as root. Debian's
 # rclone has no S3 server, so unless a newer one is in PATH, micromamba installs it from conda-forge into target/offsite.
-set -eu
-cd "$(dirname "$(readlink -f "$0")")/.."
-tests/packages restic openssl btrfs-progs
-command -v cargo >/dev/null || PATH=$HOME/.cargo/bin:$PATH
+. "$(dirname "$0")/../common.sh"
 
 if [ ! -e target/offsite/bin/rclone ]; then
     if rclone serve s3 --help 2>/dev/null | grep -q -- --auth-key; then
@@ -13,8 +10,8 @@ if [ ! -e target/offsite/bin/rclone ]; then
     elif command -v micromamba >/dev/null; then
         micromamba create --yes --quiet --prefix "$PWD/target/offsite" --channel conda-forge rclone
     else
-        echo "./tests/offsite needs rclone 1.65 or later, or micromamba, in PATH." >&2
+        echo "The suite offsite needs rclone 1.65 or later, or micromamba, in PATH." >&2
         exit 1
     fi
 fi
-exec cargo nextest run --locked --workspace --profile offsite "$@"
+hosts "$@"

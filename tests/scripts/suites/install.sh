@@ -1,11 +1,11 @@
 #!/bin/bash
-# install [--debug] [git|package|firewalls]…: installs the programs as users do, on hosts with a minimal Debian. Needs root.
+# install.sh [--debug] [git|package|firewalls]…: installs the programs as users do, on hosts with a minimal Debian. Needs root.
 #   git        runs `cargo install --git` for the last commit outside the checkout; forms a cluster and launches containers
 #   package    does the same with the Debian package
 #   firewalls  checks the warnings and their commands with Debian's ufw, firewalld and Docker
 # Without a part, all of them run. --debug makes `cargo install` build without optimisation.
-# DEBIAN=13 selects Debian 13 for the hosts.
-set -eu
+# DEBIAN=13 selects Debian 13 for the hosts. PROGRAMS=DIR packages the programs in DIR instead of a debug build.
+. "$(dirname "$0")/../common.sh"
 options=() parts=()
 for argument; do
     case $argument in
@@ -15,12 +15,7 @@ for argument; do
     esac
 done
 [ ${#parts[@]} -gt 0 ] || parts=(git package firewalls)
-here=$(dirname "$(readlink -f "$0")")
-checkout=$(dirname "$here")
-target=$(readlink -f "${CARGO_TARGET_DIR:-$checkout/target}")
-. "$here/scripts/cached.sh"
-"$here/packages" curl git mmdebstrap
-command -v cargo >/dev/null || PATH=$HOME/.cargo/bin:$PATH
+. tests/scripts/cached.sh
 
 # The hosts see this directory as /srv.
 work=$(mktemp -d)
@@ -29,20 +24,9 @@ chmod 755 "$work"
 bash "$here/scripts/image.sh" "$work"
 
 # The hosts only have the dependencies of the package, which the manual also lists for `cargo install`.
-depends=$(sed -n 's/^depends = "$auto, \(.*\)"/\1/p' "$checkout/lxd-server/Cargo.toml" | sed 's/ | [^,]*//g; s/,//g')
-grep -qF "apt install $depends" "$checkout/man/guide/getting-started.md" ||
+depends=$(sed -n 's/^depends = "$auto, \(.*\)"/\1/p' lxd-server/Cargo.toml | sed 's/ | [^,]*//g; s/,//g')
+grep -qF "apt install $depends" man/guide/getting-started.md ||
     { echo "getting-started.md does not install: $depends" >&2 && exit 1; }
-
-# Puts the debug programs, or those in the directory $PROGRAMS, where `cargo deb` expects a release build.
-build_programs() {
-    # With this profile and a test among the targets, this shares the build of tests/all.
-    [ -n "${PROGRAMS-}" ] ||
-        (cd "$checkout" && cargo build --locked --profile test --workspace --bin lxd --bin lxd-agent --bin lxc --test hosts)
-    mkdir -p "$work/target/release"
-    for program in lxd lxd-agent lxc; do
-        strip --strip-debug -o "$work/target/release/$program" "${PROGRAMS:-$target/debug}/$program"
-    done
-}
 
 # isolated SCRIPT ROOT ARGUMENT…: runs a script in new namespaces, which are the switch of its hosts.
 isolated() {
@@ -54,24 +38,23 @@ for part in "${parts[@]}"; do
     git)
         # cargo takes the files of a git source for unchanged, and would reuse the crates of an earlier commit.
         for profile in dev release; do
-            (cd "$checkout" && cargo clean --quiet --locked --workspace --profile $profile --target-dir "$target/install/cargo")
+            cargo clean --quiet --locked --workspace --profile $profile --target-dir "$target/install/cargo"
         done
-        (cd "$work" && AWS_LC_SYS_NO_JITTER_ENTROPY=1 cargo install "${options[@]}" --git "file://$checkout" --root "$work/cargo" \
+        (cd "$work" && AWS_LC_SYS_NO_JITTER_ENTROPY=1 cargo install "${options[@]}" --git "file://${here%/*}" --root "$work/cargo" \
             --target-dir "$target/install/cargo" lxd-server lxc-cli)
         root=$(cached minimal install/root.sh "$depends")
         isolated cluster.sh "$root" 'install /srv/cargo/bin/* /usr/local/bin'
         ;;
     package)
-        build_programs
-        cargo deb --version >/dev/null 2>&1 || cargo install --locked --no-default-features cargo-deb
-        (cd "$checkout/lxd-server" &&
-            CARGO_TARGET_DIR=$work/target cargo deb --no-build --no-strip --fast --output "$work/lxd.deb")
+        [ -n "${PROGRAMS-}" ] || build
+        PROGRAMS=${PROGRAMS:-$target/debug} lxd-server/debian/build --fast --output "$work/lxd.deb"
         root=$(cached minimal install/root.sh "$depends")
         isolated cluster.sh "$root" 'dpkg --install /srv/lxd.deb'
         isolated package.sh "$root"
         ;;
     firewalls)
-        build_programs
+        [ -n "${PROGRAMS-}" ] || build
+        install -D --target-directory "$work/programs" "${PROGRAMS:-$target/debug}"/{lxd,lxd-agent,lxc}
         root=$(cached firewalls install/root.sh "$depends" docker.io firewalld ufw)
         for firewall in ufw:nft ufw:legacy firewalld:nft docker:nft docker:legacy; do
             isolated firewall.sh "$root" "${firewall%:*}" "${firewall#*:}"

@@ -1,30 +1,15 @@
 #!/bin/bash
-# vm [guests|host|networks|replicas|ceph|machines]: tests containers on an emulated Debian host with systemd, cgroup v2 and AppArmor.
-# Needs root and over three hours. An argument selects one part:
-#   guests    Docker, cloud-init, limits of memory, and the profile for Kubernetes
-#   host      project quotas, LVM, ZFS, backups and networks, a restart of the host, and its reboot as a member of a cluster
-#   networks  encrypted tunnels, VLANs, and OVN with the kernel's datapath; SCRIPTS=encryption, vlans or ovn selects one
-#   replicas  replicas and failover in LVM and ZFS
-#   ceph      pools in Ceph, and their backups
-#   machines  virtual machines with the emulated host's KVM, and their disks in LVM and ZFS
+# vm.sh [guests|host|networks|replicas|ceph|machines]: tests containers on an emulated Debian host with systemd, cgroup v2 and AppArmor.
+# Needs root. An argument selects one of the parts, which tests/suites.txt describes.
 # Nothing of this exists on the simulated hosts of the other tests.
 # DEBIAN=13 selects Debian 13 for the host and its guests. PROGRAMS=DIR tests the lxd and lxc in DIR instead of a build.
-set -eu
+# The script `encryption` needs a debug build for its failpoint.
+. "$(dirname "$0")/../common.sh"
 only=${1-}
 [[ $only =~ ^(guests|host|networks|replicas|ceph|machines)?$ ]] || { echo "Usage: $0 [guests|host|networks|replicas|ceph|machines]" >&2; exit 2; }
-here=$(dirname "$(readlink -f "$0")")
-target=$(readlink -f "${CARGO_TARGET_DIR:-$here/../target}")
-. "$here/scripts/cached.sh"
-"$here/packages" qemu-system-x86 mmdebstrap restic
+. tests/scripts/cached.sh
 selected() { [ "${only:-$1}" = "$1" ]; }
-! selected machines || "$here/packages" qemu-utils e2fsprogs fdisk genisoimage kmod mtools
-! selected ceph || "$here/packages" ceph-mon ceph-mgr ceph-osd ceph-mds
-! selected networks || "$here/packages" iputils-ping openvswitch-switch ovn-central ovn-host tcpdump wireguard-tools
-command -v cargo >/dev/null || PATH=$HOME/.cargo/bin:$PATH
-cargo deb --version >/dev/null 2>&1 || cargo install --locked --no-default-features cargo-deb
-# With this profile and a test among the targets, this shares the build of tests/all.
-[ -n "${PROGRAMS-}" ] ||
-    (cd "$here/.." && cargo build --locked --profile test --workspace --bin lxd --bin lxd-agent --bin lxc --test hosts)
+[ -n "${PROGRAMS-}" ] || build
 programs=$(readlink -f "${PROGRAMS:-$target/debug}")
 
 # The parts with ZFS share the host of the machines in Debian 13, because that module takes long to build.
@@ -50,11 +35,8 @@ offer() {
 image=$(cached busybox image.sh)
 offer busybox "$image"
 # The package contains the programs of the debug build, which are much faster to build.
-mkdir -p "$work/target/release"
-for program in lxd lxd-agent lxc; do strip --strip-debug -o "$work/target/release/$program" "$programs/$program"; done
 # The host would need minutes to decompress xz.
-(cd "$here/../lxd-server" && CARGO_TARGET_DIR=$work/target cargo deb --no-build --no-strip --fast \
-    --compress-type gz --compress-system --output "$work/srv/lxd.deb")
+PROGRAMS=$programs lxd-server/debian/build --fast --compress-type gz --compress-system --output "$work/srv/lxd.deb"
 
 # Runs until the host shuts down or restarts. The arguments are passed to QEMU.
 # With random addresses, QEMU would translate a program again each time it is started.

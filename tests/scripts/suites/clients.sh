@@ -1,10 +1,7 @@
 #!/bin/bash
-# clients [NAME]: tests the daemon with large clients of LXD, as root. Ansible and pylxd are installed from PyPI once,
+# clients.sh [NAME]: tests the daemon with large clients of LXD, as root. Ansible and pylxd are installed from PyPI once,
 # into target/clients; delete that directory to test their latest releases.
-set -eu
-cd "$(dirname "$(readlink -f "$0")")/.."
-tests/packages lxd-client python3-venv chromium libnss3-tools
-command -v cargo >/dev/null || PATH=$HOME/.cargo/bin:$PATH
+. "$(dirname "$0")/../common.sh"
 
 if [ ! -e target/clients/bin/ansible-community ]; then
     /usr/bin/python3 -m venv target/clients
@@ -12,4 +9,4 @@ if [ ! -e target/clients/bin/ansible-community ]; then
     # The package ansible only contains collections, and its latest release works with an older Python too.
     target/clients/bin/pip install --quiet --no-compile --no-deps --ignore-requires-python ansible
 fi
-exec cargo nextest run --locked --workspace --profile clients "$@"
+hosts "$@"
