@@ -1,8 +1,8 @@
 //! Log output: to standard error or a file, and to clients that listen for logging events.
 
-use crate::args::Global;
-use crate::error::{ErrorContext, Result};
-use crate::events::Events;
+use lxd_commands::args::Global;
+use lxd_member::error::{ErrorContext, Result};
+use lxd_member::events::Events;
 use shared_api::terminal::escape;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -47,7 +47,7 @@ impl<W: Write> Write for Escaped<W> {
 
 /// Returns the events of the daemon's crates up to a level.
 fn daemon(level: LevelFilter) -> Targets {
-    Targets::new().with_target("lxd_server", level).with_target("host", level)
+    Targets::new().with_target("lxd_", level).with_target("host", level)
 }
 
 /// Returns which events are written to the log.
@@ -62,8 +62,8 @@ fn shown(global: &Global) -> Targets {
     daemon(level)
         .with_default(libraries)
         // Without the events of the cluster, an outage cannot be understood afterwards.
-        .with_target("lxd_server::app::cluster", level.max(LevelFilter::INFO))
-        .with_target("lxd_server::app::cluster::server_config", level)
+        .with_target("lxd_control::cluster", level.max(LevelFilter::INFO))
+        .with_target("lxd_control::cluster::server_config", level)
         .with_target("replicated_sqlite", level)
 }
 
@@ -83,7 +83,7 @@ mod tests {
     fn events_of_the_cluster_are_logged_by_default() {
         let global = Global { group: None, logfile: None, debug: false, verbose: false };
         let shown = shown(&global);
-        assert!(shown.would_enable("lxd_server::app::cluster::changes", &Level::INFO));
+        assert!(shown.would_enable("lxd_control::cluster::changes", &Level::INFO));
         assert!(!shown.would_enable("lxd_server::daemon", &Level::INFO));
         assert!(shown.would_enable("host::network", &Level::WARN));
     }

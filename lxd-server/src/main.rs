@@ -3,10 +3,10 @@
 use clap::Parser;
 use host::gzip;
 use host::instance::render;
-use lxd_server::args::{Arguments, Command};
-use lxd_server::commands::{self, complete, init};
+use lxd_commands::args::{Arguments, Command};
+use lxd_commands::{complete, init};
+use lxd_member::error::Result;
 use lxd_server::daemon;
-use lxd_server::error::Result;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -30,14 +30,14 @@ fn main() -> ExitCode {
         None | Some(Command::Daemon) => daemon::run(&arguments.global, None),
         Some(Command::Witness(witness)) => daemon::run(&arguments.global, Some(witness)),
         Some(Command::Init(init)) => return exit_code(init::run(init)),
-        Some(Command::ImportLxd(import)) => commands::import_lxd(import),
-        Some(Command::Recover) => commands::recover(),
-        Some(Command::Version) => commands::version(),
-        Some(Command::Activateifneeded) => commands::activate_if_needed(),
-        Some(Command::Waitready(wait)) => commands::wait_ready(wait),
-        Some(Command::Shutdown(shutdown)) => commands::shutdown(shutdown),
-        Some(Command::Sql(sql)) => commands::sql(sql),
-        Some(Command::Cluster(command)) => return exit_code(commands::cluster(command)),
+        Some(Command::ImportLxd(import)) => lxd_commands::import_lxd(import),
+        Some(Command::Recover) => lxd_commands::recover(),
+        Some(Command::Version) => lxd_commands::version(),
+        Some(Command::Activateifneeded) => lxd_commands::activate_if_needed(),
+        Some(Command::Waitready(wait)) => lxd_commands::wait_ready(wait),
+        Some(Command::Shutdown(shutdown)) => lxd_commands::shutdown(shutdown),
+        Some(Command::Sql(sql)) => lxd_commands::sql(sql),
+        Some(Command::Cluster(command)) => return exit_code(lxd_commands::cluster(command)),
     };
     exit_code(outcome.map(|()| ExitCode::SUCCESS))
 }
@@ -45,7 +45,7 @@ fn main() -> ExitCode {
 /// Prints an error, if there is one.
 fn exit_code(outcome: Result<ExitCode>) -> ExitCode {
     outcome.unwrap_or_else(|error| {
-        commands::print_error(&error);
+        lxd_commands::print_error(&error);
         ExitCode::FAILURE
     })
 }

@@ -6,16 +6,16 @@ use serde::Deserialize;
 use shared_api::certificates::{AddToken, Certificate, CertificatesPost};
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
-use crate::app::cluster::trust::certificates::Entry;
-use crate::app::cluster::trust::certificates::{self, Added, Change, kind_name};
-use crate::context::Context;
-use crate::error::{Error, ErrorContext, Result};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post};
-use crate::listen::Peer;
+use lxd_control::cluster::trust::certificates::Entry;
+use lxd_control::cluster::trust::certificates::{self, Added, Change, kind_name};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::listen::Peer;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

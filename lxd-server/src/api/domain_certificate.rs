@@ -1,13 +1,13 @@
 //! `/1.0/cluster/domain-certificate`, and the answers to HTTP-01 challenges for proxies in front of the API.
 
-use crate::access::{Action, Caller};
-use crate::app::domain_certificate;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::{Body, Path};
 use crate::http::respond::{Empty, Sync};
 use crate::http::routing::{Router, Scope, get, put};
 use axum::extract::State;
+use lxd_control::domain_certificate;
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
 use shared_api::domain_certificate::{DomainCertificate, DomainCertificatePut};
 use shared_api::paths;
 

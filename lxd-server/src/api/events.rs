@@ -12,16 +12,16 @@ use shared_api::events::Kind;
 use shared_api::paths;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
-use crate::app::events::{self, Listener};
-use crate::context::Context;
-use crate::error::{Error, Result};
-use crate::events::Filter;
 use crate::http::extract::Query;
-use crate::http::json;
 use crate::http::revocation::Holder;
 use crate::http::routing::{Router, Scope, get};
 use base::limits;
+use lxd_member::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::events::Filter;
+use lxd_member::listen::json;
+use lxd_resources::events::{self, Listener};
 
 /// The longest message that a listener may send. Its messages are ignored.
 const MESSAGE_BYTES_MAX: usize = 4096;

@@ -10,12 +10,12 @@ use axum::response::{IntoResponse, Response};
 use futures::stream::unfold;
 
 use super::images;
-use crate::app::instances::{Changes, Guest};
-use crate::context::Context;
-use crate::error::Error;
 use crate::http::extract::{Path, Query};
-use crate::http::json;
 use crate::http::routing::get;
+use lxd_member::context::Context;
+use lxd_member::error::Error;
+use lxd_member::listen::json;
+use lxd_workloads::instances::{Changes, Guest};
 use serde_json::{Value, json};
 
 type Result<T> = std::result::Result<T, PlainError>;

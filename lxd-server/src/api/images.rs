@@ -17,13 +17,6 @@ use std::path::Path as FilePath;
 use tokio::io::AsyncWriteExt;
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
-use crate::app::images::{self, Alias, Files, Upload};
-use crate::app::instances;
-use crate::app::model::projects::{self, Place};
-use crate::app::owned;
-use crate::context::Context;
-use crate::error::{Error, ErrorContext, Result};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
@@ -31,7 +24,14 @@ use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
 use crate::http::revocation;
 use crate::http::routing::{self, Router, Scope, get, post, put};
-use crate::peers::streams::CHUNK_BYTES;
+use lxd_member::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::peers::streams::CHUNK_BYTES;
+use lxd_resources::images::{self, Alias, Files, Upload};
+use lxd_resources::model::projects::{self, Place};
+use lxd_resources::owned;
+use lxd_workloads::instances;
 
 /// The types of sources with which an image is created from an instance.
 const INSTANCE_SOURCES: [&str; 3] = ["instance", "container", "snapshot"];

@@ -24,15 +24,6 @@ use shared_api::instances::{
 };
 use shared_api::{migration, paths};
 
-use crate::access::{Action, Caller, Object, Permit, authorize};
-use crate::app::data::transfer::{self, DataRequest};
-use crate::app::instances::{self, HostState, IfRunning, Patch};
-use crate::app::model::names;
-use crate::app::model::projects::Place;
-use crate::app::owned;
-use crate::app::protection::StrandedInstance;
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
@@ -40,7 +31,16 @@ use crate::http::filter;
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
-use crate::peers::lookup::OtherMember;
+use lxd_control::protection::StrandedInstance;
+use lxd_member::access::{Action, Caller, Object, Permit, authorize};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::peers::lookup::OtherMember;
+use lxd_resources::model::names;
+use lxd_resources::model::projects::Place;
+use lxd_resources::owned;
+use lxd_workloads::data::transfer::{self, DataRequest};
+use lxd_workloads::instances::{self, HostState, IfRunning, Patch};
 use std::collections::HashMap;
 
 /// Returns the routes of this module.

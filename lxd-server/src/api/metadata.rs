@@ -3,9 +3,9 @@
 use shared_api::config::metadata;
 use shared_api::paths;
 
-use crate::access::Action;
 use crate::http::respond::Sync;
 use crate::http::routing::{Router, Scope, get};
+use lxd_member::access::Action;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -5,13 +5,13 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
-use crate::app::metrics;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::Query;
 use crate::http::owner::Owner;
 use crate::http::routing::{Router, Scope, get};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_reports::metrics;
 
 /// The default content type, as in LXD.
 const PLAIN: &str = "text/plain";

@@ -36,8 +36,5 @@ mod web_interface;
 mod zones;
 
 pub use guest::router as guest_router;
-pub use router::{only_metrics, router};
+pub use router::{only_metrics, router, rules};
 pub use web_interface::with_web_interface;
-
-#[cfg(test)]
-mod tests;

@@ -10,17 +10,17 @@ use shared_api::networks::{
 use shared_api::paths;
 
 use super::network_changes::Changer;
-use crate::access::{Action, Caller, EntityType, Object};
-use crate::app::model::projects::Place;
-use crate::app::networks::acls::{self, Patch};
-use crate::app::networks::{acl_log, scoped};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
-use crate::http::json;
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, EntityType, Object};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_member::listen::json;
+use lxd_resources::model::projects::Place;
+use lxd_resources::networks::acls::{self, Patch};
+use lxd_resources::networks::{acl_log, scoped};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

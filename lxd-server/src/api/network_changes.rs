@@ -4,12 +4,12 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use serde_json::{Map, Value};
 
-use crate::access::Caller;
-use crate::app::model::projects;
-use crate::app::networks::scoped::{self, Scope};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::extract::Query;
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::projects;
+use lxd_resources::networks::scoped::{self, Scope};
 
 /// A caller, with the networks that the project of its request uses.
 pub(super) struct Changer {

@@ -6,16 +6,16 @@ use shared_api::networks::{NetworkForward, NetworkForwardPut, NetworkForwardsPos
 use shared_api::paths;
 
 use super::network_changes::Changer;
-use crate::access::Action;
-use crate::app::model::projects;
-use crate::app::networks::forwards::{self, Patch, Place};
-use crate::app::networks::scoped;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
+use lxd_member::access::Action;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::model::projects;
+use lxd_resources::networks::forwards::{self, Patch, Place};
+use lxd_resources::networks::scoped;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -12,17 +12,17 @@ use shared_api::paths;
 use shared_api::projects;
 
 use super::network_changes::Changer;
-use crate::access::{Action, Caller, Entity, EntityType, Object, authorize};
-use crate::app::everywhere::{self, Patch, Update};
-use crate::app::model::policy::Policy;
-use crate::app::networks::{Networks, allocations, leases, rename, scoped, state};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, Entity, EntityType, Object, authorize};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_resources::everywhere::{self, Patch, Update};
+use lxd_resources::model::policy::Policy;
+use lxd_resources::networks::{Networks, allocations, leases, rename, scoped, state};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

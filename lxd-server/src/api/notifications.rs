@@ -5,15 +5,15 @@ use axum::response::{IntoResponse, Response};
 use shared_api::notifications::{Target, TargetPut, TargetsPost};
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
-use crate::app::notifications::targets;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_reports::notifications::targets;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

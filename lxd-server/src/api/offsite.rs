@@ -11,17 +11,17 @@ use shared_api::offsite::{
 };
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
-use crate::app::model::projects::Place;
-use crate::app::offsite::{self, Downloaded, Handover, targets};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
 use crate::http::revocation;
 use crate::http::routing::{Router, Scope, delete, get, post, put};
+use lxd_backups::{Downloaded, Handover, targets};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::model::projects::Place;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -58,7 +58,7 @@ fn owner(request: &mut Arrival) -> Choice<'_> {
     Box::pin(async move {
         let mut subject = request.peek().await?;
         complete(&mut subject, &request.query);
-        offsite::owner(&request.ctx, &request.who, &subject, request.query.target()).await
+        lxd_backups::owner(&request.ctx, &request.who, &subject, request.query.target()).await
     })
 }
 
@@ -68,7 +68,7 @@ fn destination(request: &mut Arrival) -> Choice<'_> {
         complete(&mut body.source.subject, &request.query);
         let name = request.name().await?;
         let place = Place { project: request.query.project(), who: &request.who };
-        offsite::destination(&request.ctx, place, &name, &body, request.query.target()).await
+        lxd_backups::destination(&request.ctx, place, &name, &body, request.query.target()).await
     })
 }
 
@@ -143,22 +143,22 @@ async fn check_data(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Accepted> {
-    offsite::check(&ctx, &who, &name).await.map(Accepted)
+    lxd_backups::check(&ctx, &who, &name).await.map(Accepted)
 }
 
 async fn is_lost(State(ctx): State<Context>, Body(id): Body<InstanceId>) -> Result<Sync<bool>> {
-    offsite::is_lost(&ctx, id).await.map(Sync)
+    lxd_backups::is_lost(&ctx, id).await.map(Sync)
 }
 
 async fn hand_over(
     State(ctx): State<Context>,
     Body(request): Body<Handover>,
 ) -> Result<Sync<bool>> {
-    offsite::hand_over(&ctx, request).await.map(Sync)
+    lxd_backups::hand_over(&ctx, request).await.map(Sync)
 }
 
 async fn runs(State(ctx): State<Context>) -> Sync<Vec<RunId>> {
-    Sync(offsite::alive(&ctx))
+    Sync(lxd_backups::alive(&ctx))
 }
 
 async fn list_backups(
@@ -167,7 +167,7 @@ async fn list_backups(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Sync<Vec<Backup>>> {
-    offsite::list(&ctx, &who, &name, query.listed_project()).await.map(Sync)
+    lxd_backups::list(&ctx, &who, &name, query.listed_project()).await.map(Sync)
 }
 
 async fn create(
@@ -178,7 +178,7 @@ async fn create(
     Body(mut subject): Body<Subject>,
 ) -> Result<Accepted> {
     complete(&mut subject, &query);
-    offsite::create(&ctx, &who, &name, &subject).await.map(Accepted)
+    lxd_backups::create(&ctx, &who, &name, &subject).await.map(Accepted)
 }
 
 async fn test(
@@ -189,7 +189,7 @@ async fn test(
     Body(mut subject): Body<Subject>,
 ) -> Result<Accepted> {
     complete(&mut subject, &query);
-    offsite::test(&ctx, &who, &name, &subject).await.map(Accepted)
+    lxd_backups::test(&ctx, &who, &name, &subject).await.map(Accepted)
 }
 
 async fn restore(
@@ -201,7 +201,7 @@ async fn restore(
 ) -> Result<Accepted> {
     complete(&mut request.source.subject, &query);
     let place = Place { project: query.project(), who: &who };
-    offsite::restore(&ctx, place, &name, request).await.map(Accepted)
+    lxd_backups::restore(&ctx, place, &name, request).await.map(Accepted)
 }
 
 async fn delete_backup(
@@ -209,7 +209,7 @@ async fn delete_backup(
     State(ctx): State<Context>,
     Path((name, id)): Path<(String, String)>,
 ) -> Result<Accepted> {
-    offsite::delete(&ctx, &who, &name, &id).await.map(Accepted)
+    lxd_backups::delete(&ctx, &who, &name, &id).await.map(Accepted)
 }
 
 async fn prune(
@@ -217,7 +217,7 @@ async fn prune(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Accepted> {
-    offsite::prune(&ctx, &who, &name).await.map(Accepted)
+    lxd_backups::prune(&ctx, &who, &name).await.map(Accepted)
 }
 
 async fn plan(
@@ -225,7 +225,7 @@ async fn plan(
     Path(name): Path<String>,
     query: Query,
 ) -> Result<Sync<Plan>> {
-    offsite::plan(&ctx, &name, query.get("cluster")).await.map(Sync)
+    lxd_backups::plan(&ctx, &name, query.get("cluster")).await.map(Sync)
 }
 
 async fn list_files(
@@ -236,7 +236,7 @@ async fn list_files(
     Body(mut request): Body<FilesPost>,
 ) -> Result<Sync<Vec<File>>> {
     complete(&mut request.source.subject, &query);
-    offsite::list_files(&ctx, &who, &name, &request).await.map(Sync)
+    lxd_backups::list_files(&ctx, &who, &name, &request).await.map(Sync)
 }
 
 async fn download(
@@ -248,7 +248,7 @@ async fn download(
 ) -> Result<Response> {
     complete(&mut request.source.subject, &query);
     let Downloaded { file, source, permit, data } =
-        offsite::download(&ctx, &who, &name, &request).await?;
+        lxd_backups::download(&ctx, &who, &name, &request).await?;
     let kind = if file.kind == FileKind::Directory { "directory" } else { "file" };
     let headers = [
         ("content-type", "application/octet-stream".to_owned()),

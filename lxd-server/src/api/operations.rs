@@ -14,17 +14,17 @@ use shared_api::operations::Operation;
 use shared_api::paths;
 use uuid::Uuid;
 
-use crate::access::{Action, Caller, not_authorized};
-use crate::app::operations::{self, ONLY_PROJECT};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::extract::{Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync};
 use crate::http::revocation;
 use crate::http::routing::{Router, Scope, get};
 use crate::http::websocket::Closing;
-use crate::operations::sockets::{Frame, Socket};
+use lxd_member::access::{Action, Caller, not_authorized};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::sockets::{Frame, Socket};
+use lxd_reports::operations::{self, ONLY_PROJECT};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

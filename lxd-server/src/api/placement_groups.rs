@@ -8,16 +8,16 @@ use shared_api::placement::{
     PlacementGroup, PlacementGroupPost, PlacementGroupPut, PlacementGroupsPost,
 };
 
-use crate::access::{Action, Caller, EntityType, Object};
-use crate::app::everywhere::Patch;
-use crate::app::model::placement::url;
-use crate::app::placement_groups;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, EntityType, Object};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::everywhere::Patch;
+use lxd_resources::model::placement::url;
+use lxd_workloads::placement_groups;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -5,14 +5,14 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::protection::{PoliciesPost, Policy, PolicyPut};
 
-use crate::access::{Action, Caller};
-use crate::app::protection::policies;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
+use lxd_control::protection::policies;
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

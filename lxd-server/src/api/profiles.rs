@@ -7,16 +7,16 @@ use shared_api::config::usable::Changes;
 use shared_api::paths;
 use shared_api::profiles::{Profile, ProfilePost, ProfilePut, ProfilesPost};
 
-use crate::access::{Action, Caller, EntityType, Object};
-use crate::app::instances::{self, Reach};
-use crate::app::model::projects::{self, Place};
-use crate::app::profiles::{self, Changed};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, EntityType, Object};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::model::projects::{self, Place};
+use lxd_workloads::instances::{self, Reach};
+use lxd_workloads::profiles::{self, Changed};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

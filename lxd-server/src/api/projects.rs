@@ -6,15 +6,15 @@ use serde_json::Map;
 use shared_api::paths;
 use shared_api::projects::{Project, ProjectPost, ProjectPut, ProjectState, ProjectsPost};
 
-use crate::access::{Action, Caller, Entity};
-use crate::app::everywhere::Patch;
-use crate::app::projects;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::everywhere::Patch;
+use lxd_workloads::projects;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -9,17 +9,17 @@ use shared_api::paths;
 use shared_api::protection::{FailoverPost, PlannedFailover, Protection, SuspendPost, Suspension};
 use std::time::Duration;
 
-use crate::access::{Action, Caller};
-use crate::app::protection::{self, Answer, Delivery, Selection, Takeover, suspension};
-use crate::app::replicas::holder::{self, Stock};
-use crate::app::replicas::{labels, lease, mirror, retention, stranded};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::extract::{Body, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync};
 use crate::http::routing::{Router, Scope, get, post};
-use crate::peers::Remote;
+use lxd_control::protection::{self, Answer, Delivery, Selection, Takeover, suspension};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::peers::Remote;
+use lxd_workloads::replicas::holder::{self, Stock};
+use lxd_workloads::replicas::{labels, lease, mirror, retention, stranded};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -3,12 +3,12 @@
 use shared_api::paths;
 use shared_api::resources::Resources;
 
-use crate::access::{Action, Caller};
-use crate::app::environment;
-use crate::error::Result;
 use crate::http::owner::Owner;
 use crate::http::respond::Sync;
 use crate::http::routing::{Router, Scope, get};
+use lxd_control::environment;
+use lxd_member::access::{Action, Caller};
+use lxd_member::error::Result;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

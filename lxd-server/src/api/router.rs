@@ -17,8 +17,6 @@ use super::{
     notifications, offsite, operations, placement_groups, policies, profiles, projects, protection,
     resources, server, storage_pools, storage_volumes, usage, warnings, zones,
 };
-use crate::context::Context;
-use crate::error::Error;
 use crate::http::authentication::{self, Authenticator};
 use crate::http::chain::{self, Chain};
 use crate::http::routing::{self, Rule, Scope};
@@ -28,6 +26,8 @@ use crate::http::{
     stale_reads,
 };
 use crate::idempotency::{self, runs::RunningRequests};
+use lxd_member::context::Context;
+use lxd_member::error::Error;
 
 /// Returns the router of the API.
 pub fn router(ctx: Context) -> Router {
@@ -74,8 +74,13 @@ async fn replace_old_path(mut request: Request) -> Request {
     request
 }
 
+/// Returns the declarations of all routes.
+pub fn rules() -> routing::Rules {
+    declarations().into_parts().1
+}
+
 /// Returns all routes.
-pub(super) fn declarations() -> routing::Router {
+fn declarations() -> routing::Router {
     routing::Router::new(Scope::Server)
         .merge(auth::routes())
         .merge(certificates::routes())

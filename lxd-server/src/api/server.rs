@@ -6,17 +6,17 @@ use shared_api::config::Values;
 use shared_api::paths;
 use shared_api::server::{Server, ServerPut, ServerUntrusted};
 
-use crate::access::{Action, Caller, Entity};
-use crate::app::auth::oidc;
-use crate::app::cluster::server_config::{self, OmittedKeys};
-use crate::app::environment::{environment, usable_extensions};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, put};
+use lxd_control::auth::oidc;
+use lxd_control::cluster::server_config::{self, OmittedKeys};
+use lxd_control::environment::{environment, usable_extensions};
+use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -5,17 +5,17 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::storage::{MissingData, Pool, PoolDiskPost, PoolPut, PoolResources, PoolsPost};
 
-use crate::access::{Action, Caller, Entity, EntityType, Object};
-use crate::app::everywhere::{self, Patch, Update};
-use crate::app::pools::{self, Pools};
-use crate::app::protection;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Created, Empty, Sync};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_control::protection;
+use lxd_member::access::{Action, Caller, Entity, EntityType, Object};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::everywhere::{self, Patch, Update};
+use lxd_resources::pools::{self, Pools};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

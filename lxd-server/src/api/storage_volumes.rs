@@ -11,10 +11,6 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::volumes::{Volume, VolumePost, VolumePut, VolumeState, VolumesPost};
 
-use crate::access::{Action, Caller, Permit, authorize};
-use crate::app::volumes::{self, Patch, Subject, VolumeCopy};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
@@ -22,6 +18,10 @@ use crate::http::filter;
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, Permit, authorize};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_workloads::volumes::{self, Patch, Subject, VolumeCopy};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

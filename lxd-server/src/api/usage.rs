@@ -4,14 +4,14 @@ use axum::extract::State;
 use shared_api::paths;
 use shared_api::usage::Usage;
 
-use crate::access::Action;
-use crate::app::usage;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::{Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::Sync;
 use crate::http::routing::{Router, Scope, get};
+use lxd_member::access::Action;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_reports::usage;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

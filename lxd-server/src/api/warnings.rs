@@ -5,14 +5,14 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::warnings::{Warning, WarningPut};
 
-use crate::access::{Action, Caller};
-use crate::app::warnings;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
 use crate::http::respond::{Empty, Sync};
 use crate::http::routing::{Router, Scope, get, put};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_reports::warnings;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -7,16 +7,16 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::zones::{NetworkZone, NetworkZonePut, NetworkZonesPost};
 
-use crate::access::{Action, Caller, EntityType, Object};
-use crate::app::model::policy::Policy;
-use crate::app::model::projects;
-use crate::app::networks::zones::{self, Patch};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, EntityType, Object};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::model::policy::Policy;
+use lxd_resources::model::projects;
+use lxd_resources::networks::zones::{self, Patch};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

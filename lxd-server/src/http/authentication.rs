@@ -13,19 +13,19 @@ use shared_api::events::Requestor;
 use super::authorization;
 use super::bearer::{self, SESSION_COOKIE};
 use super::routing::{Rule, Rules};
-use crate::access::{Action, Caller, ClientCaller, MemberCaller, Proof, not_authorized};
-use crate::app::auth::oidc::{self, Settings};
-use crate::app::auth::principals::{self, Freshness, trust_list_age};
-use crate::app::auth::secrets;
-use crate::app::cluster::trust::unknown_certificates::UnknownCertificates;
-use crate::args;
-use crate::context::Context;
-use crate::db::Tx;
-use crate::db::tables::certificates::{self, Certificate, Kind};
-use crate::db::tables::{identities, tokens};
-use crate::error::{self, Error, Result};
-use crate::listen::{Admission, Peer};
 use base::limits;
+use lxd_control::auth::oidc::{self, Settings};
+use lxd_control::auth::principals::{self, Freshness, trust_list_age};
+use lxd_control::auth::secrets;
+use lxd_control::cluster::trust::unknown_certificates::UnknownCertificates;
+use lxd_member::access::{Action, Caller, ClientCaller, MemberCaller, Proof, not_authorized};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::certificates::{self, Certificate, Kind};
+use lxd_member::db::tables::{identities, tokens};
+use lxd_member::error::{self, Error, Result};
+use lxd_member::listen::{Admission, Peer};
+use lxd_member::variables;
 
 /// The `User-Agent` of requests that only concern the receiving member's part of an object.
 pub(crate) const NOTIFIER: &str = "lxd-cluster-notifier";
@@ -52,7 +52,7 @@ pub(crate) struct Authenticator {
 impl Authenticator {
     /// Creates the state for a router with these rules.
     pub(crate) fn new(ctx: Context, rules: Rules) -> Self {
-        let accepts_cookies = args::web_interface().is_some();
+        let accepts_cookies = variables::web_interface().is_some();
         Self { ctx, rules, unknown: UnknownCertificates::default(), accepts_cookies }
     }
 }

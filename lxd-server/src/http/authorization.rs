@@ -13,12 +13,12 @@ use futures::future::BoxFuture;
 use super::extract::{Path, Query};
 use super::revocation;
 use super::routing::{Rule, Scope};
-use crate::access::{Action, Caller, EntityType, Object, Permit, authorize, not_authorized};
-use crate::app::model::policy::Policy;
-use crate::app::model::projects;
-use crate::context::Context;
-use crate::error::{Error, Kind, Result};
-use crate::operations;
+use lxd_member::access::{Action, Caller, EntityType, Object, Permit, authorize, not_authorized};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Kind, Result};
+use lxd_member::operations;
+use lxd_resources::model::policy::Policy;
+use lxd_resources::model::projects;
 
 /// Checks that the caller may take the action of the route, and adds the [`Permit`] to the request.
 pub(super) async fn admit(

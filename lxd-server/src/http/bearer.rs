@@ -9,9 +9,9 @@ use serde_json::json;
 use shared_api::auth::SOCKET_TOKEN_PREFIX;
 use std::net::SocketAddr;
 
-use crate::app::auth::oidc::Settings;
-use crate::app::auth::sessions::Visitor;
-use crate::error::Error;
+use lxd_control::auth::oidc::Settings;
+use lxd_control::auth::sessions::Visitor;
+use lxd_member::error::Error;
 
 /// The cookie with the session of the web interface in `LXD_UI`.
 pub(crate) const SESSION_COOKIE: &str = "__Host-lxd-session";

@@ -9,10 +9,10 @@ use serde_json::Value;
 use shared_api::config::Values;
 
 use super::authentication::FORWARDED_ADDRESS;
-use crate::app::cluster::server_config;
-use crate::context::Context;
-use crate::error::Error;
-use crate::listen::Peer;
+use lxd_control::cluster::server_config;
+use lxd_member::context::Context;
+use lxd_member::error::Error;
+use lxd_member::listen::Peer;
 
 const FETCH_SITE: &str = "sec-fetch-site";
 

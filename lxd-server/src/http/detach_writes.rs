@@ -7,7 +7,7 @@ use axum::http::Method;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-use crate::error::Error;
+use lxd_member::error::Error;
 
 /// Middleware: runs write requests in a separate task, which continues after the client has disconnected.
 pub(crate) async fn detach(request: Request, next: Next) -> Response {

@@ -12,9 +12,9 @@ use shared_api::paths;
 use shared_api::volumes::CUSTOM;
 
 use super::extract::Query;
-use super::json;
-use crate::access::{Caller, EntityType, Object, not_authorized};
-use crate::error::{Error, ErrorContext, Result};
+use lxd_member::access::{Caller, EntityType, Object, not_authorized};
+use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::listen::json;
 
 /// Middleware: adds `access_entitlements` to the objects of a response, with those of the requested entitlements that the
 /// caller has.

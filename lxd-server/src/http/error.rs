@@ -4,41 +4,14 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use axum::extract::Request;
-use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use uuid::Uuid;
 
-use super::respond::error_response;
-use crate::error::{Error, Kind};
-use crate::listen::Peer;
-
-impl Kind {
-    pub(crate) fn status(self) -> StatusCode {
-        match self {
-            Self::Invalid => StatusCode::BAD_REQUEST,
-            Self::Unauthenticated => StatusCode::UNAUTHORIZED,
-            Self::Forbidden => StatusCode::FORBIDDEN,
-            Self::NotFound => StatusCode::NOT_FOUND,
-            Self::Conflict => StatusCode::CONFLICT,
-            Self::Stale => StatusCode::PRECONDITION_FAILED,
-            Self::Mismatch => StatusCode::UNPROCESSABLE_ENTITY,
-            Self::Busy => StatusCode::TOO_MANY_REQUESTS,
-            Self::NotImplemented => StatusCode::NOT_IMPLEMENTED,
-            Self::Unavailable | Self::Unreachable | Self::Lost => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Internal => StatusCode::INTERNAL_SERVER_ERROR,
-        }
-    }
-}
-
-impl IntoResponse for Error {
-    fn into_response(self) -> Response {
-        let mut response = error_response(self.kind.status(), &self.message);
-        response.extensions_mut().insert(Arc::new(self));
-        response
-    }
-}
+use lxd_member::error::{Error, Kind};
+use lxd_member::listen::Peer;
+use lxd_member::listen::conversions::error_response;
 
 /// Middleware: logs each failed request once. Clients on the unix socket also receive the causes.
 ///
@@ -77,7 +50,7 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::error::ErrorContext;
+    use lxd_member::error::ErrorContext;
 
     #[tokio::test]
     async fn error_responses_have_the_format_of_lxd() {

@@ -7,8 +7,8 @@ use axum::http::{HeaderValue, header, request::Parts};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-use super::json;
-use crate::error::{Error, Kind, Result};
+use lxd_member::error::{Error, Kind, Result};
+use lxd_member::listen::json;
 
 /// SHA-256 in hex over the JSON of a value, as LXD computes it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,10 +13,9 @@ use serde::de::DeserializeOwned;
 use shared_api::json;
 use tokio::time::timeout;
 
-use crate::access::{Caller, not_authorized};
-use crate::app::data::stored;
-use crate::error::{Error, Result};
 use base::limits;
+use lxd_member::error::{Error, Result};
+use lxd_workloads::data::stored;
 
 /// A JSON body, decoded by the rules of [`shared_api::json`].
 pub struct Body<T>(pub T);
@@ -117,14 +116,6 @@ impl<S: Send + Sync> FromRequestParts<S> for Query {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
         Ok(Self::of(&parts.uri))
-    }
-}
-
-impl<S: Sync> FromRequestParts<S> for Caller {
-    type Rejection = Error;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self> {
-        parts.extensions.get().cloned().ok_or_else(not_authorized)
     }
 }
 

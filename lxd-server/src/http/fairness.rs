@@ -18,9 +18,9 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::access::Caller;
-use crate::error::{Error, ErrorContext, Kind, Result};
 use base::limits;
+use lxd_member::access::Caller;
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
 
 /// Size from which a response counts as unread, in bytes. Smaller ones are always sent.
 const LARGE_BYTES: u64 = 16 << 10;
@@ -178,8 +178,8 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::access::{Principal, Proof, Rights};
     use crate::http::respond::Sync;
+    use lxd_member::access::{Principal, Proof, Rights};
 
     fn limited(router: Router, shares: Shares) -> Router {
         router.layer(middleware::from_fn_with_state(Arc::new(shares), limit))

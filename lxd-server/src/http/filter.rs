@@ -4,7 +4,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::error::{Error, Result};
+use lxd_member::error::{Error, Result};
 
 /// Returns the objects that match a filter, or all without one.
 pub(crate) fn apply<T: Serialize>(objects: Vec<T>, filter: Option<&str>) -> Result<Vec<T>> {

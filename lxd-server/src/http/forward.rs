@@ -17,11 +17,11 @@ use super::authentication::{
     FORWARDED_ADDRESS, FORWARDED_PROTOCOL, FORWARDED_READ_ONLY, FORWARDED_USERNAME, forwarded_as,
 };
 use super::bearer;
-use crate::access::{Caller, not_authorized};
-use crate::context::Context;
-use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::peers::lookup::{self, OtherMember};
-use crate::peers::{ConnectError, Remote};
+use lxd_member::access::{Caller, not_authorized};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
+use lxd_member::peers::lookup::{self, OtherMember};
+use lxd_member::peers::{ConnectError, Remote};
 
 /// Headers that only apply to one connection and are not forwarded.
 const HOP_BY_HOP: [HeaderName; 10] = [

@@ -14,18 +14,20 @@ use super::authentication::FORWARDED_ADDRESS;
 use super::extract::{self, Path, Query};
 use super::forward::forward;
 use super::routing::Rule;
-use crate::access::{Action, Caller, Entity};
-use crate::app::data::stored;
-use crate::app::model::{member, schema};
-use crate::app::volumes::Subject;
-use crate::app::{metrics, owned, volumes};
-use crate::context::Context;
-use crate::error::{ErrorContext, Result};
-use crate::peers::lookup::{self, OtherMember};
+use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::context::Context;
+use lxd_member::error::{ErrorContext, Result};
+use lxd_member::peers::lookup::{self, OtherMember};
+use lxd_reports::metrics;
+use lxd_resources::model::{member, schema};
+use lxd_resources::owned;
+use lxd_workloads::data::stored;
+use lxd_workloads::volumes;
+use lxd_workloads::volumes::Subject;
 
 /// The member that serves a route.
 #[derive(Clone, Copy)]
-pub(crate) enum Owner {
+pub enum Owner {
     /// The member that receives the request.
     Receiver,
     /// The member in `?target=`.
@@ -56,7 +58,7 @@ pub(crate) enum Owner {
 pub(crate) type Choice<'a> = BoxFuture<'a, Result<Option<OtherMember>>>;
 
 /// A request whose member is not chosen yet.
-pub(crate) struct Arrival {
+pub struct Arrival {
     pub(crate) ctx: Context,
     pub(crate) who: Caller,
     pub(crate) query: Query,

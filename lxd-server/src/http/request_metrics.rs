@@ -6,7 +6,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 
-use crate::context::Context;
+use lxd_member::context::Context;
 
 /// Middleware: records the outcome and duration of every request.
 pub(crate) async fn count(State(ctx): State<Context>, request: Request, next: Next) -> Response {

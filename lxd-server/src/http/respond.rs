@@ -1,13 +1,14 @@
 //! Responses of handlers, in LXD's format.
 
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use shared_api::operations::Operation;
 use shared_api::{paths, response};
 
 use super::etag::ETag;
-use super::json;
+use lxd_member::listen::conversions::json_headers;
+use lxd_member::listen::json;
 
 /// The `Cache-Control` of responses with secrets.
 pub const NO_STORE: &str = "no-store";
@@ -77,20 +78,6 @@ impl IntoResponse for Accepted {
 /// Builds a response with this JSON body.
 fn envelope(status: StatusCode, body: &impl Serialize) -> Response {
     (status, json_headers(), json::line(body)).into_response()
-}
-
-/// Builds an error response. Its body ends with two newlines, like LXD's.
-pub(crate) fn error_response(status: StatusCode, message: &str) -> Response {
-    let mut body = json::line(&response::Response::error(status.as_u16(), message));
-    body.push(b'\n');
-    let mut headers = json_headers();
-    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    (status, headers, body).into_response()
-}
-
-fn json_headers() -> HeaderMap {
-    let json = HeaderValue::from_static("application/json");
-    HeaderMap::from_iter([(header::CONTENT_TYPE, json)])
 }
 
 fn with_location(mut response: Response, url: &str) -> Response {

@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::access::{Caller, Permit, authorize, not_authorized};
-use crate::app::auth;
-use crate::context::Context;
-use crate::error::Result;
+use lxd_control::auth;
+use lxd_member::access::{Caller, Permit, authorize, not_authorized};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
 
 /// The longest time between two checks. The expiry of a token changes no table.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -53,7 +53,7 @@ pub(crate) fn revoked(ctx: &Context, permit: Option<Permit>) -> BoxFuture<'stati
 }
 
 /// Checks that the permit of an earlier request is still valid.
-pub(crate) async fn confirm(ctx: &Context, permit: &Permit) -> Result<()> {
+pub async fn confirm(ctx: &Context, permit: &Permit) -> Result<()> {
     let who = auth::reidentify(ctx, &permit.who).await?.ok_or_else(not_authorized)?;
     authorize(&who, permit.action, &permit.object)
 }

@@ -15,13 +15,13 @@ use axum::routing::{MethodFilter, MethodRouter};
 use futures::future::BoxFuture;
 
 use super::owner::Owner;
-use crate::access::Action;
-use crate::context::Context;
+use lxd_member::access::Action;
+use lxd_member::context::Context;
 
 /// The entity to which the actions of a group of routes apply. Except for `Server`, it is the object in the path if there
 /// is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scope {
+pub enum Scope {
     /// The server.
     Server,
     /// An object that belongs to no project, such as a storage pool.
@@ -34,32 +34,32 @@ pub(crate) enum Scope {
 
 /// The declarations of a route. Requests for known paths have it as an extension.
 #[derive(Clone, Copy)]
-pub(crate) struct Rule {
+pub struct Rule {
     /// The action that the caller must be allowed to take, or `None` if the path has no handler for the method.
-    pub(crate) action: Option<Action>,
+    pub action: Option<Action>,
     /// Another action that admits the caller. The use case then checks the one that the body requires.
     pub(crate) alternative: Option<Action>,
     /// Whether the route lists objects, and its handler omits those that the caller may not view.
     pub(crate) is_filtered: bool,
-    pub(crate) scope: Scope,
-    pub(crate) owner: Owner,
+    pub scope: Scope,
+    pub owner: Owner,
     /// Whether the route is about objects that witnesses do not have.
-    pub(crate) is_hosted: bool,
+    pub is_hosted: bool,
     /// Whether the route only changes the caller's sessions, which can also exist without a quorum.
     pub(crate) is_for_sessions: bool,
     /// Whether concurrent requests share one response.
-    pub(crate) is_shared: bool,
+    pub is_shared: bool,
     /// Whether `?all-projects=` replaces the project of the scope.
     pub(crate) spans_projects: bool,
 }
 
 /// The rules of all routes by path.
 #[derive(Default)]
-pub(crate) struct Rules(HashMap<&'static str, Vec<(Method, Rule)>>);
+pub struct Rules(HashMap<&'static str, Vec<(Method, Rule)>>);
 
 impl Rules {
     /// Returns the rule of a request. A method without a handler is treated like the first one of its path.
-    pub(crate) fn find(&self, path: &str, method: &Method) -> Option<Rule> {
+    pub fn find(&self, path: &str, method: &Method) -> Option<Rule> {
         let rules = self.0.get(path)?;
         match rules.iter().find(|(declared, _)| declared == method) {
             Some((_, rule)) => Some(*rule),

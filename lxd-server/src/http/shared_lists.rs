@@ -16,8 +16,8 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use super::routing::Rule;
 use super::stale_reads::AcceptsStale;
-use crate::access::{Audience, Caller};
-use crate::error::{ErrorContext, Result};
+use lxd_member::access::{Audience, Caller};
+use lxd_member::error::{ErrorContext, Result};
 
 /// The lists that are being requested.
 #[derive(Default)]

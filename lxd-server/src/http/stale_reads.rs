@@ -10,8 +10,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
 use super::extract::Query;
-use crate::db::staleness::{self, Stale};
-use crate::error::{Error, Result};
+use lxd_member::db::staleness::{self, Stale};
+use lxd_member::error::{Error, Result};
 
 /// The name of the directive and of the query parameter.
 const MAX_STALE: &str = "max-stale";

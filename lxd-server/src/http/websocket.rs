@@ -39,13 +39,6 @@ impl Drop for Closing {
     }
 }
 
-// `sink_map_err` is no alternative, because it panics at the second error of a socket.
-impl From<Error> for crate::error::Error {
-    fn from(error: Error) -> Self {
-        Self::internal("The client has disconnected").caused_by(error)
-    }
-}
-
 impl Stream for Closing {
     type Item = Result<Message, Error>;
 

@@ -12,14 +12,14 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
 use sha2::{Digest, Sha256};
 
-use crate::access::{Action, Caller, Entity};
-use crate::app::operations;
-use crate::context::Context;
-use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::http::extract;
 use crate::http::respond::{Accepted, NO_STORE};
 use crate::idempotency::runs::{self, RecordedResponse, RunningRequests, Start};
 use base::limits;
+use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
+use lxd_reports::operations;
 
 /// The name of the header.
 pub(crate) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");

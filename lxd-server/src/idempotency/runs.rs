@@ -1,16 +1,16 @@
 //! Runs of requests with an `Idempotency-Key`. A request can be new, complete, or in progress here or at another
 //! member. If the member that processed it has failed, it continues after the last recorded write.
 
-use crate::app::model::schema;
-use crate::context::Context;
-use crate::db::Tx;
-use crate::db::request_log::RequestScope;
-use crate::db::tables::requests::{self, Runner, Stored};
-use crate::error::{Error, ErrorContext, Kind, Result};
-use crate::peers::{Method, Remote, lookup};
-use crate::tasks::Task;
 use base::id::MemberId;
 use base::limits;
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::request_log::RequestScope;
+use lxd_member::db::tables::requests::{self, Runner, Stored};
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
+use lxd_member::peers::{Method, Remote, lookup};
+use lxd_member::tasks::Task;
+use lxd_resources::model::schema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shared_api::paths;
@@ -22,7 +22,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 use uuid::Uuid;
 
-pub use crate::db::tables::requests::Request;
+pub use lxd_member::db::tables::requests::Request;
 
 /// Longest time before a member responds whether it is still processing a request.
 const WAIT_SLICE: Duration = Duration::from_secs(3);

@@ -10,7 +10,16 @@ use std::path::{Path, PathBuf};
 use shared_api::config::{Usage, tables, volume};
 
 /// The folders of the daemon that use configurations.
-const DAEMON: [&str; 4] = ["src/app", "host/src", "src/http", "src/peers"];
+const DAEMON: [&str; 8] = [
+    "backups/src",
+    "control/src",
+    "host/src",
+    "member/src/peers",
+    "reports/src",
+    "resources/src",
+    "src/http",
+    "workloads/src",
+];
 /// The files of shared-api with functions that read keys for the daemon.
 const ACCESSORS: [&str; 14] = [
     "encryption.rs",

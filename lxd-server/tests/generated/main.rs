@@ -21,15 +21,15 @@ use std::path::Path;
 #[test]
 fn man_pages_and_completions_are_current() {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../man/guide");
-    render::check(lxd_server::args::command(), "lxd", &manual::pages(&guide));
+    render::check(lxd_commands::args::command(), "lxd", &manual::pages(&guide));
 }
 
 #[test]
 fn examples_in_the_manual_are_valid_commands() {
-    examples::check(&lxd_server::args::command(), "lxd");
+    examples::check(&lxd_commands::args::command(), "lxd");
 }
 
 #[test]
 fn the_manual_lists_the_missing_commands_and_flags() {
-    commands::check(&lxd_server::args::command());
+    commands::check(&lxd_commands::args::command());
 }

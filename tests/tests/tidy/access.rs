@@ -1,9 +1,9 @@
 //! Rights are decided in `access/`, and the facts about a route are declared with the route.
 
-use crate::files::File;
+use crate::files::{File, is_daemon};
 
 /// The places that may distinguish kinds of callers: their rights, and the code that identifies them.
-const HOMES: [&str; 2] = ["lxd-server/src/access/", "lxd-server/src/http/authentication.rs"];
+const HOMES: [&str; 2] = ["lxd-server/member/src/access/", "lxd-server/src/http/authentication.rs"];
 /// The folders with the middleware.
 const MIDDLEWARE: [&str; 2] = ["lxd-server/src/http/", "lxd-server/src/idempotency/middleware.rs"];
 
@@ -15,9 +15,8 @@ pub(crate) fn callers(files: &[File]) -> Vec<String> {
             || line.contains("ClientCaller")
             || line.contains("MemberCaller")
     };
-    let is_elsewhere = |path: &str| {
-        path.starts_with("lxd-server/src/") && !HOMES.iter().any(|home| path.starts_with(home))
-    };
+    let is_elsewhere =
+        |path: &str| is_daemon(path) && !HOMES.iter().any(|home| path.starts_with(home));
     let reason = "only access/ distinguishes kinds of callers; call authorize";
     violations(files, is_elsewhere, names_kind, reason)
 }
@@ -49,11 +48,11 @@ fn violations(
 fn kinds_of_callers_and_lists_of_paths_are_rejected() {
     use crate::check;
     let pattern = "matches!(who, Caller::Client(_))\n";
-    check(callers, "lxd-server/src/app/x.rs", pattern, 1);
-    check(callers, "lxd-server/src/access/mod.rs", pattern, 0);
-    check(callers, "lxd-server/src/app/x.rs", "let who = Caller::Socket { uid: 0 };\n", 1);
-    check(callers, "lxd-server/src/app/x.rs", "let who = Caller::Daemon;\n", 0);
-    check(callers, "lxd-server/src/app/x.rs", "who.is_some_and(Caller::is_admin)\n", 0);
+    check(callers, "lxd-server/workloads/src/x.rs", pattern, 1);
+    check(callers, "lxd-server/member/src/access/mod.rs", pattern, 0);
+    check(callers, "lxd-server/workloads/src/x.rs", "let who = Caller::Socket { uid: 0 };\n", 1);
+    check(callers, "lxd-server/workloads/src/x.rs", "let who = Caller::Daemon;\n", 0);
+    check(callers, "lxd-server/workloads/src/x.rs", "who.is_some_and(Caller::is_admin)\n", 0);
     check(paths, "lxd-server/src/http/x.rs", "const OPEN: [&str; 1] = [paths::API];\n", 1);
     check(paths, "lxd-server/src/http/x.rs", "use shared_api::paths::{API, ROOT};\n", 1);
     check(paths, "lxd-server/src/http/x.rs", "paths::operation(id)\n", 0);

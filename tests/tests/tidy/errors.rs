@@ -14,15 +14,15 @@ const TRANSLATORS: [&str; 6] = [
     // Messages of members.
     "shared-api/src/cluster.rs",
     // The resolver of the standard library.
-    "lxd-server/src/peers/connect_error.rs",
+    "lxd-server/member/src/peers/connect_error.rs",
     // The programs of storage drivers.
     "lxd-server/host/src/storage/",
     // The program of off-site backups.
     "lxd-server/host/src/restic/messages.rs",
     // Only avoids printing the same prefix twice.
-    "lxd-server/src/commands/init/apply.rs",
+    "lxd-server/commands/src/init/apply.rs",
     // Compares messages in SQL.
-    "lxd-server/src/db/tables/warnings.rs",
+    "lxd-server/member/src/db/tables/warnings.rs",
 ];
 
 /// Rejects comparisons with the text of an error outside of [`TRANSLATORS`].
@@ -54,7 +54,7 @@ fn recognises_text(code: &str) -> bool {
 #[test]
 fn errors_recognised_by_their_text_are_rejected() {
     use crate::check;
-    let app = "lxd-server/src/app/x.rs";
+    let app = "lxd-server/workloads/src/x.rs";
     check(texts, app, "Err(error) if error.message == ALREADY_RUNNING => {}\n", 1);
     check(texts, app, "if operation.err.as_str().starts_with(\"Failed\") {}\n", 1);
     check(texts, "lxc-cli/src/x.rs", "error.to_string().contains(\"not found\")\n", 1);

@@ -4,6 +4,9 @@ use std::{fs, path::Path};
 
 use tests::flavour::workspace;
 
+/// The crates below `lxd-server/` that contain use cases.
+const USE_CASES: [&str; 5] = ["resources", "workloads", "control", "backups", "reports"];
+
 #[derive(Debug)]
 pub(crate) struct File {
     /// Path from the root, with slashes.
@@ -30,11 +33,25 @@ impl File {
     }
 }
 
+/// Returns whether a file belongs to a crate with use cases.
+pub(crate) fn is_use_case(path: &str) -> bool {
+    USE_CASES.contains(&server_folder(path))
+}
+
+/// Returns whether a file belongs to a crate that knows the cluster's tables and callers.
+pub(crate) fn is_daemon(path: &str) -> bool {
+    is_use_case(path) || ["member", "commands", "src"].contains(&server_folder(path))
+}
+
 /// Returns all text files, including untracked ones. Pictures have no text, and only count as the targets of links.
 pub(crate) fn all() -> Vec<File> {
     let mut files = Vec::new();
     walk(workspace(), "", &mut files);
     files
+}
+
+fn server_folder(path: &str) -> &str {
+    path.strip_prefix("lxd-server/").and_then(|rest| rest.split('/').next()).unwrap_or_default()
 }
 
 fn walk(folder: &Path, prefix: &str, files: &mut Vec<File>) {

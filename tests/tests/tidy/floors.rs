@@ -1,20 +1,18 @@
-//! The order of the modules in a folder: each only imports those below it.
+//! The order of the modules in a crate: each only imports those below it. The compiler checks the order of the crates.
 
 use crate::{
     files::File,
     imports::paths,
-    layers::{is_in, product, resolve},
+    layers::{is_in, product},
 };
 
-/// The modules of a folder.
+/// The modules of a crate.
 struct House {
     /// The sources of the crate.
     sources: &'static str,
-    /// The folder below the sources, with a slash at the end, or nothing.
-    folder: &'static str,
     /// The modules from the top to the bottom.
     floors: &'static [&'static str],
-    /// Whether the folder must not contain other modules.
+    /// Whether the crate must not contain other modules.
     is_complete: bool,
 }
 
@@ -32,15 +30,48 @@ const EXCEPTIONS: &[(&str, &str)] = &[
 const HOUSES: &[House] = &[
     House {
         sources: "lxd-server/src/",
-        folder: "",
+        floors: &["bin", "daemon", "api", "idempotency", "http", "actions", "logging"],
+        is_complete: true,
+    },
+    House {
+        sources: "lxd-server/reports/src/",
+        floors: &["metrics", "doctor", "usage", "notifications", "warnings", "operations"],
+        is_complete: true,
+    },
+    House {
+        sources: "lxd-server/control/src/",
         floors: &[
-            "bin",
-            "daemon",
-            "commands",
-            "api",
-            "idempotency",
-            "http",
-            "app",
+            "maintenance",
+            "auth",
+            "cluster",
+            "domain_certificate",
+            "environment",
+            "protection",
+        ],
+        is_complete: true,
+    },
+    House {
+        sources: "lxd-server/workloads/src/",
+        floors: &[
+            "projects",
+            "profiles",
+            "placement_groups",
+            "instances",
+            "replicas",
+            "volumes",
+            "data",
+        ],
+        is_complete: true,
+    },
+    House {
+        sources: "lxd-server/resources/src/",
+        floors: &["images", "networks", "pools", "everywhere", "owned", "events", "model"],
+        is_complete: true,
+    },
+    House {
+        sources: "lxd-server/member/src/",
+        floors: &[
+            "volume_names",
             "context",
             "tasks",
             "jobs",
@@ -48,58 +79,21 @@ const HOUSES: &[House] = &[
             "operations",
             "listen",
             "acme",
-            "metrics",
             "db",
+            "metrics",
             "release",
-            "logging",
             "events",
             "history",
             "access",
             "data_directory",
             "tls",
-            "args",
+            "variables",
             "error",
         ],
         is_complete: true,
     },
     House {
-        sources: "lxd-server/src/",
-        folder: "app/",
-        floors: &[
-            "actions",
-            "metrics",
-            "doctor",
-            "usage",
-            "notifications",
-            "warnings",
-            "operations",
-            "offsite",
-            "maintenance",
-            "auth",
-            "cluster",
-            "domain_certificate",
-            "environment",
-            "projects",
-            "profiles",
-            "placement_groups",
-            "protection",
-            "instances",
-            "replicas",
-            "volumes",
-            "data",
-            "images",
-            "networks",
-            "pools",
-            "everywhere",
-            "owned",
-            "events",
-            "model",
-        ],
-        is_complete: true,
-    },
-    House {
         sources: "lxd-server/replicated-sqlite/src/",
-        folder: "",
         floors: &["db", "transaction", "group", "transport", "state", "log", "sqlite"],
         is_complete: false,
     },
@@ -114,19 +108,15 @@ pub(crate) fn floors(files: &[File]) -> Vec<String> {
 impl House {
     fn violations(&self, file: &File) -> Vec<String> {
         let Some(inside) = file.path.strip_prefix(self.sources) else { return Vec::new() };
-        let Some(name) = inside.strip_prefix(self.folder) else { return Vec::new() };
-        let name = name.split(['/', '.']).next().unwrap_or_default();
+        let name = inside.split(['/', '.']).next().unwrap_or_default();
         let Some(own) = self.floors.iter().position(|floor| *floor == name) else {
             let is_missing = self.is_complete && !matches!(name, "mod" | "lib" | "main");
             let text = format!("{}: {name} has no place in tidy/floors.rs", file.path);
             return Vec::from_iter(is_missing.then_some(text));
         };
-        let parent = self.folder.replace('/', "::");
         let upward = |(line, path): (usize, String)| {
             let path = resolve(inside, &path);
-            // After `use crate::app`, paths start with `app`.
-            let path = path.strip_prefix("crate::").or((!parent.is_empty()).then_some(&path))?;
-            let path = path.strip_prefix(&parent)?;
+            let path = path.strip_prefix("crate::")?;
             let upper = self.floors[..own].iter().find(|floor| is_in(path, floor))?;
             let is_allowed =
                 EXCEPTIONS.iter().any(|(start, floor)| inside.starts_with(start) && floor == upper);
@@ -136,18 +126,34 @@ impl House {
     }
 }
 
+/// Returns an absolute path, such as `crate::db` for `super::db` in `api/x.rs`. `inside` is the file's path below src.
+fn resolve(inside: &str, path: &str) -> String {
+    let module = inside.trim_end_matches(".rs").trim_end_matches("/mod");
+    let mut parents: Vec<_> = module.split('/').collect();
+    let mut rest = path;
+    while let Some(after) = rest.strip_prefix("super::") {
+        parents.pop();
+        rest = after;
+    }
+    if rest == path {
+        return path.to_owned();
+    }
+    parents.insert(0, "crate");
+    format!("{}::{rest}", parents.join("::"))
+}
+
 #[test]
 fn upward_imports_are_rejected() {
     for (path, text, violations) in [
-        ("src/app/pools.rs", "use crate::app::{instances, model};\n", 1),
-        ("src/app/pools.rs", "use super::everywhere::Patch;\n", 0),
-        ("src/app/data/x.rs", "use super::super::volumes::lock;\n", 1),
-        ("src/app/data/x.rs", "use host::storage::volumes;\n", 0),
-        ("src/app/data/x.rs", "fn a() { app::volumes::b() }\n", 1),
-        ("src/app/new.rs", "", 1),
-        ("src/context.rs", "use crate::{app::warnings, http, jobs};\n", 2),
-        ("src/tasks/mod.rs", "use crate::context::Context;\n", 1),
-        ("src/jobs/job.rs", "use crate::{app, context};\n", 1),
+        ("resources/src/pools.rs", "use crate::{images, model};\n", 1),
+        ("resources/src/pools.rs", "use super::everywhere::Patch;\n", 0),
+        ("workloads/src/data/x.rs", "use super::super::volumes::lock;\n", 1),
+        ("workloads/src/data/x.rs", "use host::storage::volumes;\n", 0),
+        ("workloads/src/data/x.rs", "fn a() { crate::volumes::b() }\n", 1),
+        ("workloads/src/new.rs", "", 1),
+        ("src/http/x.rs", "use crate::{api::warnings, daemon, logging};\n", 2),
+        ("member/src/tasks/mod.rs", "use crate::context::Context;\n", 1),
+        ("member/src/jobs/job.rs", "use crate::{tasks, context};\n", 1),
         ("replicated-sqlite/src/log/x.rs", "use crate::state::store;\n", 1),
         ("replicated-sqlite/src/log/x.rs", "use crate::sqlite::tx;\n", 0),
     ] {

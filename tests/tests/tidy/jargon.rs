@@ -1,6 +1,6 @@
 //! Error messages and help texts for users must not contain internal terms.
 
-use crate::files::File;
+use crate::files::{File, is_daemon};
 
 /// Rejected words in lower case.
 const WORDS: &[&str] = &[
@@ -20,10 +20,9 @@ const WORDS: &[&str] = &[
     "tokio",
 ];
 
-/// Files with texts for users.
+/// Files with texts for users, in addition to the daemon's.
 const PLACES: &[&str] = &[
     "lxc-cli/src/",
-    "lxd-server/src/",
     "lxd-server/replicated-sqlite/src/error.rs",
     "lxd-server/replicated-sqlite/src/transaction/",
     "lxd-server/replicated-sqlite/src/db/",
@@ -32,8 +31,8 @@ const PLACES: &[&str] = &[
 
 /// Monitoring uses internal terms in its own format. Messages about malformed JSON imitate LXD's ("EOF").
 const EXCEPTIONS: &[&str] = &[
-    "lxd-server/src/metrics/openmetrics.rs",
-    "lxd-server/src/app/metrics/mod.rs",
+    "lxd-server/member/src/metrics/openmetrics.rs",
+    "lxd-server/reports/src/metrics/mod.rs",
     "lxd-server/src/http/syntax.rs",
 ];
 
@@ -42,7 +41,8 @@ pub(crate) fn jargon(files: &[File]) -> Vec<String> {
     let mut violations = Vec::new();
     let shown = |file: &&File| {
         let path = file.path.as_str();
-        PLACES.iter().any(|place| path.starts_with(place)) && !EXCEPTIONS.contains(&path)
+        let has_texts = is_daemon(path) || PLACES.iter().any(|place| path.starts_with(place));
+        has_texts && !EXCEPTIONS.contains(&path)
     };
     for file in files.iter().filter(|file| file.is_rust() && !file.is_test()).filter(shown) {
         for (number, line) in file.product().filter(|(_, line)| !line.contains("tracing::")) {
@@ -71,7 +71,7 @@ fn words(text: &str) -> Vec<String> {
 #[test]
 fn internal_terms_are_rejected() {
     use crate::check;
-    let path = "lxd-server/src/app/x.rs";
+    let path = "lxd-server/workloads/src/x.rs";
     check(jargon, path, "Error::internal(\"the Raft log\")", 1);
     check(jargon, path, "Error::internal(\"unexpected EOF\")", 1);
     check(jargon, path, "tracing::info!(\"the Raft log\")", 0);

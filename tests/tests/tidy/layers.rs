@@ -2,27 +2,22 @@
 
 use crate::{files::File, imports::paths};
 
-/// Folders of lxd-server, and the paths that they must not import. Tests may import them.
+/// Folders of lxd-server, and the dependencies of their crates that they must not import. Tests may import them.
 const AREAS: &[(&str, &[&str])] = &[
-    ("api/", &["crate::db", "host", "sqlx", "replicated_sqlite"]),
-    ("http/", &["crate::api", "crate::db", "host", "sqlx", "replicated_sqlite"]),
-    ("idempotency/", &["crate::api", "host", "sqlx", "replicated_sqlite"]),
-    ("app/", &["crate::api", "crate::http", "axum", "http", "hyper", "reqwest", "sqlx"]),
-    ("db/", &["crate::api", "crate::http", "crate::app", "host", "axum"]),
-    ("peers/", &["crate::api", "crate::http", "crate::app", "host"]),
-    ("metrics/", &["crate::api", "crate::http", "crate::app", "crate::db"]),
-    ("jobs/", &["crate::api", "crate::http", "crate::app", "host"]),
-    ("operations/", &["crate::api", "crate::http", "crate::app"]),
-    ("events", &["crate::api", "crate::http", "crate::app"]),
-    ("tls/", &["crate::api", "crate::http", "crate::app", "crate::db"]),
+    ("src/api/", &["lxd_member::db", "host", "replicated_sqlite"]),
+    ("src/http/", &["lxd_member::db", "host", "replicated_sqlite"]),
+    ("src/idempotency/", &["host", "replicated_sqlite"]),
+    ("member/src/db/", &["host"]),
+    ("member/src/peers/", &["host"]),
+    ("member/src/jobs/", &["host"]),
 ];
 
 /// Exceptions for code without a use case: requests are authenticated and may allow stale reads before a use case runs,
 /// and the SQL of an operator needs none.
 const EXCEPTIONS: &[(&str, &str)] = &[
-    ("http/authentication.rs", "crate::db"),
-    ("http/stale_reads.rs", "crate::db"),
-    ("api/internal/sql.rs", "crate::db"),
+    ("src/http/authentication.rs", "lxd_member::db"),
+    ("src/http/stale_reads.rs", "lxd_member::db"),
+    ("src/api/internal/sql.rs", "lxd_member::db"),
 ];
 
 /// Crates, and the only folders and files that may import them.
@@ -32,16 +27,18 @@ const CRATES: &[(&str, &[&str])] = &[
         &[
             "lxd-server/src/api/",
             "lxd-server/src/http/",
-            "lxd-server/src/listen/",
+            "lxd-server/member/src/listen/",
             "lxd-server/src/idempotency/middleware.rs",
         ],
     ),
-    ("sqlx", &["lxd-server/src/db/", "lxd-server/replicated-sqlite/"]),
+    ("sqlx", &["lxd-server/member/src/db/", "lxd-server/replicated-sqlite/"]),
     (
         "reqwest",
         &[
             "lxc-cli/",
             "lxd-server/src/",
+            "lxd-server/commands/",
+            "lxd-server/member/",
             "lxd-server/host/src/image/download.rs",
             "lxd-server/host/src/notify/",
             "lxd-server/host/src/oidc.rs",
@@ -90,10 +87,14 @@ const CALLS: &[(&str, &[&str], &str)] = &[
         ],
         "programs are started in host/programs.rs, in containers by enter.rs, in machines by process.rs, proxies by proxies.rs, AppArmor's parser by apparmor.rs, a user's editor in editor.rs, tar for a user's directory in import.rs, commands for members in maintain.rs, a SPICE viewer in viewer.rs, and sshfs in mount.rs",
     ),
-    ("volumes::delete_volume(", &["app/data/delete.rs"], "a rollback deletes data with its Claim"),
+    (
+        "volumes::delete_volume(",
+        &["workloads/src/data/delete.rs"],
+        "a rollback deletes data with its Claim",
+    ),
     (
         "volumes::delete_snapshot",
-        &["/src/api/", "app/data/delete.rs", "app/data/snapshots.rs"],
+        &["/src/api/", "workloads/src/data/delete.rs", "workloads/src/data/snapshots.rs"],
         "a rollback deletes data with its Claim",
     ),
     (
@@ -115,11 +116,10 @@ const CALLS: &[(&str, &[&str], &str)] = &[
 pub(crate) fn areas(files: &[File]) -> Vec<String> {
     let mut violations = Vec::new();
     for file in product(files) {
-        let Some(inside) = file.path.strip_prefix("lxd-server/src/") else { continue };
+        let Some(inside) = file.path.strip_prefix("lxd-server/") else { continue };
         let rules = AREAS.iter().filter(|(area, _)| inside.starts_with(area));
         for (area, banned) in rules {
             for (line, path) in paths(file.product()) {
-                let path = resolve(inside, &path);
                 let bad =
                     |name: &&&str| is_in(&path, name) && !EXCEPTIONS.contains(&(inside, **name));
                 if let Some(name) = banned.iter().find(bad) {
@@ -179,34 +179,17 @@ pub(crate) fn is_in(path: &str, name: &str) -> bool {
     path.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
-/// Returns an absolute path, such as `crate::db` for `super::db` in `api/x.rs`. `inside` is the file's path below src.
-pub(crate) fn resolve(inside: &str, path: &str) -> String {
-    let module = inside.trim_end_matches(".rs").trim_end_matches("/mod");
-    let mut parents: Vec<_> = module.split('/').collect();
-    let mut rest = path;
-    while let Some(after) = rest.strip_prefix("super::") {
-        parents.pop();
-        rest = after;
-    }
-    if rest == path {
-        return path.to_owned();
-    }
-    parents.insert(0, "crate");
-    format!("{}::{rest}", parents.join("::"))
-}
-
 #[test]
 fn forbidden_imports_and_calls_are_rejected() {
     use crate::check;
-    check(areas, "lxd-server/src/api/x.rs", "use crate::{app, db::tables};\n", 1);
-    check(areas, "lxd-server/src/api/x.rs", "use crate::app;\n", 0);
-    check(areas, "lxd-server/src/app/x.rs", "fn a() -> axum::Json<u8> {}\n", 1);
-    check(areas, "lxd-server/src/api/cluster/x.rs", "use super::super::super::db;\n", 1);
+    check(areas, "lxd-server/src/api/x.rs", "use lxd_member::{error, db::tables};\n", 1);
+    check(areas, "lxd-server/src/api/x.rs", "use lxd_resources::pools;\n", 0);
     check(areas, "lxd-server/src/api/cluster/x.rs", "use super::groups;\n", 0);
-    check(areas, "lxd-server/src/api/x.rs", "#[cfg(test)]\nmod t { use crate::db::X; }\n", 0);
+    check(areas, "lxd-server/src/api/x.rs", "#[cfg(test)]\nmod t { use host::X; }\n", 0);
+    check(crates, "lxd-server/workloads/src/x.rs", "fn a() -> axum::Json<u8> {}\n", 1);
     check(spawns, "lxd-server/src/daemon.rs", "    tokio::spawn(run(ctx));\n", 1);
     check(spawns, "lxd-server/src/daemon.rs", "    tokio::task::spawn_blocking(open);\n", 0);
-    check(crates, "lxd-server/src/app/x.rs", "use openraft::Raft;\n", 1);
+    check(crates, "lxd-server/workloads/src/x.rs", "use openraft::Raft;\n", 1);
     check(crates, "lxd-server/src/daemon.rs", "use axum::Router;\n", 1);
     check(crates, "lxd-server/src/idempotency/runs.rs", "use axum::Router;\n", 1);
     check(crates, "lxd-server/src/http/cors.rs", "use axum::Router;\n", 0);
@@ -215,9 +198,9 @@ fn forbidden_imports_and_calls_are_rejected() {
     check(crates, "shared-api/src/size.rs", "use std::{fmt, fs::File};\n", 1);
     check(calls, "lxd-server/host/src/network/bridge.rs", "    Command::new(\"ip\")\n", 1);
     check(calls, "lxd-server/host/src/programs.rs", "    Command::new(\"ip\")\n", 0);
-    check(crates, "lxd-server/src/app/x.rs", "use containers::Container;\n", 1);
-    check(calls, "lxd-server/src/app/x.rs", "    Liblxc::new(&ctx.dir)\n", 1);
-    check(calls, "lxd-server/src/app/x.rs", "    Timestamp::now()\n", 1);
-    check(calls, "lxd-server/src/app/x.rs", "    sql(\"SELECT 1\") // why\n", 1);
-    check(calls, "lxd-server/src/app/x.rs", "    // Timestamp::now()\n", 0);
+    check(crates, "lxd-server/workloads/src/x.rs", "use containers::Container;\n", 1);
+    check(calls, "lxd-server/workloads/src/x.rs", "    Liblxc::new(&ctx.dir)\n", 1);
+    check(calls, "lxd-server/workloads/src/x.rs", "    Timestamp::now()\n", 1);
+    check(calls, "lxd-server/workloads/src/x.rs", "    sql(\"SELECT 1\") // why\n", 1);
+    check(calls, "lxd-server/workloads/src/x.rs", "    // Timestamp::now()\n", 0);
 }

@@ -1,18 +1,16 @@
 //! Use cases ask for capabilities, so a new storage driver or type of network does not change them.
 
-use crate::files::File;
+use crate::files::{File, is_use_case};
 
 /// The files with the tables of storage drivers and network types, whose rows contain `name: "…"`.
 const TABLES: [&str; 2] = ["shared-api/src/config/pool.rs", "shared-api/src/config/network.rs"];
-/// The folders that must not contain the names in these tables.
-const FOLDERS: [&str; 2] = ["lxd-server/src/app/", "lxd-server/src/api/"];
 /// Names that also mean a directory or a bridge of the kernel. They are only rejected in strings.
 const AMBIGUOUS: [&str; 2] = ["dir", "bridge"];
 /// Names that also mean a service which all members share, and to which use cases write. They are rejected as whole
 /// strings, with which code would compare the type of a network.
 const SERVICES: [&str; 1] = ["ovn"];
 
-/// Rejects the names of storage drivers and network types in [`FOLDERS`].
+/// Rejects the names of storage drivers and network types in use cases and handlers.
 pub(crate) fn drivers(files: &[File]) -> Vec<String> {
     let mut violations = Vec::new();
     let mut names = Vec::new();
@@ -25,8 +23,9 @@ pub(crate) fn drivers(files: &[File]) -> Vec<String> {
         }
         names.extend(rows);
     }
-    let is_checked =
-        |file: &&File| !file.is_test() && FOLDERS.iter().any(|at| file.path.starts_with(at));
+    let is_checked = |file: &&File| {
+        !file.is_test() && (is_use_case(&file.path) || file.path.starts_with("lxd-server/src/api/"))
+    };
     for file in files.iter().filter(is_checked) {
         for (line, text) in file.product() {
             if let Some(name) = names.iter().find(|name| mentions(text, name)) {
@@ -60,7 +59,7 @@ fn names_of_drivers_are_rejected_in_use_cases() {
             file(TABLES[1], "NetworkType {\n    name: \"bridge\",\n    name: \"ovn\",\n");
         drivers(&[pools, networks, file(path, text)]).len()
     };
-    let app = "lxd-server/src/app/x.rs";
+    let app = "lxd-server/workloads/src/x.rs";
     assert_eq!(count(app, "if pool.driver == \"zfs\" {\n"), 1);
     assert_eq!(count(app, "use shared_api::config::pool::ZFS_DRIVER;\n"), 1);
     assert_eq!(count(app, "config.get(\"bridge.mode\")\n"), 1);

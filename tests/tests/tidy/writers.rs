@@ -1,6 +1,9 @@
 //! Each syntax has one writer, and YAML has one parser, so that text of clients stays text.
 
-use crate::{files::File, imports::paths};
+use crate::{
+    files::{File, is_use_case},
+    imports::paths,
+};
 
 /// Pieces of code, and the only files that may contain them.
 const WRITERS: &[(&[&str], &[&str], &str)] = &[
@@ -25,7 +28,7 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
             "lxc-cli/src/ui.rs",
             "lxc-cli/src/commands/instance/console.rs",
             "lxc-cli/src/commands/instance/exec/",
-            "lxd-server/src/commands/mod.rs",
+            "lxd-server/commands/src/lib.rs",
             "lxd-server/src/logging.rs",
             // Helpers write to the daemon.
             "lxd-server/host/src/gzip.rs",
@@ -46,9 +49,8 @@ const WRITERS: &[(&[&str], &[&str], &str)] = &[
 /// The functions of serde_yaml that read text.
 const PARSERS: [&str; 4] = ["from_str", "from_slice", "from_reader", "Deserializer"];
 
-/// The places that turn names of objects into paths.
-const NAMED_PATHS: [&str; 2] =
-    ["lxd-server/src/app/", "lxd-server/host/src/storage/volumes/mod.rs"];
+/// The file of the host that turns names of objects into paths.
+const NAMED_PATHS: &str = "lxd-server/host/src/storage/volumes/mod.rs";
 
 /// Rejects code that violates [`WRITERS`].
 pub(crate) fn writers(files: &[File]) -> Vec<String> {
@@ -78,13 +80,13 @@ pub(crate) fn yaml(files: &[File]) -> Vec<String> {
     violations
 }
 
-/// Rejects `join` with anything but literals, constants, ids and UUIDs in [`NAMED_PATHS`].
+/// Rejects `join` with anything but literals, constants, ids and UUIDs in use cases and [`NAMED_PATHS`].
 pub(crate) fn names_in_paths(files: &[File]) -> Vec<String> {
     let is_fixed = |argument: &str| {
         argument.starts_with(|first: char| first.is_ascii_uppercase() || "\"')".contains(first))
             || argument.starts_with("id.to_string()")
     };
-    let named = lines(files).filter(|(file, ..)| NAMED_PATHS.iter().any(|at| file.starts_with(at)));
+    let named = lines(files).filter(|(file, ..)| is_use_case(file) || *file == NAMED_PATHS);
     let joined = named.filter(|(.., text)| !text.split(".join(").skip(1).all(is_fixed));
     joined.map(|(file, line, _)| format!("{file}:{line}: use Directory::entry for names")).collect()
 }
@@ -100,7 +102,7 @@ fn lines(files: &[File]) -> impl Iterator<Item = (&str, usize, &str)> {
 #[test]
 fn other_writers_and_parsers_are_rejected() {
     use crate::check;
-    let app = "lxd-server/src/app/x.rs";
+    let app = "lxd-server/workloads/src/x.rs";
     check(writers, app, "raw += &format!(\"lxc.sysctl.{key} = {value}\");\n", 1);
     check(writers, app, "Program::new(\"nft\").stdin(rules)\n", 1);
     check(writers, "lxd-server/host/src/network/nft.rs", "Program::new(\"nft\")\n", 0);

@@ -9,14 +9,14 @@ use shared_api::auth::{
 use shared_api::paths;
 
 use super::listing;
-use crate::access::{Action, Caller};
-use crate::app::auth::{groups, permissions};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Tagged};
 use crate::http::routing::{Router, Scope, get};
+use lxd_control::auth::{groups, permissions};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -11,16 +11,16 @@ use shared_api::auth::{
 use shared_api::paths;
 
 use super::listing;
-use crate::access::{Action, Caller};
 use crate::api::certificates;
-use crate::app::auth::{Name, bearer, creation, identities};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Secret, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post};
-use crate::listen::Peer;
+use lxd_control::auth::{Name, bearer, creation, identities};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::listen::Peer;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
@@ -41,12 +41,15 @@ pub(super) fn routes() -> Router {
         .route(paths::IDENTITY_TOKEN, post(issue).delete(revoke).needs(Action::View))
 }
 
-impl FromRequestParts<Context> for Name {
+/// The identity in the path of a request.
+struct Named(Name);
+
+impl FromRequestParts<Context> for Named {
     type Rejection = Error;
 
     async fn from_request_parts(parts: &mut Parts, ctx: &Context) -> Result<Self> {
         let Path((method, name)) = Path::<(String, String)>::from_request_parts(parts, ctx).await?;
-        Self::new(&method, &name)
+        Name::new(&method, &name).map(Self)
     }
 }
 
@@ -89,7 +92,11 @@ async fn current(who: Caller, State(ctx): State<Context>) -> Result<Sync<Identit
     identities::current(&ctx, &who).await.map(Sync)
 }
 
-async fn show(who: Caller, State(ctx): State<Context>, name: Name) -> Result<Tagged<Identity>> {
+async fn show(
+    who: Caller,
+    State(ctx): State<Context>,
+    Named(name): Named,
+) -> Result<Tagged<Identity>> {
     let identity = identities::get(&ctx, &who, &name).await?;
     let tag = tag(&identity);
     Ok(Tagged(identity, tag))
@@ -99,7 +106,7 @@ async fn show(who: Caller, State(ctx): State<Context>, name: Name) -> Result<Tag
 async fn change(
     who: Caller,
     State(ctx): State<Context>,
-    name: Name,
+    Named(name): Named,
     method: Method,
     condition: IfMatch,
     Body(request): Body<IdentityPut>,
@@ -116,21 +123,21 @@ async fn change(
     identities::change(&ctx, &who, &name, edit).await.map(|()| Empty)
 }
 
-async fn delete(who: Caller, State(ctx): State<Context>, name: Name) -> Result<Empty> {
+async fn delete(who: Caller, State(ctx): State<Context>, Named(name): Named) -> Result<Empty> {
     identities::delete(&ctx, &who, &name).await.map(|()| Empty)
 }
 
 async fn issue(
     who: Caller,
     State(ctx): State<Context>,
-    name: Name,
+    Named(name): Named,
     Body(request): Body<IdentityBearerTokenPost>,
 ) -> Result<Secret<IdentityBearerToken>> {
     let token = bearer::issue(&ctx, &who, &name, &request.expiry).await?;
     Ok(Secret(IdentityBearerToken { token }))
 }
 
-async fn revoke(who: Caller, State(ctx): State<Context>, name: Name) -> Result<Empty> {
+async fn revoke(who: Caller, State(ctx): State<Context>, Named(name): Named) -> Result<Empty> {
     bearer::revoke(&ctx, &who, &name).await.map(|()| Empty)
 }
 

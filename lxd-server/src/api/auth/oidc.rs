@@ -13,15 +13,15 @@ use base::clock;
 use shared_api::auth::SessionsPost;
 use shared_api::paths::escape;
 
-use crate::app::auth::oidc::browser::Flow;
-use crate::app::auth::sessions;
-use crate::args;
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::bearer::{self, SESSION_COOKIE};
 use crate::http::extract::Query;
 use crate::http::respond::NO_STORE;
-use crate::listen::Peer;
+use lxd_control::auth::oidc::browser::Flow;
+use lxd_control::auth::sessions;
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::listen::Peer;
+use lxd_member::variables;
 
 const CALLBACK: &str = "/oidc/callback";
 const START: &str = "/ui/";
@@ -51,7 +51,7 @@ impl From<Error> for Failure {
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
         tracing::debug!(error = ?self.0.chain(), "Single sign-on failed");
-        match args::web_interface() {
+        match variables::web_interface() {
             Some(_) => self.0.into_response(),
             None => redirect(&format!("{START}#error={}", escape(&self.0.message))),
         }
@@ -85,7 +85,7 @@ async fn callback(
     let secret = flow.complete(&ctx, &visitor, code).await?;
 
     let forget_flow = set_cookie(FLOW_COOKIE, "", 0);
-    if args::web_interface().is_none() {
+    if variables::web_interface().is_none() {
         return Ok((forget_flow, redirect(&format!("{START}#login={secret}"))).into_response());
     }
 

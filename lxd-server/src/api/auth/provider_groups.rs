@@ -7,14 +7,14 @@ use shared_api::auth::{AuthGroupPost, IdentityProviderGroup, IdentityProviderGro
 use shared_api::paths;
 
 use super::listing;
-use crate::access::{Action, Caller};
-use crate::app::auth::provider_groups;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Tagged};
 use crate::http::routing::{Router, Scope, get};
+use lxd_control::auth::provider_groups;
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -7,14 +7,14 @@ use shared_api::auth::{LoginLink, LoginLinksPost, OidcSession, Session, Sessions
 use shared_api::paths;
 
 use super::listing;
-use crate::access::{Action, Caller};
-use crate::app::auth::{session_list, sessions};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::bearer;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Empty, Secret, Sync};
 use crate::http::routing::{self, Router, Scope, get, post};
+use lxd_control::auth::{session_list, sessions};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

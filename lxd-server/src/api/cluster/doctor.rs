@@ -1,12 +1,12 @@
 //! `/1.0/cluster/doctor`: the problems of the cluster and their solutions.
 
-use crate::access::{Action, Caller};
-use crate::app::doctor;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::respond::Sync;
 use crate::http::routing::{Router, Scope, get};
 use axum::extract::State;
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_reports::doctor;
 use shared_api::finding::Finding;
 use shared_api::paths;
 

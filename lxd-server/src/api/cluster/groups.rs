@@ -1,15 +1,15 @@
 //! `/1.0/cluster/groups`: cluster groups.
 
-use crate::access::{Action, Caller};
-use crate::app::cluster::{self, GroupPatch};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
+use lxd_control::cluster::{self, GroupPatch};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
 use serde_json::Map;
 use shared_api::cluster::{ClusterGroup, ClusterGroupPost, ClusterGroupPut, ClusterGroupsPost};
 use shared_api::paths;

@@ -1,13 +1,13 @@
 //! `/1.0/cluster/history`: the latest changes, selected by `?search=` and `?limit=`.
 
-use crate::access::{Action, Caller};
-use crate::app::cluster::history::{self, Selection};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::extract::Query;
 use crate::http::respond::Sync;
 use crate::http::routing::{Router, Scope, get};
 use axum::extract::State;
+use lxd_control::cluster::history::{self, Selection};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
 use shared_api::events::{Change, History};
 use shared_api::paths;
 

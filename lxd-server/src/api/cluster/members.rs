@@ -1,19 +1,19 @@
 //! `/1.0/cluster/members`: the members of the cluster, and join tokens for new ones.
 
-use crate::access::{Action, Caller};
-use crate::app::cluster::{self, MemberPatch};
-use crate::app::maintenance::{evacuate, plan, reboot, restore};
-use crate::app::model::member;
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::{Arrival, Choice, Owner};
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, delete, get, post, put};
-use crate::peers::lookup;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
+use lxd_control::cluster::{self, MemberPatch};
+use lxd_control::maintenance::{evacuate, plan, reboot, restore};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::peers::lookup;
+use lxd_resources::model::member;
 use shared_api::cluster::{
     EvacuationStep, Member, MemberPost, MemberPut, MemberState, MemberStatePost, MembersPost,
 };

@@ -1,13 +1,13 @@
 //! `/1.0/cluster/tunnels`: the measurement of the tunnels between the members, and the requests for its steps.
 
-use crate::access::Action;
-use crate::app::networks::probe::{self, Answer, Answers, Request};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::Body;
 use crate::http::respond::Sync;
 use crate::http::routing::{Router, Scope, get, post};
 use axum::extract::State;
+use lxd_member::access::Action;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::networks::probe::{self, Answer, Answers, Request};
 use shared_api::finding::TunnelReport;
 use shared_api::paths;
 

@@ -8,15 +8,15 @@ use shared_api::images::{
 use shared_api::paths;
 
 use super::existing_project;
-use crate::access::{Action, Caller, EntityType, Object};
-use crate::app::images;
-use crate::app::model::projects;
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::etag::ETag;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, EntityType, Object};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_resources::images;
+use lxd_resources::model::projects;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -11,16 +11,16 @@ use shared_api::paths;
 use tokio::fs::File;
 use tokio_util::io::ReaderStream;
 
-use crate::access::{Action, Caller};
-use crate::app::data::export::Export;
-use crate::app::instances;
-use crate::context::Context;
-use crate::error::{ErrorContext, Result};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync};
 use crate::http::routing::{Router, Scope, get, post};
-use crate::peers::streams::CHUNK_BYTES;
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{ErrorContext, Result};
+use lxd_member::peers::streams::CHUNK_BYTES;
+use lxd_workloads::data::export::Export;
+use lxd_workloads::instances;
 
 pub(super) fn routes() -> Router {
     Router::new(Scope::Project)

@@ -6,14 +6,14 @@ use axum::response::{IntoResponse, Response};
 use shared_api::instances::InstanceConsolePost;
 use shared_api::paths;
 
-use crate::access::Action;
-use crate::app::instances;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty};
 use crate::http::routing::{Router, Scope, get, post};
+use lxd_member::access::Action;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_workloads::instances;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

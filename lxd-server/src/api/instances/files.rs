@@ -10,15 +10,15 @@ use jiff::Timestamp;
 use shared_api::paths;
 use tokio_util::io::StreamReader;
 
-use crate::access::{Action, Caller};
-use crate::app::instances::{self, FileInfo, FileKind, FileRequest, Modify, NewFile};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::extract::{self, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync};
 use crate::http::revocation;
 use crate::http::routing::{Router, Scope, get, post};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_workloads::instances::{self, FileInfo, FileKind, FileRequest, Modify, NewFile};
 
 const UID: HeaderName = HeaderName::from_static("x-lxd-uid");
 const GID: HeaderName = HeaderName::from_static("x-lxd-gid");

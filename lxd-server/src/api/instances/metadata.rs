@@ -6,15 +6,15 @@ use axum::response::{IntoResponse, Response};
 use shared_api::images::ImageMetadata;
 use shared_api::paths;
 
-use crate::access::{Action, Caller};
-use crate::app::instances::{self, MetadataPatch};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{self, Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_workloads::instances::{self, MetadataPatch};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -6,14 +6,14 @@ use base::id::{InstanceId, MoveId};
 use shared_api::paths;
 use tokio_util::io::ReaderStream;
 
-use crate::access::Action;
-use crate::app::instances::relocate::{self, Blueprint, Move};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::{Body, Path};
 use crate::http::respond::{Accepted, Sync};
 use crate::http::routing::{Router, Scope, get, post};
-use crate::peers::streams::CHUNK_BYTES;
+use lxd_member::access::Action;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_member::peers::streams::CHUNK_BYTES;
+use lxd_workloads::instances::relocate::{self, Blueprint, Move};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -5,14 +5,14 @@ use shared_api::instances::InstanceRebuildPost;
 use shared_api::paths;
 
 use super::place;
-use crate::access::{Action, Caller};
-use crate::app::instances;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::Accepted;
 use crate::http::routing::{Router, Scope, post};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_workloads::instances;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

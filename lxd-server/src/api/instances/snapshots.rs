@@ -9,17 +9,17 @@ use shared_api::instances::{
 };
 use shared_api::paths;
 
-use crate::access::{Action, Caller, Object, Permit, authorize};
-use crate::app::instances;
-use crate::app::model::projects::Place;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller, Object, Permit, authorize};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::model::projects::Place;
+use lxd_workloads::instances;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

@@ -7,13 +7,13 @@ use shared_api::backups::Overrides;
 use shared_api::disks;
 use shared_api::operations::Operation;
 
-use crate::app::data::foreign::{Rest, Upload};
-use crate::app::data::stored::Arriving;
-use crate::app::instances::{self, Import};
-use crate::app::model::projects::Place;
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::extract;
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::projects::Place;
+use lxd_workloads::data::foreign::{Rest, Upload};
+use lxd_workloads::data::stored::Arriving;
+use lxd_workloads::instances::{self, Import};
 
 /// Returns whether the body of a request is a file.
 pub(super) fn is_upload(headers: &HeaderMap) -> bool {

@@ -2,18 +2,18 @@
 //!
 //! A joiner is authenticated by the certificate that it presented with a token or the trust password. It may only join.
 
-use crate::access::{Action, Caller, Entity};
-use crate::app::cluster::{
-    self, Accept, Accepted, Preflight, PreflightReport, Reach, Rejoin, Removal,
-};
-use crate::context::Context;
-use crate::error::{ErrorContext, Result};
 use crate::http::extract::{Body, Path};
 use crate::http::respond::{Empty, Sync};
 use crate::http::routing::{Router, Scope, delete, get, post, put};
-use crate::peers::lookup;
 use axum::extract::State;
 use base::id::MemberId;
+use lxd_control::cluster::{
+    self, Accept, Accepted, Preflight, PreflightReport, Reach, Rejoin, Removal,
+};
+use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::context::Context;
+use lxd_member::error::{ErrorContext, Result};
+use lxd_member::peers::lookup;
 use shared_api::paths;
 
 /// Returns the routes of this module.

@@ -6,8 +6,8 @@ use axum::body::Body;
 use axum::extract::State;
 use futures::{StreamExt, stream};
 
-use crate::context::Context;
-use crate::http::json;
+use lxd_member::context::Context;
+use lxd_member::listen::json;
 
 /// Streams the future events of this member, one JSON document per line.
 pub(super) async fn get(State(ctx): State<Context>) -> Body {

@@ -2,12 +2,12 @@
 
 use axum::extract::State;
 
-use crate::app::networks::floating::{self, Finding, Question};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::Body;
 use crate::http::respond::{Empty, Sync};
-use crate::tasks::FLOATING_ADDRESSES;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_member::tasks::FLOATING_ADDRESSES;
+use lxd_resources::networks::floating::{self, Finding, Question};
 
 pub(super) async fn examine(
     State(ctx): State<Context>,

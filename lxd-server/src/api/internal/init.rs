@@ -3,13 +3,13 @@
 use axum::extract::State;
 use shared_api::cluster::ClusterPut;
 
-use crate::app::cluster::server_config;
-use crate::app::cluster::{self, ClusterPreview};
-use crate::app::warnings;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::Body;
 use crate::http::respond::Sync;
+use lxd_control::cluster::server_config;
+use lxd_control::cluster::{self, ClusterPreview};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_reports::warnings;
 
 /// Returns the settings of the host that break networks, or the connections to the address of a joining server.
 pub(super) async fn obstacles(

@@ -2,9 +2,9 @@
 
 use axum::extract::State;
 
-use crate::app::owned::{self, MemoryReport};
-use crate::context::Context;
 use crate::http::respond::Sync;
+use lxd_member::context::Context;
+use lxd_resources::owned::{self, MemoryReport};
 
 pub(super) async fn get(State(ctx): State<Context>) -> Sync<MemoryReport> {
     Sync(owned::memory_report(&ctx).await)

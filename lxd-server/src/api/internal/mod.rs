@@ -15,8 +15,8 @@ mod streams;
 #[cfg(debug_assertions)]
 mod testing;
 
-use crate::access::Action;
 use crate::http::routing::{Router, Scope, get, post, put};
+use lxd_member::access::Action;
 use shared_api::paths;
 
 /// Returns the routes below `/internal`.

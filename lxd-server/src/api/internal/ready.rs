@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use axum::extract::State;
 
-use crate::app::cluster;
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::extract::Query;
 use crate::http::respond::Empty;
+use lxd_control::cluster;
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
 
 /// Interval of checks for the end of an upgrade of the schema.
 const INTERVAL: Duration = Duration::from_millis(100);

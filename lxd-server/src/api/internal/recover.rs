@@ -3,11 +3,11 @@
 use axum::extract::State;
 use shared_api::storage::PoolsPost;
 
-use crate::app::instances::{self, Recovery, RecoveryReport};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::Body;
 use crate::http::respond::Sync;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_workloads::instances::{self, Recovery, RecoveryReport};
 
 /// Returns the storage pools of this member.
 pub(super) async fn get(State(ctx): State<Context>) -> Result<Sync<Vec<PoolsPost>>> {

@@ -3,12 +3,12 @@
 use axum::extract::State;
 use shared_api::sql;
 
-use crate::app::cluster;
-use crate::context::Context;
-use crate::db::sql::{self as db, Part};
-use crate::error::{Error, Result};
 use crate::http::extract::{Body, Query};
 use crate::http::respond::Sync;
+use lxd_control::cluster;
+use lxd_member::context::Context;
+use lxd_member::db::sql::{self as db, Part};
+use lxd_member::error::{Error, Result};
 
 /// Returns a dump of a database, or only its schema with `?schema=1`.
 pub(super) async fn get(State(ctx): State<Context>, query: Query) -> Result<Sync<sql::Dump>> {

@@ -5,12 +5,12 @@ use axum::extract::State;
 use base::id::TemporaryId;
 use tokio_util::io::ReaderStream;
 
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::{Body, Path};
 use crate::http::respond::Empty;
-use crate::peers::streams;
-use crate::peers::streams::{CHUNK_BYTES, Position};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_member::peers::streams;
+use lxd_member::peers::streams::{CHUNK_BYTES, Position};
 
 /// Sends the bytes that the other member does not have yet.
 pub(super) async fn connect(

@@ -11,15 +11,16 @@ use base::id::InstanceId;
 use jiff::{Timestamp, ToSpan};
 use serde_json::{Value, json};
 
-use crate::access::{Action, Caller, Entity};
-use crate::app::{images, instances, replicas};
-use crate::context::Context;
-use crate::error::{Error, Result};
 use crate::http::extract::{Path, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync};
 use crate::http::routing::{Router, Scope, get, post};
-use crate::operations::{NewOperation, Progress};
+use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::{NewOperation, Progress};
+use lxd_resources::images;
+use lxd_workloads::{instances, replicas};
 
 /// The number of requests that are waiting at this member.
 static WAITING: AtomicUsize = AtomicUsize::new(0);

@@ -8,16 +8,16 @@ use shared_api::paths;
 use shared_api::volumes::{ISO, VolumePartPost};
 
 use super::Target;
-use crate::access::Action;
 use crate::api::instances::{send_backup, send_export, upload};
-use crate::app::data::stored::Arriving;
-use crate::app::volumes::{self, Subject};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::extract::{self, Body, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Sync};
 use crate::http::routing::{Router, Scope, get, post};
+use lxd_member::access::Action;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_workloads::data::stored::Arriving;
+use lxd_workloads::volumes::{self, Subject};
 
 pub(super) fn routes() -> Router {
     Router::new(Scope::Project)

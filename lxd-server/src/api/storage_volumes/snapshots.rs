@@ -9,16 +9,16 @@ use shared_api::paths;
 use shared_api::volumes::{VolumePost, VolumeSnapshot, VolumeSnapshotPut, VolumeSnapshotsPost};
 
 use super::Target;
-use crate::access::{Action, Permit, authorize};
-use crate::app::volumes;
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Query};
 use crate::http::owner::Owner;
 use crate::http::respond::{Accepted, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
+use lxd_member::access::{Action, Permit, authorize};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_workloads::volumes;
 
 /// A change of a snapshot. PATCH keeps missing fields.
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -8,7 +8,7 @@ use axum::routing::get;
 use web_console::{Bundle, File};
 
 use super::{FILE, INDEX, START, media_type};
-use crate::error::{Error, ErrorContext, Kind, Result};
+use lxd_member::error::{Error, ErrorContext, Kind, Result};
 
 /// The sources that the console may use. xterm.js creates style elements, and noVNC decodes images from `data:` URLs.
 const POLICY: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; \

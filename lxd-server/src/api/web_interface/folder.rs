@@ -13,9 +13,9 @@ use tokio::fs::{self, File};
 use tokio_util::io::ReaderStream;
 
 use super::{FILE, INDEX, START, media_type};
-use crate::error::{Error, Result};
 use crate::http::etag::ETag;
 use crate::http::extract;
+use lxd_member::error::{Error, Result};
 
 /// The headers of each file. Other sites must not show the pages in a frame, where users could be tricked into clicks.
 const HEADERS: [(HeaderName, &str); 4] = [

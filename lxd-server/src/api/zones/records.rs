@@ -5,15 +5,15 @@ use axum::response::{IntoResponse, Response};
 use shared_api::paths;
 use shared_api::zones::{NetworkZoneRecord, NetworkZoneRecordPut, NetworkZoneRecordsPost};
 
-use crate::access::{Action, Caller};
-use crate::app::model::projects;
-use crate::app::networks::zones::records::{self, Patch};
-use crate::context::Context;
-use crate::error::Result;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{Router, Scope, get, post, put};
+use lxd_member::access::{Action, Caller};
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_resources::model::projects;
+use lxd_resources::networks::zones::records::{self, Patch};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {

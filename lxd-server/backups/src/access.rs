@@ -1,0 +1,117 @@
+//! The repository of a target, as this member uses it.
+
+use super::catalog::{self, Entry};
+use super::manifest::{MANIFEST, Manifest};
+use super::{locks, targets};
+use base::id::RunId;
+use host::restic::{self, Repository};
+use lxd_member::context::Context;
+use lxd_member::db::tables::backup_records::{self, Damage, Key, Run};
+use lxd_member::db::tables::backup_targets::{self as table, Target};
+use lxd_member::error::{Error, Kind, Result};
+use shared_api::config::target::Settings;
+use shared_api::offsite::Backup;
+use std::path::PathBuf;
+
+/// One use of a repository.
+#[derive(Clone)]
+pub(super) struct Access {
+    pub target: Target,
+    pub settings: Settings,
+    pub repository: Repository,
+    pub run: Run,
+}
+
+impl Access {
+    /// Like [`Self::of`], for the target with this name.
+    pub(super) async fn open(ctx: &Context, name: &str) -> Result<Self> {
+        Ok(Self::of(ctx, ctx.db.read(|tx| targets::find(tx, name)).await?))
+    }
+
+    /// Prepares a use of a target under a new run id. The repository is not contacted yet.
+    pub(super) fn of(ctx: &Context, target: Target) -> Self {
+        let settings = Settings::of(&target.config);
+        let run = Run { node: ctx.node.id(), id: RunId::random() };
+        let repository = Repository {
+            url: target.url.clone(),
+            secrets: target.secrets.clone(),
+            region: settings.region.clone(),
+            ca: settings.ca.clone(),
+            upload: settings.upload,
+            download: settings.download,
+            directory: directory(ctx),
+            hostname: locks::hostname(ctx, run),
+            findings: restic::Findings::default(),
+        };
+        Self { target, settings, repository, run }
+    }
+
+    /// Returns the name of this run in the locks and snapshots of the repository.
+    pub(super) fn run_name(&self) -> &str {
+        &self.repository.hostname
+    }
+
+    /// Returns all complete backups, oldest first.
+    pub(super) async fn backups(&self, ctx: &Context) -> Result<Vec<Backup>> {
+        let all = self.entries(ctx, &[]).await?.into_iter();
+        Ok(all.filter(|entry| !entry.is_partial).map(|entry| entry.backup).collect())
+    }
+
+    /// Returns the snapshots that a cluster has written with these tags, oldest first.
+    pub(super) async fn entries(&self, ctx: &Context, tags: &[String]) -> Result<Vec<Entry>> {
+        let tags = [&[catalog::MARK.to_owned()], tags].concat();
+        let found = self.repository.snapshots(&tags).await.map_err(|error| self.error(&error))?;
+
+        // A mark precedes its snapshot, so flaws that are read after the listing cover all of it.
+        let flaws = ctx.db.read(|tx| table::flaws(tx, self.target.id)).await?;
+        let damage = self.damage(ctx).await?.unwrap_or_default();
+
+        let mut entries = Vec::from_iter(found.into_iter().filter_map(Entry::parse));
+        for Entry { backup, run, is_unchecked, .. } in &mut entries {
+            let mark = flaws.get(run.as_str());
+            // A restored database also has the marks of runs that succeeded after it was saved.
+            *is_unchecked = mark.is_some() && locks::parse(ctx, run).is_some();
+
+            backup.warning = flaws.get(&backup.id).or(mark).cloned().unwrap_or_default();
+            if damage.backups.contains_key(&backup.id) {
+                "Its data in the repository is damaged".clone_into(&mut backup.warning);
+            }
+        }
+        Ok(entries)
+    }
+
+    /// Returns the known damage of the repository.
+    pub(super) async fn damage(&self, ctx: &Context) -> Result<Option<Damage>> {
+        let key = Key::of_checks(self.target.id);
+        Ok(ctx.db.read(|tx| backup_records::get(tx, key)).await?.damage)
+    }
+
+    /// Reads the description of a backup from the repository.
+    pub(super) async fn manifest(&self, backup: &Backup) -> Result<Manifest> {
+        let text = self.repository.read(&backup.id, &format!("/{MANIFEST}")).await;
+        let text = text.map_err(|error| self.error(&error))?;
+
+        serde_json::from_slice(&text).map_err(|error| {
+            Error::invalid(format_args!("The backup has an invalid {MANIFEST}: {error}"))
+        })
+    }
+
+    /// Converts an error of the repository. Only a lock makes it [`Kind::Busy`].
+    pub(super) fn error(&self, error: &restic::Error) -> Error {
+        let kind = match error {
+            restic::Error::Locked(..) => Kind::Busy,
+            restic::Error::NoSuchFile => Kind::NotFound,
+            _ => Kind::Invalid,
+        };
+        Error::new(kind, error).prefix(format_args!("Backup target \"{}\"", self.target.name))
+    }
+}
+
+/// Deletes the temporary files of an earlier run of the daemon.
+pub fn clean(ctx: &Context) {
+    restic::clean(&directory(ctx));
+}
+
+fn directory(ctx: &Context) -> PathBuf {
+    ctx.dir.join("restic")
+}

@@ -1,0 +1,200 @@
+//! The tags that describe backups, and the listing, which reads nothing else from the repository.
+
+use super::access::Access;
+use super::lineage::Lineage;
+use host::restic::Snapshot;
+use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::projects as project_table;
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::projects;
+use shared_api::config::Map;
+use shared_api::config::project::VOLUMES;
+use shared_api::offsite::{Backup, Kind, Subject};
+use shared_api::paths::{escape, unescape};
+
+/// The tag of all snapshots that a cluster writes.
+pub(super) const MARK: &str = "lxd";
+const PARTIAL: &str = "partial";
+const SCHEDULED: &str = "scheduled";
+const MOUNT: &str = "mount=";
+
+/// A snapshot of the repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Entry {
+    pub backup: Backup,
+    /// The attached volumes (`POOL/NAME`) by their paths in the instance.
+    pub mounts: Map,
+    /// Whether it is only the base for a backup. It then has no subject.
+    pub is_partial: bool,
+    /// The name of the run that has written the backup. It is empty in backups of earlier releases.
+    pub run: String,
+    /// Whether that run is known not to have recorded its checks.
+    pub is_unchecked: bool,
+}
+
+impl Entry {
+    /// Returns the tags of a new snapshot.
+    pub(super) fn tags(&self) -> Vec<String> {
+        let Backup { subject, cluster, object, location, scheduled, .. } = &self.backup;
+        let mut tags = vec![MARK.to_owned()];
+        tags.extend(series(cluster, *object));
+        if self.is_partial {
+            tags.push(PARTIAL.to_owned());
+            return tags;
+        }
+
+        let values = [
+            ("type", subject.kind.name()),
+            ("project", &subject.project),
+            ("pool", &subject.pool),
+            ("name", &subject.name),
+            ("member", location),
+            ("run", &self.run),
+        ];
+        let values = values.into_iter().filter(|(_, value)| !value.is_empty());
+        tags.extend(values.map(|(key, value)| format!("{key}={}", escape(value))));
+
+        let mount =
+            |(path, key): (&String, &String)| format!("{MOUNT}{}={}", escape(path), escape(key));
+        tags.extend(self.mounts.iter().map(mount));
+        tags.extend(scheduled.then(|| SCHEDULED.to_owned()));
+        tags
+    }
+
+    /// Returns `None` for a snapshot of another program or of a kind that this release does not know.
+    pub(super) fn parse(Snapshot { id, time, tags }: Snapshot) -> Option<Self> {
+        let has = |name: &str| tags.iter().any(|tag| tag == name);
+        let get = |key: &str| {
+            let value = tags.iter().find_map(|tag| tag.strip_prefix(key)?.strip_prefix('='));
+            value.map(unescape).unwrap_or_default()
+        };
+
+        let is_partial = has(PARTIAL);
+        let kind_name = get("type");
+        let kind = Kind::ALL.into_iter().find(|known| known.name() == kind_name);
+        let kind = kind.or(is_partial.then(Kind::default))?;
+
+        let backup = Backup {
+            id,
+            subject: Subject {
+                kind,
+                project: get("project"),
+                pool: get("pool"),
+                name: get("name"),
+            },
+            created_at: time,
+            size: get("bytes").parse().unwrap_or_default(),
+            scheduled: has(SCHEDULED),
+            cluster: get("cluster"),
+            object: get("object").parse().ok()?,
+            location: get("member"),
+            warning: String::new(),
+            current: None,
+        };
+
+        let mounts = tags.iter().filter_map(|tag| tag.strip_prefix(MOUNT)?.split_once('='));
+        let mounts = mounts.map(|(path, key)| (unescape(path), unescape(key))).collect();
+        Some(Self { backup, mounts, is_partial, run: get("run"), is_unchecked: false })
+    }
+}
+
+/// Returns the tags that all snapshots of an object have.
+pub(super) fn series(cluster: &str, object: i64) -> [String; 2] {
+    [format!("cluster={cluster}"), format!("object={object}")]
+}
+
+/// Returns the backups that a caller may see, oldest first: those of a project, or of all.
+pub async fn list(
+    ctx: &Context,
+    who: &Caller,
+    target: &str,
+    project: Option<&str>,
+) -> Result<Vec<Backup>> {
+    let mut all = Access::open(ctx, target).await?.backups(ctx).await?;
+    all.retain(|backup| who.may(Action::Observe, entity(backup)));
+
+    let lineage = visible_lineage(ctx, who).await?;
+    for backup in &mut all {
+        let current = lineage.owner(backup).map(|owner| owner.subject.clone());
+        backup.current = current.filter(|current| *current != backup.subject);
+    }
+
+    if let Some(project) = project {
+        let home = ctx.db.read(|tx| volume_home(tx, project)).await?;
+        all.retain(|backup| match backup.subject.kind {
+            Kind::Instance => backup.current_subject().project == project,
+            Kind::Volume => backup.current_subject().project == home,
+            Kind::Database => true,
+        });
+    }
+    Ok(all)
+}
+
+/// Returns the objects that a caller may see. One in another project counts as deleted.
+pub(super) async fn visible_lineage(ctx: &Context, who: &Caller) -> Result<Lineage> {
+    let mut lineage = ctx.db.read(Lineage::read).await?;
+    lineage.existing.retain(|_, one| who.sees(&one.subject.project));
+    Ok(lineage)
+}
+
+/// Returns the only backup whose id begins with a text.
+pub(super) fn by_id(mut all: Vec<Entry>, id: &str) -> Result<Option<Entry>> {
+    all.retain(|entry| !entry.is_partial && entry.backup.id.starts_with(id));
+    if all.len() > 1 {
+        return Err(Error::invalid(format_args!("The ids of several backups begin with \"{id}\"")));
+    }
+    Ok(all.pop())
+}
+
+/// Returns the newest of some backups, which are sorted by time. It is only an unchecked one if all are.
+pub(super) fn newest<'a>(all: impl IntoIterator<Item = &'a Entry>) -> Option<&'a Entry> {
+    // The last of several equal elements is the maximum.
+    all.into_iter().max_by_key(|entry| !entry.is_unchecked)
+}
+
+/// Returns the entity whose permissions apply to a backup, which contains profiles and volumes of the project of its time.
+pub(super) fn entity(backup: &Backup) -> Entity<'_> {
+    match backup.subject.kind {
+        Kind::Database => Entity::Server,
+        Kind::Instance | Kind::Volume => Entity::Project(&backup.subject.project),
+    }
+}
+
+/// Returns the project with the volumes of a project, which may only exist in backups.
+pub(super) fn volume_home(tx: &mut Tx<'_>, project: &str) -> Result<String> {
+    match project_table::id(tx, project)? {
+        Some(_) => Ok(projects::owner(tx, project, VOLUMES)?.name),
+        None => Ok(project.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use jiff::Timestamp;
+
+    fn entry(id: &str, name: &str, object: i64, second: i64) -> Entry {
+        let subject =
+            Subject { name: name.into(), project: "default".into(), ..Subject::default() };
+        let created_at = Timestamp::from_second(second).unwrap();
+        let backup = Backup { id: id.into(), subject, object, created_at, ..Backup::default() };
+        Entry { backup, ..Entry::default() }
+    }
+
+    #[test]
+    fn tags_keep_any_text() {
+        let mut new = entry("ab", "a,b=c ü%", 7, 1);
+        new.backup.cluster = "one".into();
+        new.backup.scheduled = true;
+        new.run = "lxd-one-1-2-3".into();
+        new.mounts.insert("/srv/a,b=c".into(), "local/x=y".into());
+        let tags = new.tags();
+        let time = new.backup.created_at;
+        assert!(tags.iter().all(|tag| !tag.contains([',', ' '])), "{tags:?}");
+        assert_eq!(Entry::parse(Snapshot { id: "ab".into(), time, tags }), Some(new));
+        let tags = vec![MARK.to_owned(), "type=bucket".to_owned(), "object=1".to_owned()];
+        assert_eq!(Entry::parse(Snapshot { id: "cd".into(), time, tags }), None);
+    }
+}

@@ -1,0 +1,280 @@
+//! The contents of a new backup: its description, and views of its volumes from one moment.
+
+use super::catalog::Entry;
+use super::dependencies;
+use super::manifest::{INSTANCE, Manifest, SavedVolume};
+use base::clock;
+use base::id::{InstanceId, TemporaryId, VolumeId};
+use host::restic::Tree;
+use host::storage::Pool;
+use host::storage::volumes::{self, Outgoing};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::backup_heirs;
+use lxd_member::db::tables::instances::Instance;
+use lxd_member::db::tables::volumes::{self as table, Volume};
+use lxd_member::error::{Error, Result};
+use lxd_member::jobs::{Locked, Object};
+use lxd_member::volume_names::instance_volume;
+use lxd_resources::model::errors::host_error;
+use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::locks::{data_lock, volume_lock};
+use lxd_resources::model::member::cluster_id;
+use lxd_resources::model::volume_users;
+use lxd_resources::pools::{mounted_pool, no_pool};
+use lxd_workloads::data::daemon_storage;
+use lxd_workloads::instances;
+use lxd_workloads::instances::backups::index;
+use lxd_workloads::instances::backups::offsite::read_complete;
+use lxd_workloads::volumes::{attached, offsite};
+use shared_api::config::{Map, device};
+use shared_api::offsite::{Backup, Kind, Subject};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// An object of this member that is backed up.
+#[derive(Clone, Debug)]
+pub(super) enum Item {
+    Instance(Box<Instance>),
+    Volume(Box<Volume>),
+    Database,
+}
+
+/// An instance with its volumes, a volume, or the database.
+pub(super) struct Contents {
+    pub manifest: Manifest,
+    pub mounts: Map,
+    /// The instances that can change the files.
+    pub users: Vec<InstanceId>,
+    sources: Vec<Source>,
+    customs: Vec<Volume>,
+}
+
+/// The contents of a backup, with the lock under which they were read.
+pub(super) struct LockedContents {
+    /// The lock of the instance. Volumes and the database have none.
+    pub locked: Option<Locked>,
+    pub contents: Contents,
+}
+
+/// A volume on this host, and its directory in the backup.
+struct Source {
+    tree: PathBuf,
+    pool: Pool,
+    volume: volumes::Volume,
+}
+
+/// The files of all volumes. Those in pools with snapshots are temporary copies, which need no lock.
+pub(super) struct View(Vec<(PathBuf, Outgoing)>);
+
+impl Item {
+    pub(super) fn volume(&self) -> Option<VolumeId> {
+        match self {
+            Self::Instance(row) => Some(row.id.volume()),
+            Self::Volume(row) => Some(row.id),
+            Self::Database => None,
+        }
+    }
+
+    /// Returns the value of the tag `object`.
+    pub(super) fn object(&self) -> i64 {
+        self.volume().map_or(0, VolumeId::get)
+    }
+
+    pub(super) fn subject(&self) -> Subject {
+        match self {
+            Self::Instance(row) => Subject {
+                kind: Kind::Instance,
+                project: row.project.clone(),
+                pool: String::new(),
+                name: row.name.clone(),
+            },
+            Self::Volume(row) => Subject {
+                kind: Kind::Volume,
+                project: row.project.clone(),
+                pool: row.pool.clone(),
+                name: row.name.clone(),
+            },
+            Self::Database => Subject { kind: Kind::Database, ..Subject::default() },
+        }
+    }
+
+    /// Describes a backup that begins now.
+    pub(super) fn entry(&self, ctx: &Context, scheduled: bool) -> Entry {
+        let backup = Backup {
+            subject: self.subject(),
+            created_at: clock::now(),
+            scheduled,
+            cluster: cluster_id(ctx),
+            object: self.object(),
+            location: ctx.events.location(),
+            ..Backup::default()
+        };
+        Entry { backup, ..Entry::default() }
+    }
+}
+
+impl Contents {
+    /// Describes an object. An instance is locked before that.
+    pub(super) async fn read(ctx: &Context, item: &Item) -> Result<LockedContents> {
+        let mut locked = None;
+        let mut found = None;
+        if let Item::Instance(row) = item {
+            let (lock, _) = instances::lock_named(ctx, row).await?;
+            locked = Some(lock);
+            found = Some(read_complete(ctx, row.id).await?);
+        }
+
+        let mut contents = ctx.db.read(|tx| Self::outline(ctx, tx, item, found.as_ref())).await?;
+        if matches!(item, Item::Database) {
+            contents.manifest.moves = ctx.db.read(backup_heirs::moves).await?;
+        }
+        if let Some(found) = &found {
+            contents.add_instance(ctx, found).await?;
+        }
+        for volume in contents.customs.clone() {
+            contents.add_volume(ctx, &volume).await?;
+        }
+        Ok(LockedContents { locked, contents })
+    }
+
+    /// Returns the locks of the job that pauses the users. As one set, they have the same order as in moves.
+    pub(super) fn data_locks(&self) -> Vec<Object> {
+        let volumes = self.customs.iter().map(|volume| volume_lock(volume.id));
+        self.users.iter().map(|id| data_lock(id.volume())).chain(volumes).collect()
+    }
+
+    /// Returns an error if a volume has changed before its lock was taken.
+    pub(super) async fn require_unchanged(&self, ctx: &Context) -> Result<()> {
+        let read = ctx.db.read(|tx| {
+            for volume in &self.customs {
+                reload(ctx, tx, volume)?;
+            }
+            Ok(())
+        });
+        read.await
+    }
+
+    /// Writes the files of the pools to disk, because writes to a mapped file only change its ctime if the page was there.
+    pub(super) async fn flush(&self) -> Result<()> {
+        for Source { pool, volume, .. } in &self.sources {
+            if !volumes::copies_consistently(pool) {
+                volumes::write_back(pool, volume).await.map_err(|error| host_error(&error))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a view, which the caller deletes. The users must be paused.
+    pub(super) async fn view(&self) -> Result<View> {
+        let mut view = View(Vec::new());
+        for Source { tree, pool, volume } in &self.sources {
+            match volumes::prepare(pool, volume, &[None], TemporaryId::random()).await {
+                Ok(prepared) => view.0.push((tree.clone(), prepared)),
+                Err(error) => return view.delete().await.and(Err(host_error(&error))),
+            }
+        }
+        Ok(view)
+    }
+
+    /// Returns contents that only name the custom volumes, their users and the needed objects. `instance` is the item, if
+    /// that is an instance.
+    fn outline(
+        ctx: &Context,
+        tx: &mut Tx<'_>,
+        item: &Item,
+        instance: Option<&Expanded>,
+    ) -> Result<Self> {
+        let mut customs = Vec::new();
+        let objects = if let Some(instance) = instance {
+            customs = volumes_of(tx, instance)?;
+            dependencies::of_instance(tx, instance, &customs)?
+        } else if let Item::Volume(named) = item {
+            customs.push(reload(ctx, tx, named)?);
+            dependencies::of_volume(tx, &customs[0])?
+        } else {
+            dependencies::of_cluster(tx)?
+        };
+
+        let users = volume_users::users(tx, &customs)?.into_values().flatten();
+        let mut users = BTreeSet::from_iter(users.filter_map(|user| user.instance));
+        users.extend(instance.map(|instance| instance.row.id));
+
+        Ok(Self {
+            manifest: Manifest { objects, ..Manifest::default() },
+            mounts: Map::new(),
+            users: Vec::from_iter(users),
+            sources: Vec::new(),
+            customs,
+        })
+    }
+
+    /// Adds the description, the mounts and the root volume of an instance.
+    async fn add_instance(&mut self, ctx: &Context, found: &Expanded) -> Result<()> {
+        let pool = mounted_pool(ctx, &found.row.pool).await?.ok_or_else(no_pool)?;
+        self.manifest.instance = Some(index(ctx, found, &pool.driver, true).await?);
+        self.manifest.was_running = ctx.runtime.is_running(found.row.id);
+
+        for (name, pool, source) in device::volumes(&found.devices) {
+            // Block and ISO volumes have no path.
+            let Some(path) = device::get(&found.devices[name], "path") else { continue };
+            self.mounts.insert(path.to_owned(), format!("{pool}/{source}"));
+        }
+
+        let volume = instance_volume(&found.row.project, &found.row.name);
+        self.sources.push(Source { tree: INSTANCE.into(), pool, volume });
+        Ok(())
+    }
+
+    /// Adds the description and the files of a custom volume.
+    async fn add_volume(&mut self, ctx: &Context, row: &Volume) -> Result<()> {
+        daemon_storage::require_unreserved(ctx, row)?;
+
+        let Volume { id, project, pool, member, .. } = row.clone();
+        let saved = SavedVolume { id, project, pool, member, volume: offsite::describe(row) };
+        let pool = mounted_pool(ctx, &row.pool).await?.ok_or_else(no_pool)?;
+        self.sources.push(Source { tree: saved.tree(), pool, volume: row.on_host() });
+        self.manifest.volumes.push(saved);
+        Ok(())
+    }
+}
+
+impl View {
+    /// Returns whether the files stay as they are when the instances continue.
+    pub(super) fn is_fixed(&self) -> bool {
+        self.0.iter().all(|(_, prepared)| prepared.is_copy())
+    }
+
+    pub(super) fn trees(&self) -> Vec<Tree> {
+        let tree = |(name, prepared): &(PathBuf, Outgoing)| {
+            Some(Tree { name: name.clone(), directory: prepared.directories().pop()? })
+        };
+        self.0.iter().filter_map(tree).collect()
+    }
+
+    pub(super) async fn delete(self) -> Result<()> {
+        for (_, prepared) in self.0 {
+            prepared.delete().await.map_err(|error| host_error(&error))?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the custom volumes of an instance, each once.
+fn volumes_of(tx: &mut Tx<'_>, found: &Expanded) -> Result<Vec<Volume>> {
+    let names = device::volumes(&found.devices).map(|(_, pool, name)| (pool, name));
+    let find = |(pool, name)| {
+        let missing = || Error::invalid(format_args!("Storage volume \"{pool}/{name}\" not found"));
+        attached(tx, found.row.node, &found.row.project, pool, name)?.ok_or_else(missing)
+    };
+    BTreeSet::from_iter(names).into_iter().map(find).collect()
+}
+
+/// Returns a volume as it is now, unless it was renamed, moved or deleted.
+fn reload(ctx: &Context, tx: &mut Tx<'_>, named: &Volume) -> Result<Volume> {
+    let is_same = |row: &Volume| {
+        (&row.name, row.state) == (&named.name, named.state) && row.is_available_on(ctx.node.id())
+    };
+    let row = table::by_id(tx, named.id)?.filter(is_same);
+    row.ok_or_else(|| Error::conflict("The volume was changed in the meantime"))
+}

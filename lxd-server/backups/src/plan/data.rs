@@ -1,0 +1,183 @@
+//! The instances and volumes in the chosen backups. A volume may have a backup and be a part of those of several instances.
+
+use super::planner::{Planner, label};
+use super::source::{self, Database, Saved, Sighting};
+use crate::dependencies;
+use lxd_member::db::inventory::{Kind, Object, State};
+use shared_api::config::pool;
+use shared_api::config::project::VOLUMES;
+use shared_api::instances::identity::UUID;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The instances and volumes that a plan restores.
+pub(super) struct Data<'a> {
+    pub instances: Vec<Instance<'a>>,
+    pub volumes: Vec<Volume<'a>>,
+}
+
+pub(super) struct Instance<'a> {
+    pub saved: &'a Saved,
+    /// The instance with its saved settings. The placement changes its member.
+    pub object: Object,
+    /// The indexes of its volumes in [`Data::volumes`], by their `POOL/NAME` in the backup.
+    pub volumes: BTreeMap<String, usize>,
+}
+
+pub(super) struct Volume<'a> {
+    pub former: Object,
+    /// The volume in its new pool. The placement changes its member and its name.
+    pub object: Object,
+    /// Whether the instances of all members can use it in the new pool.
+    pub is_shared: bool,
+    /// The backups that contain it, the best one first.
+    pub sources: Vec<Source<'a>>,
+}
+
+/// A backup that contains a volume.
+#[derive(Clone, Copy)]
+pub(super) enum Source<'a> {
+    Own(&'a Saved),
+    /// The backup of the instance with this index in [`Data::instances`].
+    Instance(usize),
+}
+
+/// A volume in one backup.
+struct Occurrence<'a> {
+    last: Sighting,
+    saved: &'a Saved,
+    source: Source<'a>,
+    /// `POOL/NAME` in the backup.
+    path: String,
+}
+
+impl<'a> Data<'a> {
+    /// Collects the instances and volumes of the chosen backups, and notes those that are left out.
+    pub(super) fn new(planner: &mut Planner<'_>, database: &Database, saved: &'a [Saved]) -> Self {
+        let mut data = Self { instances: Vec::new(), volumes: Vec::new() };
+        let mut occurrences = Vec::new();
+        for saved in saved {
+            let Some(object) = saved.instance() else {
+                let last = saved.last.clone();
+                let source = Source::Own(saved);
+                occurrences.push(Occurrence { last, saved, source, path: String::new() });
+                continue;
+            };
+
+            let present = planner.site.objects.get(&object.id());
+            if present.is_some_and(|present| present.config.get(UUID) != object.config.get(UUID)) {
+                planner.leave_out(&object, "Another instance has its name");
+                continue;
+            }
+
+            occurrences.extend(attached(database, saved, data.instances.len()));
+            data.instances.push(Instance { saved, object, volumes: BTreeMap::new() });
+        }
+
+        for same in by_volume(occurrences) {
+            data.add_volume(planner, &same);
+        }
+        data.note_unsaved(planner, database, saved);
+        data
+    }
+
+    /// Returns all instances and volumes in their new places.
+    pub(super) fn destinations(&self) -> impl Iterator<Item = &Object> {
+        let volumes = self.volumes.iter().map(|volume| &volume.object);
+        self.instances.iter().map(|instance| &instance.object).chain(volumes)
+    }
+
+    /// Adds one volume from its occurrences, of which the best comes first, and links its instances to it.
+    fn add_volume(&mut self, planner: &Planner<'_>, same: &[Occurrence<'a>]) {
+        let former = same[0].last.object.clone();
+        let mut project = former.project.clone();
+        for one in same {
+            if let Source::Instance(index) = one.source {
+                let user = &mut self.instances[index];
+                user.volumes.insert(one.path.clone(), self.volumes.len());
+                project.clone_from(&user.object.project);
+            }
+        }
+
+        let object = Object {
+            project: dependencies::home(&project, VOLUMES, &planner.future).to_owned(),
+            parent: planner.pool(&former.parent),
+            ..former.clone()
+        };
+        let new_pool = planner.future.get(&Kind::Pool.id(&object.parent));
+        let is_shared =
+            new_pool.is_some_and(|new| pool::capabilities(new.text("driver")).shares_volumes);
+
+        let sources = same.iter().map(|one| one.source).collect();
+        self.volumes.push(Volume { former, object, is_shared, sources });
+    }
+
+    /// Names the instances and volumes of the database that no backup contains.
+    fn note_unsaved(&self, planner: &mut Planner<'_>, database: &Database, saved: &[Saved]) {
+        let mut known = Vec::from_iter(self.volumes.iter().map(|volume| &volume.former));
+        known.extend(saved.iter().map(|one| &one.last.object));
+        let rows = BTreeSet::from_iter(known.iter().map(|object| object.row));
+        let ids = BTreeSet::from_iter(known.iter().map(|object| object.id()));
+
+        let is_lost = |row: &&Object| {
+            let id = row.id();
+            let exists = ids.contains(&id) || planner.site.objects.contains_key(&id);
+            row.state == State::Ready && !rows.contains(&row.row) && !exists
+        };
+        let mut lost = Vec::from_iter(database.rows.values().filter(is_lost).map(label));
+        lost.sort();
+
+        for name in lost {
+            planner.note(format!("Left out {name}: It has no backup"));
+        }
+    }
+}
+
+impl Volume<'_> {
+    /// Returns the indexes of the instances that must be on its member.
+    pub(super) fn local_users(&self) -> Vec<usize> {
+        let user = |source: &Source<'_>| match source {
+            Source::Instance(index) if !self.is_shared => Some(*index),
+            _ => None,
+        };
+        self.sources.iter().filter_map(user).collect()
+    }
+}
+
+/// Returns the volumes in the backup of an instance.
+fn attached<'a>(database: &Database, saved: &'a Saved, index: usize) -> Vec<Occurrence<'a>> {
+    let user = &saved.last.object;
+    let occurrence = |mut object: Object| {
+        let path = format!("{}/{}", object.parent, object.name);
+        // Volumes move with their instance, and get new ids.
+        if object.member == saved.backup.location {
+            object.member.clone_from(&user.member);
+        }
+
+        let seen = Sighting { object, at: saved.backup.created_at };
+        let last = database.later(&seen).unwrap_or(seen);
+        Occurrence { last, saved, source: Source::Instance(index), path }
+    };
+    saved.volumes().map(occurrence).collect()
+}
+
+/// Groups the occurrences that have the same id or the same last place, with the best one first.
+fn by_volume(mut all: Vec<Occurrence<'_>>) -> impl Iterator<Item = Vec<Occurrence<'_>>> {
+    all.sort_by_key(|one| one.last.at);
+    let id = |one: &Occurrence<'_>| match one.source {
+        Source::Own(saved) => saved.backup.object,
+        Source::Instance(_) => one.last.object.row,
+    };
+    let latest = BTreeMap::from_iter(all.iter().map(|one| (id(one), one.last.clone())));
+
+    let mut groups: BTreeMap<String, Vec<Occurrence<'_>>> = BTreeMap::new();
+    for mut one in all {
+        one.last = latest[&id(&one)].clone();
+        groups.entry(one.last.object.id()).or_default().push(one);
+    }
+
+    groups.into_values().map(|mut same| {
+        same.sort_by_key(|one| Reverse((one.last.at, source::quality(&one.saved.backup))));
+        same
+    })
+}

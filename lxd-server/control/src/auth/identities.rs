@@ -1,0 +1,178 @@
+//! Listing, changing and deleting identities. Entries of the trust list follow the rules of that list.
+
+use super::directory::{self, Listed, Name, object};
+use super::{groups, principals};
+use crate::cluster::trust::certificates::{self, Change};
+use base::clock;
+use lxd_member::access::{Action, Caller, Grant, authorize};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::auth_tokens::{self, Holder, Kind};
+use lxd_member::db::tables::{deleted_accounts, identities as table};
+use lxd_member::error::{Error, Result};
+use lxd_member::tls::fingerprint;
+use serde::{Deserialize, Serialize};
+use shared_api::auth::{AuthMethod, Identity, IdentityInfo, IdentityPut};
+use shared_api::certificates::pem;
+use shared_api::paths;
+
+/// The lifecycle event that a write has caused.
+#[derive(Serialize, Deserialize)]
+struct Event {
+    action: String,
+    url: String,
+}
+
+/// Returns the identities that the caller may see, with one or any authentication method.
+pub async fn list(
+    ctx: &Context,
+    who: &Caller,
+    method: Option<AuthMethod>,
+) -> Result<Vec<Identity>> {
+    let read = ctx.db.read(|tx| {
+        let mut all = directory::all(tx)?;
+        all.retain(|one| method.is_none_or(|method| method == one.method()) && one.is_visible(who));
+
+        let tokens = lasting_tokens(tx)?;
+        Ok(all.iter().map(|one| with_expiry(who, one, &tokens)).collect())
+    });
+    read.await
+}
+
+/// Returns an identity.
+pub async fn get(ctx: &Context, who: &Caller, name: &Name) -> Result<Identity> {
+    let read = ctx.db.read(|tx| {
+        let found = directory::find(tx, who, name)?;
+        Ok(with_expiry(who, &found, &lasting_tokens(tx)?))
+    });
+    read.await
+}
+
+/// Returns the identity and the rights of a trusted caller. Needs no quorum.
+pub async fn current(ctx: &Context, who: &Caller) -> Result<IdentityInfo> {
+    let principal = who.principal().cloned().unwrap_or_else(principals::root);
+    let own = ctx.db.read_local(|tx| directory::own(tx, who)).await?;
+
+    let identity = own.as_ref().map(|own| own.show(who)).unwrap_or_else(|| {
+        let requestor = who.requestor();
+        Identity {
+            authentication_method: requestor.protocol,
+            id: requestor.username.clone(),
+            name: requestor.username,
+            ..Identity::default()
+        }
+    });
+    Ok(IdentityInfo {
+        identity: Identity { expires_at: principal.expires_at, ..identity },
+        effective_permissions: principal.rights.grants().iter().map(Grant::permission).collect(),
+        effective_groups: principal.groups,
+        fine_grained: matches!(own, Some(Listed::Identity(_))),
+    })
+}
+
+/// Gives an identity the groups and the certificate that `edit` returns for its present state. An empty certificate
+/// keeps the present one.
+pub async fn change(
+    ctx: &Context,
+    who: &Caller,
+    name: &Name,
+    edit: impl Fn(Identity) -> Result<IdentityPut> + Sync,
+) -> Result<()> {
+    let write = ctx.db.write("change", |tx| {
+        let found = directory::find(tx, who, name)?;
+        let wanted = edit(found.show(who))?;
+
+        match found {
+            Listed::Identity(identity) => apply(tx, who, &identity, &wanted),
+            Listed::Entry(_) if !wanted.groups.is_empty() => Err(Error::invalid(
+                "Certificates of the trust list cannot belong to groups; remove it there, and create an identity",
+            )),
+            Listed::Entry(entry) => {
+                let change = Change { certificate: Some(wanted.tls_certificate), ..Change::default() };
+                let new = certificates::change_entry(tx, &entry.fingerprint, &change, who, |_| Ok(()))?;
+                Ok(Event::new("certificate-updated", paths::certificate(new)))
+            }
+        }
+    });
+
+    let Event { action, url } = write.await?;
+    ctx.events.lifecycle(&action, url, who, None);
+    Ok(())
+}
+
+/// Deletes an identity with its tokens and sessions.
+pub async fn delete(ctx: &Context, who: &Caller, name: &Name) -> Result<()> {
+    let now = clock::now();
+    let write = ctx.db.write("delete", |tx| match directory::find(tx, who, name)? {
+        Listed::Identity(identity) => {
+            authorize(who, Action::Delete, &object(&identity))?;
+            table::delete(tx, &identity)?;
+            if identity.method == AuthMethod::Oidc {
+                deleted_accounts::insert(tx, &identity.account, now)?;
+            }
+            Ok(Event::new("identity-deleted", object(&identity).url()))
+        }
+        Listed::Entry(entry) => {
+            let deleted = certificates::delete_entry(tx, &entry.fingerprint, who)?;
+            Ok(Event::new("certificate-deleted", paths::certificate(deleted)))
+        }
+    });
+
+    let Event { action, url } = write.await?;
+    ctx.events.lifecycle(&action, url, who, None);
+    Ok(())
+}
+
+/// Gives an identity a certificate in PEM or base64.
+pub(super) fn set_certificate(identity: &mut table::Identity, text: &str) -> Result<()> {
+    let der = certificates::parse(text)?;
+    identity.identifier = fingerprint(&der);
+    identity.certificate = pem(&der);
+    Ok(())
+}
+
+impl Event {
+    fn new(action: &str, url: String) -> Self {
+        Self { action: action.to_owned(), url }
+    }
+}
+
+fn apply(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    old: &table::Identity,
+    wanted: &IdentityPut,
+) -> Result<Event> {
+    // A session cannot renew the certificate, because it would then outlive its expiry.
+    let is_renewal = who.fingerprint() == Some(&old.identifier)
+        && old.groups == wanted.groups.iter().cloned().collect();
+    if !is_renewal {
+        authorize(who, Action::Edit, &object(old))?;
+    }
+
+    let mut new = old.clone();
+    groups::assign(tx, who, &mut new.groups, &wanted.groups)?;
+    if !wanted.tls_certificate.is_empty() {
+        if old.certificate.is_empty() {
+            return Err(Error::invalid("The identity has no certificate that could be replaced"));
+        }
+        set_certificate(&mut new, &wanted.tls_certificate)?;
+    }
+
+    table::store(tx, &new)?;
+    Ok(Event::new("identity-updated", object(&new).url()))
+}
+
+/// Returns the tokens whose expiry their identity shows.
+fn lasting_tokens(tx: &mut Tx<'_>) -> Result<Vec<auth_tokens::Token>> {
+    Ok([auth_tokens::list(tx, Kind::Bearer)?, auth_tokens::list(tx, Kind::Trust)?].concat())
+}
+
+fn with_expiry(who: &Caller, listed: &Listed, tokens: &[auth_tokens::Token]) -> Identity {
+    let mut shown = listed.show(who);
+    if let Listed::Identity(identity) = listed {
+        let token = tokens.iter().find(|token| token.holder == Holder::Identity(identity.id));
+        shown.expires_at = token.and_then(auth_tokens::Token::expiry);
+    }
+    shown
+}

@@ -1,0 +1,149 @@
+//! Turns the tokens of the provider into an identity and a session.
+
+use super::Settings;
+use super::claims::{Claims, Purpose};
+use super::provider::{self, Provider};
+use crate::auth::sessions::Visitor;
+use crate::auth::{directory, secrets};
+use base::clock;
+use jiff::Timestamp;
+use lxd_member::access::{Caller, Principal, Proof, Rights};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::auth_tokens::{self, Holder, Kind, Token};
+use lxd_member::db::tables::deleted_accounts;
+use lxd_member::db::tables::identities::{self, Identity};
+use lxd_member::error::{self, Error, Result};
+use shared_api::auth::{AuthMethod, Session, SessionsPost};
+use std::time::Duration;
+
+/// Age of the oldest ID token that opens a session. Some providers date their tokens five minutes back.
+const ID_TOKEN_AGE_MAX: Duration = Duration::from_secs(600);
+
+/// A user for whom the provider has vouched.
+pub(super) struct Login {
+    user: Identity,
+    issued_at: Timestamp,
+}
+
+/// Verifies an access token, and stores it as a session until it expires.
+pub async fn accept_access_token(
+    ctx: &Context,
+    settings: &Settings,
+    visitor: &Visitor,
+    token: &str,
+) -> Result<()> {
+    let claims = if secrets::unverified_claim(token, "iss").is_some() {
+        provider::verify(ctx, settings, token).await?
+    } else {
+        Provider::get(ctx, settings).await?.introspect(settings, token).await?
+    };
+
+    let now = clock::now();
+    let end = claims.check(settings, Purpose::Access, now)?.min(settings.session_end(now));
+    let login = Login::new(ctx, settings, claims, token).await?;
+    login.store(ctx, visitor, Kind::OidcSession, token, end).await
+}
+
+/// Opens a session for a client that has completed the device flow.
+pub(in crate::auth) async fn open_session(
+    ctx: &Context,
+    visitor: &Visitor,
+    request: &SessionsPost,
+) -> Result<Session> {
+    let settings = ctx.db.read(Settings::require).await?;
+    let claims = provider::verify(ctx, &settings, &request.id_token).await?;
+    claims.check(&settings, Purpose::Id, clock::now())?;
+    if claims.issued_at() < clock::now() - ID_TOKEN_AGE_MAX {
+        return Err(Error::forbidden("The ID token is too old; log in again"));
+    }
+    let login = Login::new(ctx, &settings, claims, &request.access_token).await?;
+
+    let token = secrets::session();
+    let expires_at = settings.session_end(clock::now());
+    login.store(ctx, visitor, Kind::OidcSession, &token, expires_at).await?;
+    Ok(Session { token, expires_at, read_only: false })
+}
+
+impl Login {
+    /// Returns the login for checked claims. The provider is asked for those that are missing.
+    pub(super) async fn new(
+        ctx: &Context,
+        settings: &Settings,
+        mut claims: Claims,
+        access_token: &str,
+    ) -> Result<Self> {
+        let issued_at = claims.issued_at();
+        if !claims.is_complete(settings) {
+            match Provider::get(ctx, settings).await?.user_info(access_token).await {
+                Ok(more) => claims.extend(more)?,
+                // Providers omit an empty list of groups, and some reject tokens that have an audience.
+                Err(error)
+                    if error.kind == error::Kind::Forbidden && claims.text("email").is_some() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Self { user: claims.identity(settings)?, issued_at })
+    }
+
+    /// Creates or updates the identity, and gives it a token with this secret.
+    pub(super) async fn store(
+        &self,
+        ctx: &Context,
+        visitor: &Visitor,
+        kind: Kind,
+        secret: &str,
+        expires_at: Timestamp,
+    ) -> Result<()> {
+        let token = Token::new(kind, Holder::Identity(self.user.id), secret, clock::now());
+        let token = Token { expires_at, device: visitor.device(), ..token };
+
+        let write = ctx.db.write_idempotent(|tx| {
+            let old = identities::of_account(tx, &self.user.account)?;
+            let new = match old.clone() {
+                Some(Identity { id, groups, .. }) => Identity { id, groups, ..self.user.clone() },
+                None => self.user.clone(),
+            };
+            check(tx, &new, self.issued_at)?;
+
+            identities::store(tx, &new)?;
+            auth_tokens::insert(tx, &Token { holder: Holder::Identity(new.id), ..token.clone() })?;
+            Ok(old
+                .map_or(Some("identity-created"), |old| (old != new).then_some("identity-updated")))
+        });
+
+        if let Some(action) = write.await? {
+            let url = directory::object(&self.user).url();
+            ctx.events.lifecycle(action, url, &self.requestor(visitor, &token), None);
+        }
+        Ok(())
+    }
+
+    /// Returns the user as events name it.
+    fn requestor(&self, visitor: &Visitor, token: &Token) -> Caller {
+        let Some(address) = visitor.address else { return Caller::Daemon };
+        let email = &self.user.identifier;
+        let user = Principal::of_certificate(email, email, Rights::default());
+        let user = Principal { method: Some(AuthMethod::Oidc), ..user };
+        Caller::client(Proof::Token(token.id), user, address)
+    }
+}
+
+/// Rejects a token of a former issuer or identity, and an account that has taken the email address of another one.
+fn check(tx: &mut Tx<'_>, new: &Identity, issued_at: Timestamp) -> Result<()> {
+    if !Settings::require(tx)?.has_issuer(&new.account.issuer) {
+        return Err(Error::forbidden("The token is not from the configured issuer"));
+    }
+
+    if deleted_accounts::is_deleted_after(tx, &new.account, issued_at)? {
+        return Err(Error::forbidden("The identity of this token was deleted; log in again"));
+    }
+
+    let email = &new.identifier;
+    if identities::find(tx, AuthMethod::Oidc, email)?.is_some_and(|other| other.id != new.id) {
+        return Err(Error::forbidden(format_args!(
+            "The identity \"oidc/{email}\" belongs to another account or issuer; ask an administrator to delete it"
+        )));
+    }
+    Ok(())
+}

@@ -1,0 +1,95 @@
+//! Listing and ending the sessions of single sign-on and of login links. The permissions on an identity apply to its sessions.
+
+use super::directory::{Listed, acts_as, object};
+use base::clock;
+use jiff::Timestamp;
+use lxd_member::access::{Action, Caller, Entity, authorize};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::auth_tokens::{self, Holder, Kind, Token};
+use lxd_member::db::tables::{certificates, identities};
+use lxd_member::error::{Error, Result};
+use shared_api::auth::{AuthMethod, OidcSession};
+use shared_api::paths;
+
+/// A session with its user.
+struct Open {
+    token: Token,
+    /// `None` for root.
+    user: Option<Listed>,
+}
+
+/// Returns the sessions that the caller may see, of one user or of all.
+pub async fn list(ctx: &Context, who: &Caller, email: Option<&str>) -> Result<Vec<OidcSession>> {
+    let now = clock::now();
+    let all = ctx.db.read(|tx| visible(tx, who, now)).await?.into_iter().map(show);
+    Ok(all.filter(|session| email.is_none_or(|email| email == session.email)).collect())
+}
+
+/// Returns a session.
+pub async fn get(ctx: &Context, who: &Caller, uuid: &str) -> Result<OidcSession> {
+    let now = clock::now();
+    ctx.db.read(|tx| find(tx, who, uuid, now)).await.map(show)
+}
+
+/// Ends a session. All users may end their own.
+pub async fn delete(ctx: &Context, who: &Caller, uuid: &str) -> Result<()> {
+    let now = clock::now();
+    let write = ctx.db.write("delete", |tx| {
+        let Open { token, user } = find(tx, who, uuid, now)?;
+        match &user {
+            Some(Listed::Identity(user)) if acts_as(who, user) => {}
+            Some(Listed::Identity(user)) => authorize(who, Action::Delete, &object(user))?,
+            Some(Listed::Entry(entry)) if who.fingerprint() == Some(&entry.fingerprint) => {}
+            _ => authorize(who, Action::Administer, Entity::Server)?,
+        }
+        auth_tokens::delete(tx, token.id)
+    });
+    write.await?;
+
+    ctx.events.lifecycle("oidc-session-deleted", paths::oidc_session(uuid), who, None);
+    Ok(())
+}
+
+fn visible(tx: &mut Tx<'_>, who: &Caller, now: Timestamp) -> Result<Vec<Open>> {
+    let mut tokens = auth_tokens::list(tx, Kind::OidcSession)?;
+    tokens.extend(auth_tokens::list(tx, Kind::Session)?);
+
+    let mut all = Vec::new();
+    for token in tokens.into_iter().filter(|token| token.expires_at > now) {
+        let user = match &token.holder {
+            Holder::Root => None,
+            Holder::Identity(id) => identities::get(tx, *id)?.map(Listed::Identity),
+            Holder::Entry(fingerprint) => certificates::get(tx, fingerprint)?.map(Listed::Entry),
+        };
+        if who.is_admin() || user.as_ref().is_some_and(|user| user.is_visible(who)) {
+            all.push(Open { token, user });
+        }
+    }
+    Ok(all)
+}
+
+fn find(tx: &mut Tx<'_>, who: &Caller, uuid: &str, now: Timestamp) -> Result<Open> {
+    let found = visible(tx, who, now)?.into_iter().find(|open| open.token.uuid == uuid);
+    found.ok_or_else(|| Error::not_found("Session not found"))
+}
+
+fn show(Open { token, user }: Open) -> OidcSession {
+    let (email, username) = match user {
+        Some(Listed::Identity(user)) if user.method == AuthMethod::Oidc => {
+            (user.identifier, user.name)
+        }
+        Some(user) => (String::new(), format!("{}/{}", user.method().name(), user.name())),
+        None => (String::new(), "root".to_owned()),
+    };
+
+    OidcSession {
+        uuid: token.uuid,
+        email,
+        username,
+        ip: token.device.address,
+        user_agent: token.device.user_agent,
+        expires_at: token.expires_at,
+        created_at: token.created_at,
+    }
+}

@@ -1,0 +1,27 @@
+//! Renaming of members.
+
+use lxd_member::context::Context;
+use lxd_member::db::tables::{certificates, members};
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::links::{self, Change, Named, Target};
+use lxd_resources::model::member;
+use shared_api::name::MemberName;
+
+/// Renames this member, to which the request was forwarded.
+pub async fn rename_member(ctx: &Context, new: &str) -> Result<()> {
+    let new: MemberName = new.parse().map_err(Error::invalid)?;
+    let new = new.as_str();
+    let own = member::own(ctx).await?;
+    let renamed = ctx.db.write("rename", |tx| {
+        if members::by_name(tx, new)?.is_some() {
+            return Err(Error::conflict(format_args!("A member called \"{new}\" already exists")));
+        }
+        members::rename(tx, own.id, new)?;
+        // The certificate identifies the member by its name.
+        certificates::rename_member(tx, &own.name, new)?;
+        links::apply(tx, Named::in_cluster(Target::Member, &own.name), Change::RenameTo(new))
+    });
+    renamed.await?;
+    ctx.events.set_location(own.id, new);
+    Ok(())
+}

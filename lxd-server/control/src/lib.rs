@@ -1,0 +1,8 @@
+//! Use cases of the whole cluster: membership, identities, maintenance and failovers.
+
+pub mod auth;
+pub mod cluster;
+pub mod domain_certificate;
+pub mod environment;
+pub mod maintenance;
+pub mod protection;

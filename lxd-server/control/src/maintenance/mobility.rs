@@ -1,0 +1,108 @@
+//! The keys, devices and volumes that tie an instance to its member.
+
+use base::id::{MoveId, VolumeId};
+use lxd_member::access::Caller;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::objects::{Object, POOLS};
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::expand::Expanded;
+use lxd_resources::model::volume_users::has_other_users;
+use lxd_resources::owned::Candidate;
+use lxd_workloads::volumes::companions;
+use lxd_workloads::volumes::substitutes::{self, Destination};
+use shared_api::config::machine::CLOUD_INIT_DISK;
+use shared_api::config::pool::capabilities;
+use shared_api::config::{Effective, Map, device, setting};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Returns the pools whose volumes all members have.
+pub(super) fn shared_pools(tx: &mut Tx<'_>) -> Result<Vec<Object>> {
+    let mut pools = POOLS.list(tx)?;
+    pools.retain(|pool| capabilities(&pool.kind).shares_volumes);
+    Ok(pools)
+}
+
+/// Returns the warnings about the volumes that an instance would use on a member instead of its present ones.
+///
+/// # Errors
+/// Conflict if other instances use one of these, or one that stays behind. The instance could not return to that one.
+pub(super) fn check_substitutes(
+    tx: &mut Tx<'_>,
+    member: &Candidate,
+    instance: &Expanded,
+) -> Result<String> {
+    let to = Destination { node: member.id, ..Destination::of(instance) };
+
+    let mut warnings = Vec::new();
+    for substitute in substitutes::find(tx, instance, to)? {
+        if let Some(former) = substitute.former
+            && has_other_users(tx, former, instance.row.id)?
+        {
+            return Err(Error::conflict(format_args!(
+                "Storage volume \"{}\" is shared with other instances",
+                substitute.volume.name
+            )));
+        }
+        warnings.push(substitute.describe(&instance.row.name));
+    }
+    Ok(warnings.join("; "))
+}
+
+/// Returns the mode of an evacuation, or else that of an instance.
+pub(super) fn mode_of<'a>(instance: &'a Expanded, mode: &'a str) -> &'a str {
+    if mode.is_empty() {
+        Effective::instance(&instance.config).text(setting::instance::CLUSTER_EVACUATE)
+    } else {
+        mode
+    }
+}
+
+/// Returns whether an instance has its volumes after a move to a member. Only in the mode `migrate` may the member's
+/// volumes with the same names replace the `movable` ones.
+pub(super) fn gets_volumes(
+    tx: &mut Tx<'_>,
+    member: &Candidate,
+    instance: &Expanded,
+    mode: &str,
+    movable: &BTreeMap<String, VolumeId>,
+) -> bool {
+    let mut arrived = instance.clone();
+    arrived.row.node = member.id;
+    let found = companions::find(tx, &Caller::Daemon, MoveId::default(), instance, &arrived);
+    found.is_ok_and(|found| {
+        let moving = BTreeSet::from_iter(found.iter().map(|one| &one.original));
+        let movable = BTreeSet::from_iter(movable.values());
+        if mode == "auto" { moving == movable } else { moving.is_subset(&movable) }
+    })
+}
+
+/// Returns the reason why an instance must stay on its member. The volumes of the `movable` devices are none.
+pub(super) fn obstacle(
+    instance: &Expanded,
+    mode: &str,
+    shared: &[Object],
+    movable: &BTreeMap<String, VolumeId>,
+) -> Option<String> {
+    match mode {
+        "stop" => Some("The evacuation mode is \"stop\"".to_owned()),
+        "auto" => {
+            let mut devices =
+                instance.devices.iter().filter(|(name, _)| !movable.contains_key(*name));
+            let (name, _) = devices.find(|(_, device)| is_local(device, shared))?;
+            Some(format!("Uses the device \"{name}\" of this member"))
+        }
+        _ => None,
+    }
+}
+
+/// Returns whether a device may be missing or different on other members. All have the volumes of the `shared` pools.
+fn is_local(device: &Map, shared: &[Object]) -> bool {
+    let is_shared = shared.iter().any(|pool| device.get("pool") == Some(&pool.name));
+    match device::get(device, "type") {
+        Some("disk") => {
+            device::get(device, "source").is_some_and(|source| source != CLOUD_INIT_DISK)
+                && !is_shared
+        }
+        kind => matches!(kind, Some("gpu" | "unix-block" | "unix-char" | "usb")),
+    }
+}

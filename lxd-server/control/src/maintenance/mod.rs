@@ -1,0 +1,80 @@
+//! Maintenance of a member: moving its instances to others, rebooting its host, and moving them back.
+//!
+//! The state of the member in the database decides whether it is evacuated or restored. So the latest command cancels an
+//! earlier opposite one, which ends after its current instances.
+
+pub mod evacuate;
+mod mobility;
+pub mod plan;
+mod rebalance;
+pub mod reboot;
+pub mod restore;
+
+pub use evacuate::{evacuate, resume_evacuation};
+pub use plan::plan_evacuation;
+pub use rebalance::plan_rebalance;
+pub use reboot::reboot;
+pub use restore::restore;
+
+use lxd_member::context::Context;
+use lxd_member::db::tables::instances::Instance;
+use lxd_member::db::tables::members::{self, State};
+use lxd_member::error::{Error, Kind, Result};
+use lxd_member::jobs::Object;
+use lxd_member::operations::{Metadata, Progress};
+use std::time::Duration;
+
+/// Locked while instances of this member are moved away or back.
+const MAINTENANCE: Object = Object::only("maintenance of this member");
+/// Pause before the database is tried again while it has no quorum.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Waits until the cluster has a quorum, and checks that the member still has the state for which the caller works.
+///
+/// # Errors
+/// Conflict if the opposite command was given. Unavailable if the daemon stops.
+async fn require_state(ctx: &Context, wanted: State) -> Result<()> {
+    let node = ctx.node.id();
+    while !ctx.stop.is_cancelled() {
+        let own = match ctx.db.read(|tx| members::get(tx, node)).await {
+            Err(error) if error.kind == Kind::Unavailable => {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            }
+            own => own?,
+        };
+        if own.is_some_and(|own| own.state == wanted) {
+            return Ok(());
+        }
+        let now = if wanted == State::Member { "evacuated" } else { "restored" };
+        return Err(Error::conflict(format_args!("Cancelled, because the member is being {now}")));
+    }
+    Err(Error::unavailable("lxd is stopping"))
+}
+
+/// The instances for which a command has failed.
+#[derive(Default)]
+struct Failures(Vec<String>);
+
+impl Failures {
+    fn add(&mut self, row: &Instance, error: &Error) {
+        let Instance { name, project, .. } = row;
+        tracing::warn!(name, project, "An instance could not be moved: {}", error.chain());
+        self.0.push(format!("{name}: {}", error.chain()));
+    }
+
+    /// Returns an error with the reasons if some instances are still on these members.
+    fn check(&self, place: &str) -> Result<()> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        Err(Error::internal(format_args!(
+            "Some instances are still on {place}. Repeat the command to continue. {}",
+            self.0.join("; ")
+        )))
+    }
+}
+
+fn report(progress: &Progress, text: String) {
+    progress.set_metadata(Metadata::from_iter([("evacuation_progress".to_owned(), text.into())]));
+}

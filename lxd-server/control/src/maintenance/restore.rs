@@ -1,0 +1,89 @@
+//! Moving the evacuated instances of this member back.
+
+use super::{Failures, MAINTENANCE, report, require_state};
+use lxd_member::context::Context;
+use lxd_member::db::tables::instances::{self, Instance};
+use lxd_member::db::tables::members::{self, State};
+use lxd_member::error::Result;
+use lxd_member::operations::{NewOperation, Progress};
+use lxd_member::peers::reconnect::perform;
+use lxd_member::peers::{Method, lookup};
+use lxd_resources::model::locks::instance_lock;
+use lxd_resources::model::{expand, member};
+use lxd_workloads::instances::state;
+use lxd_workloads::volumes::substitutes::{self, Destination};
+use serde_json::json;
+use shared_api::config::instance::EVACUATED_FROM;
+use shared_api::operations::Operation;
+use shared_api::paths;
+
+/// Moves the instances of this member back, and starts those that the evacuation stopped.
+pub async fn restore(ctx: &Context) -> Result<Operation> {
+    member::require_clustered(ctx)?;
+    let node = ctx.node.id();
+    ctx.db.write_idempotent(|tx| members::set_state(tx, node, State::Member)).await?;
+    let task = NewOperation {
+        description: "Restoring cluster member".to_owned(),
+        ..NewOperation::default()
+    };
+    let own = ctx.clone();
+    ctx.operations.spawn(task, |progress| async move {
+        // Fails if the daemon stops, which ends this task, too.
+        let _ = own.ready.subscribe().wait_for(|ready| *ready).await;
+        let _only = own.jobs.lock([MAINTENANCE]).await;
+        bring_all_back(&own, &progress).await
+    })
+}
+
+async fn bring_all_back(ctx: &Context, progress: &Progress) -> Result<()> {
+    let name = member::own(ctx).await?.name;
+    let mut failures = Failures::default();
+    let all = ctx.db.read(|tx| instances::list(tx, None)).await?;
+    for row in all.iter().filter(|row| row.config.get(EVACUATED_FROM) == Some(&name)) {
+        require_state(ctx, State::Member).await?;
+        report(progress, format!("Restoring \"{}\" in project \"{}\"", row.name, row.project));
+        if let Err(error) = bring_back(ctx, row, &name, progress).await {
+            failures.add(row, &error);
+        }
+    }
+    // These could not be moved, and did not start with their host.
+    for row in all
+        .iter()
+        .filter(|row| row.node == ctx.node.id() && !row.config.contains_key(EVACUATED_FROM))
+    {
+        let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
+        let is_stopped = !ctx.runtime.is_running(row.id);
+        if is_stopped
+            && state::is_active(ctx, row.id).await?
+            && let Err(error) = state::start(ctx, row.id).await
+        {
+            failures.add(row, &error);
+        }
+    }
+    failures.check("other members")
+}
+
+/// Starts an instance that the evacuation has stopped, or moves it back.
+async fn bring_back(ctx: &Context, row: &Instance, own: &str, progress: &Progress) -> Result<()> {
+    if row.node == ctx.node.id() {
+        let _locked = ctx.jobs.lock([instance_lock(row.id)]).await;
+        if !ctx.runtime.is_running(row.id) {
+            state::start(ctx, row.id).await?;
+        }
+    } else {
+        let node = ctx.node.id();
+        let found = ctx.db.read(|tx| {
+            let present = expand::by_id(tx, row.id)?;
+            substitutes::find(tx, &present, Destination { node, ..Destination::of(&present) })
+        });
+        let found = found.await?;
+
+        let owner = lookup::existing(ctx, row.node).await?;
+        let query = [("project", row.project.as_str()), ("target", own)];
+        let path = paths::with_query(&paths::instance(&row.name), &query);
+        let request = json!({"migration": true, "maintenance": true});
+        perform(ctx, &owner, Method::POST, &path, request).await?;
+        substitutes::report(progress, &row.name, &found);
+    }
+    ctx.db.write_idempotent(|tx| instances::delete_key(tx, row.id, EVACUATED_FROM)).await
+}

@@ -1,0 +1,24 @@
+//! The state in memory for failovers.
+
+use super::checks::Checked;
+use base::id::{InstanceId, MemberId};
+use lxd_member::context::{Context, FeatureState};
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::time::Instant;
+
+/// The values that the requests and tasks of this feature share.
+#[derive(Default)]
+pub(super) struct State {
+    /// The result of the latest dry run for each instance.
+    pub checks: Mutex<HashMap<InstanceId, Checked>>,
+    /// The renewals of leases that members have reported.
+    pub renewals: Mutex<HashMap<MemberId, Instant>>,
+}
+
+impl FeatureState for State {}
+
+/// Returns the state of this feature.
+pub(super) fn state(ctx: &Context) -> &State {
+    ctx.state()
+}

@@ -1,0 +1,75 @@
+//! The release of this daemon: its version, database schema and API extensions.
+//!
+//! For tests of upgrades, a debug build can act as the next release, which adds a schema step and an extension.
+
+use crate::variables::is_next_release;
+use shared_api::extensions;
+use shared_api::upgrades::Release;
+use std::sync::LazyLock;
+
+/// Schema changes of the cluster database, in order. An upgrade replicates each as one log entry.
+pub const SCHEMA: &[&str] = &[
+    include_str!("../../migrations/0001_cluster.sql"),
+    include_str!("../../migrations/0002_requests.sql"),
+    include_str!("../../migrations/0003_tokens.sql"),
+    include_str!("../../migrations/0004_client_tokens.sql"),
+    include_str!("../../migrations/0005_removals.sql"),
+    include_str!("../../migrations/0006_certificate.sql"),
+    include_str!("../../migrations/0007_instances.sql"),
+    include_str!("../../migrations/0008_snapshots.sql"),
+    include_str!("../../migrations/0009_addresses.sql"),
+    include_str!("../../migrations/0010_volumes.sql"),
+    include_str!("../../migrations/0011_network_rules.sql"),
+    include_str!("../../migrations/0012_warnings.sql"),
+    include_str!("../../migrations/0013_deletions.sql"),
+    include_str!("../../migrations/0014_load_balancers.sql"),
+    include_str!("../../migrations/0015_zones.sql"),
+    include_str!("../../migrations/0016_evacuations.sql"),
+    include_str!("../../migrations/0017_key_rotation.sql"),
+    include_str!("../../migrations/0018_image_profiles.sql"),
+    include_str!("../../migrations/0019_replicas.sql"),
+    include_str!("../../migrations/0020_backups.sql"),
+    include_str!("../../migrations/0021_logical_networks.sql"),
+    include_str!("../../migrations/0022_chassis.sql"),
+    include_str!("../../migrations/0023_indexes.sql"),
+    include_str!("../../migrations/0024_backup_heirs.sql"),
+    include_str!("../../migrations/0025_leases.sql"),
+    include_str!("../../migrations/0026_floating_addresses.sql"),
+    include_str!("../../migrations/0027_placement_groups.sql"),
+    include_str!("../../migrations/0028_notifications.sql"),
+    include_str!("../../migrations/0029_machines.sql"),
+    include_str!("../../migrations/0030_identities.sql"),
+    include_str!("../../migrations/0031_domain_certificate.sql"),
+];
+
+/// The version of LXD whose API the daemon provides. Terraform's provider requires 5.0, and from 5.19 on, lxd-ui expects
+/// the server to host LXD's documentation. Clients recognise later features by their API extensions.
+pub const LXD_VERSION: &str = "5.0.2";
+
+static IS_NEXT: LazyLock<bool> = LazyLock::new(is_next_release);
+
+/// Returns the release as other members compare it.
+pub fn own() -> Release {
+    Release { version: version(), schema: schema_version(), api_extensions: extensions().count() }
+}
+
+/// Returns the version.
+pub fn version() -> String {
+    [env!("CARGO_PKG_VERSION")].into_iter().chain(IS_NEXT.then_some(".1")).collect()
+}
+
+/// Returns the schema steps of the cluster database.
+pub fn schema() -> Vec<&'static str> {
+    let next = "ALTER TABLE profiles ADD COLUMN next_release TEXT NOT NULL DEFAULT ''";
+    SCHEMA.iter().copied().chain(IS_NEXT.then_some(next)).collect()
+}
+
+/// Returns the number of schema steps.
+pub fn schema_version() -> u64 {
+    schema().len() as u64
+}
+
+/// Returns the API extensions.
+pub fn extensions() -> impl Iterator<Item = &'static str> {
+    extensions::ALL.iter().copied().chain(IS_NEXT.then_some("next_release"))
+}

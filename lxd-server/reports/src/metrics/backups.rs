@@ -1,0 +1,58 @@
+//! Metrics of the snapshots, backups and restore tests of this member's instances and volumes.
+
+use super::Selection;
+use lxd_control::protection;
+use lxd_member::context::Context;
+use lxd_member::error::Result;
+use lxd_member::metrics::openmetrics::Text;
+use shared_api::protection::Protection;
+
+/// A metric with its description, and its value for the objects that have one.
+type Gauge = (&'static str, &'static str, fn(&Protection) -> Option<u64>);
+
+const GAUGES: [Gauge; 4] = [
+    ("lxd_snapshot_age_seconds", "Time since the newest snapshot.", |one| {
+        Some(one.last_snapshot?.age)
+    }),
+    ("lxd_backup_age_seconds", "Time since the start of the newest off-site backup.", |one| {
+        Some(one.last_backup?.age)
+    }),
+    ("lxd_backup_test_age_seconds", "Time since the latest successful restore test.", |one| {
+        Some(one.last_test?.age)
+    }),
+    (
+        "lxd_backup_failing",
+        "Whether backups, tests or prunes fail, are late or cannot run.",
+        |one| {
+            let is_failing = !one.backup_problems.is_empty();
+            (is_failing || !one.target.is_empty()).then_some(is_failing.into())
+        },
+    ),
+];
+
+/// Adds the objects of the selected projects.
+pub(super) async fn add(ctx: &Context, selection: &Selection, text: &mut Text) -> Result<()> {
+    let mut all = protection::of_this_member(ctx).await?;
+    all.retain(|one| selection.includes(&one.project));
+    for (name, help, value) in GAUGES {
+        let samples = Vec::from_iter(all.iter().filter_map(|one| Some((one, value(one)?))));
+        if !samples.is_empty() {
+            let mut family = text.gauge(name, help);
+            for (one, value) in samples {
+                family.sample(&labels(one), value);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn labels(Protection { kind, project, pool, name, target, .. }: &Protection) -> Vec<(&str, &str)> {
+    let all: [(&str, &str); 5] = [
+        ("type", kind.name()),
+        ("project", project),
+        ("pool", pool),
+        ("name", name),
+        ("target", target),
+    ];
+    all.into_iter().filter(|(_, value)| !value.is_empty()).collect()
+}

@@ -1,0 +1,146 @@
+//! The leader's deliveries: queued messages in their order, heartbeats, and the repetitions for Alertmanager.
+
+use super::sending::{self, Attempt, BackOff, REPEAT};
+use futures::FutureExt;
+use host::notify;
+use lxd_member::context::Context;
+use lxd_member::db::tables::notification_targets::Target;
+use lxd_member::db::tables::notifications::{self, Queued};
+use lxd_member::error::Result;
+use shared_api::config::{Effective, setting};
+use shared_api::notifications::{Alert, Kind, Message};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+/// A separate sender for each target, so that a slow receiver delays no other.
+#[derive(Default)]
+pub(super) struct Senders(Vec<Sender>);
+
+struct Sender {
+    target: Target,
+    work: AbortOnDropHandle<()>,
+}
+
+impl Senders {
+    /// Runs the senders of exactly these targets. A changed target gets a new sender, which tries again at once.
+    pub(super) fn serve(&mut self, ctx: &Context, targets: &[Target]) {
+        self.0.retain(|Sender { target, work }| {
+            !work.is_finished() && targets.iter().any(|one| one.is_configured_as(target))
+        });
+
+        for target in targets {
+            if self.0.iter().all(|sender| sender.target.id != target.id) {
+                let work = tokio::spawn(keep_sending(ctx.clone(), target.clone()).boxed());
+                self.0.push(Sender { target: target.clone(), work: AbortOnDropHandle::new(work) });
+            }
+        }
+    }
+}
+
+async fn keep_sending(ctx: Context, target: Target) {
+    let mut back_off = BackOff::default();
+    loop {
+        let round = async {
+            if let Some(attempt) = send_all(&ctx, &target).await? {
+                sending::record(&ctx, &target, &attempt).await?;
+                if attempt.is_err() {
+                    return Ok(false);
+                }
+            }
+            wait_for_work(&ctx, &target).await.map(|()| true)
+        };
+
+        let has_succeeded = round.await.unwrap_or_else(|error| {
+            tracing::warn!(name = target.name, "A delivery was postponed: {}", error.chain());
+            false
+        });
+        match (has_succeeded, period(&target)) {
+            (true, _) => back_off = BackOff::default(),
+            (false, Some(period)) => timeout(period, back_off.wait()).await.unwrap_or_default(),
+            (false, None) => back_off.wait().await,
+        }
+    }
+}
+
+/// Sends everything that is due, and returns the last attempt.
+async fn send_all(ctx: &Context, target: &Target) -> Result<Option<Attempt>> {
+    let last = send_queue(ctx, target).await?;
+    if period(target).is_none() || matches!(last, Some(Err(notify::Error::Failed(_)))) {
+        return Ok(last);
+    }
+
+    // This read needs a quorum, which a heartbeat therefore proves.
+    let open = ctx.db.read(|tx| notifications::announced(tx, target.id)).await?;
+    let message = sending::message(ctx, open.into_values().collect());
+    let repeated = sending::send(ctx, target, &message).await;
+    Ok(Some(last.unwrap_or(Ok(())).and(repeated)))
+}
+
+/// Empties a queue in its order, and returns the last attempt.
+async fn send_queue(ctx: &Context, target: &Target) -> Result<Option<Attempt>> {
+    let mut last = None;
+    while let Some(Queued { number, message }) =
+        ctx.db.read(|tx| notifications::first(tx, target.id)).await?
+    {
+        let mut attempt = sending::send(ctx, target, &message).await;
+
+        // Servers use the same replies for bad contents and for a blocked sender. Only an accepted notice tells the two
+        // apart, and the second attempt covers a server that has recovered in between.
+        if let Err(notify::Error::Rejected(reason)) = &attempt {
+            let notice = rejection_notice(ctx, &message, reason);
+            if sending::send(ctx, target, &notice).await.is_err() {
+                return Ok(Some(attempt));
+            }
+            attempt = sending::send(ctx, target, &message).await;
+        }
+
+        if !matches!(attempt, Ok(()) | Err(notify::Error::Rejected(_))) {
+            return Ok(Some(attempt));
+        }
+        ctx.db.write_idempotent(|tx| notifications::dequeue(tx, target.id, number)).await?;
+        last = Some(attempt);
+    }
+    Ok(last)
+}
+
+/// Returns a short message that reports a rejected one, without any of its contents.
+fn rejection_notice(ctx: &Context, rejected: &Message, reason: &str) -> Message {
+    let alert = Alert {
+        kind: "Notification rejected".to_owned(),
+        severity: rejected.alerts.iter().map(|alert| alert.severity).max().unwrap_or_default(),
+        since: rejected.date,
+        summary: "The receiver has rejected a notification".to_owned(),
+        message: reason.to_owned(),
+        advice: vec!["See the open problems: lxc warning list".to_owned()],
+        ..Alert::default()
+    };
+    Message { dropped: rejected.dropped, ..sending::message(ctx, vec![alert]) }
+}
+
+/// Waits for a message in the queue, or for the end of the target's period.
+async fn wait_for_work(ctx: &Context, target: &Target) -> Result<()> {
+    let queued = async {
+        let mut changes = ctx.db.changes();
+        let count = || ctx.db.read_local(|tx| notifications::count(tx, target.id)).boxed();
+        while changes.follow(count()).await? == 0 {
+            changes.next().await;
+        }
+        Ok(())
+    };
+
+    tokio::select! {
+        result = queued => result,
+        () = sleep(period(target).unwrap_or(Duration::MAX)) => Ok(()),
+    }
+}
+
+/// Returns the longest pause between two requests, for the targets that need them without news.
+fn period(target: &Target) -> Option<Duration> {
+    let interval = Effective::notification(&target.config).parsed(setting::notification::INTERVAL);
+    match target.kind {
+        Kind::Heartbeat => Some(Duration::from_secs(interval)),
+        Kind::Alertmanager => Some(REPEAT),
+        Kind::Smtp | Kind::Webhook => None,
+    }
+}

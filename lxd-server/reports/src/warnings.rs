@@ -1,0 +1,328 @@
+//! Warnings: conditions that need the attention of an operator. Each member records its own.
+
+mod fixed_addresses;
+mod ignored_keys;
+mod machines;
+mod notification_targets;
+mod obstacles;
+mod placement;
+mod sizes;
+
+pub use obstacles::obstacles;
+
+use base::clock;
+use base::id::MemberId;
+use host::instance;
+use host::path::Directory;
+use jiff::ToSpan;
+use lxd_control::{cluster, domain_certificate};
+use lxd_member::context::Context;
+use lxd_member::db::tables::images;
+use lxd_member::db::tables::members::{self, State};
+use lxd_member::db::tables::warnings::{self, Condition};
+use lxd_member::error::{self, Error, Result};
+use lxd_member::tasks::Task;
+use lxd_resources::model::member;
+use lxd_resources::model::problems;
+use lxd_resources::model::problems::unavailable;
+use lxd_resources::pools;
+use shared_api::warnings::{Severity, Status, Warning};
+use shared_api::{health, paths};
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Number of runs between two comparisons of the clocks, which need a request to each member.
+const CLOCK_RUNS: usize = 3;
+/// Number of runs between two checks of the firewalls, which start programs. Known obstacles are checked in every run.
+const OBSTACLE_RUNS: usize = 3;
+/// Percentages of a storage pool's space or inodes at which it is reported.
+const SPACE_MODERATE: u64 = 80;
+const SPACE_HIGH: u64 = 95;
+
+/// The types of the warnings that only the leader records.
+const LEADER: &[&str] = &[
+    health::OFFLINE,
+    notification_targets::FAILING,
+    NO_FILES,
+    domain_certificate::WARNING,
+    fixed_addresses::WITHOUT_DHCP,
+    ignored_keys::IGNORED_KEYS,
+    placement::MISSING,
+    placement::VIOLATED,
+    health::BACKUP_TARGET,
+    health::CERTIFICATE,
+    health::CLEARTEXT,
+    health::CLOCK,
+    health::SUSPENDED,
+    health::FLOATING_ADDRESS,
+];
+const NO_FILES: &str = "Image unavailable";
+
+/// Returns all warnings, latest first.
+pub async fn list(ctx: &Context) -> Result<Vec<Warning>> {
+    let mut all = ctx.db.read(warnings::list).await?;
+    if !ctx.node.is_clustered() {
+        all.iter_mut().for_each(|warning| "none".clone_into(&mut warning.location));
+    }
+    Ok(all)
+}
+
+/// Returns a warning.
+pub async fn get(ctx: &Context, uuid: &str) -> Result<Warning> {
+    list(ctx).await?.into_iter().find(|warning| warning.uuid == uuid).ok_or_else(missing)
+}
+
+/// Sets the status of a warning to `new` or `acknowledged`.
+pub async fn set_status(ctx: &Context, uuid: &str, status: &str) -> Result<()> {
+    let status = match status {
+        "new" => Status::New,
+        "acknowledged" => Status::Acknowledged,
+        "resolved" => {
+            let text = "Status may only be set to \"acknowledge\" or \"new\"";
+            return Err(Error::forbidden(text));
+        }
+        _ => return Err(Error::invalid(format_args!("Invalid warning type \"{status}\""))),
+    };
+    let exists = ctx.db.write("status", |tx| warnings::set_status(tx, uuid, status)).await?;
+    if exists { Ok(()) } else { Err(missing()) }
+}
+
+/// Deletes a warning. It appears again if its condition changes.
+pub async fn delete(ctx: &Context, uuid: &str) -> Result<()> {
+    let existed = ctx.db.write("delete", |tx| warnings::delete(tx, uuid)).await?;
+    if existed { Ok(()) } else { Err(missing()) }
+}
+
+/// Returns whether warnings of a type concern the whole cluster, and not the member that records them.
+pub(crate) fn is_about_cluster(kind: &str) -> bool {
+    LEADER.contains(&kind)
+}
+
+fn missing() -> Error {
+    Error::not_found("Warning not found")
+}
+
+/// The task that records the conditions of this member.
+#[derive(Default)]
+pub struct Recorder {
+    runs: usize,
+    clocks: Vec<Condition>,
+    obstacles: Vec<Condition>,
+    recorded: Option<Observed>,
+}
+
+#[derive(PartialEq)]
+struct Observed {
+    /// The node id, which changes when a server joins a cluster.
+    node: MemberId,
+    leads: bool,
+    conditions: Vec<Condition>,
+}
+
+impl Task<Context> for Recorder {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(5));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let node = ctx.node.id();
+        let leads = ctx.db.status().leads();
+        if !leads {
+            self.clocks.clear();
+        } else if self.runs.is_multiple_of(CLOCK_RUNS) {
+            self.clocks = wrong_clocks(ctx).await;
+        }
+        if self.runs.is_multiple_of(OBSTACLE_RUNS) || !self.obstacles.is_empty() {
+            self.obstacles = Box::pin(obstacles::conditions(ctx)).await;
+        }
+        self.runs += 1;
+        let conditions =
+            [conditions(ctx).await, self.clocks.clone(), self.obstacles.clone()].concat();
+        let present = Observed { node, leads, conditions };
+        if self.recorded.as_ref() != Some(&present) {
+            record(ctx, &present).await?;
+            self.recorded = Some(present);
+        }
+        Ok(())
+    }
+}
+
+async fn record(ctx: &Context, Observed { node, leads, conditions }: &Observed) -> Result<()> {
+    let id = |condition: &Condition| (Uuid::new_v4().to_string(), condition.clone());
+    let conditions: Vec<_> = conditions.iter().map(id).collect();
+    let now = clock::now();
+    let oldest = now - 24.hours();
+    let written = ctx.db.write_idempotent(|tx| {
+        warnings::delete_resolved(tx, &oldest.to_string())?;
+        if *leads {
+            // A former leader may be offline itself.
+            LEADER.iter().try_for_each(|kind| warnings::resolve_elsewhere(tx, *node, kind))?;
+        }
+        warnings::replace(tx, *node, &conditions, &now.to_string())
+    });
+    written.await.inspect_err(|error| {
+        if error.kind != error::Kind::Unavailable {
+            tracing::error!("Warnings were not recorded: {}", error.chain());
+        }
+    })
+}
+
+async fn conditions(ctx: &Context) -> Vec<Condition> {
+    let mut all = objects(ctx);
+    let has_instances = !member::is_witness(ctx).await;
+    all.extend(instance::no_apparmor().filter(|_| has_instances).map(|reason| Condition {
+        kind: "AppArmor support has been disabled",
+        severity: Severity::Low,
+        message: reason.to_owned(),
+        ..Condition::default()
+    }));
+    all.extend(lxd_resources::networks::ovn::problem(ctx).map(|message| Condition {
+        kind: "OVN database unavailable",
+        severity: Severity::High,
+        message,
+        ..Condition::default()
+    }));
+    all.extend(full_disk(ctx));
+    all.extend(ignored_patches(ctx));
+    all.extend(full_pools(ctx).await);
+    all.extend(sizes::conditions(ctx).await);
+    all.extend(machines::conditions(ctx).await);
+    all.extend(lxd_workloads::instances::outages::conditions(ctx).await.unwrap_or_default());
+    all.extend(lxd_workloads::instances::autorestart::conditions(ctx).await.unwrap_or_default());
+    all.extend(lxd_control::protection::conditions(ctx).await.unwrap_or_default());
+    all.extend(Box::pin(lxd_workloads::instances::unknown_data(ctx)).await);
+    if ctx.db.status().leads() {
+        all.extend(expiring_certificate(ctx));
+        all.extend(domain_certificate::condition(ctx).await);
+        all.extend(offline_members(ctx).await);
+        all.extend(notification_targets::conditions(ctx).await);
+        all.extend(images_without_files(ctx).await);
+        all.extend(lxd_resources::networks::encryption::conditions(ctx).await);
+        all.extend(lxd_control::protection::suspension::condition(ctx).await);
+        all.extend(lxd_resources::networks::floating::conditions(ctx).await.unwrap_or_default());
+        all.extend(fixed_addresses::conditions(ctx).await);
+        all.extend(ignored_keys::conditions(ctx).await);
+        all.extend(placement::conditions(ctx).await);
+    }
+    all
+}
+
+/// Returns the storage pools and networks that could not be started.
+fn objects(ctx: &Context) -> Vec<Condition> {
+    let found = problems::of(ctx).objects();
+    let all =
+        found.iter().flat_map(|(collection, all)| all.iter().map(move |one| (collection, one)));
+    let condition = |(collection, (url, message)): (&&str, &(String, String))| Condition {
+        kind: unavailable(collection),
+        severity: Severity::High,
+        url: url.clone(),
+        message: message.clone(),
+        ..Condition::default()
+    };
+    all.map(condition).collect()
+}
+
+/// Returns a condition if the disk with the database is almost full.
+fn full_disk(ctx: &Context) -> Option<Condition> {
+    let used = health::percent(cluster::database_disk(ctx).ok()?);
+    (used >= health::DISK_MAX).then(|| Condition {
+        kind: health::DISK,
+        severity: Severity::High,
+        message: format!("More than {} % of its space is used", health::DISK_MAX),
+        ..Condition::default()
+    })
+}
+
+/// Returns a condition if the data directory has files with statements that LXD would run at its start.
+fn ignored_patches(ctx: &Context) -> Option<Condition> {
+    let mut files = vec!["patch.global.sql", "patch.local.sql"];
+    files.retain(|file| ctx.dir.join("database").entry(file).exists());
+
+    (!files.is_empty()).then(|| Condition {
+        kind: "Database patch not applied",
+        severity: Severity::Moderate,
+        message: format!(
+            "This server ignores database/{}; run the statements with \"lxd sql\", and delete each file",
+            files.join(" and database/")
+        ),
+        ..Condition::default()
+    })
+}
+
+/// Returns a condition if the certificate that clients see has expired or will expire soon.
+fn expiring_certificate(ctx: &Context) -> Option<Condition> {
+    let expiry = health::expiry(ctx.tls.public().expires_at()?, clock::now())?;
+    let owner = if ctx.node.is_clustered() { "cluster" } else { "server" };
+    Some(Condition {
+        kind: health::CERTIFICATE,
+        severity: Severity::High,
+        message: format!("The certificate of the {owner} {expiry}"),
+        ..Condition::default()
+    })
+}
+
+/// Returns the members whose clocks differ from that of most members.
+async fn wrong_clocks(ctx: &Context) -> Vec<Condition> {
+    let daemons = cluster::daemons(ctx).await.unwrap_or_default();
+    let clocks = daemons.into_iter().map(|(name, daemon)| (daemon.time.as_second(), name));
+    let condition = |(_, name): (i64, String)| Condition {
+        kind: health::CLOCK,
+        severity: Severity::Moderate,
+        message: format!("The clock of {name} differs by more than {} seconds", health::SKEW_MAX),
+        url: paths::cluster_member(name),
+        ..Condition::default()
+    };
+    health::skewed(clocks.collect()).into_iter().map(condition).collect()
+}
+
+/// Returns the storage pools that are almost full.
+async fn full_pools(ctx: &Context) -> Vec<Condition> {
+    let mut full = Vec::new();
+    for pool in pools::all_on_host(ctx).await.unwrap_or_default() {
+        let Ok([space, inodes]) = pools::fullness(ctx, &pool).await else { continue };
+        let (used, noun) = if inodes > space { (inodes, "inodes") } else { (space, "space") };
+        // The message only changes with the severity, so that each change is recorded once.
+        let (severity, limit) = match used {
+            SPACE_HIGH.. => (Severity::High, SPACE_HIGH),
+            SPACE_MODERATE.. => (Severity::Moderate, SPACE_MODERATE),
+            _ => continue,
+        };
+        full.push(Condition {
+            kind: "Storage pool almost full",
+            severity,
+            url: paths::storage_pool(&pool.name),
+            message: format!("More than {limit} % of its {noun} is used"),
+            ..Condition::default()
+        });
+    }
+    full
+}
+
+/// Returns the images whose files are on no member that is online.
+async fn images_without_files(ctx: &Context) -> Vec<Condition> {
+    let images = ctx.db.read_local(images::without_files).await.unwrap_or_default();
+    let condition = |fingerprint: String| Condition {
+        kind: NO_FILES,
+        severity: Severity::Moderate,
+        url: paths::image(fingerprint),
+        message: "No online member has its files".to_owned(),
+        ..Condition::default()
+    };
+    images.into_iter().map(condition).collect()
+}
+
+/// Returns a condition for each offline member.
+async fn offline_members(ctx: &Context) -> Vec<Condition> {
+    let members = ctx.db.read_local(members::list).await.unwrap_or_default();
+    let offline = members.into_iter().filter(|one| !one.online && one.state == State::Member);
+    let condition = |member: members::Member| Condition {
+        kind: health::OFFLINE,
+        severity: Severity::Moderate,
+        url: paths::cluster_member(&member.name),
+        message: match member.heartbeat {
+            Some(last) => format!("No heartbeat since {last}"),
+            None => "No heartbeat".to_owned(),
+        },
+        ..Condition::default()
+    };
+    offline.map(condition).collect()
+}

@@ -1,0 +1,35 @@
+//! Warnings about firewalls and other settings of the host that break networks.
+
+use host::network::Obstacle;
+use lxd_member::context::Context;
+use lxd_member::db::tables::warnings::Condition;
+use lxd_resources::model::member;
+use lxd_resources::networks::{host_names, ovn};
+use shared_api::address::Address;
+use shared_api::paths;
+use shared_api::warnings::Severity;
+
+/// Returns the obstacles on this host. `joining` is the address of a server that is not yet a member, or empty.
+pub async fn obstacles(ctx: &Context, joining: &str) -> Vec<Obstacle> {
+    let own = member::own(ctx).await.ok().filter(|_| ctx.node.is_clustered());
+    let address = own.as_ref().map_or(joining, |own| &own.address);
+    let address = match address.parse::<Address>() {
+        Ok(address) if !address.host.is_empty() => host_names::look_up(&address).await.ok(),
+        _ => None,
+    };
+
+    let address = address.filter(|address| !host_names::is_host_only(address.ip()));
+    ctx.networks.obstacles(address, ovn::tunnel_address(ctx).await).await
+}
+
+/// Returns a condition for each obstacle.
+pub(super) async fn conditions(ctx: &Context) -> Vec<Condition> {
+    let condition = |obstacle: Obstacle| Condition {
+        kind: obstacle.kind,
+        severity: Severity::High,
+        url: obstacle.network.as_ref().map_or_else(|| paths::API.to_owned(), paths::network),
+        message: obstacle.to_string(),
+        ..Condition::default()
+    };
+    obstacles(ctx, "").await.into_iter().map(condition).collect()
+}

@@ -1,0 +1,109 @@
+//! Aliases of images.
+
+use super::{find, home};
+use lxd_member::db::tables::images::{self, Alias};
+use lxd_member::db::{Database, Tx, new_id};
+use lxd_member::error::{Error, Result};
+use shared_api::images::{ImageAliasesEntry, ImageAliasesEntryPut, ImageAliasesPost};
+
+/// Returns the aliases of a project, sorted by name.
+pub async fn list_aliases(db: &Database, project: &str) -> Result<Vec<ImageAliasesEntry>> {
+    let all = db.read(|tx| {
+        let home = home(tx, project)?;
+        images::aliases(tx, home.id)
+    });
+    Ok(all.await?.into_iter().map(show).collect())
+}
+
+/// Returns an alias.
+pub async fn get_alias(db: &Database, project: &str, name: &str) -> Result<ImageAliasesEntry> {
+    db.read(|tx| {
+        let home = home(tx, project)?;
+        images::alias(tx, home.id, name)
+    })
+    .await?
+    .map(show)
+    .ok_or_else(missing)
+}
+
+/// Creates an alias of an image.
+pub async fn create_alias(db: &Database, project: &str, request: &ImageAliasesPost) -> Result<()> {
+    if request.name.is_empty() || request.target.is_empty() {
+        return Err(Error::invalid("name and target are required"));
+    }
+    let id = new_id();
+    db.write("create alias", |tx| {
+        let alias = Alias {
+            name: request.name.clone(),
+            description: request.description.clone(),
+            fingerprint: request.target.clone(),
+            ..Alias::default()
+        };
+        insert(tx, project, id, &alias)
+    })
+    .await
+}
+
+/// Gives an alias to another image, and replaces its description.
+pub async fn update_alias(
+    db: &Database,
+    project: &str,
+    name: &str,
+    request: &ImageAliasesEntryPut,
+) -> Result<()> {
+    if request.target.is_empty() {
+        return Err(Error::invalid("The target field is required"));
+    }
+    db.write("update alias", |tx| {
+        let home = home(tx, project)?;
+        let id = images::delete_alias(tx, home.id, name)?;
+        let alias = Alias {
+            name: name.to_owned(),
+            description: request.description.clone(),
+            fingerprint: request.target.clone(),
+            ..Alias::default()
+        };
+        insert(tx, project, id, &alias)
+    })
+    .await
+}
+
+/// Renames an alias.
+pub async fn rename_alias(db: &Database, project: &str, old: &str, new: &str) -> Result<()> {
+    db.write("rename alias", |tx| {
+        let home = home(tx, project)?;
+        let alias = images::alias(tx, home.id, old)?.ok_or_else(missing)?;
+        let id = images::delete_alias(tx, home.id, old)?;
+        insert(tx, project, id, &Alias { name: new.to_owned(), ..alias })
+    })
+    .await
+}
+
+/// Deletes an alias.
+pub async fn delete_alias(db: &Database, project: &str, name: &str) -> Result<()> {
+    db.write("delete alias", |tx| {
+        let home = home(tx, project)?;
+        images::delete_alias(tx, home.id, name).map(drop)
+    })
+    .await
+}
+
+fn insert(tx: &mut Tx<'_>, project: &str, id: i64, alias: &Alias) -> Result<()> {
+    let selector = find::Selector::Fingerprint(alias.fingerprint.clone());
+    let image = find::find(tx, project, &selector)?;
+    let home = home(tx, project)?;
+    images::insert_alias(tx, home.id, id, image.id, alias)
+}
+
+fn show(alias: Alias) -> ImageAliasesEntry {
+    ImageAliasesEntry {
+        description: alias.description,
+        target: alias.fingerprint,
+        name: alias.name,
+        kind: alias.kind.to_string(),
+    }
+}
+
+fn missing() -> Error {
+    Error::not_found("Image alias not found")
+}

@@ -1,0 +1,261 @@
+//! Limits of projects: the number of their instances, and the sums of the limits that these instances have. Custom volumes
+//! count towards `limits.disk`.
+
+use super::expand::{self, Expanded};
+use super::names;
+use super::root_disk::RootDisk;
+use host::storage::volumes::Quota;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::images::{self, Image};
+use lxd_member::db::tables::instances;
+use lxd_member::db::tables::projects::{self, Project};
+use lxd_member::db::tables::volumes;
+use lxd_member::error::{Error, Result};
+use shared_api::config::{Devices, Map, device, machine};
+use shared_api::instances::InstanceKind;
+use shared_api::size::Size;
+use std::collections::BTreeMap;
+
+/// The limits for the number of instances, and the type that each one counts.
+const COUNTED: [(&str, Option<InstanceKind>); 3] = [
+    ("limits.instances", None),
+    ("limits.containers", Some(InstanceKind::Container)),
+    ("limits.virtual-machines", Some(InstanceKind::VirtualMachine)),
+];
+const DISK: &str = "limits.disk";
+/// The limits for sums.
+const SUMMED: [&str; 4] = ["limits.cpu", DISK, "limits.memory", "limits.processes"];
+
+/// The limit and the usage of each resource, by name.
+pub(crate) type Resources = BTreeMap<&'static str, (Option<u64>, u64)>;
+
+/// Instances with equal limits, of which only one is read.
+struct Group {
+    example: Expanded,
+    count: u64,
+}
+
+/// Returns the limits of a project and the usage. Instances without a limit do not count towards the sums.
+pub fn resources(tx: &mut Tx<'_>, project: &Project) -> Result<Resources> {
+    let all = others(tx, project, "")?;
+    let volumes: u64 = volume_sizes(tx, project)?.into_iter().filter_map(|(_, size)| size).sum();
+    let counts = COUNTED.iter().map(|(key, kind)| (*key, count(&all, *kind)));
+    let sums = SUMMED.iter().map(|key| {
+        let own = all.iter().filter_map(|Group { example, count }| {
+            Some(
+                own_limit(example.row.kind, key, &example.config, &example.devices)?
+                    .saturating_mul(*count),
+            )
+        });
+        let more = if *key == DISK { volumes } else { 0 };
+        (*key, own.fold(more, u64::saturating_add))
+    });
+    let resource = |(key, usage): (&'static str, u64)| {
+        (key.trim_start_matches("limits."), (limit(&project.config, key), usage))
+    };
+    Ok(counts.chain(sums).map(resource).collect())
+}
+
+/// Returns an error if the project has reached a limit for the number of its instances that applies to a new one.
+pub fn check_count(tx: &mut Tx<'_>, project: &Project, new: InstanceKind) -> Result<()> {
+    for (key, kind) in COUNTED {
+        let Some(limit) = limit(&project.config, key) else { continue };
+        if kind.is_none_or(|kind| kind == new) && instances::count(tx, project.id, kind)? >= limit {
+            let kind = kind.map(|kind| format!(" of type \"{kind}\"")).unwrap_or_default();
+            return Err(Error::forbidden(format_args!(
+                "Reached maximum number of instances{kind} in project \"{}\"",
+                project.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns an error for the instance of a restore test. It may exceed the limits, so it must stay where the test deletes it.
+pub fn require_permanent(row: &instances::Instance) -> Result<()> {
+    if row.name == names::of_restore_test(row.id) {
+        return Err(Error::invalid("The instance of a restore test cannot be renamed or moved"));
+    }
+    Ok(())
+}
+
+/// Returns an error if a new or changed instance exceeds a sum.
+pub fn check_sums(
+    tx: &mut Tx<'_>,
+    project: &Project,
+    kind: InstanceKind,
+    name: &str,
+    config: &Map,
+    devices: &Devices,
+) -> Result<()> {
+    let limits = SUMMED.iter().filter_map(|key| Some((*key, limit(&project.config, key)?)));
+    let limits: Vec<_> = limits.collect();
+    if limits.is_empty() {
+        return Ok(());
+    }
+    let others = others(tx, project, name)?;
+    for (key, limit) in limits {
+        let own = usage(project, kind, name, key, config, devices);
+        let sum = own.and_then(|own| Ok(own.saturating_add(sum(tx, project, key, &others)?)));
+        check_sum(project, key, limit, sum)?;
+    }
+    Ok(())
+}
+
+/// Returns an error if a project exceeds `limits.disk` with the new size of a custom volume, which is already stored.
+pub fn check_disk(tx: &mut Tx<'_>, project: &Project) -> Result<()> {
+    let Some(limit) = limit(&project.config, DISK) else { return Ok(()) };
+    let all = others(tx, project, "")?;
+    let sum = sum(tx, project, DISK, &all);
+    check_sum(project, DISK, limit, sum)
+}
+
+/// Returns an error if a new image does not fit into `limits.disk` beside the instances, volumes and images of a project.
+///
+/// The other checks ignore images, because a cached one would block all changes of a project that uses its whole limit.
+pub(crate) fn check_image(tx: &mut Tx<'_>, project: &Project, new: &Image) -> Result<()> {
+    let Some(limit) = limit(&project.config, DISK) else { return Ok(()) };
+    let present = images::list(tx, project.id)?;
+    if present.iter().any(|image| image.fingerprint == new.fingerprint) {
+        return Ok(());
+    }
+
+    let (_, reserved) = resources(tx, project)?["disk"];
+    let sizes = present.iter().chain([new]).map(|image| image.size.unsigned_abs());
+    check_sum(project, DISK, limit, Ok(sizes.fold(reserved, u64::saturating_add)))
+        .map_err(|error| error.prefix("The project has no room for the image"))
+}
+
+/// Returns the sizes that apply to a new volume of a project, whose own size is `volume`.
+pub fn quota(tx: &mut Tx<'_>, project: &str, volume: Option<u64>) -> Result<Quota> {
+    let project = projects::by_name(tx, project)?;
+    Ok(Quota { volume, project: project.and_then(|project| limit(&project.config, DISK)) })
+}
+
+fn check_sum(project: &Project, key: &str, limit: u64, sum: Result<u64>) -> Result<()> {
+    if sum.map_err(|error| error.prefix("Failed getting usage of project entities"))? > limit {
+        return Err(Error::forbidden(format_args!(
+            "Reached maximum aggregate value \"{}\" for \"{key}\" in project \"{}\"",
+            project.config[key], project.name
+        )));
+    }
+    Ok(())
+}
+
+/// Returns an error if a changed limit of a project is lower than the present usage.
+pub fn check_change(tx: &mut Tx<'_>, old: &Map, new: &Project) -> Result<()> {
+    let changed =
+        |key: &str| limit(&new.config, key).filter(|_| old.get(key) != new.config.get(key));
+    if !COUNTED.iter().map(|(key, _)| key).chain(&SUMMED).any(|key| changed(key).is_some()) {
+        return Ok(());
+    }
+    let all = others(tx, new, "")?;
+    for (key, kind) in COUNTED {
+        let present = count(&all, kind);
+        if changed(key).is_some_and(|limit| limit < present) {
+            // LXD's texts differ in this way.
+            let (quoted, kind) = match kind {
+                None => (key.to_owned(), "total instances".to_owned()),
+                Some(kind) => (format!("\"{key}\""), format!("instances of type {kind}")),
+            };
+            return Err(Error::invalid(format_args!(
+                "Can't change {quoted} in project \"{0}\": \"{key}\" is too low: there currently are {1} {kind} in \
+                 project \"{0}\"",
+                new.name, present
+            )));
+        }
+    }
+    for key in SUMMED {
+        let Some(limit) = changed(key) else { continue };
+        let sum = sum(tx, new, key, &all)?;
+        if sum > limit {
+            let is_size = [DISK, "limits.memory"].contains(&key);
+            let sum = Size::from_bytes(sum)
+                .filter(|_| is_size)
+                .map_or(sum.to_string(), |sum| sum.rounded(1));
+            return Err(Error::invalid(format_args!(
+                "\"{key}\" is too low: current total is \"{sum}\""
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the instances of a project without one of them. Unfinished ones count, too.
+fn others(tx: &mut Tx<'_>, project: &Project, name: &str) -> Result<Vec<Group>> {
+    let counts = instances::count_by_limits(tx, project.id, name)?;
+    let rows = instances::by_ids(tx, &counts.keys().copied().collect(), None)?;
+
+    let examples = expand::expand_all(tx, rows)?.into_iter();
+    Ok(examples.map(|example| Group { count: counts[&example.row.id], example }).collect())
+}
+
+fn count(groups: &[Group], kind: Option<InstanceKind>) -> u64 {
+    let is_counted = |group: &&Group| kind.is_none_or(|kind| kind == group.example.row.kind);
+    groups.iter().filter(is_counted).map(|group| group.count).sum()
+}
+
+fn sum(tx: &mut Tx<'_>, project: &Project, key: &str, groups: &[Group]) -> Result<u64> {
+    let mut sum = 0_u64;
+    for Group { example, count } in groups {
+        let each = usage(
+            project,
+            example.row.kind,
+            &example.row.name,
+            key,
+            &example.config,
+            &example.devices,
+        )?;
+        sum = sum.saturating_add(each.saturating_mul(*count));
+    }
+
+    let volumes = if key == DISK { volume_sizes(tx, project)? } else { Vec::new() };
+    volumes.into_iter().try_fold(sum, |sum, (name, size)| {
+        let missing = format_args!(
+            "Custom volume \"{name}\" in project \"{}\" has no \"size\" config set",
+            project.name
+        );
+        Ok(sum.saturating_add(size.ok_or_else(|| Error::invalid(missing))?))
+    })
+}
+
+/// Returns the names of the custom volumes of a project, and their sizes. Unfinished ones count, too.
+fn volume_sizes(tx: &mut Tx<'_>, project: &Project) -> Result<Vec<(String, Option<u64>)>> {
+    let all = volumes::in_project(tx, &project.name)?.into_iter();
+    Ok(all.map(|volume| (volume.name, limit(&volume.config, "size"))).collect())
+}
+
+/// Returns the limit that an instance has. Without one, it could use more than the project may.
+fn usage(
+    project: &Project,
+    kind: InstanceKind,
+    name: &str,
+    key: &str,
+    config: &Map,
+    devices: &Devices,
+) -> Result<u64> {
+    let own = own_limit(kind, key, config, devices);
+    own.ok_or_else(|| {
+        let instance = format!("nstance \"{name}\" in project \"{}\"", project.name);
+        Error::invalid(match device::get(config, key) {
+            _ if key == DISK => format!(
+                "I{instance} has no \"size\" config set on the root device either directly or via a profile"
+            ),
+            None => format!("I{instance} has no \"{key}\" config, either directly or via a profile"),
+            Some(_) => format!("Failed parsing \"{key}\" for i{instance}"),
+        })
+    })
+}
+
+fn own_limit(kind: InstanceKind, key: &str, config: &Map, devices: &Devices) -> Option<u64> {
+    match key {
+        DISK => RootDisk::new(kind, config, devices).reserved(),
+        _ if machine::applies(kind, key) => limit(config, key),
+        _ => Some(0),
+    }
+}
+
+/// Returns a limit, which is a number or a size.
+fn limit(config: &Map, key: &str) -> Option<u64> {
+    device::get(config, key)?.parse().ok().map(Size::bytes)
+}

@@ -1,0 +1,113 @@
+//! Protection policies, which supply the keys that instances, their profiles and custom volumes leave unset.
+//!
+//! Only the features that ask for these keys get them, so the expanded configuration in the API stays as in LXD.
+
+use super::expand::Expanded;
+use super::users::Users;
+use super::{names, projects};
+use lxd_member::db::Tx;
+use lxd_member::db::tables::key_users::{self, Setting};
+use lxd_member::db::tables::references::User;
+use lxd_member::db::tables::volumes::{self, Kind};
+use lxd_member::db::tables::{backup_targets, policies, projects as project_table};
+use lxd_member::error::{Error, Result};
+use shared_api::config::device::get;
+use shared_api::config::protect::{POLICY, TARGET, supply};
+use shared_api::config::{Key, Map, instance, volume};
+use shared_api::paths;
+use shared_api::volumes::CUSTOM;
+use std::collections::HashMap;
+
+/// Adds the keys of each instance's policy to its `config`, and `protect.policy` if that comes from its project.
+pub fn apply(tx: &mut Tx<'_>, instances: &mut [Expanded]) -> Result<()> {
+    let all = instances.iter_mut().map(|one| (one.row.project.as_str(), &mut one.config));
+    apply_all(tx, all, instance::KEYS)
+}
+
+/// Adds the keys of each custom volume's policy to its `config`, which must not be stored afterwards.
+pub fn apply_to_volumes(tx: &mut Tx<'_>, volumes: &mut [volumes::Volume]) -> Result<()> {
+    let custom = volumes.iter_mut().filter(|one| one.kind == Kind::Custom);
+    apply_all(tx, custom.map(|one| (one.project.as_str(), &mut one.config)), volume::KEYS)
+}
+
+/// Returns an instance with the keys of its policy.
+pub fn applied(tx: &mut Tx<'_>, mut instance: Expanded) -> Result<Expanded> {
+    apply(tx, std::slice::from_mut(&mut instance)).map(|()| instance)
+}
+
+/// Returns the URLs of the policies, projects, profiles, instances and volumes that set a key to a value.
+pub fn users(tx: &mut Tx<'_>, key: &str, value: &str) -> Result<Vec<String>> {
+    Ok(users_by_value(tx, key)?.remove(value).unwrap_or_default())
+}
+
+/// Returns the URLs of all objects that set a key, by its value.
+pub fn users_by_value(tx: &mut Tx<'_>, key: &str) -> Result<Users> {
+    let mut users = Users::new();
+    let mut add = |value: Option<String>, url| {
+        if let Some(value) = value {
+            users.entry(value).or_default().push(url);
+        }
+    };
+    for mut policy in policies::list(tx)? {
+        add(policy.config.remove(key), paths::protection_policy(policy.name));
+    }
+    for mut project in project_table::list(tx)? {
+        add(project.config.remove(key), paths::project(project.name));
+    }
+    for Setting { value, user, project, name, pool } in key_users::list(tx, key)? {
+        let url = match user {
+            User::Profile => projects::url(paths::profile(name), &project),
+            User::Instance => names::instance_url(&project, &name),
+            User::Network => projects::url(paths::network(name), &project),
+            User::Volume(member) => {
+                names::located(paths::storage_volume(&pool, CUSTOM, &name), &project, &member)
+            }
+        };
+        add(Some(value), url);
+    }
+    Ok(users)
+}
+
+/// Checks that the policy and the backup target exist, if the keys that a client sets name them.
+pub fn check_names(tx: &mut Tx<'_>, changed: &Map) -> Result<()> {
+    if let Some(name) = get(changed, POLICY)
+        && policies::by_name(tx, name)?.is_none()
+    {
+        return Err(Error::invalid(format_args!(
+            "Protection policy \"{name}\" does not exist; create it first with \"lxc protect create\""
+        )));
+    }
+    if let Some(name) = get(changed, TARGET)
+        && backup_targets::by_name(tx, name)?.is_none()
+    {
+        return Err(Error::invalid(format_args!(
+            "Backup target \"{name}\" does not exist; add it first with \"lxc backup target add\""
+        )));
+    }
+    Ok(())
+}
+
+/// Applies the policies to configurations, each of which comes with the name of its project.
+fn apply_all<'a>(
+    tx: &mut Tx<'_>,
+    configs: impl Iterator<Item = (&'a str, &'a mut Map)>,
+    table: &[Key],
+) -> Result<()> {
+    let policies = policies::list(tx)?.into_iter().map(|policy| (policy.name, policy.config));
+    let policies: HashMap<String, Map> = policies.collect();
+    if policies.is_empty() {
+        return Ok(());
+    }
+    let projects = project_table::list(tx)?.into_iter();
+    let defaults: HashMap<String, String> =
+        projects.filter_map(|mut one| Some((one.name, one.config.remove(POLICY)?))).collect();
+    for (project, config) in configs {
+        if let (None, Some(name)) = (get(config, POLICY), defaults.get(project)) {
+            config.insert(POLICY.to_owned(), name.clone());
+        }
+        if let Some(policy) = get(config, POLICY).and_then(|name| policies.get(name)) {
+            supply(config, policy, table);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,42 @@
+//! The log of an ACL in OVN networks. Each member reads its own part, and a request merges them.
+
+use super::acls;
+use base::limits::ACL_LOG_ENTRIES_MAX;
+use futures::stream::{FuturesUnordered, TryStreamExt};
+use host::network::ovn::acl_log;
+use lxd_member::context::Context;
+use lxd_member::db::tables::{members, network_acls};
+use lxd_member::error::{ErrorContext, Kind, Result};
+use lxd_member::peers::lookup::{self, OtherMember};
+use shared_api::networks::NetworkAclLogEntry;
+use shared_api::paths;
+
+/// Returns the latest entries of the ACL with this key on all connected members, oldest first.
+pub async fn of_cluster(ctx: &Context, key: &str) -> Result<Vec<NetworkAclLogEntry>> {
+    let id = ctx.db.read(|tx| network_acls::id(tx, key)).await?.ok_or_else(acls::not_found)?;
+    let others = lookup::online(ctx, members::without_witnesses).await?.answering;
+    let mut answers: FuturesUnordered<_> = others.iter().map(|member| ask(member, id)).collect();
+    let mut entries = own(id).await?;
+    while let Some(answer) = answers.try_next().await? {
+        entries.extend(answer);
+        entries.sort_by(|one, other| one.time.cmp(&other.time));
+        entries.drain(..entries.len().saturating_sub(ACL_LOG_ENTRIES_MAX));
+    }
+    Ok(entries)
+}
+
+/// Returns the latest entries that this host has logged for the ACL with this id.
+pub async fn own(id: i64) -> Result<Vec<NetworkAclLogEntry>> {
+    let read = tokio::task::spawn_blocking(move || acl_log::read(id)).await;
+    read.context("wait for the log of ovn-controller")?.context("read the log of ovn-controller")
+}
+
+async fn ask(member: &OtherMember, id: i64) -> Result<Vec<NetworkAclLogEntry>> {
+    match member.remote.get(&paths::internal_network_acl_log(id)).await {
+        // Members of earlier releases have no OVN networks.
+        Err(error) if error.kind == Kind::NotFound => Ok(Vec::new()),
+        answer => answer.map_err(|error| {
+            error.prefix(format_args!("Failed to read the log of member \"{}\"", member.name))
+        }),
+    }
+}

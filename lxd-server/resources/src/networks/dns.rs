@@ -1,0 +1,236 @@
+//! Names and locations of the instances of all members, which the networks of every member need.
+
+use super::scoped::{self, ByNetwork};
+use crate::model::expand::{self, Expanded};
+use crate::model::instance_view::{Difference, InstanceView, Selection, Values};
+use crate::model::{cache, member, projects};
+use base::id::MemberId;
+use futures::FutureExt;
+use host::network::{self, HostName, Outdated, autoconfigured, parse_hwaddr};
+use lxd_member::context::Context;
+use lxd_member::db::tables::instances::{Instance, State};
+use lxd_member::db::tables::objects::{NETWORKS, Object};
+use lxd_member::db::{Changes, Tx};
+use lxd_member::error::{ErrorContext, Result};
+use lxd_member::tasks::{LastRun, Task};
+use shared_api::config::{Effective, Map, device, setting};
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Shortest time in which changes are collected. It is longer after a change of many instances.
+const INTERVAL_MIN: Duration = Duration::from_millis(50);
+
+/// The task that writes the names of all instances for the DNS servers of this host whenever they change.
+pub struct Names {
+    changes: Changes,
+    publisher: Publisher,
+}
+
+struct Publisher {
+    instances: InstanceView<Presence>,
+    /// The networks of the last run, if it has written all their changes.
+    written: Option<Arc<Vec<Object>>>,
+}
+
+/// A ready instance, as the networks of this host know it.
+#[derive(PartialEq)]
+struct Presence {
+    /// The node id of its owner.
+    node: MemberId,
+    hwaddrs: Vec<[u8; 6]>,
+    records: Vec<Record>,
+}
+
+#[derive(PartialEq)]
+struct Record {
+    /// The id of the network.
+    network: i64,
+    host: HostName,
+}
+
+impl Names {
+    /// Creates the task.
+    pub fn new(ctx: &Context) -> Self {
+        let instances = InstanceView::new(Selection::All, presences);
+        Self { changes: ctx.db.changes(), publisher: Publisher { instances, written: None } }
+    }
+}
+
+impl Task<Context> for Names {
+    /// The period serves networks that have started late, and repeats failed writes.
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(15));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        self.changes.follow(self.publisher.publish(ctx).boxed()).await.inspect_err(|error| {
+            tracing::warn!("Names of instances may be outdated: {}", error.chain());
+        })
+    }
+
+    async fn wake_up(&mut self, _: &Context, last: LastRun) {
+        tokio::time::sleep((last.duration * 10).max(INTERVAL_MIN)).await;
+        self.changes.next().await;
+    }
+}
+
+impl Publisher {
+    /// Writes the changed names, and follows moves.
+    async fn publish(&mut self, ctx: &Context) -> Result<()> {
+        // A witness has no networks, and should not need the memory for all instances.
+        if member::is_witness(ctx).await {
+            return Ok(());
+        }
+
+        // The view reports each difference once, so no early return follows its update.
+        let networks = cache::list(ctx, |tx, _| networks_on_host(tx)).await?;
+        let differences = self.instances.update(&ctx.db).await?;
+
+        let written = self.write(ctx, &networks, &differences);
+        self.written = written.is_ok().then_some(networks);
+
+        // A member that has missed the first packets from the new owner would still send to the former one.
+        let moved = self.moved(&differences);
+        network::forget_locations(&moved).await.context("follow moved instances").and(written)
+    }
+
+    /// Writes the names that differ. After a failure or a change of the networks, all names are compared.
+    fn write(
+        &self,
+        ctx: &Context,
+        networks: &Arc<Vec<Object>>,
+        differences: &[Difference<Presence>],
+    ) -> Result<()> {
+        let instances = self.instances.values();
+        let former = differences.iter().filter_map(|one| one.former.as_ref());
+        let present = differences.iter().filter_map(|one| instances.get(&one.id));
+        let mut changed = by_network(former.chain(present));
+        let mut all = by_network(instances.values());
+
+        let is_incremental = self.written.as_ref().is_some_and(|last| Arc::ptr_eq(last, networks));
+        for network in networks.iter() {
+            let hosts = all.remove(&network.id).unwrap_or_default();
+            let changed = changed.remove(&network.id).unwrap_or_default();
+            if is_incremental && hosts.is_empty() && changed.is_empty() {
+                continue;
+            }
+
+            let outdated = if is_incremental { Outdated::Only(&changed) } else { Outdated::All };
+            let name = network.name.parse().context("read the name of a network")?;
+            network::set_names(&ctx.dir, &name, &network.config, &hosts, outdated)
+                .context(format_args!("write the names of network {}", network.name))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the MAC addresses of the instances that have another owner.
+    fn moved(&self, differences: &[Difference<Presence>]) -> Vec<[u8; 6]> {
+        let mut moved = Vec::new();
+        for Difference { id, former } in differences {
+            if let Some(former) = former
+                && let Some(present) = self.instances.values().get(id)
+                && present.node != former.node
+            {
+                moved.extend_from_slice(&present.hwaddrs);
+            }
+        }
+        moved
+    }
+}
+
+/// Returns the networks that can have a DNS server on this host, without their parts.
+fn networks_on_host(tx: &mut Tx<'_>) -> Result<Vec<Object>> {
+    let networks = NETWORKS.list(tx)?.into_iter().filter(has_interface);
+    Ok(networks.map(|network| Object { parts: Vec::new(), ..network }).collect())
+}
+
+fn has_interface(network: &Object) -> bool {
+    network::capabilities(&network.kind).has_interface
+}
+
+/// Returns the names of instances by the ids of their networks.
+fn by_network<'a>(
+    instances: impl Iterator<Item = &'a Presence>,
+) -> BTreeMap<i64, Vec<&'a HostName>> {
+    let mut hosts = BTreeMap::<_, Vec<_>>::new();
+    for record in instances.flat_map(|instance| &instance.records) {
+        hosts.entry(record.network).or_default().push(&record.host);
+    }
+    hosts
+}
+
+/// Returns the ready ones among these instances, as the member `node` needs them.
+fn presences(tx: &mut Tx<'_>, mut rows: Vec<Instance>, node: MemberId) -> Result<Values<Presence>> {
+    rows.retain(|row| row.state == State::Ready);
+    let instances = expand::expand_devices(tx, rows)?;
+    let groups = ByNetwork::new(&instances);
+
+    let mut named = Values::<Vec<Record>>::new();
+    for network in groups.networks(tx)?.into_iter().filter(has_interface) {
+        // dnsmasq ignores the name that a client sends if its address already has one.
+        let is_dynamic = network::has_dynamic_names(&network.config);
+        for instance in groups.on(&network).filter(|one| !is_dynamic || one.row.node != node) {
+            named.entry(instance.row.id).or_default().extend(records(&network, instance));
+        }
+    }
+
+    let mut all = Values::new();
+    for Expanded { row, devices, .. } in &instances {
+        let hwaddrs =
+            devices.iter().filter_map(|(name, nic)| value(&row.config, name, nic, "hwaddr"));
+        let hwaddrs = hwaddrs.filter_map(parse_hwaddr).collect();
+        let records = named.remove(&row.id).unwrap_or_default();
+        all.insert(row.id, Presence { node: row.node, hwaddrs, records });
+    }
+    Ok(all)
+}
+
+/// Returns the records of an instance on a network. It has none if the name of its project cannot be part of a domain.
+fn records(network: &Object, instance: &Expanded) -> Vec<Record> {
+    let records = hosts(network, [instance]).into_iter().filter_map(|(name, address)| {
+        let host = HostName { name: name.parse().ok()?, address: address.parse().ok()? };
+        Some(Record { network: network.id, host })
+    });
+    records.collect()
+}
+
+/// Returns the names of these instances on a network, each with one of its addresses.
+pub(super) fn hosts<'a>(
+    network: &Object,
+    instances: impl IntoIterator<Item = &'a Expanded>,
+) -> Vec<(String, String)> {
+    let mut hosts = Vec::new();
+    for instance in instances {
+        let name = &instance.row.name;
+        let project = &instance.row.project;
+        // Projects can share a network.
+        let host = match project == projects::DEFAULT {
+            true => name.clone(),
+            false => format!("{name}.{project}"),
+        };
+        for (device, nic) in scoped::interfaces_on(instance, network) {
+            let addresses = addresses(&network.config, &instance.row.config, device, nic);
+            hosts.extend(addresses.into_iter().map(|address| (host.clone(), address)));
+        }
+    }
+    hosts
+}
+
+/// Returns the addresses of an interface.
+pub fn addresses(network: &Map, config: &Map, name: &str, nic: &Map) -> Vec<String> {
+    let value = |key| value(config, name, nic, key);
+    let autoconfigured = || {
+        let is_stateful = Effective::network(network).is_on(setting::network::IPV6_DHCP_STATEFUL);
+        let subnet = device::get(network, "ipv6.address").filter(|_| !is_stateful)?;
+        let subnet: Ipv6Addr = subnet.split('/').next()?.parse().ok()?;
+        Some(autoconfigured(subnet, parse_hwaddr(value("hwaddr")?)?).to_string())
+    };
+    let ipv6 = value("ipv6.address").map(str::to_owned).or_else(autoconfigured);
+    let ipv4 = value("ipv4.address").map(str::to_owned);
+    ipv4.into_iter().chain(ipv6).filter(|address| address != "none").collect()
+}
+
+/// Returns a key of an interface, or the value that was chosen for it.
+fn value<'a>(config: &'a Map, name: &str, nic: &'a Map, key: &str) -> Option<&'a str> {
+    device::get(nic, key).or(device::get(config, &format!("volatile.{name}.{key}")))
+}

@@ -1,0 +1,147 @@
+//! Floating addresses of forwards and load balancers. All members have their rules, and one at a time has the address.
+//!
+//! An address only changes its member in three ways, each of which excludes a second user. The member removes it from its
+//! host and then names a successor (`task`). Or a fence has outlasted its lease ([`fail_over`]). Or it has no member, and no
+//! neighbour answers a probe for it (`choice`).
+
+mod choice;
+mod held;
+mod rejections;
+mod requests;
+mod status;
+mod targets;
+mod task;
+
+pub use choice::{Finding, Question, answer};
+pub(super) use held::Held;
+pub use held::{Lease, follow_lease, needs_lease};
+pub(super) use rejections::Rejections;
+pub(super) use requests::{admit, check, wait_for_members};
+pub use status::{conditions, fragile_forwards};
+pub use task::{FloatingAddresses, Otherwise, leave};
+
+use super::scoped;
+use crate::model::cache;
+use base::id::MemberId;
+use host::network::{all_backends, all_targets};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::floating_addresses::{self, Assignment};
+use lxd_member::db::tables::objects::{NETWORKS, Object};
+use lxd_member::db::tables::{load_balancers, network_forwards};
+use lxd_member::error::{Error, Result};
+use replicated_sqlite::leases::ExpiredFence;
+use serde::{Deserialize, Serialize};
+use shared_api::config::floating::{Settings, settings};
+use shared_api::load_balancers::NetworkLoadBalancer;
+use shared_api::networks::NetworkForward;
+use shared_api::paths;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// A forward or load balancer whose address floats.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Floating {
+    address: IpAddr,
+    /// The name of its network, which is a bridge.
+    network: String,
+    url: String,
+    settings: Settings,
+    /// The addresses to which it sends connections.
+    targets: BTreeSet<IpAddr>,
+}
+
+impl Floating {
+    pub(super) fn of_forward(network: &Object, forward: &NetworkForward) -> Option<Self> {
+        Some(Self {
+            settings: settings(&forward.config)?,
+            address: forward.listen_address.parse().ok()?,
+            network: network.name.clone(),
+            url: paths::network_forward(&network.name, &forward.listen_address),
+            targets: all_targets(forward).collect(),
+        })
+    }
+
+    pub(super) fn of_balancer(network: &Object, balancer: &NetworkLoadBalancer) -> Option<Self> {
+        Some(Self {
+            settings: settings(&balancer.config)?,
+            address: balancer.listen_address.parse().ok()?,
+            network: network.name.clone(),
+            url: paths::network_load_balancer(&network.name, &balancer.listen_address),
+            targets: all_backends(balancer).collect(),
+        })
+    }
+
+    fn network_url(&self) -> String {
+        scoped::url(&self.network)
+    }
+
+    async fn has_rules(&self, ctx: &Context) -> bool {
+        ctx.networks.has_rules_for(&self.network, self.address).await
+    }
+}
+
+/// Reassigns the addresses of a member whose lease has ended. If an operator vouches that its host `is_off`, this
+/// includes those that it keeps without a lease.
+pub async fn fail_over(ctx: &Context, fence: ExpiredFence, is_off: bool) -> Result<()> {
+    let node = MemberId::new(fence.node());
+    let mut lost = ctx.db.read(|tx| floating_addresses::of_member(tx, node)).await?;
+    lost.retain(|one| is_off || !one.is_kept);
+
+    for old in lost {
+        let successor = match ctx.db.read_local(|tx| find(tx, old.address)).await? {
+            Some(floating) => choice::successor(ctx, &floating, node).await,
+            None => None,
+        };
+
+        let new = successor.map(|successor| Assignment::new(old.address, successor));
+        let written = ctx.db.write_idempotent(|tx| match fence.holds(tx)? {
+            true => floating_addresses::replace(tx, old, new),
+            false => Err(Error::conflict("The member of the floating address has returned")),
+        });
+        written.await?;
+        tracing::warn!(address = %old.address, "A floating address was taken from a lost member");
+    }
+    Ok(())
+}
+
+/// Returns the forwards and load balancers whose addresses float.
+fn all(tx: &mut Tx<'_>) -> Result<Vec<Floating>> {
+    let forwards = network_forwards::all(tx)?;
+    let balancers = load_balancers::all(tx)?;
+    let mut all = Vec::new();
+    if forwards.is_empty() && balancers.is_empty() {
+        return Ok(all);
+    }
+
+    for network in NETWORKS.list(tx)? {
+        let forwards = forwards.iter().filter(|one| one.network == network.id);
+        all.extend(forwards.filter_map(|one| Floating::of_forward(&network, &one.forward)));
+
+        let balancers = balancers.iter().filter(|one| one.network == network.id);
+        all.extend(balancers.filter_map(|one| Floating::of_balancer(&network, &one.balancer)));
+    }
+    Ok(all)
+}
+
+async fn cached(ctx: &Context) -> Result<Arc<Vec<Floating>>> {
+    cache::list(ctx, |tx, _| all(tx)).await
+}
+
+fn find(tx: &mut Tx<'_>, address: IpAddr) -> Result<Option<Floating>> {
+    Ok(all(tx)?.into_iter().find(|one| one.address == address))
+}
+
+#[cfg(test)]
+impl Floating {
+    fn example() -> Self {
+        Self {
+            address: "192.0.2.50".parse().unwrap(),
+            network: String::new(),
+            url: String::new(),
+            settings: Settings::default(),
+            targets: BTreeSet::new(),
+        }
+    }
+}

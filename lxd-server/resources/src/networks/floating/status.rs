@@ -1,0 +1,113 @@
+//! Warnings about floating addresses, and the addresses of instances that would fail with a member.
+
+use super::{Floating, choice, targets};
+use crate::networks::shared;
+use base::id::InstanceId;
+use host::network::all_targets;
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::objects::NETWORKS;
+use lxd_member::db::tables::warnings::Condition;
+use lxd_member::db::tables::{floating_addresses, members, network_forwards};
+use lxd_member::error::Result;
+use shared_api::health;
+use shared_api::warnings::Severity;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{MutexGuard, PoisonError};
+
+/// A forward or load balancer that would not survive the loss of a member.
+struct Fragile {
+    network: String,
+    targets: BTreeSet<IpAddr>,
+    reason: String,
+}
+
+/// Returns the leader's warnings about floating addresses for which no member answers.
+pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
+    let mut all = Vec::new();
+    for floating in super::cached(ctx).await?.iter() {
+        let unassigned = reasons(ctx).get(&floating.address).cloned();
+        let stranded = ctx.db.read_local(|tx| kept_by_offline_member(tx, floating.address)).await?;
+
+        all.extend(unassigned.or(stranded).map(|message| Condition {
+            kind: health::FLOATING_ADDRESS,
+            severity: Severity::High,
+            url: floating.url.clone(),
+            message,
+            ..Condition::default()
+        }));
+    }
+    Ok(all)
+}
+
+/// Describes, for each instance, its forwards and floating addresses that would not survive the loss of their member.
+pub async fn fragile_forwards(ctx: &Context) -> Result<BTreeMap<InstanceId, BTreeSet<String>>> {
+    let mut all = ctx.db.read_local(on_one_member).await?;
+    for floating in ctx.db.read_local(super::all).await? {
+        if let Some(reason) = without_successor(ctx, &floating).await? {
+            all.push(Fragile { network: floating.network, targets: floating.targets, reason });
+        }
+    }
+
+    let mut by_instance = BTreeMap::<_, BTreeSet<_>>::new();
+    for fragile in all {
+        for target in targets::find(ctx, &fragile.network, &fragile.targets).await? {
+            by_instance.entry(target.instance).or_default().insert(fragile.reason.clone());
+        }
+    }
+    Ok(by_instance)
+}
+
+/// Returns the reasons why the leader could not assign addresses.
+pub(super) fn reasons(ctx: &Context) -> MutexGuard<'_, BTreeMap<IpAddr, String>> {
+    shared::state(ctx).unassigned.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn kept_by_offline_member(tx: &mut Tx<'_>, address: IpAddr) -> Result<Option<String>> {
+    let Some(kept) = floating_addresses::get(tx, address)?.filter(|one| one.is_kept) else {
+        return Ok(None);
+    };
+
+    let offline = members::get(tx, kept.node)?.filter(|member| !member.online);
+    Ok(offline.map(|members::Member { name, .. }| {
+        format!(
+            "The offline member \"{name}\" keeps {address}. If its host is off, run \"lxc protect failover --member {name}\""
+        )
+    }))
+}
+
+/// Returns the forwards whose address only one member has. With several, the operator moves or routes the address.
+fn on_one_member(tx: &mut Tx<'_>) -> Result<Vec<Fragile>> {
+    let stored = network_forwards::all(tx)?;
+    let is_single = |address: &str| {
+        stored.iter().filter(|other| other.forward.listen_address == address).count() == 1
+    };
+
+    let mut all = Vec::new();
+    for network in NETWORKS.list(tx)? {
+        let own = stored.iter().filter(|one| one.network == network.id && one.node.is_some());
+        let single = own.map(|one| &one.forward).filter(|one| is_single(&one.listen_address));
+        all.extend(single.map(|forward| Fragile {
+            network: network.name.clone(),
+            targets: all_targets(forward).collect(),
+            reason: format!(
+                "The forward {} fails with \"{}\"; use one with floating=true",
+                forward.listen_address, forward.location
+            ),
+        }));
+    }
+    Ok(all)
+}
+
+/// Returns the reason why no other member would take over a floating address.
+async fn without_successor(ctx: &Context, floating: &Floating) -> Result<Option<String>> {
+    let address = floating.address;
+    let Some(present) = ctx.db.read_local(|tx| floating_addresses::get(tx, address)).await? else {
+        return Ok(Some(format!("No member has the floating address {address}")));
+    };
+
+    let fails_over =
+        !present.is_kept && choice::successor(ctx, floating, present.node).await.is_some();
+    Ok((!fails_over).then(|| format!("No other member would take the floating address {address}")))
+}

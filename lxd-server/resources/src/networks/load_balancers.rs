@@ -1,0 +1,292 @@
+//! Load balancers, which distribute connections to an address over instances. In a bridge, every member does that and
+//! checks the instances.
+
+use super::floating::{self, Floating};
+use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
+use super::ovn::is_logical;
+use futures::FutureExt;
+use host::network::checked_ports;
+use lxd_member::context::Context;
+use lxd_member::db::tables::load_balancers::{self as balancers, StoredBalancer};
+use lxd_member::db::tables::objects::Object;
+use lxd_member::db::tables::{floating_addresses, members, network_forwards as forwards};
+use lxd_member::db::{Tx, new_id};
+use lxd_member::error::{Error, Result};
+use lxd_member::tasks::Task;
+use serde::Deserialize;
+use shared_api::config::load_balancer::validate;
+use shared_api::config::{self, Map};
+use shared_api::load_balancers::{
+    NetworkLoadBalancer, NetworkLoadBalancerBackend, NetworkLoadBalancerPort,
+    NetworkLoadBalancerPut, NetworkLoadBalancerState, NetworkLoadBalancerStateBackendHealth,
+    NetworkLoadBalancerStateBackendHealthPort, NetworkLoadBalancersPost,
+};
+use std::net::IpAddr;
+use std::time::Duration;
+
+/// The task that starts the health checks of backends that are due.
+pub struct HealthChecks;
+
+impl Task<Context> for HealthChecks {
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(1));
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        ctx.networks.check_backends().await;
+        Ok(())
+    }
+}
+
+/// A change of some fields of a load balancer. Omitted fields are kept, and an empty value removes a key.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Patch {
+    description: Option<String>,
+    #[serde(deserialize_with = "config::lenient")]
+    config: Map,
+    backends: Option<Vec<NetworkLoadBalancerBackend>>,
+    ports: Option<Vec<NetworkLoadBalancerPort>>,
+}
+
+/// Returns the load balancers of a network.
+pub async fn list(ctx: &Context, network: &str) -> Result<Vec<NetworkLoadBalancer>> {
+    Ok(stored(ctx, network).await?.into_iter().map(|stored| stored.balancer).collect())
+}
+
+/// Returns the load balancer of a network for an address.
+pub async fn get(ctx: &Context, network: &str, address: &str) -> Result<NetworkLoadBalancer> {
+    let read = ctx.db.read(|tx| {
+        let network = find(tx, network)?;
+        find_balancer(tx, &network, address)
+    });
+    Ok(read.await?.balancer)
+}
+
+/// Returns the results of this member's health checks.
+pub async fn state(
+    ctx: &Context,
+    network: &str,
+    address: &str,
+) -> Result<NetworkLoadBalancerState> {
+    let balancer = get(ctx, network, address).await?;
+    let offline = ctx.networks.offline_backends(network).await;
+    let mut state = NetworkLoadBalancerState::default();
+    for (name, port) in checked_ports(&balancer) {
+        let new = || NetworkLoadBalancerStateBackendHealth {
+            address: port.backend.ip().to_string(),
+            ports: Vec::new(),
+        };
+        let backend = state.backend_health.entry(name.to_owned()).or_insert_with(new);
+        backend.ports.push(NetworkLoadBalancerStateBackendHealthPort {
+            protocol: "tcp".to_owned(),
+            port: port.backend.port(),
+            status: if offline.contains(&port) { "offline" } else { "online" }.to_owned(),
+        });
+    }
+    Ok(state)
+}
+
+/// Creates a load balancer, and returns its address.
+pub async fn create(
+    ctx: &Context,
+    network: &str,
+    request: NetworkLoadBalancersPost,
+) -> Result<String> {
+    let failed = |error: Error| error.prefix("Failed creating load balancer");
+    let NetworkLoadBalancersPost { description, config, backends, ports, listen_address } = request;
+    let id = new_id();
+    let new = &NetworkLoadBalancerPut { description, config, backends, ports };
+    let plan = |tx: &mut Tx<'_>| {
+        let found = find(tx, network)?;
+        check_new(tx, &found, &listen_address, new).map_err(failed)
+    };
+
+    let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
+    let created = ctx.db.write("create", |tx| {
+        let stored = plan(tx)?;
+        balancers::save(tx, &StoredBalancer { id, ..stored })?;
+        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+        Ok(id)
+    });
+    let id = created.await?;
+    apply_or_restore(ctx, network, |tx| balancers::delete(tx, id)).await.map_err(failed)?;
+    if !parse(&listen_address)?.is_unspecified() {
+        return Ok(listen_address);
+    }
+    let own = stored(ctx, network).await?.into_iter().find(|stored| stored.id == id);
+    own.map(|stored| stored.balancer.listen_address).ok_or_else(not_found)
+}
+
+/// Replaces the writable part of a load balancer. `unchanged` fails if the client has seen another version.
+pub async fn replace(
+    ctx: &Context,
+    network: &str,
+    address: &str,
+    unchanged: impl Fn(&NetworkLoadBalancer) -> Result<()> + Sync,
+    request: NetworkLoadBalancerPut,
+) -> Result<()> {
+    change(ctx, network, address, &unchanged, &|_| request.clone()).await
+}
+
+/// Changes some fields of a load balancer. `unchanged` fails if the client has seen another version.
+pub async fn patch(
+    ctx: &Context,
+    network: &str,
+    address: &str,
+    unchanged: impl Fn(&NetworkLoadBalancer) -> Result<()> + Sync,
+    request: Patch,
+) -> Result<()> {
+    change(ctx, network, address, &unchanged, &|mut present| {
+        let Patch { description, config, backends, ports } = request.clone();
+        present.config.extend(config);
+        NetworkLoadBalancerPut {
+            description: description.unwrap_or(present.description),
+            config: present.config,
+            backends: backends.unwrap_or(present.backends),
+            ports: ports.unwrap_or(present.ports),
+        }
+    })
+    .await
+}
+
+/// Deletes a load balancer.
+pub async fn delete(ctx: &Context, network: &str, address: &str) -> Result<()> {
+    let failed = |error: Error| error.prefix("Failed deleting load balancer");
+    let deleted = ctx.db.write("delete", |tx| {
+        let found = find(tx, network)?;
+        let former = find_balancer(tx, &found, address).map_err(failed)?;
+        balancers::delete(tx, former.id)?;
+        Ok(former)
+    });
+    let former = deleted.await?;
+    apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
+}
+
+/// Checks all load balancers of a network whose configuration has changed.
+pub fn check_all(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
+    for StoredBalancer { balancer, .. } in balancers::list(tx, network.id)? {
+        let listen = balancer.listen_address.clone();
+        let checked = validate(parse(&listen)?, &balancer.into(), &network.config);
+        checked.map_err(|error| {
+            let action = "Failed validating load balancer for listen address";
+            Error::invalid(error).prefix(format_args!("{action} \"{listen}\""))
+        })?;
+    }
+    Ok(())
+}
+
+async fn stored(ctx: &Context, network: &str) -> Result<Vec<StoredBalancer>> {
+    let read = ctx.db.read(|tx| {
+        let network = find(tx, network)?;
+        balancers::list(tx, network.id)
+    });
+    read.await
+}
+
+async fn change(
+    ctx: &Context,
+    network: &str,
+    address: &str,
+    unchanged: &(dyn Fn(&NetworkLoadBalancer) -> Result<()> + Sync),
+    change: &(dyn Fn(NetworkLoadBalancerPut) -> NetworkLoadBalancerPut + Sync),
+) -> Result<()> {
+    let failed = |error: Error| error.prefix("Failed updating load balancer");
+    let plan = |tx: &mut Tx<'_>| {
+        let found = find(tx, network)?;
+        let former = find_balancer(tx, &found, address).map_err(failed)?;
+        unchanged(&former.balancer)?;
+        let new = change(former.balancer.clone().into());
+        let listen = parse(&former.balancer.listen_address)?;
+        let balancer = check(tx, &found, listen, &new).map_err(failed)?;
+        Ok(StoredBalancer { balancer, ..former })
+    };
+
+    let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
+    let changed = ctx.db.write("change", |tx| {
+        let new = plan(tx)?;
+        let former = balancers::by_address(tx, &new.balancer.listen_address)?;
+
+        balancers::save(tx, &new)?;
+        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+        former.ok_or_else(not_found)
+    });
+    let former = changed.await?;
+    apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
+}
+
+/// Checks the floating address of a planned load balancer on the hosts, and returns its first assignment.
+async fn admit(
+    ctx: &Context,
+    network: &str,
+    plan: &(dyn Fn(&mut Tx<'_>) -> Result<StoredBalancer> + Sync),
+) -> Result<Option<floating_addresses::Assignment>> {
+    let planned =
+        |tx: &mut Tx<'_>| Ok(Floating::of_balancer(&find(tx, network)?, &plan(tx)?.balancer));
+    floating::admit(ctx, &planned).boxed().await
+}
+
+/// Returns a checked new load balancer, still without an id. Its address must be unused on all members.
+fn check_new(
+    tx: &mut Tx<'_>,
+    network: &Object,
+    listen: &str,
+    new: &NetworkLoadBalancerPut,
+) -> Result<StoredBalancer> {
+    let listen = listeners::choose(tx, network, parse(listen)?)?;
+    let balancer = check(tx, network, listen, new)?;
+    let address = &balancer.listen_address;
+    let other = balancers::by_address(tx, address)?;
+    if other.as_ref().is_some_and(|other| other.network == network.id) {
+        return Err(Error::conflict("A load balancer for that listen address already exists"));
+    }
+    if other.is_some() || !forwards::by_address(tx, address)?.is_empty() {
+        return Err(overlap("Load balancer", listen));
+    }
+    Ok(StoredBalancer { id: 0, network: network.id, balancer })
+}
+
+/// Checks a new or changed load balancer, and removes keys with empty values. The members must stay reachable for each
+/// other.
+fn check(
+    tx: &mut Tx<'_>,
+    network: &Object,
+    listen: IpAddr,
+    new: &NetworkLoadBalancerPut,
+) -> Result<NetworkLoadBalancer> {
+    validate(listen, new, &network.config).map_err(Error::invalid)?;
+    floating::check(tx, network, listen, &new.config)?;
+    let sizes = new.ports.iter().map(|port| (&port.listen_port[..], port.target_backend.len()));
+    listeners::check_size(network, sizes)?;
+    for member in members::list(tx)? {
+        let ports = new.ports.iter().map(|port| (&port.protocol[..], &port.listen_port[..]));
+        check_reachable(&member, listen, ports)?;
+    }
+    let NetworkLoadBalancerPut { description, mut config, backends, ports } = new.clone();
+    config.retain(|_, value| !value.is_empty());
+    let checks = config.keys().find(|key| key.starts_with("healthcheck"));
+    if let Some(key) = checks.filter(|_| is_logical(&network.kind)) {
+        let text = format_args!("Option \"{key}\" is not supported in OVN networks");
+        return Err(Error::invalid(text));
+    }
+    let listen_address = listen.to_string();
+    let location = String::new();
+    Ok(NetworkLoadBalancer { description, config, backends, ports, listen_address, location })
+}
+
+fn find(tx: &mut Tx<'_>, network: &str) -> Result<Object> {
+    find_network(tx, network, "load balancers")
+}
+
+fn find_balancer(tx: &mut Tx<'_>, network: &Object, address: &str) -> Result<StoredBalancer> {
+    let address = address.parse().map_or(address.to_owned(), |ip: IpAddr| ip.to_string());
+    let found = balancers::by_address(tx, &address)?;
+    let found = found.filter(|stored| stored.network == network.id);
+    found.ok_or_else(not_found)
+}
+
+fn not_found() -> Error {
+    Error::not_found("Network load balancer not found")
+}
+
+fn parse(listen: &str) -> Result<IpAddr> {
+    listeners::parse_listen("load balancer", listen)
+}

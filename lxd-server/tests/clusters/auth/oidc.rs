@@ -1,0 +1,125 @@
+//! Single sign-on.
+
+use super::*;
+use crate::provider::{Provider, Signer};
+use lxd_server::http::extract::Query;
+use shared_api::paths::{OIDC_IDENTITIES, OIDC_SESSIONS, escape, unescape};
+
+const OPS: &str = "oidc/ops@example.org";
+
+/// Starts a provider whose group `staff` maps to administrators.
+fn configure(root: &Client) -> Outcome<Provider> {
+    let provider = root.block_on(Provider::start());
+    let keys = json!({"oidc.issuer": provider.issuer, "oidc.client.id": "lxd", "oidc.groups.claim": "groups"});
+    root.patch("/1.0", json!({"config": keys}))?;
+    root.post(AUTH_GROUPS, group("ops", &[ADMIN]))?;
+    root.post(PROVIDER_GROUPS, json!({"name": "staff", "groups": ["ops"]}))?;
+    Ok(provider)
+}
+
+fn location(browser: &Client, url: &str) -> String {
+    unescape(browser.headers(url)["location"].to_str().unwrap())
+}
+
+#[test]
+fn each_login_updates_the_groups_of_the_same_account() -> Outcome {
+    let [one] = cluster()?;
+    let provider = configure(&one)?;
+    let open = |id: Value, access: Value| {
+        let tokens = json!({"id_token": provider.jwt(id), "access_token": provider.opaque(access)});
+        one.remote(None).post(SESSIONS, tokens).map(|session| one.bearer(&text(&session["token"])))
+    };
+
+    let first = open(json!({}), json!({"groups": ["staff"]}))?;
+    assert_eq!(first.get(CURRENT_IDENTITY)?["effective_groups"], json!(["ops"]));
+    rejected(open(json!({"sub": "2"}), json!({})).map(drop), "another user");
+    rejected(open(json!({"sub": "2"}), json!({"sub": "2"})).map(drop), "another account");
+
+    *provider.signer.lock().unwrap() = Signer::default();
+    let second = open(json!({}), json!({}))?;
+    assert_eq!(first.get(CURRENT_IDENTITY)?["effective_groups"], json!([]));
+
+    let oldest = text(&second.get(OIDC_SESSIONS)?[0]);
+    rejected(one.tenant("default")?.delete(&oldest), "not found");
+    second.delete(&oldest)?;
+    assert_eq!([&first, &second].map(whoami), ["401", OPS]);
+
+    one.patch("/1.0", config("oidc.issuer", ""))?;
+    assert_eq!(whoami(&second), "401");
+    Ok(())
+}
+
+#[test]
+fn kept_tokens_do_not_undo_the_deletion_of_their_identity() -> Outcome {
+    let [one] = cluster()?;
+    let provider = configure(&one)?;
+    let open = |token: &str| one.remote(None).post(SESSIONS, json!({"id_token": token}));
+    let kept = provider.jwt(json!({"iat": base::clock::now().as_second() - 5}));
+    open(&kept)?;
+    rejected(open(&provider.jwt(json!({"iat": 1}))), "too old");
+
+    one.delete(&identity("oidc", "ops@example.org"))?;
+    rejected(open(&kept), "was deleted");
+    assert_eq!(whoami(&one.bearer(&kept)), "401");
+
+    let session = one.bearer(&text(&open(&provider.jwt(json!({})))?["token"]));
+    one.patch("/1.0", config("oidc.groups.claim", "roles"))?;
+    assert_eq!(whoami(&session), "401");
+    Ok(())
+}
+
+#[test]
+fn access_tokens_are_verified_once() -> Outcome {
+    let [one] = cluster()?;
+    let mut provider = configure(&one)?;
+    assert_eq!(one.remote(None).get("/1.0")?["auth_methods"], json!(["tls", "oidc"]));
+
+    let foreign = json!({"aud": "wiki"});
+    for token in ["", "guess", &provider.jwt(json!({"exp": 1})), &provider.opaque(foreign)] {
+        assert_eq!(whoami(&one.bearer(token)), "401");
+        assert_eq!(one.bearer(token).headers("/1.0")["x-lxd-oidc-issuer"], provider.issuer);
+    }
+
+    let signed = one.bearer(&provider.jwt(json!({})));
+    let opaque = one.bearer(&provider.opaque(json!({})));
+    assert_eq!([&signed, &opaque].map(whoami), [OPS, OPS]);
+
+    provider.server.abort();
+    one.block_on(&mut provider.server).unwrap_err();
+    assert_eq!([&signed, &opaque].map(whoami), [OPS, OPS]);
+    rejected(one.bearer("new").get("/1.0"), "Cannot reach the identity provider");
+    Ok(())
+}
+
+#[test]
+fn any_member_completes_a_login_for_the_browser_that_began_it() -> Outcome {
+    let [one, two] = cluster()?;
+    let provider = configure(&one)?;
+    let browser = |member: &Client| {
+        member
+            .remote(None)
+            .with_header("host", "lxd.example")
+            .with_header("sec-fetch-site", "cross-site")
+    };
+
+    let begun = browser(&one).headers("/oidc/login");
+    let sent = Query::of(&begun["location"].to_str().unwrap().parse().unwrap());
+    assert_eq!(sent.get("redirect_uri"), Some("https://lxd.example/oidc/callback"));
+    let callback = |nonce: Option<&str>| {
+        let code =
+            provider.opaque(json!({"nonce": nonce, "challenge": sent.get("code_challenge")}));
+        format!("/oidc/callback?state={}&code={}", sent.get("state").unwrap(), escape(&code))
+    };
+
+    let own = browser(&two).with_header("cookie", begun["set-cookie"].to_str().unwrap());
+    let other = browser(&two).with_header("cookie", "__Host-lxd-login=other");
+    let valid = callback(sent.get("nonce"));
+    assert!(location(&other, &valid).contains("another browser"));
+    assert_eq!(location(&own, &callback(None)), "/ui/#error=The ID token belongs to another login");
+    assert_eq!(one.get(OIDC_IDENTITIES)?, json!([]));
+
+    let secret = location(&own, &valid).replace("/ui/#login=", "");
+    let session = one.remote(None).post(SESSIONS, json!({"secret": secret}))?;
+    assert_eq!(whoami(&two.bearer(&text(&session["token"]))), OPS);
+    Ok(())
+}

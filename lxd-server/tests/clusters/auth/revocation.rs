@@ -1,0 +1,67 @@
+//! Transfers whose client loses the right to them, but keeps its other rights.
+
+use super::*;
+use http_body_util::BodyExt;
+use lxd_resources::images;
+use lxd_server::http::revocation;
+use std::fs::File;
+
+const VIEWER: &str = "server /1.0 viewer";
+
+#[test]
+fn the_download_of_an_image_ends_with_the_right_to_read_it() -> Outcome {
+    let [one] = cluster()?;
+    let user = one.identity("user", &[VIEWER, "project /1.0/projects/default operator"])?;
+    let fingerprint = text(&one.get("/1.0/images/aliases/tiny")?["target"]);
+
+    // With a hole of this size, the download outlasts the test.
+    let path = images::files(one.ctx(), &fingerprint).metadata;
+    File::options().write(true).open(path).unwrap().set_len(1 << 40).unwrap();
+    let mut body = user.open(&format!("/1.0/images/{fingerprint}/export")).into_body();
+    user.block_on(body.frame()).unwrap().unwrap();
+
+    one.put(&auth_group("user"), group("", &[VIEWER]))?;
+    let error = user.block_on(async {
+        loop {
+            if let Err(error) = body.frame().await.unwrap() {
+                return error;
+            }
+        }
+    });
+    assert_eq!(error.to_string(), DENIED);
+    Ok(())
+}
+
+#[test]
+fn copies_to_other_servers_end_with_the_right_to_back_up() -> Outcome {
+    let [one] = cluster()?;
+    let web = "/1.0/instances/web";
+    let data = &format!("{LOCAL}/data");
+    one.init("web", json!({}))?;
+    one.post(LOCAL, json!({"name": "data"}))?;
+    let user = one.identity("user", &[ADMIN])?;
+
+    let mut permits = Vec::new();
+    for parent in [web, data] {
+        one.snapshot(parent, "first")?;
+    }
+    for url in [web, data, &format!("{web}/snapshots/first"), &format!("{data}/snapshots/first")] {
+        let offered = user.begin("POST", url, json!({"migration": true}))?;
+        permits.extend(one.ctx().operations.permit(text(&offered["id"]).parse().unwrap()));
+    }
+    let are_valid = || {
+        let confirm = |permit| one.block_on(revocation::confirm(one.ctx(), permit)).is_ok();
+        Vec::from_iter(permits.iter().map(confirm))
+    };
+    assert_eq!(are_valid(), [true; 4]);
+
+    let kept = [
+        "instance /1.0/instances/web can_edit",
+        "instance /1.0/instances/web can_manage_snapshots",
+        &format!("storage_volume {data} can_edit"),
+        &format!("storage_volume {data} can_manage_snapshots"),
+    ];
+    one.put(&auth_group("user"), group("", &kept))?;
+    assert_eq!(are_valid(), [false; 4]);
+    Ok(())
+}

@@ -1,0 +1,96 @@
+//! Tests of whole clusters in this process. The daemons have real databases, connections and `dir` pools, but their
+//! containers are [fake](fake::Fake), so the tests need no root.
+
+mod api;
+mod auth;
+mod changed_points;
+mod client;
+mod clients;
+mod clones;
+mod configuration;
+mod delete_protection;
+mod doctor;
+mod empty_instances;
+mod entitlements;
+mod evacuation;
+mod failed_moves;
+mod failover;
+mod failover_time;
+pub(crate) mod fake;
+mod fan;
+mod grants;
+mod identities;
+mod images;
+mod imports;
+mod instances;
+mod interface_names;
+mod jobs;
+mod last_copies;
+mod links;
+mod live_moves;
+mod machine_exports;
+mod machine_images;
+mod machine_imports;
+mod machine_sizes;
+mod machines;
+mod many_instances;
+mod member;
+mod mirrors;
+mod moves;
+mod moves_between_projects;
+mod moves_with_volumes;
+mod network_rows;
+mod network_traffic;
+mod notifications;
+mod offline_owners;
+mod offsite;
+mod options;
+mod outages;
+mod placement;
+mod placement_groups;
+mod policies;
+mod pool_disks;
+mod project_networks;
+mod protection_status;
+pub(crate) mod provider;
+mod proxmox;
+mod readiness;
+mod rebuilds;
+mod replicas;
+mod restrictions;
+mod shutdowns;
+mod snapshots;
+mod streams;
+mod substitutes;
+mod usage;
+mod volumes;
+
+pub(crate) use member::loopback;
+
+use client::{Client, Outcome, rejected};
+use fake::Fault;
+use member::{Member, cluster, wait_until_eq};
+use serde_json::{Value, json};
+
+/// The custom volumes of the two pools.
+const LOCAL: &str = "/1.0/storage-pools/local/volumes/custom";
+const OTHER: &str = "/1.0/storage-pools/other/volumes/custom";
+
+/// Returns the part of a request that sets one key.
+fn config(key: &str, value: &str) -> Value {
+    json!({"config": {key: value}})
+}
+
+/// Returns the part of a request that attaches a custom volume of the pool `local`.
+fn disk(volume: &str) -> Value {
+    json!({"devices": {"data": {"type": "disk", "pool": "local", "source": volume, "path": "/data"}}})
+}
+
+/// Returns the request for a group. A permission is `TYPE URL ENTITLEMENT`.
+pub(crate) fn group(name: &str, permissions: &[&str]) -> Value {
+    let permission = |text: &&str| {
+        let words = Vec::from_iter(text.split(' '));
+        json!({"entity_type": words[0], "url": words[1], "entitlement": words[2]})
+    };
+    json!({"name": name, "permissions": Vec::from_iter(permissions.iter().map(permission))})
+}

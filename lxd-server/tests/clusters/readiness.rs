@@ -1,0 +1,141 @@
+//! The status as a dry run of the failover.
+
+use super::protection_status::warned;
+use super::replicas::*;
+use super::*;
+use base::id::MemberId;
+use lxd_workloads::replicas::replica_lock;
+use shared_api::health;
+use std::fs;
+
+const FAILOVER: &str = "/1.0/protection/failover";
+
+#[track_caller]
+fn wait_until_ready(client: &Client, name: &str) {
+    let read = || {
+        let shown = status(client, name);
+        json!([shown["readiness"], shown["problems"]])
+    };
+    wait_until_eq(read, json!(["ready", []]));
+}
+
+/// Checks that `web` is not ready, and that one of its problems contains a text.
+#[track_caller]
+fn assert_not_ready(client: &Client, text: &str) {
+    let shown = status(client, "web");
+    assert_eq!(shown["readiness"], "not-ready", "{shown}");
+    assert!(has_problem(&shown, text), "{shown}");
+}
+
+fn has_problem(shown: &Value, text: &str) -> bool {
+    shown["problems"].as_array().unwrap().iter().any(|one| one.as_str().unwrap().contains(text))
+}
+
+fn dry_run(client: &Client) -> Value {
+    client.get(&format!("{FAILOVER}?instance=web")).unwrap()[0].take()
+}
+
+#[test]
+fn missing_data_members_and_votes_end_the_readiness() -> Outcome {
+    let [mut one, two, mut three] = cluster()?;
+    one.on("node1").launch("web", replicated(1, "automatic"))?;
+    wait_until_ready(&two, "web");
+    assert_eq!(holders(&two, "web"), ["node2"]);
+
+    // These locks delay rounds and repairs.
+    let id = one.containers.instance("web").unwrap().id;
+    let lock = |member: &Member| {
+        member.block_on(member.ctx().jobs.lock([replica_lock(id, MemberId::new(2))]))
+    };
+    let locked = [lock(&one), lock(&two)];
+    one.post(LOCAL, json!({"name": "data"}))?;
+    one.patch(WEB, disk("data"))?;
+    assert_not_ready(&three, "The replica on \"node2\" lacks the volume \"data\"");
+
+    for (member, folder, text) in [
+        (&two, "local/.replicas", "The replica on \"node2\" is unusable"),
+        (&one, FILES, "Its data on \"node1\" is unavailable"),
+    ] {
+        fs::rename(member.path(folder), member.path("hidden")).unwrap();
+        assert_not_ready(&three, text);
+        fs::rename(member.path("hidden"), member.path(folder)).unwrap();
+    }
+    drop(locked);
+    replicate(&one);
+    wait_until_ready(&two, "web");
+
+    // A daemon that is not ready gives no answer, like one of an earlier release.
+    two.ctx().ready.send_replace(false);
+    let shown = status(&three, "web");
+    assert_eq!(shown["readiness"], "not-checked");
+    assert!(has_problem(&shown, "Not checked on \"node2\""), "{shown}");
+    assert_eq!(dry_run(&three)["target"], "node2");
+    two.ctx().ready.send_replace(true);
+
+    three.power_off();
+    let text = "The cluster has no quorum without \"node1\"";
+    wait_until_eq(|| dry_run(&two)["problem"].take(), text);
+    assert_not_ready(&two, text);
+    three.start();
+    wait_until_ready(&two, "web");
+
+    one.stop(lxd_server::daemon::StopReason::Restart);
+    wait_until_eq(|| has_problem(&status(&two, "web"), "\"node1\" does not respond"), true);
+    assert_not_ready(&two, "has not enabled the automatic failover");
+    Ok(())
+}
+
+#[test]
+fn a_taken_port_ranks_the_holders_and_does_not_prevent_the_takeover() -> Outcome {
+    let [one, two, _three] = cluster()?;
+    let proxy = |listen: &str| {
+        let device = json!({"type": "proxy", "listen": listen, "connect": "tcp:127.0.0.1:80"});
+        json!({"devices": {"http": device}})
+    };
+    one.on("node1").launch("web", proxy("tcp:127.0.0.1:8080"))?;
+    one.patch(WEB, replicated(2, "automatic"))?;
+    wait_until_eq(|| holders(&one, "web").len(), 2);
+    wait_until_ready(&two, "web");
+
+    one.on("node2").launch("second", proxy("tcp:0.0.0.0:8079-8081"))?;
+    assert_eq!(dry_run(&two)["target"], "node3");
+    one.on("node3").launch("third", proxy("tcp:127.0.0.1:8080"))?;
+    assert_not_ready(&two, "tcp:127.0.0.1:8080, which another instance uses");
+    assert!(dry_run(&two)["problem"].as_str().unwrap().starts_with("It would not start"));
+
+    for _ in 0..2 {
+        one.block_on(one.ctx().tasks.run_once("failover-checks")).unwrap();
+    }
+    assert_eq!(warned(&one, health::NOT_PROTECTED), [WEB]);
+    let metrics = one.send(one.request("GET", "/1.0/metrics"), "".into())?;
+    let sample = r#"lxd_instance_failover_ready{project="default",name="web"} 0"#;
+    assert!(String::from_utf8_lossy(&metrics).contains(sample));
+
+    one.act("second", "stop")?;
+    assert_eq!(dry_run(&two)["target"], "node2");
+    one.act("second", "start")?;
+    one.post(FAILOVER, json!({"instance": "web", "force": true}))?;
+    assert_ne!(status(&two, "web")["location"], "node1");
+    Ok(())
+}
+
+#[test]
+fn the_instances_of_a_member_share_the_memory_of_their_holder() -> Outcome {
+    let [one, two, _three] = cluster()?;
+    one.patch("/1.0/cluster/members/node3", config("scheduler.instance", "manual"))?;
+    for name in ["db", "web"] {
+        one.on("node1").launch(name, replicated(1, "manual"))?;
+    }
+    one.patch(WEB, config("limits.memory", "16MiB"))?;
+    wait_until_ready(&two, "db");
+    wait_until_ready(&two, "web");
+
+    one.patch("/1.0/instances/db", config("limits.memory", "900TiB"))?;
+    assert_not_ready(&two, "The free memory does not suffice for the instances of \"node1\"");
+    one.act("db", "stop")?;
+    wait_until_ready(&two, "web");
+
+    two.containers.set_fault(Some(Fault::Check("limits.memory")));
+    assert_not_ready(&one, "It would not start on \"node2\": The host rejects limits.memory");
+    Ok(())
+}

@@ -1,0 +1,41 @@
+//! The files of a volume in an off-site backup.
+
+use base::id::TemporaryId;
+use host::restic;
+use host::storage::volumes::{self, Claim, Quota, Saved};
+use host::storage::{self, Pool};
+use lxd_member::error::Result;
+use lxd_member::operations::Notes;
+use lxd_resources::model::errors::host_error;
+
+/// A tree of a backup that becomes the contents of a volume.
+#[derive(Clone)]
+pub struct Download {
+    pub saved: Saved,
+    /// Receives the files that are not restored exactly.
+    pub notes: Notes,
+}
+
+impl Download {
+    /// Creates the claimed volume, or one of its snapshots.
+    pub(super) async fn fetch(
+        &self,
+        pool: &Pool,
+        claim: &Claim,
+        snapshot: Option<&str>,
+        quota: Quota,
+        id: TemporaryId,
+    ) -> Result<()> {
+        let restore =
+            || Box::pin(volumes::restore_saved(pool, claim, snapshot, &self.saved, quota, id));
+        let restored = match restore().await {
+            // Reads take no lock, so a prune can move their data.
+            Err(storage::Error::Restic(restic::Error::Vanished(_))) => restore().await,
+            restored => restored,
+        };
+
+        let problems = restored.map_err(|error| host_error(&error))?;
+        problems.into_iter().for_each(|problem| self.notes.add(problem));
+        Ok(())
+    }
+}

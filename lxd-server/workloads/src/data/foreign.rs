@@ -1,0 +1,137 @@
+//! Data from outside of the cluster: uploaded and off-site backups, and volumes that other clusters send.
+
+use super::download::Download;
+use super::link::Link;
+use super::{backups, migration, stored};
+use base::id::TemporaryId;
+use base::limits;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use host::backup::{self, Source};
+use host::image::Error as ArchiveError;
+use host::storage::Pool;
+use host::storage::volumes::{self, Claim, Limits, Part, Quota};
+use lxd_member::context::Context;
+use lxd_member::error::{ErrorContext, Result};
+use lxd_member::peers::streams::CHUNK_BYTES;
+use lxd_resources::model::errors::host_error;
+use shared_api::backups::Index;
+use std::io::{self, Cursor};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
+use tokio::sync::{Mutex, oneshot};
+use tokio::time::timeout;
+use tokio_util::bytes::Bytes;
+
+/// Bytes at the beginning of an upload in which its index is expected. They hold a whole block of each compressor.
+const HEAD_BYTES: u64 = 8 << 20;
+
+/// The source of the files of a new instance or volume.
+pub(crate) enum Foreign {
+    Upload(Box<Upload>),
+    Download(Box<Download>),
+    /// A server whose offer has been read.
+    Server(Link),
+}
+
+/// A backup that is unpacked while it arrives.
+pub struct Upload {
+    pub index: Index,
+    /// The configuration in a backup of Proxmox, whose index is empty at first.
+    pub proxmox: Option<String>,
+    source: Mutex<Option<Source>>,
+    /// The place of a backup whose index is not at its beginning, such as one that a user has packed again.
+    _stored: Option<TempDir>,
+}
+
+/// The rest of an [`Upload`], which clients only send until they receive the response.
+pub struct Rest(oneshot::Receiver<()>);
+
+impl Foreign {
+    /// Creates the claimed volume and its snapshots.
+    pub(crate) async fn restore(
+        &self,
+        pool: &Pool,
+        claim: &Claim,
+        parts: &[Part],
+        quota: Quota,
+        id: TemporaryId,
+    ) -> Result<()> {
+        match self {
+            Self::Upload(upload) => {
+                let source = upload.source.lock().await.take().context("read the backup again")?;
+                let restored = volumes::restore_backup(pool, claim, source, parts, quota, id);
+                Box::pin(restored).await.map_err(|error| host_error(&error))
+            }
+            Self::Download(files) => files.fetch(pool, claim, None, quota, id).await,
+            Self::Server(link) => {
+                let names = Vec::from_iter(parts.iter().map(|part| part.snapshot.clone()));
+                let snapshots = Vec::from_iter(names.iter().flatten().cloned());
+                let block_bytes = parts.last().and_then(|part| part.block_bytes);
+                let sizes = Limits { quota, block_bytes };
+                Box::pin(migration::receive(link, pool, claim, snapshots, &names, sizes)).await
+            }
+        }
+    }
+}
+
+impl Upload {
+    /// Reads the body of a request up to the index of the backup.
+    pub async fn begin(
+        ctx: &Context,
+        body: BoxStream<'static, io::Result<Bytes>>,
+    ) -> Result<(Self, Rest)> {
+        let (mut rest, to) = tokio::io::duplex(4 * CHUNK_BYTES);
+        let (ended, end) = oneshot::channel();
+        tokio::spawn(pass(body, to, ended));
+        let mut head = Vec::new();
+        (&mut rest).take(HEAD_BYTES).read_to_end(&mut head).await.context("read the backup")?;
+        let is_whole = (head.len() as u64) < HEAD_BYTES;
+        let head = Cursor::new(Bytes::from(head));
+
+        let beginning = || Source::Stream(Box::new(head.clone()));
+        let proxmox = Box::pin(backup::proxmox::read_config(beginning())).await;
+        let proxmox = proxmox.map_err(|error| host_error(&error))?;
+        let found = match proxmox {
+            Some(_) => Ok(Index::default()),
+            None => Box::pin(backup::read_index(beginning())).await,
+        };
+
+        let data = AsyncReadExt::chain(head, rest);
+        let (index, source, stored) = match found {
+            Ok(index) => (index, Source::Stream(Box::new(data)), None),
+            Err(ArchiveError::Damaged | ArchiveError::Program(_)) if !is_whole => {
+                let directory = backups::unfinished(ctx)?;
+                let path = directory.path().join("backup");
+                let mut file = tokio::fs::File::create(&path).await.context("store the upload")?;
+                let mut data = BufReader::with_capacity(4 * CHUNK_BYTES, data);
+                tokio::io::copy_buf(&mut data, &mut file).await.context("store the upload")?;
+                let found = Box::pin(backup::read_index(&path)).await;
+                (found.map_err(|error| host_error(&error))?, Source::File(path), Some(directory))
+            }
+            Err(error) => return Err(host_error(&error)),
+        };
+        Ok((Self { index, proxmox, source: Mutex::new(Some(source)), _stored: stored }, Rest(end)))
+    }
+}
+
+impl Rest {
+    /// Waits until the upload has ended, or is no longer read.
+    pub async fn wait(self) {
+        let _ = self.0.await;
+    }
+}
+
+/// Passes on the body of a request, and drops `ended` then. A body that is cut off is noticed as a damaged archive.
+async fn pass(
+    body: BoxStream<'static, io::Result<Bytes>>,
+    mut to: DuplexStream,
+    ended: oneshot::Sender<()>,
+) {
+    let mut body = body.fuse();
+    while let Ok(Some(Ok(chunk))) = timeout(limits::ARCHIVE_SILENCE, body.next()).await
+        && to.write_all(&chunk).await.is_ok()
+    {}
+    drop((to, ended));
+    stored::discard(body.boxed());
+}

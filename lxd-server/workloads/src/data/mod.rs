@@ -1,0 +1,24 @@
+//! The data of volumes, for instances and custom volumes alike: transfers, moves, snapshots, refreshes and backup files.
+
+pub mod backups;
+pub mod claims;
+pub mod daemon_storage;
+pub mod dates;
+pub mod delete;
+pub mod download;
+pub mod export;
+pub mod failed_over;
+pub mod foreign;
+pub mod link;
+pub mod migration;
+pub mod moved_backups;
+pub mod moves;
+pub mod original;
+pub mod pause;
+pub mod precopy;
+pub mod replacement;
+pub(crate) mod shared;
+pub mod snapshot_names;
+pub mod snapshots;
+pub mod stored;
+pub mod transfer;

@@ -1,0 +1,129 @@
+//! The instance or custom volume whose data a copy, a refresh or a move receives.
+
+use super::transfer::{Fetch, Purpose, parts};
+use super::{moved_backups, precopy};
+use base::id::{SnapshotId, VolumeId};
+use futures::future::BoxFuture;
+use host::storage::Pool;
+use host::storage::volumes::Claim;
+use lxd_member::context::Context;
+use lxd_member::db::tables::snapshots::{self, Snapshot};
+use lxd_member::db::tables::volumes::{self as table, Volume};
+use lxd_member::error::Result;
+use lxd_member::jobs::Locked;
+use lxd_member::operations::Progress;
+use lxd_member::peers::lookup::{self, OtherMember};
+use serde::de::DeserializeOwned;
+
+/// An existing volume on any member, whose snapshots have configurations of type `C`.
+pub(crate) struct Original<C> {
+    pub row: Volume,
+    /// The snapshots to copy, as those of the copy.
+    pub snapshots: Vec<Snapshot<C>>,
+    /// The snapshot whose contents the copy gets, or `None` for those of the volume.
+    pub snapshot: Option<String>,
+    purpose: Purpose,
+    /// The id of the copy. An instance keeps its id when it moves.
+    copy: VolumeId,
+    /// The owner, or `None` if that is this member. Other members lock the volume themselves while they send its data.
+    owner: Option<OtherMember>,
+    progress: Progress,
+    _locked: Option<Locked>,
+}
+
+impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {
+    /// Returns the volume `id` as the original of the volume `copy`, or `None` if it is gone. The caller has locked it, if
+    /// it is on this member.
+    pub(crate) async fn read(
+        ctx: &Context,
+        id: VolumeId,
+        copy: VolumeId,
+        purpose: Purpose,
+        progress: &Progress,
+    ) -> Result<Option<Self>> {
+        let read = ctx.db.read(|tx| Ok((table::by_id(tx, id)?, snapshots::of::<C>(tx, id)?)));
+        let (Some(row), mut snapshots) = read.await? else { return Ok(None) };
+        for snapshot in snapshots.iter_mut().filter(|_| copy != id) {
+            (snapshot.id, snapshot.volume) = (SnapshotId::random(), copy);
+        }
+
+        let mut owner = None;
+        if row.node != ctx.node.id() {
+            let Some(member) = lookup::by_id(ctx, row.node).await? else { return Ok(None) };
+            owner = Some(member);
+        }
+
+        let snapshot = None;
+        let progress = progress.clone();
+        Ok(Some(Self { row, snapshots, snapshot, purpose, copy, owner, progress, _locked: None }))
+    }
+
+    /// Keeps locks until the original is dropped.
+    pub(crate) fn holding(self, locked: Option<Locked>) -> Self {
+        Self { _locked: locked, ..self }
+    }
+
+    /// Returns whether one of the snapshots to copy has this name.
+    pub(crate) fn has_snapshot(&self, name: &str) -> bool {
+        self.snapshots.iter().any(|snapshot| snapshot.name == name)
+    }
+
+    /// Returns whether the copy replaces the original.
+    pub(crate) const fn is_moving(&self) -> bool {
+        !matches!(self.purpose, Purpose::Copy { .. })
+    }
+
+    /// Creates the claimed volume and its snapshots. A move also brings the stored backups. Running instances are paused,
+    /// unless a snapshot is copied.
+    pub(crate) async fn fetch(&self, ctx: &Context, pool: &Pool, claim: &Claim) -> Result<()> {
+        self.fetch_with(ctx, pool, claim, Box::pin(async { Ok(()) })).await
+    }
+
+    /// Like [`Self::fetch`], for a move of several volumes. `others` fetches the remaining ones before the last round.
+    pub(crate) async fn fetch_with(
+        &self,
+        ctx: &Context,
+        pool: &Pool,
+        claim: &Claim,
+        others: BoxFuture<'_, Result<()>>,
+    ) -> Result<()> {
+        if self.is_moving() {
+            self.fetch_backups(ctx).await?;
+        }
+
+        let names = parts(self.snapshot_names(), None);
+        let data = self.data(&names);
+        match self.purpose {
+            Purpose::Precopy { id, .. } => {
+                Box::pin(precopy::fetch(ctx, id, data, pool, claim, others)).await
+            }
+            Purpose::Copy { .. } | Purpose::Move(_) => {
+                data.into_volume(ctx, pool, claim).await?;
+                others.await
+            }
+        }
+    }
+
+    /// Stores the backups of the original as those of the copy.
+    pub(crate) async fn fetch_backups(&self, ctx: &Context) -> Result<()> {
+        moved_backups::fetch(ctx, &self.row, self.owner.as_ref(), self.copy).await
+    }
+
+    /// Returns the snapshots and then the contents as data that is received under `names`.
+    pub(super) fn data<'a>(&'a self, names: &'a [Option<String>]) -> Fetch<'a> {
+        Fetch {
+            volume: self.row.id,
+            project: &self.row.project,
+            pool: &self.row.pool,
+            owner: self.owner.as_ref(),
+            parts: parts(self.snapshot_names(), self.snapshot.clone()),
+            names,
+            purpose: self.purpose,
+            progress: &self.progress,
+        }
+    }
+
+    fn snapshot_names(&self) -> impl Iterator<Item = &String> {
+        self.snapshots.iter().map(|snapshot| &snapshot.name)
+    }
+}

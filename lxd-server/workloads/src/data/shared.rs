@@ -1,0 +1,22 @@
+//! The state in memory for copies and transfers of volumes.
+
+use super::precopy::Precopies;
+use base::id::InstanceId;
+use lxd_member::context::{Context, FeatureState};
+use std::sync::Mutex;
+
+/// The values that the requests and tasks of this feature share.
+#[derive(Default)]
+pub(crate) struct State {
+    /// The instances that jobs have paused.
+    pub pauses: Mutex<Vec<InstanceId>>,
+    /// The running instances that are leaving their place.
+    pub precopies: Precopies,
+}
+
+impl FeatureState for State {}
+
+/// Returns the state of this feature.
+pub(crate) fn state(ctx: &Context) -> &State {
+    ctx.state()
+}

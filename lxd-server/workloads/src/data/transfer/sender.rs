@@ -1,0 +1,276 @@
+//! The side of a transfer that owns the volume and reads it.
+
+use super::{DataRequest, Purpose, no_live_migration, parts};
+use crate::data::precopy;
+use crate::data::shared;
+use crate::data::{moved_backups, moves, pause};
+use base::id::{InstanceId, TemporaryId, VolumeId};
+use host::storage::volumes::{self, Base, Claim, Draft, Format, Origin, Volume};
+use host::storage::{self, Pool};
+use lxd_member::context::Context;
+use lxd_member::db::tables::snapshots;
+use lxd_member::db::tables::volumes::{self as table, Kind};
+use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::jobs::Locked;
+use lxd_member::peers::bandwidth::{self, Data};
+use lxd_member::peers::lookup::{self, OtherMember};
+use lxd_member::peers::streams;
+use lxd_member::volume_names::instance_volume;
+use lxd_resources::model::errors::host_error;
+use lxd_resources::model::locks::{data_lock, instance_lock, volume_lock};
+use lxd_resources::model::volume_users;
+use lxd_resources::pools::{mounted_pool, no_pool};
+use std::path::PathBuf;
+use tokio::io::{AsyncReadExt, DuplexStream};
+
+/// Bytes between the program that reads the files and the connection.
+const BUFFER_BYTES: usize = 1 << 20;
+
+/// A volume of this member whose files are read.
+pub(crate) struct LocalVolume {
+    id: VolumeId,
+    pub(crate) volume: Volume,
+    /// The instances whose processes can change its files.
+    users: Vec<InstanceId>,
+}
+
+impl LocalVolume {
+    /// Returns the volume of an instance.
+    pub(crate) fn instance(id: InstanceId, project: &str, name: &str) -> Self {
+        Self { id: id.volume(), volume: instance_volume(project, name), users: vec![id] }
+    }
+
+    /// Returns a volume that the caller has locked, and its pool.
+    pub(crate) async fn find(
+        ctx: &Context,
+        id: VolumeId,
+        parts: &[Option<String>],
+    ) -> Result<(Self, Pool)> {
+        let read = ctx.db.read(|tx| {
+            let found = table::by_id(tx, id)?;
+            Ok((found, snapshots::names(tx, id)?, volume_users::users_of(tx, id)?))
+        });
+        let (found, present, users) = read.await?;
+        let found = found.filter(|found| found.node == ctx.node.id());
+        let found = found.filter(|_| parts.iter().flatten().all(|name| present.contains(name)));
+        let Some(found) = found else {
+            return Err(Error::conflict("The volume was changed in the meantime"));
+        };
+        crate::data::daemon_storage::require_unreserved(ctx, &found)?;
+
+        let pool = mounted_pool(ctx, &found.pool).await?.ok_or_else(no_pool)?;
+        let users = match found.kind {
+            Kind::Container => vec![id.instance()],
+            Kind::Custom if found.is_iso => Vec::new(),
+            Kind::Custom => users.into_iter().filter_map(|user| user.instance).collect(),
+        };
+        Ok((Self { id, volume: found.on_host(), users }, pool))
+    }
+
+    /// Returns whether running instances can change one of these parts.
+    fn may_change(&self, ctx: &Context, parts: &[Option<String>]) -> bool {
+        let is_running = |id: &InstanceId| ctx.runtime.is_running(*id);
+        parts.contains(&None) && self.users.iter().any(is_running)
+    }
+
+    /// Copies parts within their pool. The copies share their data if the driver supports that. `parts` contains the
+    /// names of snapshots with those of their copies, and `None` for volumes.
+    pub(super) async fn copy(
+        &self,
+        ctx: &Context,
+        pool: &Pool,
+        claim: &Claim,
+        purpose: Purpose,
+        parts: impl Iterator<Item = (&Option<String>, &Option<String>)>,
+    ) -> Result<()> {
+        let host = |error: storage::Error| host_error(&error);
+        for (part, name) in parts {
+            let origin = match part {
+                Some(snapshot) => Origin::Snapshot(&self.volume, snapshot),
+                None => Origin::Volume(&self.volume),
+            };
+            let id = TemporaryId::random();
+            let copy =
+                async { Draft::new(pool, claim, name.as_deref(), origin, id).await.map_err(host) };
+            // The job of a move has locked the data, and nothing changes it.
+            if part.is_some() || matches!(purpose, Purpose::Move(_)) {
+                copy.await?.complete().await.map_err(host)?;
+                continue;
+            }
+            let copied = ctx.jobs.run(ctx, "Copying volume", [data_lock(self.id)], async |job| {
+                pause::during(ctx, job, &self.users, copy).await
+            });
+            copied.await?.complete().await.map_err(host)?;
+        }
+        Ok(())
+    }
+}
+
+/// Offers the data of a volume of this member to another one. The volume is locked until everything is sent.
+pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Result<()> {
+    let receiver = lookup::existing(ctx, request.receiver).await?;
+    let stream = request.id;
+    if !request.fetches_backups && !matches!(request.purpose, Purpose::Copy { .. }) {
+        moved_backups::require_none(ctx, id, &receiver)?;
+    }
+
+    // A stream that fails later cannot contain the reason.
+    if request.format.lacks_nested()
+        && let Some(path) = find_subvolume(ctx, id, &request.parts).await?
+    {
+        return Err(host_error(&storage::Error::NestedSubvolume(path)));
+    }
+
+    let base = match request.has_base || request.format == Format::Patches {
+        true => receive_base(ctx, &receiver, &request).await?,
+        false => Base::default(),
+    };
+
+    let locked = match request.purpose {
+        Purpose::Copy { live } => {
+            let locked = ctx.jobs.lock([instance_lock(id.instance()), volume_lock(id)]).await;
+            let found = ctx.db.read_local(|tx| table::by_id(tx, id)).await?;
+            let kind = found.as_ref().map(table::Volume::instance_kind).unwrap_or_default();
+            // Only instances keep their id in a move to another project.
+            if found.zip(request.project.as_ref()).is_some_and(|(row, named)| row.project != *named)
+            {
+                return Err(Error::not_found("Instance not found"));
+            }
+            if live && ctx.runtime.is_running(id.instance()) {
+                return Err(no_live_migration(kind));
+            }
+            Some(locked)
+        }
+        Purpose::Precopy { .. } => None,
+        Purpose::Move(id) => moves::require_open(ctx, id).await.map(|()| None)?,
+    };
+
+    streams::offer(ctx, receiver, stream, open(ctx, id, request, base, locked).await?);
+    Ok(())
+}
+
+/// Returns whether a volume of this member or one of its snapshots contains btrfs subvolumes.
+pub async fn has_subvolumes(ctx: &Context, id: VolumeId) -> Result<bool> {
+    let names = ctx.db.read(|tx| snapshots::names(tx, id)).await?;
+    Ok(find_subvolume(ctx, id, &parts(&names, None)).await?.is_some())
+}
+
+async fn find_subvolume(
+    ctx: &Context,
+    id: VolumeId,
+    parts: &[Option<String>],
+) -> Result<Option<PathBuf>> {
+    let (source, pool) = LocalVolume::find(ctx, id, parts).await?;
+    volumes::find_subvolume(&pool, &source.volume, parts).await.map_err(|error| host_error(&error))
+}
+
+/// Reads the description of the files that the receiver of a stream already has.
+async fn receive_base(
+    ctx: &Context,
+    receiver: &OtherMember,
+    request: &DataRequest,
+) -> Result<Base> {
+    let mut bytes = Vec::new();
+    let received = streams::receive(ctx, receiver, request.id).read_to_end(&mut bytes).await;
+    received.context("receive the checksums of the copy")?;
+
+    Base::decode(request.format, &bytes).ok_or_else(|| receiver.remote.lost())
+}
+
+/// Starts to read a volume, and returns the stream. `locked` is released when everything is sent.
+pub(super) async fn open(
+    ctx: &Context,
+    id: VolumeId,
+    request: DataRequest,
+    base: Base,
+    locked: Option<Locked>,
+) -> Result<Data> {
+    let (from, to) = tokio::io::duplex(BUFFER_BYTES);
+    let from: Data = Box::new(from);
+    let from = if request.is_compressed { bandwidth::compress(from) } else { from };
+
+    if let Purpose::Precopy { id: move_id, .. } = request.purpose {
+        let round = precopy::Request { volume: id, data: request, to };
+        return shared::state(ctx).precopies.request(move_id, round).map(|()| from);
+    }
+
+    let (source, pool) = LocalVolume::find(ctx, id, &request.parts).await?;
+    let ctx = ctx.clone();
+    tokio::spawn(async move {
+        let _locked = locked;
+        // The receiver notices that the end is missing.
+        if let Err(error) = Box::pin(send(&ctx, &source, &pool, &request, base, to)).await {
+            let volume = source.volume;
+            tracing::warn!(?volume, "The data was not sent: {}", error.chain());
+        }
+    });
+    Ok(from)
+}
+
+async fn send(
+    ctx: &Context,
+    source: &LocalVolume,
+    pool: &Pool,
+    request: &DataRequest,
+    base: Base,
+    mut to: DuplexStream,
+) -> Result<()> {
+    let sent = read_volumes(ctx, source, pool, &request.parts, request.id, async |volumes| {
+        // Paused instances cannot wait until the network is repaired.
+        let is_urgent = request.receiver != ctx.node.id()
+            && !volumes.is_copy()
+            && source.may_change(ctx, &request.parts);
+        let send = async move {
+            volumes.send(request.format, base, &mut to).await?;
+            if request.format == Format::Clones {
+                // This returns when the receiver has closed the stream.
+                let _ = to.read_u8().await;
+            }
+            Ok::<_, storage::Error>(())
+        };
+        tokio::select! {
+            sent = send => sent.map_err(|error| host_error(&error)),
+            () = lookup::gone(ctx, request.receiver), if is_urgent => {
+                Err(Error::unavailable("The receiving member does not answer"))
+            }
+        }
+    });
+    Box::pin(sent).await
+}
+
+/// Reads the files of a volume that the caller has locked, while they do not change. `parts` contains the names of
+/// snapshots, and `None` for the volume. Running instances are paused, but only for a moment if the pool can copy the files
+/// at once. Temporary copies are named after `id`.
+pub(crate) async fn read_volumes(
+    ctx: &Context,
+    source: &LocalVolume,
+    pool: &Pool,
+    parts: &[Option<String>],
+    id: TemporaryId,
+    read: impl AsyncFnOnce(&volumes::Outgoing) -> Result<()>,
+) -> Result<()> {
+    let LocalVolume { users, volume, .. } = source;
+    let prepare = async {
+        let prepared = volumes::prepare(pool, volume, parts, id).await;
+        prepared.map_err(|error| host_error(&error))
+    };
+
+    if !source.may_change(ctx, parts) {
+        let prepared = prepare.await?;
+        let done = read(&prepared).await;
+        prepared.delete().await.map_err(|error| host_error(&error))?;
+        return done;
+    }
+
+    let done = ctx.jobs.run(ctx, "Reading volume", [data_lock(source.id)], async |job| {
+        let prepared = pause::during(ctx, job, users, prepare).await?;
+        let read = read(&prepared);
+        let done = match prepared.is_copy() {
+            true => read.await,
+            false => pause::during(ctx, job, users, read).await,
+        };
+        prepared.delete().await.map_err(|error| host_error(&error))?;
+        done
+    });
+    done.await
+}

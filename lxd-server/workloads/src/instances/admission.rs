@@ -1,0 +1,157 @@
+//! The checks of values that a request sets in an instance or a profile. Values that are already stored are not checked
+//! again, so they block neither other changes nor their repair.
+
+use super::values::{check_privileges, check_privileges_of, check_values};
+use base::id::InstanceId;
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::profiles;
+use lxd_member::db::tables::snapshots::{Saved, Snapshot};
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::policy::Policy;
+use lxd_resources::model::root_disk::{self, RootDisk};
+use lxd_resources::model::{grants, projects};
+use shared_api::config::instance::EVACUATED_FROM;
+use shared_api::config::machine;
+use shared_api::config::restrictions::Subject;
+use shared_api::config::usable::{self, Changes, changed};
+use shared_api::config::{Devices, Map, interface_names};
+use shared_api::instances::InstanceKind;
+
+/// The keys and devices of an instance that is not stored yet.
+#[derive(Clone)]
+pub(super) struct Settings {
+    pub config: Map,
+    pub devices: Devices,
+}
+
+/// Checks the changes of an instance, including those that other profiles bring.
+pub(super) fn check_update(policy: &Policy, old: &Expanded, new: &Expanded) -> Result<()> {
+    let keys = changed(&old.config, &new.config);
+    let mut devices = changed(&old.devices, &new.devices);
+    check_values(&keys, &devices)?;
+    RootDisk::of(new).check_change(root_disk::size(&old.devices))?;
+    machine::check_own_keys(new.row.kind, &changed(&old.row.config, &new.row.config))
+        .map_err(Error::invalid)?;
+
+    for name in keys.keys().filter_map(|key| interface_names::device_of(key)) {
+        devices.extend(new.devices.get(name).map(|nic| (name.to_owned(), nic.clone())));
+    }
+    usable::check_together(new.row.kind, &new.config, &new.devices, &devices)
+        .map_err(Error::invalid)?;
+    policy
+        .check(|rules| rules.check_schedule(Subject::instance(new.row.kind, &new.row.name), &keys))
+}
+
+/// Checks a new instance: its own keys and devices, and all together with those of its profiles.
+pub(super) fn check_new(
+    policy: &Policy,
+    kind: InstanceKind,
+    name: &str,
+    own: &Settings,
+    expanded: &Settings,
+) -> Result<()> {
+    let Settings { config, devices } = expanded;
+    check_values(&own.config, &own.devices)?;
+    machine::check_own_keys(kind, &own.config).map_err(Error::invalid)?;
+    usable::check_together(kind, config, devices, devices).map_err(Error::invalid)?;
+    policy.check(|rules| rules.check_schedule(Subject::instance(kind, name), &own.config))
+}
+
+/// Returns an error unless this member can run instances of a type.
+pub(super) async fn require_support(ctx: &Context, kind: InstanceKind) -> Result<()> {
+    if kind.needs_hypervisor()
+        && let Err(reason) = ctx.runtime.hypervisor().await
+    {
+        let advice =
+            if ctx.node.is_clustered() { "; choose another member with --target" } else { "" };
+        return Err(Error::invalid(format_args!(
+            "Instance type \"{kind}\" is not supported on this server: {reason}{advice}"
+        )));
+    }
+    Ok(())
+}
+
+/// Rejects the additions and removals that an instance only accepts while it is stopped.
+pub(super) fn check_running(old: &Expanded, new: &Expanded) -> Result<()> {
+    [[old, new], [new, old]].into_iter().try_for_each(|[from, to]| {
+        let keys = changed(&from.config, &to.config);
+        let devices = changed(&from.devices, &to.devices);
+        machine::check_live(new.row.kind, keys.keys(), devices.values()).map_err(Error::invalid)
+    })
+}
+
+/// Checks that this member can start an instance with changed keys and devices.
+pub(super) async fn check_on_host(
+    ctx: &Context,
+    kind: InstanceKind,
+    config: &Map,
+    devices: &Devices,
+    changes: &Changes,
+) -> Result<()> {
+    let config = &machine::applicable(kind, config);
+    let mut keys = config.clone();
+    keys.retain(|key, _| changes.keys.contains(key));
+    // The member that changed a profile may allow privileged containers.
+    check_privileges(&keys)?;
+    ctx.runtime.check(config, devices, changes).await.map_err(Error::invalid)
+}
+
+/// Checks on this member the changes of a profile that an instance does not override.
+pub(super) async fn check_inherited(
+    ctx: &Context,
+    id: InstanceId,
+    changes: &Changes,
+) -> Result<()> {
+    if *changes == Changes::default() {
+        return Ok(());
+    }
+    let Expanded { row, config, devices, .. } =
+        ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    let mut changes = changes.clone();
+    changes.keys.retain(|key| !row.config.contains_key(key));
+    changes.devices.retain(|name| !row.devices.contains_key(name));
+    if ctx.runtime.is_running(id) {
+        let changed = changes.devices.iter().filter_map(|name| devices.get(name));
+        machine::check_live(row.kind, &changes.keys, changed).map_err(Error::invalid)?;
+    }
+    check_on_host(ctx, row.kind, &config, &devices, &changes).await
+}
+
+/// Checks the snapshots that an instance receives from a backup or another instance. An administrator who restores one
+/// would otherwise apply a configuration that its creator may not use.
+pub(super) fn check_snapshots(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    project: &str,
+    kind: InstanceKind,
+    name: &str,
+    snapshots: &[Snapshot],
+) -> Result<()> {
+    if snapshots.is_empty() {
+        return Ok(());
+    }
+    let policy = Policy::of(tx, who, project)?;
+    let home = projects::home(tx, project)?.id;
+    let known = profiles::list(tx, home)?;
+    snapshots.iter().try_for_each(|snapshot| {
+        let Saved { profiles, config, devices, .. } = &snapshot.saved;
+        let used =
+            profiles.iter().filter_map(|name| known.iter().find(|profile| profile.name == *name));
+        let (config, devices) = expand::apply(used, config, devices);
+        check_privileges_of(kind, &config)?;
+        grants::check(tx, who, project, Some(snapshot.volume.instance()), &devices)?;
+        let name = format!("{name}/{}", snapshot.name);
+        policy.check(|rules| rules.check(Subject::instance(kind, &name), &config, &devices))
+    })
+}
+
+/// Removes the `volatile.*` keys of a new instance that refer to the host, unless the client may set low-level keys.
+pub(super) fn drop_host_keys(policy: &Policy, subject: Subject<'_>, config: &mut Map) {
+    if !policy.allows(|rules| rules.allows_low_level(subject)) {
+        let is_of_host = |key: &str| key.starts_with("volatile.") && key.ends_with(".host_name");
+        config.retain(|key, _| !is_of_host(key) && key != EVACUATED_FROM);
+    }
+}

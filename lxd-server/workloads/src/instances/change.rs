@@ -1,0 +1,184 @@
+//! Changing instances.
+
+use super::list::{show, writable};
+use super::{addresses, admission, apply, identities, lock_here, snapshots, task};
+use base::failpoint::reached;
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::db::tables::{instances, profiles};
+use lxd_member::db::{Tx, new_id};
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::names::instance_url;
+use lxd_resources::model::placement;
+use lxd_resources::model::policy::Policy;
+use lxd_resources::model::projects::{self, Place};
+use lxd_resources::model::protect;
+use lxd_resources::model::root_disk;
+use serde::Deserialize;
+use shared_api::config::restrictions::Subject;
+use shared_api::config::usable::{self, Changes};
+use shared_api::config::{self, Devices, Map, interface_names};
+use shared_api::instances::InstancePut;
+use shared_api::operations::Operation;
+use std::collections::HashMap;
+
+/// A change of a part of an instance. Missing fields stay as they are, an empty value removes a key, and a device
+/// replaces the one with the same name.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Patch {
+    #[serde(deserialize_with = "config::lenient")]
+    config: Map,
+    #[serde(deserialize_with = "config::lenient_devices")]
+    devices: Devices,
+    ephemeral: Option<bool>,
+    profiles: Option<Vec<String>>,
+    description: Option<String>,
+}
+
+/// Replaces the writable part of an instance. `unchanged` fails if the client has seen another version.
+pub async fn replace(
+    ctx: &Context,
+    place: Place<'_>,
+    name: &str,
+    unchanged: impl Fn(&InstancePut) -> Result<()> + Sync,
+    request: InstancePut,
+) -> Result<Operation> {
+    if !request.restore.is_empty() {
+        if request.stateful {
+            return Err(Error::invalid("Stateful snapshots are not supported by this server"));
+        }
+        return snapshots::restore(ctx, place, name, &request.restore).await;
+    }
+    change(ctx, place, name, &unchanged, &|_| request.clone()).await?;
+    ctx.operations.spawn(task("Updating instance", place.project, name), |_| async { Ok(()) })
+}
+
+/// Changes a part of an instance. `unchanged` fails if the client has seen another version.
+pub async fn patch(
+    ctx: &Context,
+    place: Place<'_>,
+    name: &str,
+    unchanged: impl Fn(&InstancePut) -> Result<()> + Sync,
+    request: Patch,
+) -> Result<()> {
+    change(ctx, place, name, &unchanged, &|present| {
+        let Patch { config, devices, ephemeral, profiles, description } = request.clone();
+        let mut new = present.clone();
+        new.config.extend(config);
+        new.devices.extend(devices);
+        new.ephemeral = ephemeral.unwrap_or(new.ephemeral);
+        new.profiles = profiles.or(new.profiles);
+        new.description = description.unwrap_or(new.description);
+        new
+    })
+    .await
+}
+
+async fn change(
+    ctx: &Context,
+    place: Place<'_>,
+    name: &str,
+    unchanged: &(dyn Fn(&InstancePut) -> Result<()> + Sync),
+    change: &(dyn Fn(&InstancePut) -> InstancePut + Sync),
+) -> Result<()> {
+    if let Some(ended) = ctx.db.finished_result() {
+        return ended;
+    }
+    let found = ctx.db.read_local(|tx| expand::find(tx, place.project, name)).await?;
+    let (_locked, former) = lock_here(ctx, &found.row).await?;
+    let device_id = new_id();
+    let changed = ctx.db.write("change instance", |tx| {
+        let present = expand::find(tx, place.project, name)?;
+        let writable = writable(&show(present.clone(), &HashMap::new()).instance);
+        unchanged(&writable)?;
+        update(tx, place.who, device_id, &present, change(&writable))
+    });
+    changed.await?;
+    reached("instance: changed");
+    if let Err(error) = Box::pin(apply_change(ctx, &former)).await {
+        let device_id = new_id();
+        let restore = |tx: &mut Tx<'_>| store(tx, device_id, &former.row);
+        let restored = ctx.db.finish_request(Err(error), restore).await;
+        apply::apply(ctx, former.row.id, None).await?;
+        return restored;
+    }
+    let source = instance_url(place.project, name);
+    ctx.events.lifecycle_in(place.project, "instance-updated", source, place.who, None);
+    Ok(())
+}
+
+/// Checks the stored changes of an instance on this host, and applies them.
+async fn apply_change(ctx: &Context, former: &Expanded) -> Result<()> {
+    let id = former.row.id;
+    let new = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    if ctx.runtime.is_running(id) {
+        admission::check_running(former, &new)?;
+    }
+
+    let Expanded { row, config, devices, .. } = new;
+    let changes = Changes::of(
+        &usable::changed(&former.config, &config),
+        &usable::changed(&former.devices, &devices),
+    );
+    admission::check_on_host(ctx, row.kind, &config, &devices, &changes).await?;
+    apply::apply(ctx, id, Some(former)).await
+}
+
+fn update(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    device_id: i64,
+    present: &Expanded,
+    new: InstancePut,
+) -> Result<()> {
+    let home = projects::home(tx, &present.row.project)?;
+    let names = new.profiles.unwrap_or_default();
+    let mut used = Vec::new();
+    for name in &names {
+        let profile = profiles::by_name(tx, home.id, name)?;
+        used.push(profile.ok_or_else(|| Error::not_found("Profile not found"))?);
+    }
+    let mut row = present.row.clone();
+    row.config = new.config;
+    row.config.retain(|_, value| !value.is_empty());
+    config::instance::remove_state_keys(&mut row.config);
+    identities::keep_own(tx, &present.row, &mut row.config)?;
+    root_disk::keep_record(&mut row.config, &present.row.config);
+    let subject = Subject::instance(row.kind, &row.name);
+    let policy = Policy::of(tx, who, &row.project)?;
+    policy.check(|rules| rules.check_volatile(subject, &present.row.config, &row.config))?;
+    protect::check_names(tx, &usable::changed(&present.row.config, &row.config))?;
+    row.devices = new.devices;
+    (row.ephemeral, row.description, row.profiles) = (new.ephemeral, new.description, names);
+    let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);
+    let requested = Expanded {
+        row: row.clone(),
+        config,
+        devices: devices.clone(),
+        scope: present.scope.clone(),
+    };
+    identities::check_change(tx, present, &requested)?;
+    interface_names::keep(&mut row.config, &present.row.config, &present.devices);
+    interface_names::remove_unused(&mut row.config, &devices);
+    row.config.extend(interface_names::choose(&row.config, &present.devices, &devices));
+    addresses::add(tx, &addresses::Holder::of(present), &mut row.config, &devices)?;
+    let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);
+    let changed = Expanded { row, config, devices, scope: requested.scope };
+    apply::check(tx, who, &changed)?;
+    admission::check_update(&policy, present, &changed)?;
+    placement::check_change(tx, present, &changed)?;
+    store(tx, device_id, &changed.row)?;
+    identities::update_cloud_init_id(tx, changed.row.id, &present.config)
+}
+
+/// Stores the content of an instance. Profiles that no longer exist are left out. Devices get ids from `device_id` on.
+pub(super) fn store(tx: &mut Tx<'_>, device_id: i64, row: &instances::Instance) -> Result<()> {
+    let home = projects::home(tx, &row.project)?.id;
+    let mut ids = Vec::new();
+    for name in &row.profiles {
+        ids.extend(profiles::id(tx, home, name)?);
+    }
+    instances::update(tx, device_id, row, &ids)
+}

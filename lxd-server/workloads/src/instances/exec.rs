@@ -1,0 +1,161 @@
+//! Running programs in instances. A client connects a WebSocket to each stream of the program, and one for control.
+
+use super::streams::{obey, receive, send};
+use super::{logs, streams, task};
+use crate::data::pause;
+use host::instance::{self, Access, Exec, Exit, ResourceLimit, Streams};
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::sockets::Socket;
+use lxd_member::operations::{Metadata, Progress};
+use lxd_resources::model::expand;
+use lxd_resources::model::names::instance_url;
+use serde_json::{Value, json};
+use shared_api::config::Map;
+use shared_api::config::limits::KernelLimit;
+use shared_api::instances::InstanceExecPost;
+use shared_api::operations::Operation;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+/// Runs a program in a running instance of this member.
+pub async fn exec(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    request: InstanceExecPost,
+) -> Result<Operation> {
+    let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
+    if !ctx.runtime.is_running(found.row.id) {
+        return Err(Error::invalid("Instance is not running"));
+    }
+    if pause::is_indefinite(ctx, found.row.id) {
+        return Err(Error::invalid("Instance is frozen"));
+    }
+    let access = ctx.runtime.access(found.row.id).map_err(host_error)?;
+    access.require_ready().map_err(Error::invalid)?;
+    let program = program(&found.config, &request);
+    let task = task("Executing command", project, name);
+    let context = Metadata::from_iter([("command".to_owned(), json!(request.command))]);
+    ctx.events.lifecycle_in(
+        project,
+        "instance-exec",
+        instance_url(project, name),
+        who,
+        Some(context),
+    );
+    if !request.wait_for_websocket {
+        let directory = instance::records(&ctx.dir, found.row.id);
+        let records = request.record_output.then(|| logs::Recording::new(name));
+        return ctx.operations.spawn(task, move |progress| async move {
+            let files = records.as_ref().map(|records| records.create(&directory)).transpose()?;
+            let mut program = access.run(&program, files).map_err(host_error)?;
+            let exit = program.wait().await.map_err(host_error)?;
+            if let Some(records) = records {
+                progress.add_metadata("output", records.urls());
+            }
+            finish(&progress, exit)
+        });
+    }
+    let streams: &[&str] = if request.interactive { &["0"] } else { &["0", "1", "2"] };
+    let count = streams.len() + 1;
+    let metadata = |secrets: Vec<String>| {
+        let names = streams.iter().copied().chain(["control"]).map(str::to_owned);
+        let fds = names.zip(secrets.into_iter().map(Value::from)).collect();
+        Metadata::from_iter([
+            ("command".to_owned(), json!(request.command)),
+            ("environment".to_owned(), json!(request.environment)),
+            ("fds".to_owned(), Value::Object(fds)),
+            ("interactive".to_owned(), request.interactive.into()),
+        ])
+    };
+    let size = streams::size(request.width, request.height);
+    ctx.operations.spawn_with_sockets(task, count, metadata, move |progress, sockets| async move {
+        // pylxd does not use the control socket.
+        let (sockets, control) = sockets.connected_without_last().await?;
+        let exit = run(&access, &program, sockets, control, size).await?;
+        finish(&progress, exit)
+    })
+}
+
+/// Returns the program of a request, with the environment and the resource limits of the instance's configuration.
+pub fn program(config: &Map, request: &InstanceExecPost) -> Exec {
+    let variable = |(key, value): (&String, &String)| {
+        Some((key.strip_prefix("environment.")?.to_owned(), value.clone()))
+    };
+    let limit = |(key, value): (&String, &String)| {
+        let name = key.strip_prefix("limits.kernel.")?.to_owned();
+        let KernelLimit { soft, hard } = value.parse::<KernelLimit>().ok()?;
+        Some(ResourceLimit { name, soft, hard })
+    };
+
+    Exec {
+        command: request.command.clone(),
+        environment: config
+            .iter()
+            .filter_map(variable)
+            .chain(request.environment.clone())
+            .collect(),
+        user: request.user,
+        group: request.group,
+        cwd: Some(request.cwd.clone()).filter(|cwd| !cwd.is_empty()),
+        terminal: request.interactive,
+        limits: config.iter().filter_map(limit).collect(),
+    }
+}
+
+/// Reports the exit code as LXD does.
+fn finish(progress: &Progress, exit: Exit) -> Result<()> {
+    progress.add_metadata("return", exit.code.into());
+    match exit.failure {
+        Some(text) => Err(Error::invalid(text)),
+        None => Ok(()),
+    }
+}
+
+/// Runs the program with these sockets as its streams, and returns how it ended.
+async fn run(
+    access: &Access,
+    program: &Exec,
+    sockets: Vec<Socket>,
+    control: impl Future<Output = Option<Socket>> + Send + 'static,
+    size: (u16, u16),
+) -> Result<Exit> {
+    let (mut program, streams) = access.connect(program, size).map_err(host_error)?;
+    let remote = program.remote();
+    let obey = async move {
+        if let Some(control) = control.await {
+            obey(control, remote).await;
+        }
+    };
+    // Ends with this function.
+    let _control = AbortOnDropHandle::new(tokio::spawn(obey));
+    let ended = CancellationToken::new();
+    let wait = async {
+        let exit = program.wait().await;
+        ended.cancel();
+        exit
+    };
+    let (exit, ()) = tokio::join!(wait, copy(streams, sockets, &ended));
+    exit.map_err(host_error)
+}
+
+/// Copies between the streams and their sockets until all output has ended.
+async fn copy(streams: Streams, sockets: Vec<Socket>, ended: &CancellationToken) {
+    let Streams { input, output, errors } = streams;
+    let mut sockets = sockets.into_iter();
+    let Some(Socket { incoming, outgoing }) = sockets.next() else { return };
+    let _input = AbortOnDropHandle::new(tokio::spawn(receive(incoming, input)));
+    match (errors, sockets.next(), sockets.next()) {
+        (Some(errors), Some(one), Some(two)) => {
+            tokio::join!(send(output, one.outgoing, ended), send(errors, two.outgoing, ended));
+        }
+        _ => send(output, outgoing, ended).await,
+    }
+}
+
+fn host_error(error: std::io::Error) -> Error {
+    Error::internal("Failed to run the command").caused_by(error)
+}

@@ -1,0 +1,121 @@
+//! Files of instances, running or not.
+
+use super::on_host;
+use crate::data::pause;
+use futures::Stream;
+use host::instance::{Access, FileError, Session, Sftp};
+pub use host::instance::{FileInfo, FileKind, FileRequest, Modify, NewFile};
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::Metadata;
+use lxd_resources::model::expand;
+use lxd_resources::model::locks::place_lock;
+use lxd_resources::model::names::instance_url;
+use std::io;
+use std::path::PathBuf;
+use tokio::io::AsyncRead;
+
+/// Describes a file of an instance of this member.
+pub async fn describe_file(
+    ctx: &Context,
+    project: &str,
+    name: &str,
+    path: &str,
+) -> Result<FileInfo> {
+    let found = open(ctx, project, name).await?.describe(path.to_owned()).await;
+    found.map_err(lost)?.map_err(|error| refused(error, "lstat", path))
+}
+
+/// Reads a file of an instance of this member. The contents are empty if it is not a regular file.
+pub async fn read_file(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    path: &str,
+) -> Result<(FileInfo, impl Stream<Item = io::Result<Vec<u8>>> + Send + use<>)> {
+    let found = open(ctx, project, name).await?.read(path.to_owned()).await;
+    let found = found.map_err(lost)?.map_err(|error| refused(error, "open", path))?;
+    publish(ctx, who, "instance-file-retrieved", project, name, path);
+    Ok(found)
+}
+
+/// Changes a file of an instance of this member. `contents` is read if the request is to write.
+pub async fn change_file(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    request: &FileRequest,
+    contents: impl AsyncRead + Unpin,
+) -> Result<()> {
+    let (action, event) = match request {
+        FileRequest::Delete { .. } => ("remove", "instance-file-deleted"),
+        FileRequest::CreateDirectory { .. } => ("mkdir", "instance-file-pushed"),
+        FileRequest::CreateLink { .. } => ("symlink", "instance-file-pushed"),
+        _ => ("open", "instance-file-pushed"),
+    };
+    let changed = open(ctx, project, name).await?.change(request, contents).await;
+    changed.map_err(lost)?.map_err(|error| refused(error, action, request.path()))?;
+    publish(ctx, who, event, project, name, request.path());
+    Ok(())
+}
+
+/// Returns an SFTP session for the files of an instance of this member.
+pub async fn open_sftp(ctx: &Context, project: &str, name: &str) -> Result<Sftp> {
+    let (access, volume) = find(ctx, project, name).await?;
+    access.sftp(&volume).map_err(lost)
+}
+
+async fn open(ctx: &Context, project: &str, name: &str) -> Result<Session> {
+    let (access, volume) = find(ctx, project, name).await?;
+    access.files(&volume).map_err(lost)
+}
+
+async fn find(ctx: &Context, project: &str, name: &str) -> Result<(Access, PathBuf)> {
+    let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
+    let id = found.row.id;
+    let volume = on_host(ctx, &found)?.volume;
+    // Changes would not reach the new place.
+    if ctx.jobs.is_locked(&place_lock(id)) && !ctx.runtime.is_running(id) {
+        return Err(Error::conflict("The instance is being moved"));
+    }
+    if !ctx.runtime.is_running(id) {
+        if found.row.kind.has_block_disks() {
+            return Err(Error::invalid("Instance is not running"));
+        }
+        super::require_root_disk(ctx, &found).await?;
+        if !host::image::has_root(&volume) {
+            return Err(Error::invalid(format_args!(
+                "Instance \"{name}\" is empty; give it a root file system with \"lxc rebuild IMAGE {name}\""
+            )));
+        }
+    }
+    if found.row.kind.has_block_disks() && pause::is_indefinite(ctx, id) {
+        return Err(Error::invalid("Instance is frozen"));
+    }
+
+    let access = ctx.runtime.access(id).map_err(lost)?;
+    access.require_ready().map_err(Error::invalid)?;
+    Ok((access, volume))
+}
+
+fn publish(ctx: &Context, who: &Caller, event: &str, project: &str, name: &str, path: &str) {
+    let context = Metadata::from_iter([("path".to_owned(), path.into())]);
+    ctx.events.lifecycle_in(project, event, instance_url(project, name), who, Some(context));
+}
+
+/// Returns LXD's text for a refused action.
+fn refused(error: FileError, action: &str, path: &str) -> Error {
+    match error {
+        FileError::NotFound => Error::not_found("Not Found"),
+        FileError::Refused(reason) => {
+            Error::invalid(format_args!("sftp: \"{action} {path}: {reason}\" (SSH_FX_FAILURE)"))
+        }
+    }
+}
+
+fn lost(error: io::Error) -> Error {
+    Error::internal("Failed to access the files of the instance").caused_by(error)
+}

@@ -1,0 +1,251 @@
+//! The values that tell instances apart: MAC addresses, names of interfaces on the host, the UUID and the id for cloud-init.
+
+use super::addresses::Holder;
+use base::id::{InstanceId, ProjectId};
+use host::instance::is_generated_host_name;
+use lxd_member::access::{Action, Caller, Entity};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::profiles::Profile;
+use lxd_member::db::tables::{addresses, instances};
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::expand::{self, Expanded, UsedProfiles};
+use sha2::{Digest, Sha256};
+use shared_api::config::{Devices, Map, interface_names};
+use shared_api::instances::identity::{self, Identity, Kind};
+use std::collections::BTreeMap;
+
+pub(super) use shared_api::instances::identity::{CLOUD_INIT_ID, UUID};
+
+/// The older names of the keys for cloud-init.
+const CLOUD_INIT: [&str; 3] = ["user.network-config", "user.user-data", "user.vendor-data"];
+/// A key whose changes LXD does not report to cloud-init.
+const META_DATA: &str = "user.meta-data";
+
+/// Replaces the UUID, and removes the MAC addresses and interface names, that an instance is about to share with another
+/// one. The values that it already has are kept.
+pub(super) fn renew(tx: &mut Tx<'_>, id: InstanceId, config: &mut Map) -> Result<()> {
+    let stored = instances::by_id(tx, id)?.map(|row| row.config).unwrap_or_default();
+    for (key, value) in config.clone() {
+        let Some(kind) = Kind::of_volatile(&key).filter(|_| stored.get(&key) != Some(&value))
+        else {
+            continue;
+        };
+        if addresses::holders(tx, id, kind, &value)?.is_empty() {
+            continue;
+        }
+        match kind {
+            Kind::Uuid => config.insert(key, derive(&[&value, &id.to_string()])),
+            _ => config.remove(&key),
+        };
+    }
+    Ok(())
+}
+
+/// Keeps the volatile keys of an instance that receives the whole configuration of another one. LXD's client sends that of
+/// the original after it has refreshed a copy.
+pub(super) fn keep_own(tx: &mut Tx<'_>, row: &instances::Instance, new: &mut Map) -> Result<()> {
+    let Some(uuid) = new.get(UUID).filter(|uuid| row.config.get(UUID) != Some(*uuid)) else {
+        return Ok(());
+    };
+    let mut is_foreign = false;
+    for other in addresses::holders(tx, row.id, Kind::Uuid, uuid)? {
+        is_foreign |= expand::by_id(tx, other)?.config.get(CLOUD_INIT_ID) == new.get(CLOUD_INIT_ID);
+    }
+    if is_foreign {
+        identity::remove_own_keys(new);
+        new.extend(row.config.clone().into_iter().filter(|(key, _)| identity::is_own_key(key)));
+    }
+    Ok(())
+}
+
+/// Rejects a change that gives an instance an identity of another one.
+pub(super) fn check_change(tx: &mut Tx<'_>, former: &Expanded, new: &Expanded) -> Result<()> {
+    let former = of(former);
+    // Fixed IP addresses are checked with those that the networks have assigned.
+    let is_new =
+        |one: &Identity| one.kind != Kind::Ip && !former.iter().any(|old| old.is_same(one));
+    for one in of(new).into_iter().filter(is_new) {
+        if !sharing(tx, new.row.id, &one)?.is_empty() {
+            return Err(Error::conflict(format_args!("{one} already defined on another instance")));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects new addresses and interface names in devices if they could prevent the start of an instance that the client
+/// may not change.
+pub(super) fn check_foreign(
+    tx: &mut Tx<'_>,
+    who: &Caller,
+    holder: &Holder,
+    former: &Devices,
+    new: &Devices,
+) -> Result<()> {
+    if who.is_admin() {
+        return Ok(());
+    }
+
+    let fixed = |devices: &Devices| identity::all(&Map::new(), devices, "", holder.scope.project());
+    let former = fixed(former);
+    for one in fixed(new).into_iter().filter(|one| !former.iter().any(|old| old.is_same(one))) {
+        let others = match one.kind {
+            Kind::Interface if is_generated_host_name(&one.value) => {
+                let text = format!("{one} is reserved for generated names; choose another one");
+                return Err(Error::invalid(text));
+            }
+            // Instances move, so the name of an interface counts on all members.
+            Kind::Interface => addresses::holders(tx, holder.id, one.kind, &one.value)?,
+            _ => sharing(tx, holder.id, &one)?,
+        };
+
+        for other in others {
+            let project = expand::by_id(tx, other)?.row.project;
+            if !who.may(Action::Operate, Entity::Project(&project)) {
+                let text = format!("{one} already defined on another instance");
+                return Err(Error::conflict(text));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Rejects the start of an instance while another one runs on this member with its MAC address.
+pub(super) async fn check_start(ctx: &Context, found: &Expanded) -> Result<()> {
+    for one in of(found).into_iter().filter(|one| one.kind == Kind::Mac) {
+        let others = ctx.db.read_local(|tx| sharing(tx, found.row.id, &one)).await?;
+        if others.into_iter().any(|id| ctx.runtime.is_running(id)) {
+            return Err(Error::conflict(format_args!(
+                "{one} already defined on another NIC. To get a new one, run: {}",
+                one.remedy(&found.row.name)
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the id that the guest API serves to cloud-init, from the expanded configuration of an instance.
+///
+/// Instances of earlier releases do not have the key. Their id is a hash of their configuration, which must not change.
+pub(super) fn cloud_init_id(config: &Map) -> String {
+    config.get(CLOUD_INIT_ID).cloned().unwrap_or_else(|| hash(config))
+}
+
+/// Returns a new id for cloud-init if a change of the expanded configuration requires it to run again. `name` is the id of
+/// an instance whose key was removed, as in LXD.
+fn next_cloud_init_id(name: &str, former: &Map, new: &Map) -> Option<String> {
+    let id = former.get(CLOUD_INIT_ID)?;
+    match new.get(CLOUD_INIT_ID) {
+        Some(chosen) if chosen != id => None,
+        _ if settings(former) != settings(new) => Some(hash(new)),
+        Some(_) => None,
+        None => Some(name.to_owned()),
+    }
+}
+
+/// Lets cloud-init run again in a stored instance, if that is necessary since it had the expanded configuration `former`.
+pub(super) fn update_cloud_init_id(tx: &mut Tx<'_>, id: InstanceId, former: &Map) -> Result<()> {
+    let found = expand::by_id(tx, id)?;
+    let next = next_cloud_init_id(&found.row.name, former, &found.config);
+    next.map_or(Ok(()), |next| set_cloud_init_id(tx, id, next))
+}
+
+/// Names the new interfaces of the instances that a stored change of a profile affects, and lets cloud-init run again in
+/// them. `home` is the id of its project.
+pub fn follow_profile(
+    tx: &mut Tx<'_>,
+    home: ProjectId,
+    former: &Profile,
+    new: &Profile,
+) -> Result<()> {
+    if settings(&former.config) == settings(&new.config) && former.devices == new.devices {
+        return Ok(());
+    }
+    let users = instances::with_profile(tx, home, &new.name)?;
+    let used = UsedProfiles::read(tx, &users)?;
+    let mut names = BTreeMap::new();
+    for row in &users {
+        let before = used.of(row).map(|one| if one.name == new.name { former } else { one });
+        let (before, former_devices) = expand::apply(before, &row.config, &row.devices);
+        let (after, devices) = expand::apply(used.of(row), &row.config, &row.devices);
+        let chosen = interface_names::choose(&row.config, &former_devices, &devices);
+        for key in chosen.keys().filter(|key| row.config.contains_key(*key)) {
+            instances::delete_key(tx, row.id, key)?;
+        }
+        names.insert(row.id, chosen);
+
+        if let Some(next) = next_cloud_init_id(&row.name, &before, &after) {
+            set_cloud_init_id(tx, row.id, next)?;
+        }
+    }
+    instances::add_keys_to_each(tx, &names)
+}
+
+/// Lets cloud-init set the host name of an instance that gets this name.
+pub(super) fn rename(tx: &mut Tx<'_>, row: &instances::Instance, name: &str) -> Result<()> {
+    match row.config.get(CLOUD_INIT_ID).filter(|_| row.name != name) {
+        Some(former) => set_cloud_init_id(tx, row.id, derive(&[former, name])),
+        None => Ok(()),
+    }
+}
+
+/// Returns a UUID that only depends on some texts.
+pub(super) fn derive(texts: &[&str]) -> String {
+    let mut bytes = [0; 16];
+    bytes.copy_from_slice(&Sha256::digest(texts.concat())[..16]);
+    uuid::Builder::from_random_bytes(bytes).into_uuid().to_string()
+}
+
+fn set_cloud_init_id(tx: &mut Tx<'_>, id: InstanceId, value: String) -> Result<()> {
+    instances::delete_key(tx, id, CLOUD_INIT_ID)?;
+    instances::add_keys(tx, id, &Map::from([(CLOUD_INIT_ID.to_owned(), value)]))
+}
+
+/// Returns an id that changes with the keys for cloud-init. Members of earlier releases serve the same one.
+fn hash(config: &Map) -> String {
+    let keys =
+        config.iter().filter(|(key, _)| *key == UUID || *key == META_DATA || is_cloud_init(key));
+    let text = keys.map(|(key, value)| format!("{}{key}{}{value}", key.len(), value.len()));
+    derive(&[&String::from_iter(text)])
+}
+
+/// Returns the keys after whose change cloud-init has to run again.
+fn settings(config: &Map) -> Vec<(&String, &String)> {
+    config.iter().filter(|(key, _)| is_cloud_init(key)).collect()
+}
+
+fn is_cloud_init(key: &str) -> bool {
+    key.starts_with("cloud-init.") || CLOUD_INIT.contains(&key)
+}
+
+fn of(found: &Expanded) -> Vec<Identity> {
+    let Expanded { row, config, devices, scope } = found;
+    identity::all(config, devices, &row.member, scope.project())
+}
+
+/// Returns the ids of the other instances that have an identity.
+fn sharing(tx: &mut Tx<'_>, id: InstanceId, one: &Identity) -> Result<Vec<InstanceId>> {
+    let mut sharing = Vec::new();
+    for other in addresses::holders(tx, id, one.kind, &one.value)? {
+        if of(&expand::by_id(tx, other)?).iter().any(|theirs| theirs.is_same(one)) {
+            sharing.push(other);
+        }
+    }
+    Ok(sharing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn map(pairs: &[(&str, &str)]) -> Map {
+        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    }
+
+    #[test]
+    fn instances_of_earlier_releases_keep_their_id_for_cloud_init() {
+        let config =
+            [(UUID, "u"), ("cloud-init.user-data", "a"), (META_DATA, "b"), ("user.x", "c")];
+        assert_eq!(cloud_init_id(&map(&config)), "c71ebbc3-6927-4c02-b694-91033ee815f0");
+    }
+}

@@ -1,0 +1,206 @@
+//! Replacing the root file system of an instance by an image: `lxc rebuild`.
+//!
+//! The new files are first complete as a temporary snapshot, and then take the place of the former ones at once.
+
+use super::origin::{RequestedOrigin, unpack_image};
+use super::{available_pool, lock_named, task};
+use crate::data::claims::{self, User};
+use crate::data::failed_over;
+use crate::data::replacement::failed_exchange;
+use crate::data::snapshots::Contents;
+use base::clock;
+use base::failpoint::reached;
+use base::id::{InstanceId, SnapshotId};
+use host::instance::defer_templates;
+use host::storage::volumes::{self, Origin, temporary};
+use lxd_member::access::{Action, Caller, EntityType, Object, authorize};
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::images as image_table;
+use lxd_member::db::tables::instances::{self, Instance};
+use lxd_member::db::tables::{failovers, replicas};
+use lxd_member::error::{Error, ErrorContext, Result};
+use lxd_member::jobs::{Finish, Job, Outcome};
+use lxd_member::volume_names::instance_volume;
+use lxd_resources::images::{self, Selector};
+use lxd_resources::model::delete_protection;
+use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::locks::{data_lock, files_lock};
+use lxd_resources::model::names::instance_url;
+use lxd_resources::model::project_limits;
+use lxd_resources::model::projects::Place;
+use lxd_resources::model::root_disk::{self, RootDisk};
+use lxd_resources::pools::{mounted_pool, no_pool};
+use serde::{Deserialize, Serialize};
+use shared_api::config::Map;
+use shared_api::instances::InstanceSource;
+use shared_api::instances::identity::BASE_IMAGE;
+use shared_api::operations::Operation;
+
+/// Gives a stopped instance of this member the files of an image, or none. It keeps its configuration, devices, snapshots
+/// and attached volumes.
+pub async fn rebuild(
+    ctx: &Context,
+    place: Place<'_>,
+    name: &str,
+    source: &InstanceSource,
+) -> Result<Operation> {
+    if !matches!(source.kind.as_str(), "image" | "none") {
+        return Err(Error::invalid(
+            "The source of a rebuild must have the type \"image\" or \"none\"",
+        ));
+    }
+    let origin = RequestedOrigin::parse(source, &place)?;
+    let found = ctx.db.read(|tx| expand::find(tx, place.project, name)).await?;
+    check(ctx, &found)?;
+    let task = task("Rebuilding instance", place.project, name);
+    let who = place.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
+    operations.spawn(task, move |progress| async move {
+        let image =
+            origin.fetch_image(&ctx, &found.row.project, Some(found.row.kind), &progress).await?;
+        if let Some(fingerprint) = &image {
+            authorize(
+                &who,
+                Action::ViewSecrets,
+                &Object::new(EntityType::Image, &found.row.project, fingerprint),
+            )?;
+        }
+        replace(&ctx, &who, &found.row, image.as_deref()).await
+    })
+}
+
+fn check(ctx: &Context, found: &Expanded) -> Result<()> {
+    if ctx.runtime.is_running(found.row.id) {
+        return Err(Error::invalid("Instance must be stopped to be rebuilt"));
+    }
+    delete_protection::check(found, "rebuild it")
+}
+
+async fn replace(ctx: &Context, who: &Caller, named: &Instance, image: Option<&str>) -> Result<()> {
+    let (_locked, found) = lock_named(ctx, named).await?;
+    check(ctx, &found)?;
+    let objects = [data_lock(named.id.volume()), files_lock(named.id)];
+    let rebuilt = ctx.jobs.run(ctx, "Rebuilding instance", objects, async |job| {
+        let action = Box::pin(prepare(ctx, job, &found, image)).await?;
+        reached("rebuild: prepared");
+        job.must_finish(action).await
+    });
+    rebuilt.await?;
+    let source = instance_url(&named.project, &named.name);
+    ctx.events.lifecycle_in(&named.project, "instance-updated", source, who, None);
+    Ok(())
+}
+
+/// Creates the new files beside the former ones.
+async fn prepare(
+    ctx: &Context,
+    job: &mut Job,
+    Expanded { row, config, devices, .. }: &Expanded,
+    fingerprint: Option<&str>,
+) -> Result<RebuildInstance> {
+    let disk = RootDisk::new(row.kind, config, devices);
+    let read = ctx.db.read(|tx| {
+        let selector = fingerprint.map(|one| Selector::Fingerprint(one.to_owned()));
+        let image = selector.map(|one| images::find(tx, &row.project, &one)).transpose()?;
+        Ok((image, project_limits::quota(tx, &row.project, disk.room())?))
+    });
+    let (image, quota) = read.await?;
+    let mut keys = Map::new();
+    let mut architecture = row.architecture;
+    if let Some(image) = image {
+        images::require_kind(image.kind, Some(row.kind))?;
+        architecture = images::require_runnable(image.architecture)?;
+        keys.extend(
+            image.properties.into_iter().map(|(key, value)| (format!("image.{key}"), value)),
+        );
+        keys.insert(BASE_IMAGE.to_owned(), image.fingerprint);
+    }
+    let pool = mounted_pool(ctx, &row.pool).await?.ok_or_else(no_pool)?;
+    if let Some(fingerprint) = fingerprint {
+        unpack_image(ctx, &pool, fingerprint, quota).await?;
+    }
+    let id = SnapshotId::random();
+    let volume = instance_volume(&row.project, &row.name);
+    let name = temporary(id);
+    let claim = claims::snapshots(job, &pool, &volume, vec![name.clone()], User::Nobody).await?;
+    let origin = fingerprint.map_or(Origin::Empty, Origin::Image);
+    let copied = async {
+        volumes::copy_snapshot(&pool, origin, &claim, &name, id.temporary()).await?;
+        volumes::check_snapshot_size(&pool, &volume, &name, disk.limit()).await
+    };
+    copied.await.map_err(claims::error)?;
+    if fingerprint.is_some() {
+        disk.check_snapshot(&pool, &volume, &name, quota).await?;
+    }
+
+    let files = Contents { id, pool: row.pool.clone(), volume, name };
+    Ok(RebuildInstance { instance: row.id, files, keys, architecture })
+}
+
+/// Replaces the files of a stopped instance, then the keys that describe its image.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RebuildInstance {
+    instance: InstanceId,
+    /// The temporary snapshot with the new files.
+    files: Contents,
+    keys: Map,
+    /// LXD's id of the architecture.
+    architecture: i64,
+}
+
+impl Finish for RebuildInstance {
+    const NAME: &'static str = "rebuild instance";
+
+    async fn finish(self, ctx: &Context) -> Result<Outcome> {
+        if let Some(outcome) = failed_over::outcome(ctx, self.instance.volume()).await? {
+            return Ok(outcome);
+        }
+        let Contents { id, volume, name, .. } = &self.files;
+        let found = ctx.db.read_local(|tx| expand::by_id(tx, self.instance)).await?;
+        let pool = available_pool(ctx, &found).await?;
+        // The temporary snapshot only exists until the files are replaced.
+        if volumes::has_snapshot(&pool, volume, name) {
+            // The file helpers of the instance would still use the old files.
+            ctx.runtime.close_files(self.instance).await;
+            if let Err(error) = volumes::restore_snapshot(
+                &pool,
+                volume,
+                name,
+                RootDisk::of(&found).limit(),
+                id.temporary(),
+            )
+            .await
+            {
+                return failed_exchange(error);
+            }
+            reached("rebuild: replaced");
+            defer_templates(&volume.path(&pool.path()), "create")
+                .await
+                .context("prepare the templates")?;
+            self.files.delete(ctx).await?;
+        }
+        let now = clock::now().to_string();
+        let node = ctx.node.id();
+        let stored = ctx.db.write_idempotent(|tx| {
+            failovers::require_kept(tx, self.instance.volume(), node)?;
+            replicas::outdate(tx, self.instance.volume())?;
+            self.store(tx, &now)
+        });
+        stored.await?;
+        root_disk::finish(ctx, &pool, self.instance).await
+    }
+}
+
+impl RebuildInstance {
+    fn store(&self, tx: &mut Tx<'_>, now: &str) -> Result<()> {
+        let config = expand::by_id(tx, self.instance)?.row.config;
+        for key in config.keys().filter(|key| key.starts_with("image.") || *key == BASE_IMAGE) {
+            instances::delete_key(tx, self.instance, key)?;
+        }
+        instances::add_keys(tx, self.instance, &self.keys)?;
+        instances::set_architecture(tx, self.instance, self.architecture)?;
+        self.keys.get(BASE_IMAGE).map_or(Ok(()), |image| image_table::set_last_used(tx, image, now))
+    }
+}

@@ -1,0 +1,104 @@
+//! The checks of a start that change nothing: before a restart stops an instance, and on the members that would take it over.
+
+use super::{backups, identities, on_host, parents, ports, require_root_disk, resume};
+use crate::replicas::lease;
+use host::instance::{Listener, listeners};
+use host::storage::Pool;
+use lxd_member::context::Context;
+use lxd_member::error::{Error, Result};
+use lxd_resources::model::errors::host_error;
+use lxd_resources::model::expand::Expanded;
+use lxd_resources::networks::ovn;
+use lxd_resources::pools::{mounted_pool, no_pool};
+use shared_api::config::device;
+use shared_api::config::machine;
+use shared_api::config::usable::Changes;
+use std::collections::HashMap;
+
+/// The checks of any number of instances on this host. Facts that they share are only determined once.
+pub struct Rehearsal<'a> {
+    ctx: &'a Context,
+    pools: HashMap<String, Result<Pool, String>>,
+    ovn: Option<Result<(), String>>,
+    /// The proxies of the running instances.
+    listeners: Option<Vec<Listener>>,
+}
+
+impl<'a> Rehearsal<'a> {
+    pub fn new(ctx: &'a Context) -> Self {
+        Self { ctx, pools: HashMap::new(), ovn: None, listeners: None }
+    }
+
+    /// Returns the error with which an instance would fail to start on this member, if it had its volumes here.
+    pub async fn check(&mut self, found: &Expanded) -> Result<()> {
+        let ctx = self.ctx;
+        for (_, pool) in Vec::from_iter(device::pools(&found.devices)) {
+            self.pool(pool).await?;
+        }
+        backups::offsite::require_complete(&found.row)?;
+        identities::check_start(ctx, found).await?;
+        self.check_proxies(found).await?;
+        if needs_ovn(ctx, found).await? {
+            self.check_ovn().await?;
+        }
+
+        let all = Changes::of(&found.config, &found.devices);
+        let config = machine::applicable(found.row.kind, &found.config);
+        ctx.runtime.check(&config, &found.devices, &all).await.map_err(Error::invalid)?;
+
+        let resolved = parents::resolve(ctx, found.clone(), &all.devices).await?;
+        ctx.runtime.rehearse(&on_host(ctx, &resolved)?).map_err(|error| host_error(&error))
+    }
+
+    /// Returns a pool if it works on this member.
+    pub async fn pool(&mut self, name: &str) -> Result<Pool> {
+        if !self.pools.contains_key(name) {
+            let pool = mounted_pool(self.ctx, name).await.and_then(|pool| pool.ok_or_else(no_pool));
+            self.pools.insert(name.to_owned(), pool.map_err(|error| error.chain()));
+        }
+        self.pools[name].clone().map_err(Error::invalid)
+    }
+
+    async fn check_ovn(&mut self) -> Result<()> {
+        let outcome = match self.ovn.take() {
+            Some(known) => known,
+            None => ovn::probe(self.ctx).await.map_err(|error| error.chain()),
+        };
+        self.ovn.insert(outcome).clone().map_err(Error::invalid)
+    }
+
+    /// Compares the proxies with those of other instances, because the kernel does not reserve the ports of NAT.
+    async fn check_proxies(&mut self, found: &Expanded) -> Result<()> {
+        let wanted = listeners(&found.devices);
+        if wanted.is_empty() || self.ctx.runtime.is_running(found.row.id) {
+            return Ok(());
+        }
+
+        if self.listeners.is_none() {
+            let mut others = resume::stored(self.ctx).await;
+            others.retain(|other| self.ctx.runtime.is_running(other.row.id));
+            self.listeners = Some(others.iter().flat_map(|one| listeners(&one.devices)).collect());
+        }
+
+        let is_taken =
+            |one: &&Listener| self.listeners.iter().flatten().any(|other| other.overlaps(one));
+        match wanted.iter().find(is_taken) {
+            Some(Listener { device, address, .. }) => Err(Error::conflict(format_args!(
+                "Device \"{device}\" listens on {address}, which another instance uses"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns whether an instance has an interface on a logical network.
+pub async fn needs_ovn(ctx: &Context, found: &Expanded) -> Result<bool> {
+    ctx.db.read_local(|tx| ports::are_needed(tx, &found.scope, &found.devices)).await
+}
+
+/// Returns an error if a running instance would not start again.
+pub(super) async fn before_restart(ctx: &Context, found: &Expanded) -> Result<()> {
+    lease::admit(ctx, found.row.id).await?;
+    require_root_disk(ctx, found).await?;
+    Rehearsal::new(ctx).check(found).await
+}

@@ -1,0 +1,260 @@
+//! The side of a move that receives the instance, becomes its owner and starts it.
+
+use super::{Move, MovingData, destination, live, replica};
+use crate::data::claims;
+use crate::data::moves::{Location, OldPlace, cancelled};
+use crate::data::original::Original;
+use crate::data::transfer::Purpose;
+use crate::instances::values::check_privileges_of;
+use crate::instances::{addresses, admission, state};
+use crate::volumes::companions::{self, Arriving, Companion};
+use crate::volumes::substitutes::{self, Destination};
+use crate::volumes::{Consumer, check_attached};
+use base::failpoint::reached;
+use base::id::{InstanceId, MemberId};
+use host::storage::volumes::{Claim, Quota};
+use lxd_member::context::Context;
+use lxd_member::db::tables::failovers;
+use lxd_member::db::tables::instances::Instance;
+use lxd_member::db::tables::moves::{self, Place};
+use lxd_member::db::tables::snapshots::{self, Saved};
+use lxd_member::db::{Tx, new_id};
+use lxd_member::error::Result;
+use lxd_member::jobs::{Job, Undo};
+use lxd_member::operations::{NewOperation, Progress};
+use lxd_member::volume_names::instance_volume;
+use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::locks::{data_lock, instance_lock, place_lock};
+use lxd_resources::model::project_limits;
+use lxd_resources::model::root_disk::{self, RootDisk};
+use lxd_resources::pools::{self, mounted_pool, no_pool};
+use serde::{Deserialize, Serialize};
+use shared_api::config::usable::{Changes, changed};
+use shared_api::operations::Operation;
+
+/// Receives an instance that moves to this member.
+pub fn receive_instance(ctx: &Context, id: InstanceId, new: Move) -> Result<Operation> {
+    const DESCRIPTION: &str = "Receiving instance";
+    let task = NewOperation {
+        description: DESCRIPTION.to_owned(),
+        may_cancel: true,
+        ..NewOperation::default()
+    };
+
+    let own = ctx.clone();
+    ctx.operations.spawn(task, move |progress| async move {
+        // The same order as in a move away from this member, which may still be ending.
+        let _locked = own.jobs.lock([instance_lock(id)]).await;
+        let mut objects = vec![data_lock(id.volume()), place_lock(id)];
+        objects.extend(new.volumes.iter().map(Companion::receiver_lock));
+        let steps = async |job: &mut Job| receive(&own, job, id, &new, &progress).await;
+        own.jobs.run(&own, DESCRIPTION, objects, steps).await
+    })
+}
+
+/// The data of a moving instance at its new place on this host.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ArrivingData {
+    place: MovingData,
+    claim: Claim,
+}
+
+impl Undo for ArrivingData {
+    const NAME: &'static str = "end arrival";
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        match self.place.close(ctx).await? {
+            Location::Here => Ok(()),
+            Location::Elsewhere => claims::discard(ctx, &self.place.pool, &self.claim).await,
+        }
+    }
+}
+
+/// Receives an instance that the caller has locked.
+pub(super) async fn receive(
+    ctx: &Context,
+    job: &mut Job,
+    id: InstanceId,
+    new: &Move,
+    progress: &Progress,
+) -> Result<()> {
+    let node = ctx.node.id();
+    let read = ctx.db.read(|tx| {
+        let present = expand::by_id(tx, id)?;
+        Ok((destination::arrived(tx, &present, new, node)?, present))
+    });
+    let (arrived, present) = read.await?;
+    admit(ctx, new, &present, &arrived).await?;
+
+    let purpose = match new.is_active {
+        true => Purpose::Precopy { id: new.id, is_last: false },
+        false => Purpose::Move(new.id),
+    };
+
+    // The rollback runs in reverse order, so it closes the move before it decides about these volumes.
+    let mut arriving = Vec::new();
+    for volume in &new.volumes {
+        arriving.push(volume.reserve(ctx, job, purpose, progress).await?);
+    }
+
+    let disk = RootDisk::of(&arrived);
+    let pool = mounted_pool(ctx, &new.pool).await?.ok_or_else(no_pool)?;
+    let volume = instance_volume(&arrived.row.project, &new.name);
+    let claim = Claim::volume(&pool, &volume).map_err(claims::error)?;
+    let place = MovingData::new(new, &arrived.row);
+    job.undo(&ArrivingData { place: place.clone(), claim: claim.clone() }).await?;
+
+    let original =
+        Original::<Saved>::read(ctx, id.volume(), id.volume(), purpose, progress).await?;
+    let mut original =
+        original.filter(|found| found.row.node == new.owner).ok_or_else(cancelled)?;
+    original.snapshots.retain(|_| new.has_snapshots);
+    let replays = match new.replica {
+        Some(point) => {
+            let arrival = replica::Arrival {
+                place,
+                point,
+                original: &original,
+                claim: &claim,
+                companions: &arriving,
+            };
+            Box::pin(arrival.activate(ctx, job)).await?
+        }
+        None => {
+            let quota =
+                ctx.db.read_local(|tx| project_limits::quota(tx, &arrived.row.project, None));
+            let sized = disk.pool_with(&pool, &original.snapshots, quota.await?);
+            original.fetch_with(ctx, &sized, &claim, companions::fetch(ctx, &arriving)).await?;
+            Vec::new()
+        }
+    };
+
+    // A block disk keeps its length, even beyond its size.
+    disk.check_volume(&pool, &volume, Quota::default())?;
+    let length =
+        disk.initialize(&pool, &volume, Quota { volume: disk.limit(), project: None }).await?;
+
+    if let Some(blueprint) = &new.blueprint {
+        let companions = &arriving;
+        let arrival = live::Arrival { new, blueprint, arrived: &arrived, companions, progress };
+        Box::pin(arrival.receive(ctx, replays)).await?;
+    }
+
+    reached("move: received");
+    let handover = Handover { id, new, node, volumes: &arriving, length };
+    let device_id = new_id();
+    ctx.db.write_idempotent(|tx| handover.write(tx, device_id)).await?;
+    reached("move: completed");
+    if new.blueprint.is_some() {
+        live::stay(ctx, id).await?;
+        return ctx.local.set_last_used(id, &new.last_used).await;
+    }
+
+    ctx.local.set_last_used(id, &new.last_used).await?;
+    if new.is_active { handover.start_or_return(ctx, &present.row).await } else { Ok(()) }
+}
+
+/// Checks that this host can run an instance that comes from another member or changes.
+async fn admit(ctx: &Context, new: &Move, present: &Expanded, arrived: &Expanded) -> Result<()> {
+    let Expanded { config, devices, .. } = arrived;
+    if new.owner != ctx.node.id() {
+        check_privileges_of(arrived.row.kind, config)?;
+        admission::require_support(ctx, arrived.row.kind).await?;
+    }
+    if new.overrides.is_empty() {
+        return Ok(());
+    }
+
+    let changes =
+        Changes::of(&changed(&present.config, config), &changed(&present.devices, devices));
+    admission::check_on_host(ctx, arrived.row.kind, config, devices, &changes).await
+}
+
+/// An instance whose data has arrived on the member `node`.
+struct Handover<'a> {
+    id: InstanceId,
+    new: &'a Move,
+    node: MemberId,
+    volumes: &'a [Arriving],
+    /// The length of a block disk in bytes.
+    length: Option<u64>,
+}
+
+impl Handover<'_> {
+    /// Moves the rows of the instance and its volumes, and adapts the root disks of the instance and its snapshots to the
+    /// new pool. Devices get ids from `device_id` on.
+    fn write(&self, tx: &mut Tx<'_>, device_id: i64) -> Result<()> {
+        let Self { id, new, node, volumes, length } = *self;
+        let present = expand::by_id(tx, id)?;
+        if failovers::is_pending(tx, id, new.owner)? {
+            return Err(cancelled());
+        }
+
+        // If this write is repeated, the instance is already here.
+        let is_live = new.blueprint.is_some();
+        if is_live && present.row.node != node {
+            replica::require_in_sync(tx, id, node, new.replica)?;
+        }
+
+        let arrived = destination::arrived(tx, &present, new, node)?;
+        pools::require_usable(tx, &new.pool)?;
+        destination::check_limits(tx, &present, &arrived)?;
+
+        // Another instance may have attached a volume of the new place during the transfer.
+        substitutes::find(tx, &present, Destination::of(&arrived))?;
+        moves::complete(tx, new.id, id, &place(&arrived.row))?;
+
+        // Changes of the settings and snapshots cannot be undone, and a guest that continues may write at once.
+        let is_unchanged =
+            present.row.pool == new.pool && new.has_snapshots && new.overrides.is_empty();
+        if new.is_active && !is_live && present.row.node != node && is_unchanged {
+            moves::begin(tx, new.return_id, &place(&present.row))?;
+        }
+
+        destination::store(tx, device_id, &present, &arrived)?;
+        length.map_or(Ok(()), |length| root_disk::record(tx, id, length))?;
+        addresses::require_after_move(tx, &present.row)?;
+        volumes.iter().try_for_each(|volume| volume.take_over(tx))?;
+        check_attached(tx, Consumer::of(&arrived.row), &arrived.devices)?;
+
+        for mut snapshot in snapshots::of_instance(tx, id)? {
+            if !new.has_snapshots {
+                snapshots::delete(tx, snapshot.id)?;
+                continue;
+            }
+            let taken = snapshot.saved.applied_to(&arrived.row);
+            if let Some(devices) = expand::with_root_disk(tx, &taken, &arrived.devices)? {
+                snapshot.saved.devices = devices;
+                snapshots::set_saved(tx, snapshot.id, &snapshot.saved)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the instance. If that fails, it returns to its former place, unless the data there was given up.
+    async fn start_or_return(&self, ctx: &Context, former: &Instance) -> Result<()> {
+        let Err(error) = state::start(ctx, self.id).await else { return Ok(()) };
+        if !ctx.runtime.is_running(self.id) {
+            ctx.db.write_idempotent(|tx| self.give_back(tx, former)).await?;
+        }
+        Err(error.prefix("The instance does not start at its new place"))
+    }
+
+    fn give_back(&self, tx: &mut Tx<'_>, former: &Instance) -> Result<()> {
+        let mut is_possible = moves::is_open(tx, self.new.return_id)?;
+        for volume in self.volumes {
+            is_possible &= volume.can_return(tx, self.id)?;
+        }
+        if !is_possible {
+            return Ok(());
+        }
+
+        moves::complete(tx, self.new.return_id, self.id, &place(former))?;
+        addresses::follow_move(tx, self.id, &former.config)?;
+        self.volumes.iter().try_for_each(|volume| volume.give_back(tx))
+    }
+}
+
+fn place(row: &Instance) -> Place<'_> {
+    Place { node: row.node, pool: &row.pool, project: &row.project, name: &row.name }
+}

@@ -1,0 +1,254 @@
+//! Moves to a member that holds a replica of the instance. They only send the last changes, as a round.
+
+use super::{Move, MovingData};
+use crate::data::moves::OldPlace;
+use crate::data::original::Original;
+use crate::instances::state;
+use crate::replicas::activation::Activation;
+use crate::replicas::round::{Occasion, Round};
+use crate::replicas::scope::{self, Scope};
+use crate::replicas::{holder, live_move_lock, replica_lock};
+use crate::volumes::companions::Arriving;
+use base::id::{InstanceId, MemberId, PointId};
+use futures::FutureExt;
+use host::storage::volumes::Claim;
+use host::storage::volumes::replica::Replay;
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::replicas::{self, Replica};
+use lxd_member::db::tables::snapshots::Saved;
+use lxd_member::error::{Error, Result};
+use lxd_member::jobs::{Job, Locked, Undo};
+use lxd_member::operations::Progress;
+use lxd_member::peers::lookup::OtherMember;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The pause between two attempts to end the rounds of a cancelled move.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The replica on the receiver of a move, which gets no other rounds in the meantime.
+pub(super) struct Holder<'a> {
+    ctx: &'a Context,
+    id: InstanceId,
+    member: &'a OtherMember,
+    /// The point whose tail gets the writes of a machine that keeps running.
+    mirrored: Option<PointId>,
+    _locked: Locked,
+}
+
+impl<'a> Holder<'a> {
+    /// Updates the replica on the receiver while the instance is not locked yet. Returns `None` if it has none that works.
+    pub(super) async fn prepare(
+        ctx: &'a Context,
+        id: InstanceId,
+        member: &'a OtherMember,
+        progress: &Progress,
+    ) -> Result<Option<Self>> {
+        let read = async || ctx.db.read_local(|tx| scope::by_id(tx, id)).await;
+        let scope = read().await?;
+        require_no_remains(&scope, member)?;
+        if !scope.replicas.iter().any(|one| one.node == member.id && one.complete().is_some()) {
+            return Ok(None);
+        }
+
+        let _locked =
+            progress.unless_cancelled(ctx.jobs.lock([replica_lock(id, member.id)])).await?;
+        let updated =
+            Round::new(ctx, id, member, Occasion::Regular).run(&read().await?).boxed().await;
+        progress.check_cancelled()?;
+        Ok(updated.is_ok().then_some(Self { ctx, id, member, mirrored: None, _locked }))
+    }
+
+    /// Brings a replica on the receiver in sync with a running machine. If the machine does not need that replica, it is
+    /// deleted after the move like any other.
+    pub(super) async fn mirror(
+        ctx: &'a Context,
+        id: InstanceId,
+        member: &'a OtherMember,
+        progress: &Progress,
+    ) -> Result<Self> {
+        let locks = [live_move_lock(id), replica_lock(id, member.id)];
+        let _locked = progress.unless_cancelled(ctx.jobs.lock(locks)).await?;
+
+        let added = ctx.db.write_idempotent(|tx| {
+            let scope = scope::by_id(tx, id)?;
+            require_no_remains(&scope, member)?;
+            if scope.instance.row.node != ctx.node.id() {
+                return Err(Error::not_found("Instance not found"));
+            }
+
+            if replicas::get(tx, id, member.id)?.is_none() {
+                replicas::store(tx, &Replica::new(id, member.id))?;
+            }
+            scope::by_id(tx, id)
+        });
+        let scope = added.await?;
+
+        let round = Round::new(ctx, id, member, Occasion::LiveMove).with_progress(progress);
+        let outcome = tokio::select! {
+            outcome = round.run(&scope).boxed() => outcome,
+            never = cancel_rounds(ctx, id, member.id, progress) => never,
+        };
+        progress.check_cancelled()?;
+        Ok(Self { ctx, id, member, mirrored: Some(outcome?.point), _locked })
+    }
+
+    pub(super) fn is_mirrored(&self) -> bool {
+        self.mirrored.is_some()
+    }
+
+    /// Returns whether the replica has exactly the data that the move would send. The caller has locked the instance.
+    pub(super) async fn suits(&self, new: &Move) -> Result<bool> {
+        let Scope { volumes, .. } = self.ctx.db.read(|tx| scope::by_id(tx, self.id)).await?;
+        let [root, customs @ ..] = &volumes[..] else { return Ok(false) };
+        let moves_all =
+            customs.iter().map(|one| one.id).eq(new.volumes.iter().map(|one| one.original));
+        Ok(moves_all && root.pool == new.pool && new.has_snapshots && new.overrides.is_empty())
+    }
+
+    /// Stops the locked instance, sends its last changes, and returns their point. A mirrored machine keeps running.
+    pub(super) async fn finish(&self) -> Result<PointId> {
+        let Self { ctx, id, member, .. } = *self;
+        if let Some(point) = self.mirrored {
+            return Ok(point);
+        }
+
+        state::stop_in_time(ctx, id).await?;
+        ctx.runtime.close_files(id).await;
+        let scope = ctx.db.read(|tx| scope::by_id(tx, id)).await?;
+        Ok(Round::new(ctx, id, member, Occasion::Last).run(&scope).boxed().await?.point)
+    }
+}
+
+/// A moving instance whose volumes are created from the replica on this member.
+pub(super) struct Arrival<'a> {
+    pub(super) place: MovingData,
+    /// The point that the replica must have.
+    pub(super) point: PointId,
+    pub(super) original: &'a Original<Saved>,
+    pub(super) claim: &'a Claim,
+    pub(super) companions: &'a [Arriving],
+}
+
+impl Arrival<'_> {
+    /// Creates the claimed volumes, and returns the positions in their tails.
+    pub(super) async fn activate(self, ctx: &Context, job: &mut Job) -> Result<Vec<Replay>> {
+        let Self { place, point, original, claim, companions } = self;
+        let id = original.row.id.instance();
+        let node = ctx.node.id();
+        let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
+        let read = ctx.db.read(|tx| {
+            let scope = scope::by_id(tx, id)?;
+            let replica = replicas::get(tx, id, node)?.ok_or_else(outdated)?;
+            let held = scope.current(&replica).filter(|held| held.point == point);
+            let held = held
+                .filter(|_| scope.volumes.len() == 1 + companions.len())
+                .ok_or_else(outdated)?;
+            let activation = |volume| Activation::of(tx, id, held, volume);
+            let all = scope.volumes.iter().map(activation).collect::<Result<Vec<_>>>()?;
+            let has_snapshots = all
+                .iter()
+                .zip(&scope.volumes)
+                .all(|(one, volume)| one.volume.snapshots == volume.snapshots);
+            if has_snapshots { Ok((all, replica)) } else { Err(outdated()) }
+        });
+        let (activations, replica) = read.await?;
+        original.fetch_backups(ctx).await?;
+
+        for companion in companions {
+            companion.original.fetch_backups(ctx).await?;
+        }
+
+        holder::settle(ctx, &replica).await?;
+        let claims = std::iter::once(claim).chain(companions.iter().map(|one| &one.claim)).cloned();
+        let used = UsedReplica {
+            place,
+            instance: id,
+            point,
+            volumes: activations.into_iter().zip(claims).collect(),
+        };
+        job.undo(&used).await?;
+
+        let mut replays = Vec::new();
+        for (activation, claim) in &used.volumes {
+            replays.extend(activation.run(ctx, claim).await?);
+        }
+        Ok(replays)
+    }
+}
+
+/// The volumes that a move has created from the replica. They become the replica again if the instance never arrives.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct UsedReplica {
+    place: MovingData,
+    instance: InstanceId,
+    point: PointId,
+    volumes: Vec<(Activation, Claim)>,
+}
+
+impl Undo for UsedReplica {
+    const NAME: &'static str = "restore replica";
+
+    async fn undo(self, ctx: &Context) -> Result<()> {
+        let id = self.instance;
+        let node = ctx.node.id();
+        self.place.close(ctx).await?;
+
+        let _locked = ctx.jobs.lock([replica_lock(id, node)]).await;
+        // After a handover, the replica is no longer complete, even if the instance has returned.
+        let replica = ctx.db.read(|tx| replicas::get(tx, id, node)).await?;
+        if replica.as_ref().and_then(Replica::complete).is_some_and(|held| held.point == self.point)
+        {
+            for (activation, claim) in &self.volumes {
+                activation.undo(ctx, claim).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns an error unless the replica on the member `node` has every write of a running machine since this point.
+pub(super) fn require_in_sync(
+    tx: &mut Tx<'_>,
+    id: InstanceId,
+    node: MemberId,
+    point: Option<PointId>,
+) -> Result<()> {
+    let replica = replicas::get(tx, id, node)?.filter(Replica::is_in_sync);
+    let held = replica.as_ref().and_then(Replica::complete).filter(|held| held.tail.is_some());
+
+    match held.is_some_and(|held| Some(held.point) == point) {
+        true => Ok(()),
+        false => Err(Error::conflict("The new member has missed writes of the machine")),
+    }
+}
+
+fn require_no_remains(scope: &Scope, member: &OtherMember) -> Result<()> {
+    if scope.has_remains_on(member.id) {
+        return Err(Error::conflict(format_args!(
+            "Member \"{}\" has not delivered its data from before the failover yet",
+            member.name
+        )));
+    }
+    Ok(())
+}
+
+/// Ends the rounds for a holder once the client has cancelled the move. A round must not be dropped, because it may have
+/// paused its instance.
+async fn cancel_rounds(ctx: &Context, id: InstanceId, holder: MemberId, progress: &Progress) -> ! {
+    progress.cancelled().await;
+    loop {
+        let cancelled = ctx.db.write_idempotent(|tx| {
+            let pending = replicas::get(tx, id, holder)?.and_then(|replica| replica.pending);
+            pending.map_or(Ok(()), |round| replicas::cancel(tx, id, holder, round))
+        });
+        // The next attempt follows in any case, because the move can begin another round.
+        let _ = cancelled.await;
+        tokio::time::sleep(CANCEL_INTERVAL).await;
+    }
+}
+
+fn outdated() -> Error {
+    Error::conflict("The replica was changed in the meantime")
+}

@@ -1,0 +1,31 @@
+//! The state in memory for instances.
+
+use super::autorestart::Restart;
+use super::outages::Outage;
+use base::id::InstanceId;
+use host::network::InstanceFirewall;
+use lxd_member::context::{Context, FeatureState};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+/// The values that the requests and tasks of this feature share.
+#[derive(Default)]
+pub(super) struct State {
+    /// The firewall rules of the running instances.
+    pub firewall: InstanceFirewall,
+    /// The lock with which each change of metadata starts from the result of the previous one.
+    pub metadata_turn: tokio::sync::Mutex<()>,
+    /// The instances that are down after a failure.
+    pub outages: Mutex<BTreeMap<InstanceId, Outage>>,
+    /// The instances that were restarted automatically a short time ago.
+    pub restarts: Mutex<BTreeMap<InstanceId, Restart>>,
+    /// The instances that should run, but were not listed as complete.
+    pub unlisted: tokio::sync::Mutex<Vec<InstanceId>>,
+}
+
+impl FeatureState for State {}
+
+/// Returns the state of this feature.
+pub(super) fn state(ctx: &Context) -> &State {
+    ctx.state()
+}

@@ -1,0 +1,196 @@
+//! Renaming snapshots, changing their expiry and deleting them.
+
+use super::{find, missing, snapshot_url};
+use crate::data::dates::{stored, surplus};
+use crate::data::snapshot_names;
+use crate::data::snapshots::{Contents, DeleteSnapshot};
+use crate::instances::{lock_named, task};
+use base::clock;
+use jiff::Timestamp;
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::instances::{self, Instance};
+use lxd_member::db::tables::snapshots::{self as table, Snapshot};
+use lxd_member::error::{Error, Kind, Result};
+use lxd_member::operations::Metadata;
+use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::locks::data_lock;
+use lxd_resources::model::protect;
+use shared_api::operations::Operation;
+
+/// Renames a snapshot of an instance of this member.
+pub async fn rename_snapshot(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    old: &str,
+    new: &str,
+) -> Result<Operation> {
+    if new.is_empty() {
+        return Err(Error::invalid("Response was missing `name`"));
+    }
+    snapshot_names::check(new)?;
+    let named = ctx.db.read_local(|tx| find(tx, project, name, old)).await?.0.row;
+    let id = named.id;
+    let used = format!("Name '{name}/{new}' already in use");
+    if ctx.db.read(|tx| table::by_name(tx, id, new)).await?.is_some() {
+        return Err(Error::conflict(used));
+    }
+    let task = task("Renaming snapshot", project, name);
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let old = old.to_owned();
+    let new = new.to_owned();
+    let operations = ctx.operations.clone();
+    operations.spawn(task, move |_| async move {
+        let (_locked, found) = lock_named(&ctx, &named).await?;
+        let renamed =
+            ctx.jobs.run(&ctx, "Renaming snapshot", [data_lock(id.volume())], async |job| {
+                // Others may have changed them in the meantime.
+                let taken = ctx.db.read(|tx| table::by_name(tx, id, &new)).await?;
+                if taken.is_some() {
+                    return Err(Error::conflict(used));
+                }
+                let snapshot = by_name(&ctx, &found, &old).await?;
+                Contents::new(&found, &snapshot).rename(&ctx, job, &new).await
+            });
+        renamed.await?;
+        let project = &found.row.project;
+        let name = &found.row.name;
+        let context = Metadata::from_iter([("old_name".to_owned(), old.into())]);
+        let source = snapshot_url(project, name, &new);
+        let event = "instance-snapshot-renamed";
+        ctx.events.lifecycle_in(project, event, source, &who, Some(context));
+        Ok(())
+    })
+}
+
+/// Changes the time at which a snapshot is deleted, if there is a new one.
+pub async fn set_snapshot_expiry(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    snapshot: &str,
+    expires: Option<Timestamp>,
+) -> Result<Operation> {
+    let (_, found) = ctx.db.read_local(|tx| find(tx, project, name, snapshot)).await?;
+    if let Some(expires) = expires {
+        let expires = stored(expires);
+        let set = ctx.db.write("update snapshot", |tx| table::set_expiry(tx, found.id, &expires));
+        set.await?;
+        let source = snapshot_url(project, name, snapshot);
+        ctx.events.lifecycle_in(project, "instance-snapshot-updated", source, who, None);
+    }
+    ctx.operations.spawn(task("Updating snapshot", project, name), |_| async { Ok(()) })
+}
+
+/// Deletes a snapshot of an instance of this member.
+pub async fn delete_snapshot(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    snapshot: &str,
+) -> Result<Operation> {
+    let named = ctx.db.read_local(|tx| find(tx, project, name, snapshot)).await?.0.row;
+    let task = task("Deleting snapshot", project, name);
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let snapshot = snapshot.to_owned();
+    ctx.operations.clone().spawn(task, move |_| async move {
+        delete(&ctx, &who, &named, &snapshot, |_, _| Ok(true)).await
+    })
+}
+
+/// Deletes the snapshots of this member's instances that have expired.
+pub(super) async fn delete_expired(ctx: &Context, now: Timestamp) -> Result<()> {
+    let node = ctx.node.id();
+    let has_expired = |snapshot: &Snapshot| {
+        snapshot.expires.parse::<Timestamp>().is_ok_and(|expires| expires <= now)
+    };
+    let expired = ctx.db.read_local(|tx| {
+        let all = instances::on_member(tx, node)?;
+        let mut snapshots = table::of_all(tx, all.iter().map(|row| row.id.volume()))?;
+        snapshots.retain(has_expired);
+        let instance =
+            |snapshot: &Snapshot| all.iter().find(|row| row.id.volume() == snapshot.volume);
+        Ok(Vec::from_iter(
+            snapshots.into_iter().filter_map(|one| Some((instance(&one)?.clone(), one.name))),
+        ))
+    });
+    for (row, snapshot) in expired.await? {
+        match delete(ctx, &Caller::Daemon, &row, &snapshot, |_, one| Ok(has_expired(one))).await {
+            // A client has renamed or deleted the snapshot in the meantime.
+            Err(error) if error.kind == Kind::NotFound => {}
+            deleted => deleted?,
+        }
+    }
+    Ok(())
+}
+
+/// Deletes the scheduled snapshots of instances that their keep rules do not need. A failure does not affect the others.
+pub(super) async fn delete_surplus(ctx: &Context, instances: &[Expanded]) -> Result<()> {
+    let of = |tx: &mut Tx<'_>, one: &Expanded| {
+        surplus(tx, one.row.id.volume(), &one.config, clock::now())
+    };
+    let read = ctx.db.read_local(|tx| instances.iter().map(|one| of(tx, one)).collect());
+    let all: Vec<_> = read.await?;
+    let mut result = Ok(());
+    for (Expanded { row, .. }, names) in instances.iter().zip(all) {
+        // The rules and the snapshots can change while the pass deletes others or waits for a lock.
+        let is_surplus = |tx: &mut Tx<'_>, snapshot: &Snapshot| {
+            let found = expand::by_id(tx, row.id)?;
+            let found = protect::applied(tx, found)?;
+            Ok(of(tx, &found)?.contains(&snapshot.name))
+        };
+        for name in names {
+            match delete(ctx, &Caller::Daemon, row, &name, is_surplus).await {
+                // A client has renamed or deleted the snapshot in the meantime.
+                Err(error) if error.kind == Kind::NotFound => {}
+                deleted => result = result.and(deleted),
+            }
+        }
+    }
+    result
+}
+
+/// Publishes the deletion of a snapshot.
+pub(in crate::instances) fn announce_deletion(
+    ctx: &Context,
+    who: &Caller,
+    row: &Instance,
+    snapshot: &str,
+) {
+    let source = snapshot_url(&row.project, &row.name, snapshot);
+    ctx.events.lifecycle_in(&row.project, "instance-snapshot-deleted", source, who, None);
+}
+
+/// Deletes the snapshot that has this name once the instance is locked, if it then meets a condition.
+async fn delete(
+    ctx: &Context,
+    who: &Caller,
+    named: &Instance,
+    name: &str,
+    condition: impl Fn(&mut Tx<'_>, &Snapshot) -> Result<bool> + Sync,
+) -> Result<()> {
+    let (_locked, found) = lock_named(ctx, named).await?;
+    let deleted =
+        ctx.jobs.run(ctx, "Deleting snapshot", [data_lock(named.id.volume())], async |job| {
+            let snapshot = by_name(ctx, &found, name).await?;
+            if ctx.db.read_local(|tx| condition(tx, &snapshot)).await? {
+                job.must_finish(DeleteSnapshot(Contents::new(&found, &snapshot))).await?;
+                announce_deletion(ctx, who, named, name);
+            }
+            Ok(())
+        });
+    deleted.await
+}
+
+/// Returns a snapshot of an instance that the caller has locked.
+async fn by_name(ctx: &Context, found: &Expanded, name: &str) -> Result<Snapshot> {
+    let snapshot = ctx.db.read(|tx| table::by_name(tx, found.row.id, name)).await?;
+    snapshot.ok_or_else(|| missing(&found.row.project, &found.row.name, name))
+}

@@ -1,0 +1,210 @@
+//! Restoring snapshots.
+
+use super::{expand_saved, find};
+use crate::data::failed_over;
+use crate::data::replacement::failed_exchange;
+use crate::instances::state::{self, Stop};
+use crate::instances::{addresses, available_pool, change, create, identities, lock_named, task};
+use crate::volumes::substitutes::{self, Substitute};
+use base::failpoint::reached;
+use base::id::{InstanceId, SnapshotId};
+use host::storage::volumes;
+use lxd_member::context::Context;
+use lxd_member::db::tables::{failovers, instances, replicas, snapshots};
+use lxd_member::db::{Tx, new_id};
+use lxd_member::error::{Error, Kind, Result};
+use lxd_member::jobs::{Finish, Outcome};
+use lxd_member::volume_names::instance_volume;
+use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::locks::{data_lock, files_lock};
+use lxd_resources::model::names::instance_url;
+use lxd_resources::model::projects::Place;
+use lxd_resources::model::root_disk::{self, RootDisk};
+use lxd_resources::model::{delete_protection, links, project_limits};
+use serde::{Deserialize, Serialize};
+use shared_api::config::instance::{EVACUATED_FROM, PARTLY_RESTORED};
+use shared_api::config::interface_names;
+use shared_api::config::protect;
+use shared_api::instances::identity::is_own_key;
+use shared_api::operations::Operation;
+
+/// Restores the files and the configuration of an instance of this member. A running instance is restarted.
+pub(in crate::instances) async fn restore(
+    ctx: &Context,
+    place: Place<'_>,
+    name: &str,
+    snapshot: &str,
+) -> Result<Operation> {
+    // Clients may also send `INSTANCE/SNAPSHOT`.
+    let snapshot = snapshot.rsplit('/').next().unwrap_or_default().to_owned();
+    let named = ctx.db.read_local(|tx| expand::find(tx, place.project, name)).await?.row;
+    let id = named.id;
+    let task = task("Restoring snapshot", place.project, name);
+    let who = place.who.clone();
+    let operations = ctx.operations.clone();
+    let ctx = ctx.clone();
+    let project = place.project.to_owned();
+    let name = name.to_owned();
+    operations.spawn(task, move |progress| async move {
+        let _locked = lock_named(&ctx, &named).await?;
+        let check = ctx.db.read(|tx| {
+            let found = find(tx, &project, &name, &snapshot);
+            let (found, taken) = found.map_err(|error| match error.kind {
+                Kind::NotFound => {
+                    Error::not_found(format_args!("Snapshot {name}/{snapshot} does not exist"))
+                }
+                _ => error,
+            })?;
+            let after = expand_saved(tx, vec![taken.saved.applied_to(&found.row)])?.remove(0);
+            create::check_change(tx, &who, &after)?;
+            let unknown = links::volumes::check_saved(tx, &found, &taken.saved, &after.devices)?;
+            Ok((taken.id, after, Vec::from_iter(unknown.into_iter().map(Substitute::unknown))))
+        });
+        let (taken, after, unknown) = check.await?;
+        Box::pin(check_disk(&ctx, &after, &snapshot)).await?;
+        substitutes::report(&progress, &name, &unknown);
+
+        let is_running = ctx.runtime.is_running(id);
+        if is_running {
+            state::stop(&ctx, id, Stop::Forced).await?;
+        }
+        let objects = [data_lock(id.volume()), files_lock(id)];
+        let restored = ctx.jobs.run(&ctx, "Restoring snapshot", objects, async |job| {
+            job.must_finish(RestoreSnapshot { instance: id, snapshot: taken, device: new_id() })
+                .await
+        });
+        let restored = restored.await;
+        if is_running {
+            state::start(&ctx, id).await?;
+        }
+        restored?;
+        ctx.events.lifecycle_in(
+            &project,
+            "instance-restored",
+            instance_url(&project, &name),
+            &who,
+            None,
+        );
+        Ok(())
+    })
+}
+
+/// Replaces the files of a stopped instance, then its configuration.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RestoreSnapshot {
+    instance: InstanceId,
+    snapshot: SnapshotId,
+    /// The id of the first restored device.
+    device: i64,
+}
+
+impl Finish for RestoreSnapshot {
+    const NAME: &'static str = "restore snapshot";
+
+    async fn finish(self, ctx: &Context) -> Result<Outcome> {
+        if let Some(outcome) = failed_over::outcome(ctx, self.instance.volume()).await? {
+            return Ok(outcome);
+        }
+        let read = ctx.db.read(|tx| {
+            let found = expand::by_id(tx, self.instance)?;
+            let Some(snapshot) = snapshots::by_id(tx, self.snapshot)? else { return Ok(None) };
+            let after = expand_saved(tx, vec![snapshot.saved.applied_to(&found.row)])?.remove(0);
+            Ok(Some((found, snapshot, RootDisk::of(&after).limit())))
+        });
+        let Some((found, snapshot, size)) = read.await? else {
+            return Ok(Outcome::Impossible(Error::not_found("InstanceSnapshot not found")));
+        };
+        let pool = available_pool(ctx, &found).await?;
+        // The file helpers of the instance would still use the old files.
+        ctx.runtime.close_files(self.instance).await;
+        let volume = instance_volume(&found.row.project, &found.row.name);
+        let replaced = volumes::restore_snapshot(
+            &pool,
+            &volume,
+            &snapshot.name,
+            size,
+            self.snapshot.temporary(),
+        )
+        .await;
+        if let Err(error) = replaced {
+            return failed_exchange(error);
+        }
+        reached("snapshot: restored");
+        let mut row = snapshot.saved.applied_to(&found.row);
+        // A copied snapshot has no addresses. The image is that of the files, which a rebuild may have replaced since.
+        let volatile = found.row.config.into_iter().filter(|(key, _)| is_own_key(key));
+        row.config.extend(volatile);
+        let node = ctx.node.id();
+        let stored = ctx.db.write_idempotent(|tx| {
+            failovers::require_kept(tx, self.instance.volume(), node)?;
+            replicas::outdate(tx, self.instance.volume())?;
+            store_restored(tx, self.device, row.clone())
+        });
+        stored.await?;
+        root_disk::finish(ctx, &pool, self.instance).await
+    }
+}
+
+/// Stores the restored configuration of an instance. Its devices get ids from `device` on.
+pub(in crate::instances) fn store_restored(
+    tx: &mut Tx<'_>,
+    device: i64,
+    mut row: instances::Instance,
+) -> Result<()> {
+    let former = expand::by_id(tx, row.id)?;
+    keep_protection(tx, &mut row, &former)?;
+
+    let Expanded { mut row, config, devices, scope } = expand_saved(tx, vec![row])?.remove(0);
+    let holder = addresses::Holder { id: row.id, node: row.node, scope };
+    addresses::add(tx, &holder, &mut row.config, &devices)?;
+
+    // A profile may have added interfaces since the snapshot.
+    let mut inherited = former.row.config.clone();
+    inherited.retain(|key, _| {
+        interface_names::device_of(key).is_some_and(|name| !row.devices.contains_key(name))
+    });
+    interface_names::keep(&mut row.config, &inherited, &devices);
+    interface_names::separate(&mut row.config, &devices);
+
+    if delete_protection::is_on(&former.config) && !delete_protection::is_on(&config) {
+        row.config.insert(delete_protection::KEY.to_owned(), "true".to_owned());
+    }
+    // The snapshot may have been taken during an evacuation that has ended, or before a restore was completed.
+    for key in [EVACUATED_FROM, PARTLY_RESTORED] {
+        if !former.row.config.contains_key(key) {
+            row.config.remove(key);
+        }
+    }
+
+    change::store(tx, device, &row)?;
+    identities::update_cloud_init_id(tx, row.id, &former.config)
+}
+
+/// Checks the disk in a snapshot against the size that the restored instance has.
+async fn check_disk(ctx: &Context, restored: &Expanded, snapshot: &str) -> Result<()> {
+    let row = &restored.row;
+    let disk = RootDisk::of(restored);
+    let quota =
+        ctx.db.read_local(|tx| project_limits::quota(tx, &row.project, disk.room())).await?;
+
+    let pool = available_pool(ctx, restored).await?;
+    let volume = instance_volume(&row.project, &row.name);
+    disk.check_snapshot(&pool, &volume, snapshot, quota.of_backup()).await
+}
+
+/// Gives a restored instance its present protection. Keys that its restored profiles do not supply become its own.
+fn keep_protection(
+    tx: &mut Tx<'_>,
+    restored: &mut instances::Instance,
+    present: &Expanded,
+) -> Result<()> {
+    protect::keep(&mut restored.config, &present.row.config);
+
+    let expanded = expand_saved(tx, vec![restored.clone()])?.remove(0).config;
+    for (key, value) in &present.config {
+        if protect::is_protection_key(key) && expanded.get(key) != Some(value) {
+            restored.config.insert(key.clone(), value.clone());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,123 @@
+//! Snapshots that are taken and deleted at set times.
+
+use super::change::{delete_expired, delete_surplus};
+use super::create::take;
+use super::snapshot_url;
+use crate::data::backups;
+use crate::data::dates::schedule;
+use crate::volumes;
+use base::clock;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::db::tables::instances;
+use lxd_member::db::tables::snapshots::TakenBy;
+use lxd_member::error::{Error, Result};
+use lxd_member::tasks::Task;
+use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::{projects, protect};
+use shared_api::config::{Effective, setting};
+use shared_api::instances::InstanceSnapshotsPost;
+use std::time::Duration;
+
+/// The task that takes the scheduled snapshots of this member, and deletes those that are no longer needed and backups
+/// that have expired.
+pub struct Schedules {
+    last: Timestamp,
+}
+
+impl Default for Schedules {
+    fn default() -> Self {
+        Self { last: clock::now() }
+    }
+}
+
+impl Task<Context> for Schedules {
+    /// The interval of cron expressions.
+    const PERIOD: Option<Duration> = Some(Duration::from_secs(60));
+    const RUNS_AT_START: bool = false;
+
+    async fn run(&mut self, ctx: &Context) -> Result<()> {
+        let now = clock::now();
+        follow_schedule(ctx, std::mem::replace(&mut self.last, now), now).await
+    }
+}
+
+/// Takes the snapshots that are due after `last` until `now`, and deletes everything that has expired `now`. A failure of
+/// one part does not prevent the others.
+pub async fn follow_schedule(ctx: &Context, last: Timestamp, now: Timestamp) -> Result<()> {
+    let parts = [
+        (
+            "Snapshots of instances are missing or still present",
+            follow_instances(ctx, minute(last), minute(now)).await,
+        ),
+        (
+            "Snapshots of volumes are missing or still present",
+            volumes::follow_schedule(ctx, minute(last), minute(now), now).await,
+        ),
+        ("Expired backups are still present", backups::delete_expired(ctx, now)),
+        ("Expired snapshots are still present", delete_expired(ctx, now).await),
+    ];
+    let log = |error: &Error| tracing::warn!("{}", error.chain());
+    let parts = parts.map(|(text, done)| done.map_err(|error| error.prefix(text)).inspect_err(log));
+    parts.into_iter().collect()
+}
+
+/// Takes a snapshot of an instance that has been started, if its schedule asks for that.
+pub(in crate::instances) async fn take_at_startup(ctx: &Context, found: &Expanded) {
+    match ctx.db.read_local(|tx| protect::applied(tx, found.clone())).await {
+        Ok(found) if schedule(&found.config).at_startup => take_scheduled(ctx, &found).await,
+        Ok(_) => {}
+        Err(error) => tracing::warn!("The schedule of snapshots was not read: {}", error.chain()),
+    }
+}
+
+/// Takes a snapshot that no client has requested, unless the project forbids snapshots.
+async fn take_scheduled(ctx: &Context, found: &Expanded) {
+    let project = &found.row.project;
+    let name = &found.row.name;
+    if projects::require_allowed(&ctx.db, project, "snapshot").await.is_err() {
+        return;
+    }
+    match take(ctx, &found.row, &InstanceSnapshotsPost::default(), TakenBy::Schedule).await {
+        Ok(taken) => {
+            let source = snapshot_url(project, name, &taken);
+            let who = Caller::Daemon;
+            let event = "instance-snapshot-created";
+            ctx.events.lifecycle_in(project, event, source, &who, None);
+        }
+        Err(error) => {
+            let error = error.chain();
+            tracing::warn!(project, instance = name, "No scheduled snapshot was taken: {error}");
+        }
+    }
+}
+
+/// Takes the snapshots of instances that are due, and then applies their keep rules.
+async fn follow_instances(ctx: &Context, last: DateTime, now: DateTime) -> Result<()> {
+    let node = ctx.node.id();
+    let all = ctx.db.read_local(|tx| {
+        let mut rows = instances::on_member(tx, node)?;
+        rows.retain(|row| row.state == instances::State::Ready);
+        let mut all = expand::expand_all(tx, rows)?;
+        protect::apply(tx, &mut all).map(|()| all)
+    });
+    let all = all.await?;
+    for one in &all {
+        let with_stopped =
+            Effective::instance(&one.config).is_on(setting::instance::SNAPSHOTS_SCHEDULE_STOPPED);
+        let is_running = || ctx.runtime.is_running(one.row.id);
+        if schedule(&one.config).is_due(last, now) && (with_stopped || is_running()) {
+            take_scheduled(ctx, one).await;
+        }
+    }
+    delete_surplus(ctx, &all).await
+}
+
+/// Returns the beginning of a minute in the host's time zone.
+fn minute(time: Timestamp) -> DateTime {
+    let time = time.to_zoned(TimeZone::system()).datetime();
+    time.date().at(time.hour(), time.minute(), 0, 0)
+}

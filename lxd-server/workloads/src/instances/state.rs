@@ -1,0 +1,388 @@
+//! Starting, stopping and pausing instances.
+
+use super::outages::{self, Cause};
+use super::{
+    addresses, apply, autorestart, backups, ephemeral, identities, lock_here, on_host, parents,
+    reconnect, recovery, rehearsal, require_here, require_root_disk, snapshots, task, watch,
+};
+use crate::data::pause::{control, control_error};
+use crate::replicas::{lease, mirror};
+use crate::volumes;
+use base::id::InstanceId;
+use host::instance::{Control, Target};
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::db::tables::instances;
+use lxd_member::error::{Error, Kind, Result};
+use lxd_member::operations::NewOperation;
+use lxd_resources::model::errors::host_error;
+use lxd_resources::model::expand::{self, Expanded};
+use lxd_resources::model::locks::{files_lock, place_lock};
+use lxd_resources::model::names::instance_url;
+use shared_api::config::{Effective, setting};
+use shared_api::instances::InstanceStatePut;
+use shared_api::operations::Operation;
+use shared_api::reason::Reason;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Changes the power state of an instance of this member.
+pub async fn change_state(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    name: &str,
+    request: InstanceStatePut,
+) -> Result<Operation> {
+    let action = Action::parse(&request)?;
+    let found = ctx.db.read_local(|tx| expand::find(tx, project, name)).await?;
+    let task = task(action.description(), project, name);
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let operations = ctx.operations.clone();
+    operations.spawn(task, move |_| async move { run(&ctx, &who, &found, &action).await })
+}
+
+/// Changes the power state of all instances of a project on this member that can take the action.
+pub async fn change_all(
+    ctx: &Context,
+    who: &Caller,
+    project: &str,
+    request: InstanceStatePut,
+) -> Result<Operation> {
+    let action = Action::parse(&request)?;
+    let node = ctx.node.id();
+    let found = ctx.db.read_local(|tx| {
+        let mut rows = instances::on_member(tx, node)?;
+        rows.retain(|row| row.state == instances::State::Ready && row.project == project);
+        expand::expand_all(tx, rows)
+    });
+    let found = found.await?;
+    let urls = found.iter().map(|one| instance_url(&one.row.project, &one.row.name)).collect();
+    let task = NewOperation {
+        description: action.description().to_owned(),
+        resources: [("instances".to_owned(), urls)].into(),
+        project: Some(project.to_owned()),
+        may_cancel: false,
+    };
+    let ctx = ctx.clone();
+    let who = who.clone();
+    let operations = ctx.operations.clone();
+    operations.spawn(task, move |_| async move {
+        for one in &found {
+            match run(&ctx, &who, one, &action).await {
+                // The instance is in the wanted state already.
+                Err(error) if error.kind == Kind::Invalid => {}
+                done => done.map_err(|error| error.prefix(&one.row.name))?,
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Starts an instance that a request has created.
+pub async fn start_new(ctx: &Context, who: &Caller, id: InstanceId) -> Result<()> {
+    let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    run(ctx, who, &found, &Action::Start).await
+}
+
+/// A change of the power state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    Start,
+    Stop(Stop),
+    Restart(Stop),
+    Freeze,
+    Unfreeze,
+}
+
+/// How an instance is stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    /// Its first process is asked to end, and has this time for it.
+    Clean(Option<Duration>),
+    Forced,
+}
+
+impl Action {
+    fn parse(request: &InstanceStatePut) -> Result<Self> {
+        if request.stateful {
+            return Err(Error::invalid("Saving the state of running instances is not supported"));
+        }
+        // Clients send 0 for no limit when they act on several instances, as well as a negative number.
+        let limit = u64::try_from(request.timeout).ok().filter(|seconds| *seconds > 0);
+        let stop = match request.force {
+            true => Stop::Forced,
+            false => Stop::Clean(limit.map(Duration::from_secs)),
+        };
+        match request.action.as_str() {
+            "start" => Ok(Self::Start),
+            "stop" => Ok(Self::Stop(stop)),
+            "restart" => Ok(Self::Restart(stop)),
+            "freeze" => Ok(Self::Freeze),
+            "unfreeze" => Ok(Self::Unfreeze),
+            other => Err(Error::invalid(format_args!("Unknown action: '{other}'"))),
+        }
+    }
+
+    fn description(self) -> &'static str {
+        match self {
+            Self::Start => "Starting instance",
+            Self::Stop(_) => "Stopping instance",
+            Self::Restart(_) => "Restarting instance",
+            Self::Freeze => "Freezing instance",
+            Self::Unfreeze => "Unfreezing instance",
+        }
+    }
+}
+
+/// Changes the state of an instance. Some have a snapshot taken when they start.
+async fn run(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) -> Result<()> {
+    change(ctx, who, found, action).await?;
+    if matches!(action, Action::Start | Action::Restart(_)) {
+        snapshots::take_at_startup(ctx, found).await;
+    }
+    Ok(())
+}
+
+async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) -> Result<()> {
+    let id = found.row.id;
+    if matches!(action, Action::Stop(_)) {
+        autorestart::disarm(ctx, id);
+    }
+
+    let is_killed = *action == Action::Stop(Stop::Forced) && ctx.runtime.is_running(id);
+    let _killing = ctx.jobs.lock(is_killed.then(|| watch::kill_lock(id))).await;
+    if is_killed {
+        require_here(ctx, id, &found.row.project).await?;
+        // A clean stop holds the lock for as long as the container takes.
+        halt(ctx, id, Stop::Forced).await?;
+    }
+    let _locked = match lock_here(ctx, &found.row).await {
+        // An ephemeral instance may have been deleted since it was killed.
+        Err(error) if is_killed && found.row.ephemeral && error.kind == Kind::NotFound => {
+            return Ok(());
+        }
+        locked => locked?,
+    };
+    let event = match action {
+        Action::Stop(_) if is_killed && !ctx.runtime.is_running(id) => {
+            ephemeral::end(ctx, id).await?;
+            stay_stopped(ctx, id).await?;
+            "instance-stopped"
+        }
+        Action::Stop(_) if !ctx.runtime.is_running(id) && outages::cause(ctx, id).is_some() => {
+            stay_stopped(ctx, id).await?;
+            "instance-stopped"
+        }
+        Action::Start => {
+            start(ctx, id).await?;
+            "instance-started"
+        }
+        Action::Stop(how) => {
+            stop(ctx, id, *how).await?;
+            ephemeral::end(ctx, id).await?;
+            if *how == Stop::Forced { "instance-stopped" } else { "instance-shutdown" }
+        }
+        Action::Restart(how) => {
+            Box::pin(restart(ctx, id, *how)).await?;
+            "instance-restarted"
+        }
+        Action::Freeze => {
+            require_running(ctx, id, "The container isn't running")?;
+            if ctx.runtime.is_frozen(id) {
+                return Err(Error::invalid("The container is already frozen"));
+            }
+            control(ctx, id, Control::Freeze).await?;
+            "instance-paused"
+        }
+        Action::Unfreeze => {
+            require_running(ctx, id, "The container isn't running")?;
+            if !ctx.runtime.is_frozen(id) {
+                return Err(Error::invalid("The container is already running"));
+            }
+            control(ctx, id, Control::Unfreeze).await?;
+            "instance-resumed"
+        }
+    };
+    let project = &found.row.project;
+    let name = &found.row.name;
+    ctx.events.lifecycle_in(project, event, instance_url(project, name), who, None);
+    Ok(())
+}
+
+/// Records that a client wants a stopped instance to stay so.
+async fn stay_stopped(ctx: &Context, id: InstanceId) -> Result<()> {
+    ctx.local.set_running(id, false).await?;
+    outages::end(ctx, id)?;
+    apply::remove_rules(ctx, id).await
+}
+
+async fn restart(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
+    require_running(ctx, id, "The instance is already stopped")?;
+    let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    let checked = rehearsal::before_restart(ctx, &found).await;
+    checked.map_err(|error| {
+        error.prefix("The instance keeps running, because it would not start again")
+    })?;
+
+    stop(ctx, id, how).await?;
+    start_again(ctx, id).await
+}
+
+/// Time that a running instance has to stop before it leaves this host. `boot.host_shutdown_timeout` can extend it.
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Returns whether an instance is running or waits for a start, or was running when the host went down.
+pub async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
+    match ctx.runtime.is_running(id) {
+        true => Ok(true),
+        false if outages::is_retried(ctx, id) => Ok(true),
+        false if ctx.runtime.ended(id) == Some(Target::Stop) => Ok(false),
+        false => ctx.local.is_running(id).await,
+    }
+}
+
+/// Starts an instance that the caller has locked, with its present configuration.
+pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
+    if ctx.runtime.is_running(id) {
+        return Err(Error::because(Kind::Invalid, Reason::AlreadyRunning));
+    }
+    // Without a majority, this member may not know that the instance has moved.
+    if ctx.jobs.is_unfinished(&place_lock(id)) {
+        let text = "It is not certain yet whether the instance has moved to another member";
+        return Err(Error::unavailable(text));
+    }
+    // An unfinished rebuild, restore or refresh ends first, because it would replace the files of the running instance.
+    ctx.jobs.settle(ctx, files_lock(id)).await?;
+    lease::admit(ctx, id).await?;
+    let found = ctx.db.read_local(|tx| expand::by_id(tx, id)).await?;
+    if found.row.node != ctx.node.id() {
+        return Err(Error::not_found("Instance not found"));
+    }
+    backups::offsite::require_complete(&found.row)?;
+    if found.row.kind.has_block_disks() {
+        Box::pin(mirror::before_start(ctx, id)).await?;
+    }
+    ephemeral::keep(ctx, id)?;
+    autorestart::arm(ctx, id);
+    let found = addresses::refresh(ctx, found).await?;
+    identities::check_start(ctx, &found).await?;
+    let devices = Vec::from_iter(found.devices.keys().cloned());
+    let found = parents::resolve(ctx, found, &devices).await?;
+    require_root_disk(ctx, &found).await?;
+    reconnect::volumes(ctx, &found).await?;
+    recovery::require_no_successor(ctx, &found.row).await?;
+    apply::grow_disk(ctx, &found).await;
+    let (found, _volumes) = volumes::attach(ctx, found).await?;
+    let on_host = on_host(ctx, &found)?;
+    ctx.runtime.prepare(&on_host).await.map_err(|error| host_error(&error))?;
+    // With this record, the next daemon completes an interrupted start or removes its rules.
+    ctx.local.set_running(id, true).await?;
+    let started = async {
+        apply::prepare_networks(ctx, &on_host, &devices).await?;
+        ctx.runtime.start(&on_host).await.map_err(|error| host_error(&error))
+    };
+    if let Err(error) = started.await {
+        // A container that could not be ended still needs its filters.
+        if !ctx.runtime.is_running(id) {
+            apply::remove_rules(ctx, id).await?;
+        }
+        ctx.local.set_running(id, false).await?;
+        return Err(error);
+    }
+    watch::watch(ctx, id);
+    outages::end(ctx, id)
+}
+
+/// Like [`start`], for an instance that was only stopped for a moment. After an error, the daemon keeps trying.
+pub(super) async fn start_again(ctx: &Context, id: InstanceId) -> Result<()> {
+    start(ctx, id).await.inspect_err(|error| {
+        outages::record(ctx, id, Cause::FailedStart(error.chain()));
+    })
+}
+
+/// Stops an instance that the caller has locked, and waits until all its processes have ended.
+pub(super) async fn stop(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
+    require_running(ctx, id, "The instance is already stopped")?;
+    record_stop(ctx, id, halt(ctx, id, how)).await
+}
+
+/// Records that an instance is stopped on request, and then ends its container.
+async fn record_stop(
+    ctx: &Context,
+    id: InstanceId,
+    end: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    ctx.local.set_running(id, false).await?;
+    if let Err(error) = end.await {
+        ctx.local.set_running(id, true).await?;
+        return Err(error);
+    }
+    outages::end(ctx, id)?;
+    // Another instance may use the names of its interfaces as soon as it has stopped.
+    apply::remove_rules(ctx, id).await
+}
+
+/// Stops an instance that the caller has locked, if it runs, because it has to leave this host. It is killed if it does not stop in time.
+pub async fn stop_in_time(ctx: &Context, id: InstanceId) -> Result<()> {
+    if !ctx.runtime.is_running(id) {
+        return Ok(());
+    }
+
+    let config = ctx
+        .db
+        .read_local(|tx| expand::by_id(tx, id))
+        .await
+        .map(|found| found.config)
+        .unwrap_or_default();
+    let seconds =
+        Effective::instance(&config).parsed(setting::instance::BOOT_HOST_SHUTDOWN_TIMEOUT);
+    let limit = Duration::from_secs(seconds).max(STOP_TIMEOUT);
+    record_stop(ctx, id, halt_in_time(ctx, id, limit)).await
+}
+
+/// Shuts a container down, and kills it after a time limit.
+pub(super) async fn halt_in_time(ctx: &Context, id: InstanceId, limit: Duration) -> Result<()> {
+    match halt(ctx, id, Stop::Clean(Some(limit))).await {
+        Err(_) => halt(ctx, id, Stop::Forced).await,
+        ended => ended,
+    }
+}
+
+/// Time after which the request to shut down is repeated.
+const HALT_INTERVAL: Duration = Duration::from_secs(3);
+
+/// Ends a container.
+pub(super) async fn halt(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
+    let mut ended = ctx.runtime.end(id).map_err(control_error)?;
+    if how != Stop::Forced && ctx.runtime.is_frozen(id) {
+        control(ctx, id, Control::Unfreeze).await?;
+    }
+    let (action, limit) = match how {
+        Stop::Forced => (Control::Kill, None),
+        Stop::Clean(limit) => (Control::Halt, limit),
+    };
+    control(ctx, id, action).await?;
+
+    let ended = async {
+        loop {
+            match timeout(HALT_INTERVAL, &mut ended).await {
+                Ok(ended) => return ended,
+                Err(_) => ctx.runtime.control(id, Control::HaltAgain).await?,
+            }
+        }
+    };
+    let ended = match limit {
+        Some(limit) => timeout(limit, ended).await.map_err(|_| {
+            let text = "Failed shutting down instance, status is \"Running\": shutting down the container failed";
+            Error::new(Kind::Unavailable, text)
+        })?,
+        None => ended.await,
+    };
+    ended.map_err(control_error)
+}
+
+fn require_running(ctx: &Context, id: InstanceId, otherwise: &str) -> Result<()> {
+    if ctx.runtime.is_running(id) { Ok(()) } else { Err(Error::invalid(otherwise)) }
+}

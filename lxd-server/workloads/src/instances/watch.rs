@@ -1,0 +1,95 @@
+//! Notices the end of containers, whoever caused it.
+
+use base::id::InstanceId;
+
+use super::outages::{self, Cause};
+use super::{apply, autorestart, ephemeral, resume, state};
+use host::instance::Target;
+use lxd_member::access::Caller;
+use lxd_member::context::Context;
+use lxd_member::db::tables::instances;
+use lxd_member::error::Result;
+use lxd_member::jobs::Object;
+use lxd_member::tasks::{GUARDED_STARTS, GUARDING};
+use lxd_resources::model::locks::instance_lock;
+use lxd_resources::model::names::instance_url;
+
+/// Watches a running container in the background. Dropping the runtime ends that, and the next daemon watches it again.
+pub(super) fn watch(ctx: &Context, id: InstanceId) {
+    let end = ctx.runtime.end(id);
+    let ctx = ctx.clone();
+    ctx.tasks.wake(GUARDING);
+    tokio::spawn(async move {
+        if let Err(error) = async { end?.await }.await {
+            // The container has ended before it could be watched.
+            tracing::debug!(%id, %error, "A container could not be watched");
+        }
+        if let Err(error) = clean_up(&ctx, id).await {
+            tracing::warn!(%id, "Cleaning up after an instance failed: {}", error.chain());
+        }
+        ctx.tasks.wake(GUARDING);
+        ctx.tasks.wake(GUARDED_STARTS);
+    });
+}
+
+/// Records that an instance has stopped without a request, and deletes it if it is ephemeral. Starts it again if it has
+/// asked for that, or has `boot.autorestart`.
+pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
+    // A job that stops, restarts or deletes the instance ends first.
+    let locked = ctx.jobs.lock([instance_lock(id)]).await;
+    if ctx.stop.is_cancelled() || ctx.runtime.is_running(id) {
+        return Ok(());
+    }
+    apply::remove_rules(ctx, id).await?;
+    let row = ctx.db.read_local(|tx| instances::by_id(tx, id)).await?;
+    // The instance may have moved to another member.
+    let Some(row) = row.filter(|row| row.node == ctx.node.id()) else { return Ok(()) };
+    if resume::is_interrupted(ctx, id) || outages::is_retried(ctx, id) {
+        // A task starts the instance again.
+        return Ok(());
+    }
+    if ctx.local.is_running(id).await? {
+        let publish = |event| {
+            let who = Caller::Daemon;
+            let source = instance_url(&row.project, &row.name);
+            ctx.events.lifecycle_in(&row.project, event, source, &who, None);
+        };
+        publish("instance-shutdown");
+        if ctx.runtime.ended(id) == Some(Target::Reboot) {
+            state::start_again(ctx, id).await?;
+            publish("instance-restarted");
+            return Ok(());
+        }
+
+        if !ctx.jobs.is_locked(&kill_lock(id)) && autorestart::is_wanted(ctx, id).await? {
+            let delay = autorestart::schedule(ctx, id, crash(ctx, id));
+            ctx.local.set_running(id, false).await?;
+
+            // The task skips locked instances.
+            drop(locked);
+            tokio::spawn(autorestart::wake_after(ctx.clone(), delay));
+            return Ok(());
+        }
+
+        if let Some(reason) = crash(ctx, id) {
+            outages::record(ctx, id, Cause::Crash(reason));
+        }
+        ephemeral::end(ctx, id).await?;
+        ctx.local.set_running(id, false).await?;
+    }
+    ephemeral::delete_ended(ctx, id).await
+}
+
+/// Returns what is locked while the daemon kills an instance that it has not locked, so that its end is no crash.
+pub(super) fn kill_lock(id: InstanceId) -> Object {
+    Object::named("forced stop of instance", &id.to_string())
+}
+
+/// Returns the reason for the end of a container, unless it was shut down.
+fn crash(ctx: &Context, id: InstanceId) -> Option<String> {
+    match ctx.runtime.ended(id) {
+        _ if ctx.jobs.is_locked(&kill_lock(id)) => None,
+        Some(_) => ctx.runtime.crash(id).map(|crash| crash.to_string()),
+        None => Some("Its monitor process was killed".to_owned()),
+    }
+}

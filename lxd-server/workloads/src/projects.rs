@@ -1,0 +1,306 @@
+//! Projects. Each has its own profiles and networks, or uses those of `default`.
+
+use base::id::ProjectId;
+use lxd_member::context::Context;
+use lxd_member::db::tables::scope::{Scope, name_of};
+use lxd_member::db::tables::{
+    images, instances, network_acls, placement_groups, profiles, projects, volumes,
+};
+use lxd_member::db::{Database, Tx, new_id};
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::NewOperation;
+use lxd_resources::everywhere::Patch;
+use lxd_resources::model::links::{self, Change, Named, Target};
+use lxd_resources::model::projects::{find, id, url};
+use lxd_resources::model::{names, policy, project_limits, protect, schema};
+use lxd_resources::networks::scoped;
+use shared_api::config::project::{FEATURES, INITIAL, NETWORKS, PROFILES, has, validate};
+use shared_api::config::{Map, usable};
+use shared_api::name::ProjectName;
+use shared_api::operations::Operation;
+use shared_api::paths;
+use shared_api::projects::{
+    DEFAULT, Project, ProjectPut, ProjectState, ProjectStateResource, ProjectsPost,
+};
+use shared_api::volumes::CUSTOM;
+
+/// The limit of resources without one.
+const UNLIMITED: i64 = -1;
+
+/// Returns all projects, sorted by name.
+pub async fn list(db: &Database) -> Result<Vec<Project>> {
+    db.read(|tx| {
+        let mut all = Vec::new();
+        for project in projects::list(tx)? {
+            all.push(show(tx, project)?);
+        }
+        Ok(all)
+    })
+    .await
+}
+
+/// Returns a project.
+pub async fn get(db: &Database, name: &str) -> Result<Project> {
+    db.read(|tx| {
+        let project = find(tx, name)?;
+        show(tx, project)
+    })
+    .await
+}
+
+/// Returns the resources that a project uses, and their limits.
+pub async fn state(db: &Database, name: &str) -> Result<ProjectState> {
+    let read = db.read(|tx| {
+        let project = find(tx, name);
+        let project = project.map_err(|error| error.prefix("Fetch project database object"))?;
+        let networks = scoped::in_scope(tx, &Scope::named(name))?.len() as u64;
+        let mut resources = project_limits::resources(tx, &project)?;
+        let limit = project.config.get("limits.networks").and_then(|limit| limit.parse().ok());
+        resources.insert("networks", (limit, networks));
+        Ok(resources)
+    });
+    let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
+    let resource = |(name, (limit, usage)): (&str, (Option<u64>, u64))| {
+        let limit = limit.map_or(UNLIMITED, number);
+        (name.to_owned(), ProjectStateResource { limit, usage: number(usage) })
+    };
+    Ok(ProjectState { resources: read.await?.into_iter().map(resource).collect() })
+}
+
+/// Creates a project, with an empty profile `default` if it has its own profiles.
+pub async fn create(db: &Database, request: ProjectsPost) -> Result<()> {
+    let request = checked(request)?;
+    let ProjectsPost { config, description, name } = request;
+    let new = &projects::Project { id: ProjectId::random(), name, description, config };
+    require_upgraded(db, new)?;
+    let profile = new_id();
+    db.write("create", |tx| {
+        protect::check_names(tx, &new.config)?;
+        projects::insert(tx, new).map_err(|error| {
+            error.prefix(format_args!("Failed creating project \"{}\"", new.name))
+        })?;
+        scoped::check_project(tx, &Map::new(), new)?;
+        if has(&new.config, PROFILES) { create_default_profile(tx, new, profile) } else { Ok(()) }
+    })
+    .await
+}
+
+/// Checks the request for a new project. Returns it with the initial features and without empty
+/// values.
+pub fn checked(mut request: ProjectsPost) -> Result<ProjectsPost> {
+    let _: ProjectName = request.name.parse().map_err(Error::invalid)?;
+    for feature in INITIAL {
+        request.config.entry(feature.to_owned()).or_insert_with(|| "true".to_owned());
+    }
+    validate(&request.name, &request.config).map_err(Error::invalid)?;
+    request.config.retain(|_, value| !value.is_empty());
+    Ok(request)
+}
+
+/// Checks the new configuration of a project.
+pub fn check_change(name: &str, old: &Map, new: &Map) -> Result<()> {
+    validate(name, new).map_err(Error::invalid)?;
+    if name == DEFAULT && FEATURES.iter().any(|feature| has(old, feature) != has(new, feature)) {
+        return Err(Error::invalid("You can't change the features of the default project"));
+    }
+    Ok(())
+}
+
+/// Replaces a project. `unchanged` returns an error if the project differs from the client's version.
+pub async fn replace(
+    db: &Database,
+    name: &str,
+    unchanged: impl Fn(&ProjectPut) -> Result<()> + Sync,
+    request: ProjectPut,
+) -> Result<()> {
+    change(db, name, &unchanged, &|_| request.clone()).await
+}
+
+/// Changes some fields of a project. `unchanged` returns an error if the project differs from the client's version.
+pub async fn patch(
+    db: &Database,
+    name: &str,
+    unchanged: impl Fn(&ProjectPut) -> Result<()> + Sync,
+    request: Patch,
+) -> Result<()> {
+    change(db, name, &unchanged, &|now| {
+        let Patch { config, description } = request.clone();
+        let mut new = now.clone();
+        new.config.extend(config);
+        new.description = description.unwrap_or(new.description);
+        new
+    })
+    .await
+}
+
+/// Renames a project. The returned operation completes immediately.
+pub async fn rename(ctx: &Context, old: &str, new: &str) -> Result<Operation> {
+    if old == DEFAULT {
+        return Err(Error::forbidden("The 'default' project cannot be renamed"));
+    }
+    let name: ProjectName = new.parse().map_err(Error::invalid)?;
+    let renamed = ctx.db.write("rename", |tx| {
+        let name = name.as_str();
+        if projects::id(tx, name)?.is_some() {
+            let text = format_args!("A project named \"{name}\" already exists");
+            return Err(Error::conflict(text));
+        }
+        let id = id(tx, old)?;
+        if has_data(tx, id, old)? {
+            return Err(Error::invalid("Only empty projects can be renamed"));
+        }
+        links::apply(tx, Named::in_cluster(Target::Project, old), Change::RenameTo(name))?;
+        projects::rename(tx, id, name)
+    });
+    renamed.await?;
+    let task =
+        NewOperation { description: "Renaming project".to_owned(), ..NewOperation::default() };
+    ctx.operations.spawn(task, |_| async { Ok(()) })
+}
+
+/// Deletes a project that is empty except for its profile `default`. Certificates that are
+/// restricted to it remain and lose this project.
+pub async fn delete(db: &Database, name: &str) -> Result<()> {
+    if name == DEFAULT {
+        return Err(Error::forbidden("The 'default' project cannot be deleted"));
+    }
+    db.write("delete", |tx| {
+        let project = find(tx, name);
+        let project =
+            project.map_err(|error| error.prefix(format_args!("Fetch project \"{name}\"")))?;
+        if !is_empty(tx, &project)? || !placement_groups::list(tx, Some(name))?.is_empty() {
+            return Err(Error::invalid("Only empty projects can be removed"));
+        }
+        links::apply(tx, Named::in_cluster(Target::Project, name), Change::Delete)?;
+        projects::delete(tx, project.id)
+    })
+    .await
+}
+
+async fn change(
+    db: &Database,
+    name: &str,
+    unchanged: &(dyn Fn(&ProjectPut) -> Result<()> + Sync),
+    change: &(dyn Fn(&ProjectPut) -> ProjectPut + Sync),
+) -> Result<()> {
+    let profile = new_id();
+    db.write("change", |tx| {
+        let present = find(tx, name)?;
+        let projects::Project { id, name, description, config } = present.clone();
+        let old = ProjectPut { config, description };
+        unchanged(&old)?;
+        let ProjectPut { mut config, description } = change(&old);
+        config.retain(|_, value| !value.is_empty());
+        check_change(&name, &old.config, &config)?;
+        protect::check_names(tx, &usable::changed(&old.config, &config))?;
+        let new = projects::Project { id, name, description, config };
+        require_upgraded(db, &new)?;
+        switch_features(tx, &old.config, &new, profile)?;
+        policy::check_contents(tx, &present, &new)?;
+        project_limits::check_change(tx, &old.config, &new)?;
+        projects::update(tx, &new)?;
+        scoped::check_project(tx, &old.config, &new)
+    })
+    .await
+}
+
+/// Rejects a project with its own networks while members of earlier releases would resolve its names in `default`.
+fn require_upgraded(db: &Database, project: &projects::Project) -> Result<()> {
+    match project.id != projects::DEFAULT && has(&project.config, NETWORKS) {
+        true => schema::require_step(db, schema::AFTER_SECOND_RELEASE),
+        false => Ok(()),
+    }
+}
+
+/// Creates and deletes the profile `default` when `features.profiles` changes. Returns an error if
+/// the project still has objects of a feature that is switched off.
+fn switch_features(
+    tx: &mut Tx<'_>,
+    old: &Map,
+    new: &projects::Project,
+    profile: i64,
+) -> Result<()> {
+    for feature in FEATURES {
+        let had = has(old, feature);
+        let has = has(&new.config, feature);
+        if had && !has && !is_empty(tx, new)? {
+            return Err(cannot_disable(feature));
+        }
+        if had != has && has_data(tx, new.id, &new.name)? {
+            let text =
+                format_args!("Project feature \"{feature}\" can only be changed on empty projects");
+            return Err(Error::invalid(text));
+        }
+        match (feature, had, has) {
+            (PROFILES, false, true) => create_default_profile(tx, new, profile)?,
+            (PROFILES, true, false) => {
+                let default = profiles::by_name(tx, new.id, DEFAULT)?;
+                let default = default.unwrap_or_default();
+                if !default.config.is_empty() || !default.devices.is_empty() {
+                    let text = "its profile \"default\" has keys or devices";
+                    let error = cannot_disable(feature);
+                    return Err(Error::invalid(format_args!("{}: {text}", error.message)));
+                }
+                profiles::delete(tx, new.id, DEFAULT)?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn cannot_disable(feature: &str) -> Error {
+    let text = "cannot be disabled on non-empty projects";
+    Error::invalid(format_args!("Project feature \"{feature}\" {text}"))
+}
+
+/// Creates the profile that every project with its own profiles has.
+fn create_default_profile(tx: &mut Tx<'_>, project: &projects::Project, id: i64) -> Result<()> {
+    let description = format!("Default LXD profile for project {}", project.name);
+    let name = DEFAULT.to_owned();
+    let profile = profiles::Profile { name, description, ..profiles::Profile::default() };
+    profiles::insert(tx, project.id, id, &profile)
+}
+
+fn is_empty(tx: &mut Tx<'_>, project: &projects::Project) -> Result<bool> {
+    let names = profiles::names(tx, project.id)?;
+    Ok(names.iter().all(|name| name == DEFAULT) && !has_data(tx, project.id, &project.name)?)
+}
+
+/// Returns whether a project has instances, images, custom volumes, networks or ACLs.
+fn has_data(tx: &mut Tx<'_>, id: ProjectId, name: &str) -> Result<bool> {
+    Ok(projects::has_data(tx, id)? || !network_urls(tx, name)?.is_empty())
+}
+
+/// Returns the URLs of the networks and ACLs of a project.
+fn network_urls(tx: &mut Tx<'_>, project: &str) -> Result<Vec<String>> {
+    let scope = Scope::named(project);
+    let networks = scoped::in_scope(tx, &scope)?.into_iter().map(|one| scoped::url(&one.name));
+    let acls = network_acls::list(tx)?.into_iter().filter(|acl| scope.contains(&acl.name));
+    Ok(networks
+        .chain(acls.map(|acl| url(paths::network_acl(name_of(&acl.name)), project)))
+        .collect())
+}
+
+fn show(tx: &mut Tx<'_>, project: projects::Project) -> Result<Project> {
+    let mut own = Vec::new();
+    own.extend(
+        instances::list(tx, Some(&project.name))?.iter().map(|one| paths::instance(&one.name)),
+    );
+    own.extend(profiles::names(tx, project.id)?.iter().map(paths::profile));
+    own.extend(images::list(tx, project.id)?.iter().map(|image| paths::image(&image.fingerprint)));
+    let groups = placement_groups::list(tx, Some(&project.name))?;
+    own.extend(groups.iter().map(|group| paths::placement_group(&group.name)));
+    let mut used_by: Vec<String> = own.into_iter().map(|path| url(path, &project.name)).collect();
+    for volume in volumes::in_project(tx, &project.name)? {
+        let path = paths::storage_volume(&volume.pool, CUSTOM, &volume.name);
+        used_by.push(names::located(path, &project.name, &volume.member));
+    }
+    used_by.extend(network_urls(tx, &project.name)?);
+    Ok(Project {
+        config: project.config,
+        description: project.description,
+        name: project.name,
+        used_by,
+    })
+}

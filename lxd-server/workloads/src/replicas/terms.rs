@@ -1,0 +1,80 @@
+//! The terms of leases, which follow from `cluster.failover_time`, `cluster.healing_threshold` and a suspension.
+
+use jiff::Timestamp;
+use lxd_member::db::Tx;
+use lxd_member::db::tables::{config, leases};
+use lxd_member::error::Result;
+use replicated_sqlite::leases::{Timing, with_margin};
+use shared_api::config::{Effective, setting};
+use std::time::Duration;
+
+/// The settings that are in effect. A member that is cut off keeps the lease of earlier terms.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms {
+    pub timing: Timing,
+    /// Whether `cluster.failover_time` is set, but waits for the upgrade of a member.
+    pub awaits_upgrade: bool,
+    suspension: Option<Timestamp>,
+}
+
+impl Terms {
+    pub fn read(tx: &mut Tx<'_>) -> Result<Self> {
+        let keys = config::all(tx)?;
+        let seconds = |key| Duration::from_secs(Effective::server(&keys).parsed(key));
+
+        let chosen = Timing::new(seconds(setting::server::CLUSTER_FAILOVER_TIME));
+        let awaits_upgrade = chosen != Timing::default() && !leases::have_lengths(tx)?;
+        let mut timing = if awaits_upgrade { Timing::default() } else { chosen };
+
+        let patience = seconds(setting::server::CLUSTER_HEALING_THRESHOLD)
+            .saturating_sub(with_margin(timing.lease));
+        timing.silence = timing.silence.max(patience);
+        Ok(Self { timing, awaits_upgrade, suspension: leases::suspension(tx)? })
+    }
+
+    /// Returns the end of the suspension, unless it has passed.
+    pub fn suspended_until(&self, now: Timestamp) -> Option<Timestamp> {
+        self.suspension.filter(|until| *until > now)
+    }
+
+    /// Returns the length of a lease that begins now. A wrong clock is safe, because the length is recorded.
+    pub fn lease(&self, now: Timestamp) -> Duration {
+        let rest = self.suspended_until(now).unwrap_or(now).duration_since(now).unsigned_abs();
+        self.timing.lease_after(rest.min(base::limits::SUSPENSION_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use lxd_member::db::{Database, testing};
+    use lxd_member::release::SCHEMA;
+    use shared_api::config::Map;
+
+    async fn set(db: &Database, key: &str, value: &str) -> Terms {
+        let keys = Map::from([(key.to_owned(), value.to_owned())]);
+        db.write_idempotent(|tx| config::set(tx, &keys)).await.unwrap();
+        db.read(Terms::read).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn other_lengths_wait_for_the_upgrade() {
+        let db = testing::with_schema(&SCHEMA[..23]).await;
+        let terms = set(&db, setting::server::CLUSTER_FAILOVER_TIME.name, "5").await;
+        assert_eq!((terms.timing, terms.awaits_upgrade), (Timing::default(), true));
+
+        let error =
+            db.write_idempotent(|tx| leases::suspend(tx, Timestamp::MAX)).await.unwrap_err();
+        assert!(error.message.contains("finish the upgrade"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn the_healing_threshold_only_delays_the_fence() {
+        let db = testing::database().await;
+        let timing = set(&db, setting::server::CLUSTER_HEALING_THRESHOLD.name, "60").await.timing;
+        assert_eq!([timing.silence, timing.lease], [49, 10].map(Duration::from_secs));
+
+        let timing = set(&db, setting::server::CLUSTER_FAILOVER_TIME.name, "300").await.timing;
+        assert_eq!([timing.silence, timing.lease], [3, 270].map(Duration::from_secs));
+    }
+}

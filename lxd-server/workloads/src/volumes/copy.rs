@@ -1,0 +1,120 @@
+//! Copies of volumes and snapshots, also of those of other members and in other pools.
+
+use super::create::{Draft, Origin, announce, build};
+use super::{Subject, given_or, one, task};
+use crate::data::original::Original;
+use crate::data::transfer::Purpose;
+use base::id::{MoveId, VolumeId};
+use lxd_member::access::{Action, authorize};
+use lxd_member::context::Context;
+use lxd_member::db::tables::volumes::Volume;
+use lxd_member::error::{Error, Result};
+use lxd_member::operations::Progress;
+use lxd_resources::model::locks::volume_lock;
+use serde::{Deserialize, Serialize};
+use shared_api::operations::Operation;
+use shared_api::volumes::{CUSTOM, VolumeSource};
+
+/// A new volume with the contents of another one, as members describe it to each other.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct VolumeCopy {
+    pub(super) draft: Draft,
+    /// The id of the original.
+    pub(super) source: VolumeId,
+    /// The snapshot whose contents the copy gets, or `None` for those of the volume.
+    pub(super) snapshot: Option<String>,
+    pub(super) has_snapshots: bool,
+    /// Whether the copy replaces the original, which its member has locked.
+    pub(super) is_move: bool,
+}
+
+/// Creates a volume on this member with the contents of another one.
+pub(super) async fn copy(
+    ctx: &Context,
+    subject: Subject<'_>,
+    mut draft: Draft,
+    source: VolumeSource,
+) -> Result<Operation> {
+    let (found, snapshot) = find_source(ctx, subject, &source).await?;
+    draft.adapt_to(&found);
+    let has_snapshots = snapshot.is_none() && !source.volume_only;
+    let copy = VolumeCopy { draft, source: found.id, snapshot, has_snapshots, is_move: false };
+    let own = ctx.clone();
+    let who = subject.who.clone();
+    let mut task = task("Copying storage volume", subject.project);
+    task.may_cancel = true;
+    ctx.operations.spawn(task, move |progress| async move {
+        create_copy(&own, &copy, &progress).await?;
+        announce(&own, &who, &copy.draft, &own.events.location());
+        Ok(())
+    })
+}
+
+/// Returns the volume that is to be copied, and the name of its snapshot if that is to be copied instead.
+pub(super) async fn find_source(
+    ctx: &Context,
+    subject: Subject<'_>,
+    source: &VolumeSource,
+) -> Result<(Volume, Option<String>)> {
+    let (name, snapshot) = match source.name.split_once('/') {
+        Some((name, snapshot)) => (name, Some(snapshot.to_owned())),
+        None => (source.name.as_str(), None),
+    };
+    let pool = given_or(&source.pool, subject.pool);
+    let project = given_or(&source.project, subject.project);
+    let original = Subject { pool: &pool, project: &project, kind: CUSTOM, name, ..subject };
+    let own = ctx.events.location();
+    let found = ctx.db.read(|tx| {
+        let mut found = original.find_all(tx)?;
+subject.who.retain_visible(&mut found, super::object);
+        if !source.location.is_empty() {
+            found.retain(|volume| volume.member == source.location);
+        } else if found.iter().any(|volume| volume.member == own) {
+            found.retain(|volume| volume.member == own);
+        }
+        one(found, name)?.ok_or_else(|| {
+            Error::not_found(format_args!(
+                "Storage volume \"{name}\" in project \"{project}\" of type \"custom\" does not exist on pool \
+                 \"{pool}\": Storage volume not found"
+            ))
+        })
+    });
+    let found = found.await?;
+
+    authorize(subject.who, Action::ManageBackups, &super::object(&found))?;
+    Ok((found, snapshot))
+}
+
+/// Receives a volume that moves to this member.
+pub fn receive(ctx: &Context, copy: VolumeCopy) -> Result<Operation> {
+    let own = ctx.clone();
+    let mut task = task("Receiving storage volume", &copy.draft.project);
+    task.may_cancel = true;
+    ctx.operations.spawn(task, |progress| async move { create_copy(&own, &copy, &progress).await })
+}
+
+/// Creates a volume with the contents of another one, which may be on another member.
+pub(super) async fn create_copy(
+    ctx: &Context,
+    copy: &VolumeCopy,
+    progress: &Progress,
+) -> Result<()> {
+    let VolumeCopy { draft, source, snapshot, has_snapshots, is_move } = copy;
+    let (purpose, locked) = match is_move {
+        true => (Purpose::Move(MoveId::to(draft.id)), None),
+        false => (Purpose::Copy { live: false }, Some(ctx.jobs.lock([volume_lock(*source)]).await)),
+    };
+    let original = Original::read(ctx, *source, draft.id, purpose, progress).await?;
+    let mut original = original.ok_or_else(gone)?.holding(locked);
+    if snapshot.as_ref().is_some_and(|name| !original.has_snapshot(name)) {
+        return Err(Error::not_found("Snapshot not found"));
+    }
+    original.snapshot.clone_from(snapshot);
+    original.snapshots.retain(|_| *has_snapshots);
+    build(ctx, draft, &Origin::Copy(Box::new(original))).await
+}
+
+/// Returns the error for an original that has disappeared.
+pub(super) fn gone() -> Error {
+    Error::conflict("The volume was deleted or moved in the meantime")
+}
