@@ -13,7 +13,7 @@ use lxd_workloads::data::claims::DiscardData;
 use lxd_workloads::data::pause::Unpause;
 use lxd_workloads::data::replacement::Replacement;
 use lxd_workloads::data::snapshots::{DeleteSnapshot, RemoveSnapshot, RenameSnapshot};
-use lxd_workloads::instances::backups::offsite::{DeleteTested, ReplaceInstance};
+use lxd_workloads::instances::exports::from_backup::{DeleteTested, ReplaceInstance};
 use lxd_workloads::instances::{
     ArrivingData, InstanceData, MovingData, RecoveredReplica, ReleaseInstance, RenameInstance,
     RestoreSnapshot, StartMoved, UsedReplica,

@@ -1,209 +1,290 @@
-//! Backups of instances: `/1.0/instances/{name}/backups…`, and the index in their files.
+//! Off-site backups in restic repositories, which LXD does not have: `/1.0/backup-targets…`.
 
-mod overrides;
-pub mod proxmox;
-mod version_2;
-
-pub use overrides::{InvalidOverrides, Overrides};
-
-use std::collections::BTreeMap;
-use std::str::FromStr;
+use std::fmt;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use crate::config::Map;
-use crate::instances::{Instance, InstanceSnapshot};
-use crate::null;
-use crate::profiles::Profile;
-use crate::storage::Pool;
-use crate::volumes::{Volume, VolumeSnapshot};
+use crate::config::{self, Map};
 
-/// The query parameter of a streamed export with its [`Compression`].
-pub const COMPRESSION: &str = "compression";
-/// The query parameter with which a streamed export leaves out the snapshots.
-pub const WITHOUT_SNAPSHOTS: &str = "without-snapshots";
+/// The key of an operation's metadata with its [`Transfer`].
+pub const TRANSFER: &str = "transfer";
+/// The key of an operation's metadata with the id of the new backup.
+pub const BACKUP_ID: &str = "backup";
+/// The key of a restore's metadata with the [`Backup`] that it has chosen.
+pub const SOURCE: &str = "source";
+/// The header of a download with the chosen [`Backup`], as percent-encoded JSON.
+pub const SOURCE_HEADER: &str = "x-lxd-source";
+/// The key of an operation's metadata with a list of texts for the user.
+pub const WARNINGS: &str = "warnings";
 
-/// A backup that the owner of an instance keeps.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A repository for backups. Restricted clients only see its name and description.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 #[cfg_attr(test, derive(ts_rs::TS))]
-pub struct InstanceBackup {
+pub struct Target {
     pub name: String,
-    pub created_at: Timestamp,
-    /// The zero time (`0001-01-01T00:00:00Z`) means never.
-    pub expires_at: Timestamp,
-    /// Whether the snapshots are missing.
-    pub instance_only: bool,
-    pub container_only: bool,
-    /// Whether the backup can only be restored to a pool of the same driver.
-    pub optimized_storage: bool,
+    pub description: String,
+    /// The location in restic's syntax, without a password.
+    pub url: String,
+    pub config: Map,
+    pub used_by: Vec<String>,
 }
 
-/// A request to create a backup.
+/// A request to create or open a repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct InstanceBackupsPost {
-    /// An empty name stands for `backup0` and so on.
+pub struct TargetsPost {
     pub name: String,
-    pub expires_at: Option<Timestamp>,
-    pub instance_only: bool,
-    pub container_only: bool,
-    pub optimized_storage: bool,
-    /// A [`Compression`]. An empty one stands for `backups.compression_algorithm`.
-    pub compression_algorithm: String,
+    pub url: String,
+    #[serde(flatten)]
+    pub settings: TargetPut,
 }
 
-/// A request to rename a backup.
+/// The parts of a target that can change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct InstanceBackupPost {
-    pub name: String,
+pub struct TargetPut {
+    pub description: String,
+    #[serde(deserialize_with = "config::lenient")]
+    pub config: Map,
+    /// Empty secrets keep their values.
+    pub secrets: Secrets,
 }
 
-/// A backup of a custom volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VolumeBackup {
-    pub name: String,
-    pub created_at: Timestamp,
-    /// The zero time (`0001-01-01T00:00:00Z`) means never.
-    pub expires_at: Timestamp,
-    /// Whether the snapshots are missing.
-    pub volume_only: bool,
-    pub optimized_storage: bool,
+impl From<Target> for TargetPut {
+    fn from(Target { description, config, .. }: Target) -> Self {
+        Self { description, config, secrets: Secrets::default() }
+    }
 }
 
-/// A request to create a backup of a custom volume, with the fields of [`InstanceBackupsPost`].
+/// The credentials of a target. No response contains them.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Secrets {
+    /// The password that encrypts the repository.
+    pub password: String,
+    /// The access key of S3, or the user of a REST server.
+    pub access_key: String,
+    /// The secret key of S3, or the password of that user.
+    pub secret_key: String,
+    /// A private key for SFTP, without a passphrase. Without it, each member uses the keys of root.
+    pub ssh_key: String,
+}
+
+impl fmt::Debug for Secrets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Secrets").finish_non_exhaustive()
+    }
+}
+
+/// The result of opening a repository from one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct VolumeBackupsPost {
-    pub name: String,
-    pub expires_at: Option<Timestamp>,
-    pub volume_only: bool,
-    pub optimized_storage: bool,
-    pub compression_algorithm: String,
+pub struct Reach {
+    pub member: String,
+    /// Empty after success.
+    pub error: String,
 }
 
-/// The file `backup/index.yaml` of a backup.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// The kind of object in a backup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS), ts(rename = "BackupKind"))]
+pub enum Kind {
+    /// An instance with its attached volumes.
+    #[default]
+    Instance,
+    Volume,
+    /// The cluster database.
+    Database,
+}
+
+impl Kind {
+    pub const ALL: [Self; 3] = [Self::Instance, Self::Volume, Self::Database];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Instance => "instance",
+            Self::Volume => "volume",
+            Self::Database => "database",
+        }
+    }
+}
+
+/// An object as requests and backups name it. Fields that do not apply to its kind are empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Index {
-    /// The name of the instance or custom volume.
-    pub name: String,
-    /// The storage driver.
-    pub backend: String,
-    pub pool: String,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "null::as_default")]
-    pub snapshots: Vec<String>,
-    /// Whether the volumes are in the driver's format.
-    pub optimized: bool,
-    pub optimized_header: bool,
-    /// `container`, `virtual-machine` or `custom`.
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub struct Subject {
     #[serde(rename = "type")]
-    pub kind: String,
-    pub config: Option<Config>,
-    /// The keys with the IP addresses of an instance. LXD would reject them in the configuration, and ignores this field.
-    #[serde(skip_serializing_if = "Map::is_empty")]
-    pub addresses: Map,
-    /// The ids of the custom volumes of an instance, by the names of its disks. LXD and earlier releases ignore this field.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub volume_ids: BTreeMap<String, i64>,
-    /// The length of a virtual machine's root disk. LXD neither writes nor reads this field.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub disk_bytes: Option<u64>,
+    pub kind: Kind,
+    /// In a request, an empty project stands for that of its URL.
+    pub project: String,
+    /// The storage pool of a volume.
+    pub pool: String,
+    pub name: String,
 }
 
-/// The configuration in a backup, which is also the file `backup.yaml` of each volume.
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            Kind::Instance => write!(f, "instance \"{}\"", self.name),
+            Kind::Volume => write!(f, "volume \"{}/{}\"", self.pool, self.name),
+            Kind::Database => f.write_str("the database"),
+        }
+    }
+}
+
+/// A backup, which is one snapshot of the repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub struct Backup {
+    /// The id of restic's snapshot.
+    pub id: String,
+    #[serde(flatten)]
+    pub subject: Subject,
+    pub created_at: Timestamp,
+    /// The bytes of its files.
+    pub size: u64,
+    /// Whether a schedule has made it. Keep rules only delete such backups.
+    pub scheduled: bool,
+    /// The id of the cluster that has written it.
+    pub cluster: String,
+    /// The id of the instance or volume in that cluster, or 0.
+    pub object: i64,
+    /// The name of the member that has written it.
+    pub location: String,
+    /// The reason why it may be incomplete or inconsistent, or empty.
+    pub warning: String,
+    /// The present names of the instance or volume, if it was renamed or moved since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub current: Option<Subject>,
+}
+
+impl Backup {
+    /// Returns the present names of its object, or else those in the backup.
+    pub fn current_subject(&self) -> &Subject {
+        self.current.as_ref().unwrap_or(&self.subject)
+    }
+}
+
+/// A choice of one backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Selector {
+    #[serde(flatten)]
+    pub subject: Subject,
+    /// Selects the newest backup that is not later. The default is the newest of all.
+    pub at: Option<Timestamp>,
+    /// Selects the backup whose id begins with this text.
+    pub id: String,
+    /// Only selects among the backups of the cluster whose id begins with this text.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub cluster: String,
+}
+
+/// A request to restore an instance or a volume into the project and on the member of its URL.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RestorePost {
+    pub source: Selector,
+    /// The new name. The default is that in the backup.
+    pub name: String,
+    /// The storage pool for all data. By default, data returns to a pool of its former name, or else to that of the root
+    /// disk in the default profile.
+    pub pool: String,
+    /// The new storage pools by those in the backup, if `pool` is empty.
+    pub pools: Map,
+    /// Whether an existing instance or volume of this name receives the data.
+    pub replace: bool,
+    /// Whether the instance is started afterwards.
+    pub start: bool,
+    /// The new names of attached volumes, by `POOL/NAME` in the backup. Others keep their name if it is free.
+    pub volume_names: Map,
+    /// Whether existing volumes of these names are attached as they are, instead of restoring those in the backup.
+    pub reuse_volumes: bool,
+}
+
+impl RestorePost {
+    /// Returns the storage pool that the request names for the data of a pool in the backup, or an empty text.
+    pub fn pool_for(&self, former: &str) -> &str {
+        self.pools.get(former).filter(|_| self.pool.is_empty()).unwrap_or(&self.pool)
+    }
+}
+
+/// A request for the files of a backup. Paths begin at the root of the instance or volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FilesPost {
+    pub source: Selector,
+    pub path: String,
+    /// Whether a listing includes the contents of subdirectories.
+    pub recursive: bool,
+}
+
+/// A file in a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub struct File {
+    pub path: String,
+    /// `file`, `directory`, `symlink` or `special`.
+    #[serde(rename = "type")]
+    pub kind: FileKind,
+    pub size: u64,
+    /// The permission bits, as in `chmod`.
+    pub mode: u32,
+    pub uid: u32,
+    pub gid: u32,
+    pub modified_at: Timestamp,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub enum FileKind {
+    #[default]
+    File,
+    Directory,
+    Symlink,
+    Special,
+}
+
+/// The progress of a backup.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Transfer {
+    /// The bytes that have been read.
+    pub done: u64,
+    pub total: u64,
+}
+
+/// The requests that rebuild a cluster from a repository.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Config {
-    #[serde(skip_serializing_if = "Option::is_none", alias = "instance")]
-    pub container: Option<Instance>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "null::as_default")]
-    pub snapshots: Vec<InstanceSnapshot>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub pool: Option<Pool>,
-    #[serde(deserialize_with = "null::as_default")]
-    pub profiles: Vec<Profile>,
-    pub volume: Option<Volume>,
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "null::as_default")]
-    pub volume_snapshots: Vec<VolumeSnapshot>,
+pub struct Plan {
+    /// The id of the cluster whose backups are restored.
+    pub cluster: String,
+    pub steps: Vec<Step>,
+    /// The objects that are left out or changed, with the reasons.
+    pub notes: Vec<String>,
 }
 
-/// A program that compresses backups and images, such as `gzip -9`, or `none`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Compression(Option<String>);
-
-/// The error for a text that is not a valid [`Compression`].
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("Invalid compression algorithm {0:?}")]
-pub struct InvalidCompression(String);
-
-impl Compression {
-    /// Returns the command line, or `None` if nothing is compressed.
-    pub fn program(&self) -> Option<&str> {
-        self.0.as_deref()
-    }
+/// The requests for one object, which a client sends in order.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Step {
+    pub description: String,
+    pub requests: Vec<PlannedRequest>,
 }
 
-impl FromStr for Compression {
-    type Err = InvalidCompression;
-
-    /// Only accepts options that tune the compression, because others could name files of the server.
-    fn from_str(text: &str) -> Result<Self, InvalidCompression> {
-        let invalid = || InvalidCompression(text.to_owned());
-        // The shell that starts the program would end its command at a line break.
-        let line = Vec::from_iter(text.split_ascii_whitespace()).join(" ").replace("-T ", "-T");
-        let mut words = line.split(' ');
-        let program = words.next().ok_or_else(invalid)?;
-        if !words.all(is_tuning) {
-            return Err(invalid());
-        }
-        match program {
-            "none" => Ok(Self(None)),
-            "bzip2" | "gzip" | "lz4" | "lzma" | "xz" | "zstd" => Ok(Self(Some(line.clone()))),
-            _ => Err(invalid()),
-        }
-    }
-}
-
-/// Returns whether an option of a compressor only affects its speed or the size of its output.
-fn is_tuning(option: &str) -> bool {
-    const SWITCHES: [&str; 12] = [
-        "--adapt",
-        "--best",
-        "--extreme",
-        "--fast",
-        "--long",
-        "--no-name",
-        "--quiet",
-        "--rsyncable",
-        "--ultra",
-        "-e",
-        "-n",
-        "-q",
-    ];
-    let is_number = |text: &str| text.len() <= 2 && text.parse::<u8>().is_ok();
-    let numbered = ["-", "-T", "--threads=", "--fast="];
-    let level = option.strip_suffix('e').filter(|level| level.len() == 2).unwrap_or(option);
-    SWITCHES.contains(&option)
-        || numbered.iter().any(|start| level.strip_prefix(start).is_some_and(is_number))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn compression_cannot_access_files() {
-        let program = |text: &str| text.parse::<Compression>().map(|found| found.0);
-        assert_eq!(program("gzip -9"), Ok(Some("gzip -9".to_owned())));
-        assert_eq!(program("none"), Ok(None));
-        assert_eq!(program("xz\n-9e  -T 0"), Ok(Some("xz -9e -T0".to_owned())));
-        assert_eq!(program("gzip --rsyncable"), Ok(Some("gzip --rsyncable".to_owned())));
-        for text in
-            ["", "bogus", "xz --files=/etc/shadow", "zstd -o /x", "gzip -", "gzip 9", "sh -1"]
-        {
-            assert_eq!(program(text), Err(InvalidCompression(text.to_owned())));
-        }
-    }
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PlannedRequest {
+    pub method: String,
+    pub url: String,
+    pub body: Value,
 }

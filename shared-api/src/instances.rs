@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::backups::InstanceBackup;
 use crate::config::{self, Devices, Map};
+use crate::exports::InstanceBackup;
 use crate::migration::Peer;
 use crate::null;
 use crate::operations::StatusCode;

@@ -3,9 +3,9 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::backups::Kind;
 pub use crate::config::replicas::Mode;
 use crate::config::{self, Map};
-use crate::offsite::Kind;
 use crate::paths;
 use crate::projects::DEFAULT;
 use crate::volumes::CUSTOM;

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use shared_api::offsite::{TRANSFER, Transfer, WARNINGS};
+use shared_api::backups::{TRANSFER, Transfer, WARNINGS};
 use shared_api::operations::{Operation, StatusCode};
 use shared_api::paths;
 use tokio::time::sleep;

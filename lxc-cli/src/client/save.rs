@@ -40,7 +40,7 @@ where
     Error: std::error::Error + Send + Sync + 'static,
 {
     let failed = error::file("write", path);
-    let target = Target::open(path, mode).map_err(&failed)?;
+    let target = Sink::open(path, mode).map_err(&failed)?;
     let mut file = tokio::fs::File::from_std(target.file().try_clone().map_err(&failed)?);
     while let Some(part) = data.next().await {
         let part = part.context("The connection was lost")?;
@@ -52,7 +52,7 @@ where
 }
 
 /// The file that receives the data.
-enum Target {
+enum Sink {
     /// A temporary file, and the path that it gets when it is complete.
     Beside(NamedTempFile, PathBuf),
     /// A file without a name, which is copied into an existing one that cannot be replaced.
@@ -61,7 +61,7 @@ enum Target {
     InPlace(File),
 }
 
-impl Target {
+impl Sink {
     fn open(path: &Path, mode: u32) -> io::Result<Self> {
         let existing = match OpenOptions::new().write(true).open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound && path.is_symlink() => {

@@ -8,7 +8,7 @@ use jiff::ToSpan;
 use reqwest::header::LOCATION;
 use reqwest::{Method, Response};
 use serde_json::json;
-use shared_api::backups::{COMPRESSION, InstanceBackupsPost, VolumeBackupsPost, WITHOUT_SNAPSHOTS};
+use shared_api::exports::{COMPRESSION, InstanceBackupsPost, VolumeBackupsPost, WITHOUT_SNAPSHOTS};
 use shared_api::operations::{Operation, StatusCode};
 use shared_api::paths;
 

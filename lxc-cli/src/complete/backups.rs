@@ -1,6 +1,6 @@
 //! Candidates from the backups in a target, whose instances and volumes may no longer exist.
 
-use shared_api::offsite::{Backup, File, FileKind, FilesPost, Kind, Selector, Subject};
+use shared_api::backups::{Backup, File, FileKind, FilesPost, Kind, Selector, Subject};
 use shared_api::paths;
 
 use super::names::{Names, REPOSITORY_TIMEOUT};

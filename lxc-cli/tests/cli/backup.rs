@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::process::Output;
 
 use serde_json::{Value, json};
-use shared_api::offsite::{Secrets, TargetsPost};
+use shared_api::backups::{Secrets, TargetsPost};
 
 use crate::program::{self, Terminal};
 use crate::stub::{self, Stub};

@@ -9,8 +9,8 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::backup_records::{self, Damage, Key, Run};
 use lxd_member::db::tables::backup_targets::{self as table, Target};
 use lxd_member::error::{Error, Kind, Result};
+use shared_api::backups::Backup;
 use shared_api::config::target::Settings;
-use shared_api::offsite::Backup;
 use std::path::PathBuf;
 
 /// One use of a repository.

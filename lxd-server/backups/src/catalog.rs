@@ -9,9 +9,9 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::projects as project_table;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::projects;
+use shared_api::backups::{Backup, Kind, Subject};
 use shared_api::config::Map;
 use shared_api::config::project::VOLUMES;
-use shared_api::offsite::{Backup, Kind, Subject};
 use shared_api::paths::{escape, unescape};
 
 /// The tag of all snapshots that a cluster writes.

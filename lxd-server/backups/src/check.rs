@@ -15,7 +15,7 @@ use lxd_member::error::Result;
 use lxd_member::operations::Progress;
 use lxd_resources::model::member::cluster_id;
 use lxd_resources::model::schema;
-use shared_api::offsite::Backup;
+use shared_api::backups::Backup;
 use shared_api::operations::Operation;
 
 /// The result of a check.

@@ -8,7 +8,7 @@ use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::member::cluster_id;
-use shared_api::offsite::{Backup, Kind, Selector};
+use shared_api::backups::{Backup, Kind, Selector};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The relation of a backup to the name in a request, from the closest to the most distant.
@@ -179,7 +179,7 @@ mod tests {
     use crate::lineage::Existing;
     use jiff::Timestamp;
     use lxd_member::db::tables::backup_heirs::Heir;
-    use shared_api::offsite::Subject;
+    use shared_api::backups::Subject;
 
     /// The volumes of the cluster `own`, and a repository whose backup `bN` is from second N.
     #[derive(Default)]

@@ -24,11 +24,11 @@ use lxd_resources::model::volume_users;
 use lxd_resources::pools::{mounted_pool, no_pool};
 use lxd_workloads::data::daemon_storage;
 use lxd_workloads::instances;
-use lxd_workloads::instances::backups::index;
-use lxd_workloads::instances::backups::offsite::read_complete;
-use lxd_workloads::volumes::{attached, offsite};
+use lxd_workloads::instances::exports::from_backup::read_complete;
+use lxd_workloads::instances::exports::index;
+use lxd_workloads::volumes::{attached, from_backup};
+use shared_api::backups::{Backup, Kind, Subject};
 use shared_api::config::{Map, device};
-use shared_api::offsite::{Backup, Kind, Subject};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -231,7 +231,7 @@ impl Contents {
         daemon_storage::require_unreserved(ctx, row)?;
 
         let Volume { id, project, pool, member, .. } = row.clone();
-        let saved = SavedVolume { id, project, pool, member, volume: offsite::describe(row) };
+        let saved = SavedVolume { id, project, pool, member, volume: from_backup::describe(row) };
         let pool = mounted_pool(ctx, &row.pool).await?.ok_or_else(no_pool)?;
         self.sources.push(Source { tree: saved.tree(), pool, volume: row.on_host() });
         self.manifest.volumes.push(saved);

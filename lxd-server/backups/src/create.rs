@@ -22,10 +22,10 @@ use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::operations::{Metadata, Notes, Progress};
 use lxd_resources::model::member::cluster_id;
 use lxd_resources::model::{expand, member, projects};
-use lxd_workloads::data::{backups, pause};
+use lxd_workloads::data::{exports, pause};
 use lxd_workloads::volumes;
 use serde_json::json;
-use shared_api::offsite::{BACKUP_ID, Kind, Subject, TRANSFER, Transfer};
+use shared_api::backups::{BACKUP_ID, Kind, Subject, TRANSFER, Transfer};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use shared_api::size::Size;
@@ -241,7 +241,7 @@ impl Writer<'_> {
         let ctx = self.ctx;
         let trees = view.trees();
         let stored = async {
-            let directory = backups::unfinished(ctx)?;
+            let directory = exports::unfinished(ctx)?;
             let files = directory.path();
             let text = serde_json::to_vec_pretty(manifest);
             fs::set_permissions(files, Permissions::from_mode(0o700))

@@ -17,7 +17,7 @@ use lxd_member::db::tables::backup_records::{self as table, Duty, Failure, Key, 
 use lxd_member::db::tables::instances::Instance;
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::{NewOperation, Progress};
-use shared_api::offsite::Subject;
+use shared_api::backups::Subject;
 use shared_api::operations::Operation;
 use shared_api::paths;
 

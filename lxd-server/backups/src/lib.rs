@@ -36,7 +36,7 @@ pub use restore::{DiscardRestored, destination, restore, test};
 pub use runs::alive;
 pub use schedule::Schedules;
 
-pub use lxd_workloads::instances::backups::lost::{Handover, hand_over, is_lost};
+pub use lxd_workloads::instances::exports::lost::{Handover, hand_over, is_lost};
 
 use lxd_member::access::{Action, Caller, Entity};
 use lxd_member::context::Context;
@@ -46,7 +46,7 @@ use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_resources::model::names::instance_url;
 use lxd_resources::owned;
 use lxd_workloads::volumes::{self, CUSTOM};
-use shared_api::offsite::{Kind, Subject};
+use shared_api::backups::{Kind, Subject};
 use shared_api::paths;
 
 /// The key of an operation's metadata with its present step.

@@ -11,7 +11,7 @@ use lxd_member::db::tables::backup_heirs::{self, Heir};
 use lxd_member::db::tables::instances::{self, State};
 use lxd_member::db::tables::volumes::{self, Kind};
 use lxd_member::error::Result;
-use shared_api::offsite::{Backup, Subject};
+use shared_api::backups::{Backup, Subject};
 use std::collections::BTreeMap;
 
 /// An existing instance or custom volume.

@@ -3,7 +3,7 @@
 use base::id::VolumeId;
 use lxd_member::db::inventory::Object;
 use serde::{Deserialize, Serialize};
-use shared_api::backups::Index;
+use shared_api::exports::Index;
 use shared_api::volumes::Volume;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

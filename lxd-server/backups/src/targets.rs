@@ -13,18 +13,18 @@ use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup;
 use lxd_resources::model::{protect, schema};
 use lxd_workloads::volumes::given_or;
+use shared_api::backups::{self, Reach, Secrets, TargetPut, TargetsPost};
 use shared_api::config::protect::TARGET;
 use shared_api::config::{Map, target};
-use shared_api::offsite::{self, Reach, Secrets, TargetPut, TargetsPost};
 use shared_api::paths;
 
 /// Returns all targets, sorted by name.
-pub async fn list(ctx: &Context, who: &Caller) -> Result<Vec<offsite::Target>> {
+pub async fn list(ctx: &Context, who: &Caller) -> Result<Vec<backups::Target>> {
     ctx.db.read(|tx| table::list(tx)?.into_iter().map(|row| show(tx, who, row)).collect()).await
 }
 
 /// Returns a target. Only administrators see its location, keys and users.
-pub async fn get(ctx: &Context, who: &Caller, name: &str) -> Result<offsite::Target> {
+pub async fn get(ctx: &Context, who: &Caller, name: &str) -> Result<backups::Target> {
     ctx.db.read(|tx| find(tx, name).and_then(|row| show(tx, who, row))).await
 }
 
@@ -75,7 +75,7 @@ pub async fn create(ctx: &Context, request: TargetsPost) -> Result<()> {
 pub async fn replace(
     ctx: &Context,
     name: &str,
-    unchanged: impl Fn(&offsite::Target) -> Result<()> + Sync,
+    unchanged: impl Fn(&backups::Target) -> Result<()> + Sync,
     TargetPut { description, config, secrets }: TargetPut,
 ) -> Result<()> {
     let config = checked(config)?;
@@ -192,11 +192,11 @@ fn merge(new: &Secrets, old: &Secrets) -> Secrets {
     }
 }
 
-fn show(tx: &mut Tx<'_>, who: &Caller, row: Target) -> Result<offsite::Target> {
+fn show(tx: &mut Tx<'_>, who: &Caller, row: Target) -> Result<backups::Target> {
     let Target { name, description, url, config, .. } = row;
     if !who.is_admin() {
-        return Ok(offsite::Target { name, description, ..offsite::Target::default() });
+        return Ok(backups::Target { name, description, ..backups::Target::default() });
     }
     let used_by = protect::users(tx, TARGET, &name)?;
-    Ok(offsite::Target { name, description, url, config, used_by })
+    Ok(backups::Target { name, description, url, config, used_by })
 }

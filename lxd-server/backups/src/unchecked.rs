@@ -11,7 +11,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::backup_records::Record;
 use lxd_member::db::tables::backup_targets;
 use lxd_member::error::Result;
-use shared_api::offsite::Backup;
+use shared_api::backups::Backup;
 
 const FLAW: &str = "It has not been checked for missing files";
 

@@ -12,7 +12,7 @@ use lxd_member::error::{ErrorContext, Result};
 use lxd_resources::model::objects;
 use reqwest::Method;
 use serde_json::Value;
-use shared_api::offsite::PlannedRequest;
+use shared_api::backups::PlannedRequest;
 use shared_api::paths;
 
 /// Returns the objects of the daemon, with all changes that were made before the call.

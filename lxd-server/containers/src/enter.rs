@@ -70,7 +70,7 @@ fn run_program(arguments: &[&str]) -> Result<i32> {
         leave_daemon();
     }
     apparmor::label_helper()?;
-    let container = Target::find(running)?;
+    let container = Entered::find(running)?;
     container.give_streams(&exec)?;
     adopt_personality(container.running.init)?;
     // Processes in the container must not read the memory of the child, which is a copy of this process at first.
@@ -106,7 +106,7 @@ fn adopt_personality(init: i32) -> Result<()> {
 }
 
 /// The container to enter.
-struct Target {
+struct Entered {
     running: Running,
     init: OwnedFd,
     cgroups: Cgroups,
@@ -118,7 +118,7 @@ struct Target {
     supervisor: Option<UnixStream>,
 }
 
-impl Target {
+impl Entered {
     fn find(running: Running) -> Result<Self> {
         let supervisor = running.syscalls.intercepts().then(|| start_supervisor(&running));
         Ok(Self {

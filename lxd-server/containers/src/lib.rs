@@ -94,7 +94,7 @@ pub use offload::disable_checksum_offload;
 pub use ownership::{Creator, Ownership};
 pub use peer::container_of_peer;
 pub use quota::ProjectQuota;
-pub use records::{Ended, Running, Target};
+pub use records::{Ended, Ending, Running};
 pub use resource_limits::ResourceLimit;
 pub use seccomp::Syscalls;
 pub use setting::Setting;

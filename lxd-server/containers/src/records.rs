@@ -112,13 +112,13 @@ impl Running {
 /// The regular end of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
-    pub target: Target,
+    pub target: Ending,
 }
 
 /// The state that follows the end of init.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Target {
+pub enum Ending {
     Stop,
     /// The container has asked to be started again.
     Reboot,
@@ -131,7 +131,7 @@ pub(crate) fn read<T: DeserializeOwned>(directory: &Path, name: &str) -> Option<
 
 /// Records the end of a container. `target` is liblxc's `stop` or `reboot`.
 pub(crate) fn stopped(directory: &Path, target: &str) -> Result<()> {
-    let target = if target == "reboot" { Target::Reboot } else { Target::Stop };
+    let target = if target == "reboot" { Ending::Reboot } else { Ending::Stop };
     write(directory, ENDED, &Ended { target })
 }
 
@@ -154,6 +154,6 @@ mod tests {
         let running = Running { monitor: 12, monitor_since, init: 13, syscalls };
         assert_eq!(serde_json::from_str::<Running>(record).unwrap(), running);
         let ended = serde_json::from_str::<Ended>(r#"{"target":"reboot"}"#).unwrap();
-        assert_eq!(ended.target, Target::Reboot);
+        assert_eq!(ended.target, Ending::Reboot);
     }
 }

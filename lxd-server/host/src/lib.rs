@@ -1,8 +1,8 @@
 //! The host: storage, images, networks, programs and facts. Takes and returns plain values.
 
-pub mod backup;
 pub mod disk;
 pub mod dns;
+pub mod export;
 pub mod facts;
 pub mod gzip;
 pub mod image;

@@ -19,7 +19,7 @@ use std::io;
 use std::path::Path;
 
 use futures::{Stream, StreamExt, stream};
-use shared_api::backups::Compression;
+use shared_api::exports::Compression;
 use tokio::io::BufReader;
 use tokio_util::bytes::Bytes;
 use tokio_util::io::ReaderStream;

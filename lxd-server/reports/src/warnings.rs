@@ -197,7 +197,7 @@ async fn conditions(ctx: &Context) -> Vec<Condition> {
         all.extend(notification_targets::conditions(ctx).await);
         all.extend(images_without_files(ctx).await);
         all.extend(lxd_resources::networks::encryption::conditions(ctx).await);
-        all.extend(lxd_control::protection::suspension::condition(ctx).await);
+        all.extend(lxd_control::protection::failover::suspension::condition(ctx).await);
         all.extend(lxd_resources::networks::floating::conditions(ctx).await.unwrap_or_default());
         all.extend(fixed_addresses::conditions(ctx).await);
         all.extend(ignored_keys::conditions(ctx).await);

@@ -13,7 +13,7 @@ use shared_api::paths;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::http::extract::Query;
-use crate::http::revocation::Holder;
+use crate::http::revocation::Permitted;
 use crate::http::routing::{Router, Scope, get};
 use base::limits;
 use lxd_member::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
@@ -92,7 +92,7 @@ fn no_upgrade() -> Response {
 
 /// Sends events until the client disconnects, falls behind, stops reading or loses its access, or the daemon stops.
 async fn serve(ctx: Context, mut socket: WebSocket, permit: Permit, mut events: Listener) {
-    let mut holder = Holder::follow(&ctx, permit);
+    let mut holder = Permitted::follow(&ctx, permit);
     let mut pings = interval(limits::PING_INTERVAL);
     pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

@@ -1,7 +1,7 @@
 //! `/1.0/instances`.
 
-mod backups;
 mod console;
+mod exports;
 mod files;
 mod metadata;
 mod moves;
@@ -9,7 +9,7 @@ mod rebuild;
 mod snapshots;
 mod uploads;
 
-pub(super) use backups::{send_backup, send_export, send_file};
+pub(super) use exports::{send_backup, send_export, send_file};
 pub(super) use uploads::upload;
 
 use axum::Extension;
@@ -77,7 +77,7 @@ pub(super) fn routes() -> Router {
         .route(paths::INSTANCE_LOG, routing::delete(delete_log).needs(Action::Exec))
         .route(paths::INSTANCE_LOGS, get(logs).needs(Action::View))
         .merge(internal)
-        .merge(backups::routes())
+        .merge(exports::routes())
         .merge(console::routes())
         .merge(files::routes())
         .merge(metadata::routes())

@@ -1,6 +1,7 @@
 //! Routes and handlers of the API, with one file per kind of object.
 
 mod auth;
+mod backups;
 mod certificates;
 mod cluster;
 mod domain_certificate;
@@ -18,7 +19,6 @@ mod network_forwards;
 mod network_peers;
 mod networks;
 mod notifications;
-mod offsite;
 mod operations;
 mod placement_groups;
 mod policies;

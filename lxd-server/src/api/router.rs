@@ -12,9 +12,9 @@ use shared_api::instances::InstanceKind;
 use shared_api::paths;
 
 use super::{
-    auth, certificates, cluster, domain_certificate, events, images, instances, internal,
+    auth, backups, certificates, cluster, domain_certificate, events, images, instances, internal,
     load_balancers, metadata, metrics, network_acls, network_forwards, network_peers, networks,
-    notifications, offsite, operations, placement_groups, policies, profiles, projects, protection,
+    notifications, operations, placement_groups, policies, profiles, projects, protection,
     resources, server, storage_pools, storage_volumes, usage, warnings, zones,
 };
 use crate::http::authentication::{self, Authenticator};
@@ -102,7 +102,7 @@ fn declarations() -> routing::Router {
         .merge(policies::routes())
         .merge(profiles::routes())
         .merge(projects::routes())
-        .merge(offsite::routes())
+        .merge(backups::routes())
         .merge(protection::routes())
         .merge(resources::routes())
         .merge(server::routes())

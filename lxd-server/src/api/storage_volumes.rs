@@ -1,6 +1,6 @@
 //! `/1.0/storage-pools/{name}/volumes`, `/1.0/storage-volumes`, and requests between members about volumes.
 
-mod backups;
+mod exports;
 mod snapshots;
 
 use axum::Extension;
@@ -52,12 +52,12 @@ pub(super) fn routes() -> Router {
         .route(paths::STORAGE_VOLUME_STATE, get(state).needs(Action::View))
         .merge(all)
         .merge(internal)
-        .merge(backups::routes())
+        .merge(exports::routes())
         .merge(snapshots::routes())
 }
 
 /// The caller, the project and the path of a request about volumes.
-struct Target {
+struct VolumeRequest {
     who: Caller,
     project: String,
     pool: String,
@@ -68,7 +68,7 @@ struct Target {
     part: String,
 }
 
-impl FromRequestParts<Context> for Target {
+impl FromRequestParts<Context> for VolumeRequest {
     type Rejection = Error;
 
     async fn from_request_parts(parts: &mut Parts, ctx: &Context) -> Result<Self> {
@@ -84,7 +84,7 @@ impl FromRequestParts<Context> for Target {
     }
 }
 
-impl Target {
+impl VolumeRequest {
     fn subject(&self) -> Subject<'_> {
         Subject {
             who: &self.who,
@@ -96,7 +96,7 @@ impl Target {
     }
 }
 
-async fn list(target: Target, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(target: VolumeRequest, State(ctx): State<Context>, query: Query) -> Result<Response> {
     respond(&ctx, &target.who, Some(&target.pool), target.kind.as_deref(), &query).await
 }
 
@@ -127,10 +127,14 @@ async fn respond(
     Ok(Sync(urls.collect::<Vec<_>>()).into_response())
 }
 
-async fn create(target: Target, State(ctx): State<Context>, request: Request) -> Result<Response> {
+async fn create(
+    target: VolumeRequest,
+    State(ctx): State<Context>,
+    request: Request,
+) -> Result<Response> {
     let kind = request.headers().get(header::CONTENT_TYPE);
     if kind.is_some_and(|kind| kind == "application/octet-stream") {
-        return backups::restore(&ctx, &target, request)
+        return exports::restore(&ctx, &target, request)
             .await
             .map(|done| Accepted(done).into_response());
     }
@@ -147,7 +151,7 @@ async fn create(target: Target, State(ctx): State<Context>, request: Request) ->
     })
 }
 
-async fn show(target: Target, State(ctx): State<Context>) -> Result<Tagged<Volume>> {
+async fn show(target: VolumeRequest, State(ctx): State<Context>) -> Result<Tagged<Volume>> {
     let found = seen_by(&target.who, volumes::get(&ctx, target.subject()).await?);
     let tag = tag(&found);
     Ok(Tagged(found, tag))
@@ -160,7 +164,7 @@ fn seen_by(who: &Caller, mut volume: Volume) -> Volume {
 }
 
 async fn replace(
-    target: Target,
+    target: VolumeRequest,
     State(ctx): State<Context>,
     condition: IfMatch,
     Body(request): Body<VolumePut>,
@@ -170,7 +174,7 @@ async fn replace(
 }
 
 async fn patch(
-    target: Target,
+    target: VolumeRequest,
     State(ctx): State<Context>,
     condition: IfMatch,
     Body(request): Body<Patch>,
@@ -182,7 +186,7 @@ async fn patch(
 /// Renames a volume, or moves it to another member, pool or project.
 async fn rename(
     Extension(permit): Extension<Permit>,
-    target: Target,
+    target: VolumeRequest,
     State(ctx): State<Context>,
     query: Query,
     Body(request): Body<VolumePost>,
@@ -201,17 +205,17 @@ async fn rename(
         return moved.map(|operation| Accepted(operation).into_response());
     }
     volumes::rename_volume(&ctx, target.subject(), &request.name).await?;
-    let Target { pool, kind, .. } = &target;
+    let VolumeRequest { pool, kind, .. } = &target;
     let path = paths::storage_volume(pool, kind.as_deref().unwrap_or_default(), &request.name);
     let location = paths::with_query(&path, &[("project", &target.project)]);
     Ok(Created { location }.into_response())
 }
 
-async fn delete(target: Target, State(ctx): State<Context>) -> Result<Empty> {
+async fn delete(target: VolumeRequest, State(ctx): State<Context>) -> Result<Empty> {
     volumes::delete(&ctx, target.subject()).await.map(|()| Empty)
 }
 
-async fn state(target: Target, State(ctx): State<Context>) -> Result<Sync<VolumeState>> {
+async fn state(target: VolumeRequest, State(ctx): State<Context>) -> Result<Sync<VolumeState>> {
     volumes::state(&ctx, target.subject()).await.map(Sync)
 }
 

@@ -21,12 +21,12 @@ const PERIOD: Duration = Duration::from_secs(5);
 const SMALL_BYTES: u64 = 64 << 10;
 
 /// The holder of a permit, whose rights a task keeps up to date.
-pub(crate) struct Holder {
+pub(crate) struct Permitted {
     current: watch::Receiver<Caller>,
     _task: AbortOnDropHandle<()>,
 }
 
-impl Holder {
+impl Permitted {
     pub(crate) fn follow(ctx: &Context, permit: Permit) -> Self {
         let (sender, current) = watch::channel(permit.who.clone());
         let task = tokio::spawn(follow(ctx.clone(), permit, sender));
@@ -46,7 +46,7 @@ impl Holder {
 
 /// Waits until a permit is revoked. Without one, the future never ends.
 pub(crate) fn revoked(ctx: &Context, permit: Option<Permit>) -> BoxFuture<'static, ()> {
-    match permit.map(|permit| Holder::follow(ctx, permit)) {
+    match permit.map(|permit| Permitted::follow(ctx, permit)) {
         Some(mut holder) => async move { holder.revoked().await }.boxed(),
         None => pending().boxed(),
     }

@@ -17,7 +17,7 @@ use base::id::InstanceId;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use host::instance::{Access, Control, Error, Inspection, Instance, RunningContainer, Runtime};
-use host::instance::{Crash, Guard, Inspections, LibraryInfo, Mark, Statistics, Target, records};
+use host::instance::{Crash, Ending, Guard, Inspections, LibraryInfo, Mark, Statistics, records};
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
 use shared_api::instances::InstanceKind;
@@ -138,7 +138,7 @@ impl Fake {
     }
 
     /// Ends a container from inside.
-    pub(super) fn exit(&self, name: &str, target: Target) {
+    pub(super) fn exit(&self, name: &str, target: Ending) {
         self.finish(self.instance(name).expect("the instance runs").id, target).unwrap();
     }
 
@@ -226,7 +226,7 @@ impl Fake {
         })
     }
 
-    fn finish(&self, id: InstanceId, target: Target) -> io::Result<()> {
+    fn finish(&self, id: InstanceId, target: Ending) -> io::Result<()> {
         let mut state = self.hosts.state();
         let is_this = |one: &Container| one.host == self.root && one.instance.id == id;
         let mut all = state.containers.values().chain(&state.paused);
@@ -247,7 +247,7 @@ impl Fake {
         if !instance.kind.has_block_disks() {
             fs::write(instance.volume.join("rootfs/halted"), "yes")?;
         }
-        self.finish(instance.id, Target::Stop)?;
+        self.finish(instance.id, Ending::Stop)?;
         if self.local().fault == Some(Fault::LateHalt) { Err(not_running()) } else { Ok(()) }
     }
 }
@@ -283,7 +283,7 @@ impl Runtime for Fake {
         self.with(id, |one| one.is_frozen).unwrap_or(false)
     }
 
-    fn ended(&self, id: InstanceId) -> Option<Target> {
+    fn ended(&self, id: InstanceId) -> Option<Ending> {
         serde_json::from_slice(&fs::read(records(&self.root, id).join(ENDED)).ok()?).ok()
     }
 
@@ -389,7 +389,7 @@ impl Runtime for Fake {
         match (action, found) {
             (Control::Kill, _) => {
                 self.local().killed.insert(id);
-                self.finish(id, Target::Stop)
+                self.finish(id, Ending::Stop)
             }
             (Control::HaltAgain, _) | (_, None) => Ok(()),
             (Control::Halt, Some((instance, false))) => self.halt(&instance),

@@ -1,6 +1,6 @@
 //! The life cycle of instances, and what remains of it when daemons and hosts restart.
 
-use host::instance::Target;
+use host::instance::Ending;
 use shared_api::events::Kind;
 
 use super::*;
@@ -96,16 +96,16 @@ fn containers_that_end_from_inside_stay_stopped_unless_they_reboot() -> Outcome 
         one.launch(name, json!({}))?;
     }
     one.containers.take_calls();
-    one.containers.exit("a", Target::Stop);
-    one.containers.exit("b", Target::Reboot);
+    one.containers.exit("a", Ending::Stop);
+    one.containers.exit("b", Ending::Reboot);
     wait_until_eq(|| one.containers.take_calls(), ["start b"]);
     one.stop(StopReason::Restart);
-    one.containers.exit("c", Target::Stop);
-    one.containers.exit("d", Target::Reboot);
+    one.containers.exit("c", Ending::Stop);
+    one.containers.exit("d", Ending::Reboot);
     one.start();
     assert_eq!(one.containers.take_calls(), ["start d"]);
     // The new daemon watches the container that it has found.
-    one.containers.exit("b", Target::Reboot);
+    one.containers.exit("b", Ending::Reboot);
     wait_until_eq(|| one.containers.take_calls(), ["start b"]);
     one.reset();
     assert_eq!(one.places(), "a Stopped node1, b Running node1, c Stopped node1, d Running node1");
@@ -181,7 +181,7 @@ fn ephemeral_instances_are_only_deleted_when_their_user_stops_them() -> Outcome 
     two.wait_until_online();
     assert!(two.containers.instance("web").is_some());
     two.act("web", "kill")?;
-    two.containers.exit("halted", Target::Stop);
+    two.containers.exit("halted", Ending::Stop);
     wait_until_eq(|| two.places(), "safe Stopped node2");
     let deletions = || {
         let history = two.get("/1.0/cluster/history?search=instance-deleted").unwrap().to_string();

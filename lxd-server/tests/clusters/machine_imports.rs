@@ -4,7 +4,7 @@ use std::{fs, io};
 
 use axum::body::Body;
 use futures::stream;
-use shared_api::backups::Overrides;
+use shared_api::exports::Overrides;
 
 use super::placement::survey;
 use super::*;

@@ -3,6 +3,7 @@
 
 mod api;
 mod auth;
+mod backups;
 mod changed_points;
 mod client;
 mod clients;
@@ -43,7 +44,6 @@ mod network_rows;
 mod network_traffic;
 mod notifications;
 mod offline_owners;
-mod offsite;
 mod options;
 mod outages;
 mod placement;

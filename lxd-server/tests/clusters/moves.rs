@@ -1,7 +1,7 @@
 //! Instances that move to other members and pools, or are copied there.
 
 use super::*;
-use host::instance::Target;
+use host::instance::Ending;
 
 const WEB: &str = "/1.0/instances/web";
 
@@ -117,7 +117,7 @@ fn an_instance_starts_again_if_the_daemon_restarts_during_its_shutdown() -> Outc
     wait_until_eq(|| one.containers.take_calls(), ["halt web"]);
     one.restart();
     wait_until_eq(|| one.containers.take_calls(), ["halt web"]);
-    one.containers.exit("web", Target::Stop);
+    one.containers.exit("web", Ending::Stop);
     wait_until_eq(|| one.containers.take_calls(), ["start web"]);
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Instances that move to other projects, or change while they move.
 
 use super::*;
-use host::instance::Target;
+use host::instance::Ending;
 use lxd_member::jobs::Object;
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::locks::name_lock;
@@ -97,7 +97,7 @@ fn waiting_requests_do_not_follow_an_instance_to_another_project() -> Outcome {
         tenant.begin("POST", WEB, json!({"migration": true, "pool": "other"}))?,
         tenant.begin("POST", "/1.0/instances", copy_of_web())?,
     ];
-    one.containers.exit("web", Target::Stop);
+    one.containers.exit("web", Ending::Stop);
     one.wait(moved)?;
     let errors = waiting.map(|operation| format!("{:?}", one.wait(operation).map(drop)));
     assert!(errors.iter().all(|error| error.contains("Instance not found")), "{errors:#?}");
@@ -118,7 +118,7 @@ fn the_limits_of_a_project_apply_at_the_end_of_a_move() -> Outcome {
     let moved = shop.begin("POST", WEB, request)?;
     wait_until_eq(|| one.containers.take_calls(), ["halt web"]);
     shop.patch("/1.0/instances/db", config("limits.processes", "150"))?;
-    one.containers.exit("web", Target::Stop);
+    one.containers.exit("web", Ending::Stop);
     rejected(one.wait(moved), "Reached maximum aggregate value");
     Ok(())
 }

@@ -3,7 +3,7 @@
 use super::protection_status::warned;
 use super::replicas::{WEB, status};
 use super::*;
-use host::instance::{Control, Target};
+use host::instance::{Control, Ending};
 use shared_api::health;
 
 #[test]
@@ -13,7 +13,7 @@ fn only_a_crash_is_reported_until_a_client_reacts() -> Outcome {
         one.launch(name, json!({}))?;
     }
     one.put("/1.0/instances/forced/state", json!({"action": "stop", "force": true}))?;
-    one.containers.exit("halted", Target::Stop);
+    one.containers.exit("halted", Ending::Stop);
     let id = one.containers.instance("web").unwrap().id;
     one.block_on(one.ctx().runtime.control(id, Control::Kill)).unwrap();
     let reason = "Its first process was killed by signal 9";
@@ -37,12 +37,12 @@ fn failed_starts_are_repeated_unless_a_client_stops_the_instance() -> Outcome {
         one.launch(name, json!({}))?;
     }
     one.containers.set_fault(Some(Fault::Start));
-    one.containers.exit("booted", Target::Reboot);
+    one.containers.exit("booted", Ending::Reboot);
     wait_until_eq(|| warned(&one, health::FAILED_START).len(), 1);
     one.restart();
 
-    one.containers.exit("given-up", Target::Reboot);
-    one.containers.exit("inside", Target::Reboot);
+    one.containers.exit("given-up", Ending::Reboot);
+    one.containers.exit("inside", Ending::Reboot);
     rejected(one.act("restarted", "restart"), "the host has a fault");
     wait_until_eq(|| warned(&one, health::FAILED_START).len(), 4);
 
@@ -78,7 +78,7 @@ fn autorestart_repeats_starts_with_one_warning_until_a_client_stops_the_instance
     wait_until_eq(|| one.places(), "web Running node1");
     assert_eq!(warned(&one, health::RESTARTED), [WEB]);
 
-    one.containers.exit("web", Target::Stop);
+    one.containers.exit("web", Ending::Stop);
     let text = "from inside. It keeps ending, so its start is delayed by 5 seconds";
     wait_until_eq(
         || one.get("/1.0/warnings?recursion=1").unwrap().to_string().contains(text),

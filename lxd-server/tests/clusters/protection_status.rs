@@ -26,7 +26,7 @@ pub(super) fn add_target(member: &Member) {
         url: member.path("missing").display().to_string(),
         repository: String::new(),
         config: Map::from(never),
-        secrets: shared_api::offsite::Secrets::default(),
+        secrets: shared_api::backups::Secrets::default(),
     };
     let store = |tx: &mut Tx<'_>| backup_targets::store(tx, &target);
     member.block_on(member.ctx().db.write_idempotent(store)).unwrap();

@@ -3,8 +3,8 @@
 use super::evacuation::{change, plan};
 use super::*;
 use axum::body::Bytes;
-use host::instance::Target;
-use shared_api::backups::Overrides;
+use host::instance::Ending;
+use shared_api::exports::Overrides;
 
 const IN_USE: &str = "Another instance uses a different storage volume \"records\"";
 
@@ -142,7 +142,7 @@ fn a_move_fails_if_the_volume_at_its_destination_is_attached_meanwhile() -> Outc
     wait_until_eq(|| one.containers.take_calls(), ["halt db1"]);
 
     one.on("node2").init("db2", disk("records"))?;
-    one.containers.exit("db1", Target::Stop);
+    one.containers.exit("db1", Ending::Stop);
 
     rejected(one.wait(moved), IN_USE);
     assert_eq!(one.places(), "db1 Running node1, db2 Stopped node2");

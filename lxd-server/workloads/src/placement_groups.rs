@@ -3,7 +3,7 @@
 use lxd_member::db::tables::placement_groups as table;
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
-use lxd_resources::model::links::{self, Change, Named, Target};
+use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::users::{Users, check_unused};
 use lxd_resources::model::{names, placement, projects};
 use shared_api::config::placement::validate;
@@ -66,7 +66,7 @@ pub async fn rename(db: &Database, project: &str, name: &str, new: &str) -> Resu
 
         let id = id(tx, project, name)?;
         store(tx, id, PlacementGroup { name: new.to_owned(), ..group })?;
-        let named = Named { kind: Target::PlacementGroup, project, name };
+        let named = Named { kind: Referent::PlacementGroup, project, name };
         links::apply(tx, named, Change::RenameTo(new))?;
 
         if placement::orphans(tx)?.iter().any(|instance| !orphans.contains(instance)) {

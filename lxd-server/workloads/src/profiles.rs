@@ -9,7 +9,7 @@ use lxd_member::db::tables::{profiles, references};
 use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_resources::model::grants;
-use lxd_resources::model::links::{self, Change, Named, Target};
+use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::placement;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::projects::{self, Place};
@@ -192,7 +192,7 @@ pub async fn rename(db: &Database, place: Place<'_>, old: &str, new: &str) -> Re
         let home = projects::home(tx, place.project)?;
         profiles::rename(tx, home.id, old, new)?;
 
-        let profile = Named { kind: Target::Profile, project: &home.name, name: old };
+        let profile = Named { kind: Referent::Profile, project: &home.name, name: old };
         links::apply(tx, profile, Change::RenameTo(new))?;
         Ok(home.name)
     })
@@ -211,7 +211,7 @@ pub async fn delete(db: &Database, place: Place<'_>, name: &str) -> Result<Strin
         }
         delete_unused(tx, home.id, name)?;
 
-        let profile = Named { kind: Target::Profile, project: &home.name, name };
+        let profile = Named { kind: Referent::Profile, project: &home.name, name };
         links::apply(tx, profile, Change::Delete)?;
         Ok(home.name)
     })

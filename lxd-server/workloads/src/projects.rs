@@ -10,7 +10,7 @@ use lxd_member::db::{Database, Tx, new_id};
 use lxd_member::error::{Error, Result};
 use lxd_member::operations::NewOperation;
 use lxd_resources::everywhere::Patch;
-use lxd_resources::model::links::{self, Change, Named, Target};
+use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::projects::{find, id, url};
 use lxd_resources::model::{names, policy, project_limits, protect, schema};
 use lxd_resources::networks::scoped;
@@ -149,7 +149,7 @@ pub async fn rename(ctx: &Context, old: &str, new: &str) -> Result<Operation> {
         if has_data(tx, id, old)? {
             return Err(Error::invalid("Only empty projects can be renamed"));
         }
-        links::apply(tx, Named::in_cluster(Target::Project, old), Change::RenameTo(name))?;
+        links::apply(tx, Named::in_cluster(Referent::Project, old), Change::RenameTo(name))?;
         projects::rename(tx, id, name)
     });
     renamed.await?;
@@ -171,7 +171,7 @@ pub async fn delete(db: &Database, name: &str) -> Result<()> {
         if !is_empty(tx, &project)? || !placement_groups::list(tx, Some(name))?.is_empty() {
             return Err(Error::invalid("Only empty projects can be removed"));
         }
-        links::apply(tx, Named::in_cluster(Target::Project, name), Change::Delete)?;
+        links::apply(tx, Named::in_cluster(Referent::Project, name), Change::Delete)?;
         projects::delete(tx, project.id)
     })
     .await

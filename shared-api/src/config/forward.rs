@@ -28,11 +28,11 @@ pub fn validate(listen: IpAddr, forward: &NetworkForwardPut, network: &Map) -> R
     if let Some(target) = get(&forward.config, "target_address") {
         check_target(listen, target, network).map_err(|problem| {
             Invalid::new(match problem {
-                Target::Invalid => "Invalid default target address",
-                Target::OtherFamily => {
+                TargetProblem::Invalid => "Invalid default target address",
+                TargetProblem::OtherFamily => {
                     "Cannot mix IP versions in listen address and default target address"
                 }
-                Target::Outside => "Default target address is not within the network subnet",
+                TargetProblem::Outside => "Default target address is not within the network subnet",
             })
         })?;
     }
@@ -61,20 +61,24 @@ pub fn ports(list: &str) -> Result<Vec<u16>, String> {
 }
 
 /// A problem with the address of a target.
-enum Target {
+enum TargetProblem {
     Invalid,
     OtherFamily,
     Outside,
 }
 
-fn check_target(listen: IpAddr, target: &str, network: &Map) -> Result<(), Target> {
-    let target: IpAddr = target.parse().map_err(|_| Target::Invalid)?;
+fn check_target(listen: IpAddr, target: &str, network: &Map) -> Result<(), TargetProblem> {
+    let target: IpAddr = target.parse().map_err(|_| TargetProblem::Invalid)?;
     if target.is_ipv4() != listen.is_ipv4() {
-        return Err(Target::OtherFamily);
+        return Err(TargetProblem::OtherFamily);
     }
     let family = if target.is_ipv4() { "ipv4" } else { "ipv6" };
     let subnet = subnet(network, family).and_then(|subnet| subnet.parse::<Cidr>().ok());
-    if subnet.is_some_and(|subnet| subnet.contains(target)) { Ok(()) } else { Err(Target::Outside) }
+    if subnet.is_some_and(|subnet| subnet.contains(target)) {
+        Ok(())
+    } else {
+        Err(TargetProblem::Outside)
+    }
 }
 
 /// Checks one port specification, which errors call `place`. `used` contains the ports of the earlier ones.
@@ -105,11 +109,13 @@ pub(super) fn check_target_address(
     place: &str,
 ) -> Checked {
     check_target(listen, target, network).map_err(|problem| match problem {
-        Target::Invalid => format!("Invalid target address in {place}"),
-        Target::OtherFamily => {
+        TargetProblem::Invalid => format!("Invalid target address in {place}"),
+        TargetProblem::OtherFamily => {
             format!("Cannot mix IP versions in listen address and {place} target address")
         }
-        Target::Outside => format!("Target address is not within the network subnet in {place}"),
+        TargetProblem::Outside => {
+            format!("Target address is not within the network subnet in {place}")
+        }
     })
 }
 

@@ -3,9 +3,9 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::Facts;
+use crate::backups::Kind;
 use crate::finding::Finding;
 use crate::health::{BACKUP_TARGET, BACKUPS, FAILED_OVER, NOT_PROTECTED};
-use crate::offsite::Kind;
 use crate::protection::{Failover, Protection, describe_loss};
 use crate::warnings::{Status, Warning};
 

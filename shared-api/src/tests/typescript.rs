@@ -55,9 +55,9 @@ fn visit_responses(types: &mut Declarations) {
     types.visit::<crate::instances::InstanceFull>();
     types.visit::<crate::networks::Network>();
     types.visit::<crate::networks::NetworkLease>();
-    types.visit::<crate::offsite::Target>();
-    types.visit::<crate::offsite::Backup>();
-    types.visit::<crate::offsite::File>();
+    types.visit::<crate::backups::Target>();
+    types.visit::<crate::backups::Backup>();
+    types.visit::<crate::backups::File>();
     types.visit::<crate::operations::Operation>();
     types.visit::<crate::profiles::Profile>();
     types.visit::<crate::projects::Project>();

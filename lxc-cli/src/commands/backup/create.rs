@@ -2,8 +2,8 @@
 
 use anyhow::Context as _;
 use clap::ArgGroup;
+use shared_api::backups::{BACKUP_ID, Kind, Subject};
 use shared_api::instances::Instance;
-use shared_api::offsite::{BACKUP_ID, Kind, Subject};
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
 use shared_api::server::Server;

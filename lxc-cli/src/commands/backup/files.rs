@@ -1,6 +1,6 @@
 //! `lxc backup files`
 
-use shared_api::offsite::{File, FileKind, FilesPost, Subject};
+use shared_api::backups::{File, FileKind, FilesPost, Subject};
 
 use super::repository::TargetName;
 use super::selection::{self, Moment};

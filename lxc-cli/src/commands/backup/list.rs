@@ -1,6 +1,6 @@
 //! `lxc backup list`
 
-use shared_api::offsite::{Backup, Kind, Subject};
+use shared_api::backups::{Backup, Kind, Subject};
 use shared_api::paths;
 
 use super::repository::TargetName;

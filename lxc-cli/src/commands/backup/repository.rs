@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, bail};
 use serde::Serialize;
-use shared_api::offsite::{Backup, File, FilesPost, SOURCE};
+use shared_api::backups::{Backup, File, FilesPost, SOURCE};
 use shared_api::operations::Operation;
 use shared_api::{extensions, paths};
 

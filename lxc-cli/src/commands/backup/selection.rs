@@ -3,8 +3,8 @@
 use anyhow::{Context as _, bail, ensure};
 use clap::builder::NonEmptyStringValueParser;
 use jiff::Timestamp;
+use shared_api::backups::{Kind, Selector, Subject};
 use shared_api::extensions::BACKUP_IDENTITIES;
-use shared_api::offsite::{Kind, Selector, Subject};
 
 use super::time;
 use crate::client::Client;

@@ -54,7 +54,7 @@ pub(super) async fn export(
     target: PathBuf,
 ) -> anyhow::Result<Vec<PathBuf>> {
     let name = resource.name_of("image")?;
-    let target = Target(target);
+    let target = Destination(target);
     let progress = ctx.ui.progress("Exporting the image");
     let server = match Catalog::open(ctx, &resource.remote)? {
         Catalog::Server(client) => {
@@ -78,7 +78,7 @@ async fn from_server(
     client: &Client,
     name: &str,
     kind: Option<InstanceKind>,
-    target: &Target,
+    target: &Destination,
     progress: &Progress,
 ) -> anyhow::Result<Vec<PathBuf>> {
     let image = catalog::look_up_kind(client, name, kind).await?;
@@ -109,9 +109,9 @@ fn header<'a>(response: &'a Response, name: &HeaderName) -> &'a str {
 }
 
 /// The directory or file to export to.
-struct Target(PathBuf);
+struct Destination(PathBuf);
 
-impl Target {
+impl Destination {
     /// Returns the path of a new file: in a directory, the name that the server gives it, and otherwise the name that
     /// the user chose with this suffix.
     fn path(&self, name: &str, suffix: &str) -> PathBuf {

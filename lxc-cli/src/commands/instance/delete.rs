@@ -27,7 +27,7 @@ pub(crate) struct Arguments {
 }
 
 /// An object to delete.
-struct Target {
+struct Deletion {
     client: Client,
     /// `instance` or `instance/snapshot`.
     name: String,
@@ -53,7 +53,7 @@ pub(crate) async fn run(ctx: &Context, arguments: Arguments) -> anyhow::Result<(
     Ok(())
 }
 
-async fn find(ctx: &Context, argument: &str) -> anyhow::Result<Target> {
+async fn find(ctx: &Context, argument: &str) -> anyhow::Result<Deletion> {
     let resource = ctx.resource(argument)?;
     let client = ctx.client(&resource)?;
     let name = resource.name_of("instance")?.to_owned();
@@ -65,11 +65,11 @@ async fn find(ctx: &Context, argument: &str) -> anyhow::Result<Target> {
     let instance = found.map_err(|error| {
         anyhow!("Failed checking {kind} exists \"{}:{name}\": {error}", resource.remote)
     })?;
-    Ok(Target { client, name, instance })
+    Ok(Deletion { client, name, instance })
 }
 
-async fn delete(target: &Target, force: bool) -> anyhow::Result<()> {
-    let Target { client, name, instance } = target;
+async fn delete(target: &Deletion, force: bool) -> anyhow::Result<()> {
+    let Deletion { client, name, instance } = target;
     if let Some(instance) = instance.as_ref().filter(|one| one.status_code == StatusCode::Error) {
         ensure!(
             force,

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
-use shared_api::backups::Overrides;
+use shared_api::exports::Overrides;
 use shared_api::{disks, extensions, paths};
 
 use crate::client::Upload;

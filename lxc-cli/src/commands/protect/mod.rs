@@ -13,8 +13,8 @@ mod suspend;
 use std::io;
 
 use clap::{Args, Subcommand};
+use shared_api::backups::Kind;
 use shared_api::config::Map;
-use shared_api::offsite::Kind;
 use shared_api::protection::{Mode, Policy, PolicyPut, Protection, Readiness, Replica};
 use shared_api::{extensions, paths};
 

@@ -2,10 +2,10 @@
 
 use std::io;
 
+use shared_api::backups::Kind;
 use shared_api::config::protect::{POLICY, supply};
 use shared_api::config::replicas::{Mode, Settings};
 use shared_api::config::{Map, device, instance};
-use shared_api::offsite::Kind;
 use shared_api::paths;
 use shared_api::profiles::Profile;
 use shared_api::protection::{Policy, Protection};

@@ -26,7 +26,7 @@ use lxd_member::error::Result;
 use lxd_resources::model::member::cluster_id;
 use lxd_resources::owned;
 use planner::{Planner, Site};
-use shared_api::offsite::Plan;
+use shared_api::backups::Plan;
 use source::{Chosen, Database, Saved};
 use std::collections::BTreeMap;
 

@@ -2,8 +2,8 @@
 
 use lxd_member::db::inventory::{Kind, Object, Objects, State};
 use lxd_resources::model::objects;
+use shared_api::backups::{Plan, PlannedRequest, Step};
 use shared_api::config::{Devices, Map, device};
-use shared_api::offsite::{Plan, PlannedRequest, Step};
 use shared_api::projects::DEFAULT;
 use std::collections::BTreeSet;
 

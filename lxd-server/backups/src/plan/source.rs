@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use lxd_member::db::inventory::{self, Kind, Object, Objects};
 use lxd_member::error::{Error, Result};
 use serde_json::json;
-use shared_api::offsite::{self, Backup};
+use shared_api::backups::{self, Backup};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The newest backup of the database.
@@ -212,7 +212,7 @@ pub(super) fn quality(backup: &Backup) -> impl Ord + use<> {
 }
 
 fn is_database(backup: &Backup) -> bool {
-    backup.subject.kind == offsite::Kind::Database
+    backup.subject.kind == backups::Kind::Database
 }
 
 /// Returns whether two objects only differ in their members and settings.
@@ -225,7 +225,7 @@ pub(super) fn is_namesake(one: &Object, other: &Object) -> bool {
 fn sighting(backup: &Backup) -> Sighting {
     let Backup { subject, object: row, location, created_at, .. } = backup;
     let (kind, pool) = match subject.kind {
-        offsite::Kind::Volume => (Kind::Volume, subject.pool.as_str()),
+        backups::Kind::Volume => (Kind::Volume, subject.pool.as_str()),
         _ => (Kind::Instance, ""),
     };
 

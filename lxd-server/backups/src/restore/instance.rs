@@ -14,13 +14,13 @@ use lxd_member::error::{Error, Result};
 use lxd_member::jobs::Job;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::projects::{self, Place};
-use lxd_workloads::instances::backups::offsite;
+use lxd_workloads::instances::exports::from_backup;
 use lxd_workloads::instances::state;
 use lxd_workloads::volumes::{self, attached};
-use shared_api::backups::Index;
+use shared_api::backups::RestorePost;
 use shared_api::config::{Devices, Map, device};
+use shared_api::exports::Index;
 use shared_api::instances::Instance;
-use shared_api::offsite::RestorePost;
 use shared_api::profiles::Profile;
 
 /// The place of a volume of the backup.
@@ -57,7 +57,7 @@ impl Attachment {
     /// Checks that a replaced volume can receive the saved files.
     fn check(&self) -> Result<()> {
         let Fate::Replaced(present) = &self.fate else { return Ok(()) };
-        volumes::offsite::check_fit(present, &self.saved.volume).map_err(|error| {
+        volumes::from_backup::check_fit(present, &self.saved.volume).map_err(|error| {
             error.prefix(format_args!("Failed to restore volume \"{}\"", self.name))
         })
     }
@@ -74,7 +74,7 @@ impl Restore<'_> {
         let Place { who, project } = self.place;
         let Described { mut index, mut instance, profiles } = self.described()?;
         if let Some(found) = present {
-            offsite::require_same_type(&found.row, &index)?;
+            from_backup::require_same_type(&found.row, &index)?;
         }
 
         index.name = super::restored(self.place, request).name;
@@ -107,7 +107,7 @@ impl Restore<'_> {
             report(self.progress, "Downloading the instance");
             let files = self.files(INSTANCE.into());
             let Some(found) = present else {
-                return Box::pin(offsite::create(ctx, self.place, id, &index, files)).await;
+                return Box::pin(from_backup::create(ctx, self.place, id, &index, files)).await;
             };
 
             let replaced = attachments.iter().filter_map(|one| match &one.fate {
@@ -115,8 +115,16 @@ impl Restore<'_> {
                 Fate::Created(_) | Fate::Reused => None,
             });
             let attached = Vec::from_iter(replaced);
-            Box::pin(offsite::replace(ctx, who, self.progress, &found.row, &index, files, attached))
-                .await
+            Box::pin(from_backup::replace(
+                ctx,
+                who,
+                self.progress,
+                &found.row,
+                &index,
+                files,
+                attached,
+            ))
+            .await
         });
         restored.await?;
 
@@ -181,7 +189,8 @@ impl Restore<'_> {
 
             let new = volumes::Subject { who, project, pool, kind: volumes::CUSTOM, name };
             let files = self.files(saved.tree());
-            let created = volumes::offsite::create(self.ctx, new, id, &saved.volume, files).await;
+            let created =
+                volumes::from_backup::create(self.ctx, new, id, &saved.volume, files).await;
             created.map_err(|error| {
                 error.prefix(format_args!("Failed to restore volume \"{name}\""))
             })?;
@@ -232,7 +241,7 @@ impl Restore<'_> {
                 let name = row.name.clone();
                 let is_kept = request.reuse_volumes
                     || !self.place.who.may(Action::Operate, Entity::Project(&row.project))
-                    || volumes::offsite::has_other_users(tx, row.id, found.row.id)?;
+                    || volumes::from_backup::has_other_users(tx, row.id, found.row.id)?;
                 let fate = if is_kept { Fate::Reused } else { Fate::Replaced(Box::new(row)) };
                 all.push(Attachment { saved: saved.clone(), pool, name, fate });
                 continue;

@@ -31,12 +31,12 @@ use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::projects::{self, Place};
 use lxd_resources::model::schema;
 use lxd_workloads::data::download::Download;
-use lxd_workloads::instances::backups::lost;
-use lxd_workloads::instances::backups::offsite::check_replaceable;
+use lxd_workloads::instances::exports::from_backup::check_replaceable;
+use lxd_workloads::instances::exports::lost;
 use lxd_workloads::volumes::{self, given_or};
 use serde_json::json;
+use shared_api::backups::{Backup, Kind, RestorePost, SOURCE, Subject};
 use shared_api::name::{InstanceName, VolumeName};
-use shared_api::offsite::{Backup, Kind, RestorePost, SOURCE, Subject};
 use shared_api::operations::Operation;
 use shared_api::paths;
 use std::path::PathBuf;
@@ -247,7 +247,7 @@ impl<'a> Restore<'a> {
 
         report(self.progress, "Downloading the volume");
         if let Some(present) = present {
-            return volumes::offsite::replace(ctx, who, present, &saved.volume, files).await;
+            return volumes::from_backup::replace(ctx, who, present, &saved.volume, files).await;
         }
 
         let wanted = request.pool_for(&saved.pool);
@@ -255,7 +255,7 @@ impl<'a> Restore<'a> {
 
         let new = volumes::Subject { who, project, pool: &pool, kind: volumes::CUSTOM, name };
         let id = VolumeId::random();
-        volumes::offsite::create(ctx, new, id, &saved.volume, files).await?;
+        volumes::from_backup::create(ctx, new, id, &saved.volume, files).await?;
         self.inherit(request, saved.id, id).await
     }
 }

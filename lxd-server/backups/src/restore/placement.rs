@@ -9,8 +9,8 @@ use lxd_member::error::{Error, Result};
 use lxd_member::peers::lookup::OtherMember;
 use lxd_resources::model::projects::Place;
 use lxd_resources::owned::{self, Needs};
+use shared_api::backups::Selector;
 use shared_api::instances::InstanceKind;
-use shared_api::offsite::Selector;
 use std::time::Duration;
 use tokio::time::timeout;
 

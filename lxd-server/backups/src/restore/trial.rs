@@ -23,14 +23,14 @@ use lxd_member::jobs::Undo;
 use lxd_member::operations::Progress;
 use lxd_resources::model::projects::Place;
 use lxd_resources::model::{expand, names, protect};
-use lxd_workloads::instances::backups::offsite::{self, DeleteTested};
+use lxd_workloads::instances::exports::from_backup::{self, DeleteTested};
 use lxd_workloads::instances::state;
 use serde_json::json;
+use shared_api::backups::{Backup, SOURCE, Subject};
 use shared_api::config::placement;
 use shared_api::config::protect::{Backups, SCHEDULE, TEST_SCHEDULE, is_protection_key};
 use shared_api::config::{Devices, Map, device, machine, replicas, setting};
 use shared_api::instances;
-use shared_api::offsite::{Backup, SOURCE, Subject};
 use shared_api::operations::Operation;
 
 /// The keys that keep the policy of the project away from the volumes of a test, and those for its instance.
@@ -149,7 +149,7 @@ impl Restore<'_> {
             job.undo(&DeleteTested(id)).await?;
             report(self.progress, "Downloading the instance");
             let files = self.files(INSTANCE.into());
-            Box::pin(offsite::create(ctx, self.place, id, &index, files)).await?;
+            Box::pin(from_backup::create(ctx, self.place, id, &index, files)).await?;
             reached("backup test: restored");
 
             report(self.progress, "Running the command");

@@ -2,7 +2,7 @@
 
 use crate::{Client, objects};
 use base::clock;
-use host::backup::{self, CUSTOM, Contents};
+use host::export::{self, CUSTOM, Contents};
 use host::lxd_directory::{self, LxdDirectory};
 use host::storage::volumes::{Volume, block, disk_length};
 use host::{facts, image};
@@ -11,8 +11,8 @@ use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::volume_names::instance_volume;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use shared_api::backups::Index;
 use shared_api::config::{Map, device, instance};
+use shared_api::exports::Index;
 use shared_api::instances::NEVER;
 use shared_api::operations::StatusCode;
 use shared_api::volumes::ISO;
@@ -99,7 +99,7 @@ impl Files {
         let index = Index { disk_bytes: own.and_then(|path| disk_length(path)), ..index(object)? };
 
         let contents = Contents { index, volumes };
-        let archive = backup::stream(&contents, &self.directory.scratch);
+        let archive = export::stream(&contents, &self.directory.scratch);
         let [collection, _] = objects::urls(object);
         let body = reqwest::Body::wrap_stream(archive.context("read the files")?);
         client.upload(&collection, body).await

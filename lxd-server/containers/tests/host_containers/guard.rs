@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use containers::{
-    Address, Container, Device, Guard, Link, Mark, Nic, Proxy, Running, Side, Spec, Target,
+    Address, Container, Device, Ending, Guard, Link, Mark, Nic, Proxy, Running, Side, Spec,
     wait_for_removal,
 };
 use rustix::time::{ClockId, clock_gettime};
@@ -117,7 +117,7 @@ fn only_guarded_containers_end_with_the_lease() {
         let running = start(&container, &spec);
         container.halt().unwrap();
         wait_for_end(&running);
-        assert_eq!(container.ended().unwrap().target, Target::Stop);
+        assert_eq!(container.ended().unwrap().target, Ending::Stop);
     });
 }
 
@@ -269,7 +269,7 @@ fn interrupted_containers_shut_down_as_after_a_power_failure() {
         container.halt().unwrap();
         wait_for_end(&running);
         container.interrupt().unwrap();
-        assert_eq!(container.ended().unwrap().target, Target::Stop);
+        assert_eq!(container.ended().unwrap().target, Ending::Stop);
     });
 }
 

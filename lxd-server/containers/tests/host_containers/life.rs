@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::path::PathBuf;
 use std::process::Command;
 
-use containers::{Ids, Spec, Target, Watch, end_of, shift, supports_idmap};
+use containers::{Ending, Ids, Spec, Watch, end_of, shift, supports_idmap};
 
 use crate::sandbox::{HELPER, MAPPED, exec, inside, on_host, run, sh, start, text, wait_until};
 
@@ -41,7 +41,7 @@ fn containers_run_with_each_kind_of_ids() {
             let end = end_of(&running).unwrap();
             container.halt().unwrap();
             end.await.unwrap();
-            assert_eq!(container.ended().unwrap().target, Target::Stop);
+            assert_eq!(container.ended().unwrap().target, Ending::Stop);
             assert_eq!(container.running(), None);
             end_of(&running).unwrap().await.unwrap();
             assert!(sandbox.container(id).halt().is_err());
@@ -60,7 +60,7 @@ fn a_halt_reaches_an_init_that_sets_up_its_signals_late() {
         let end = end_of(&start(&container, &spec)).unwrap();
         container.halt().unwrap();
         end.await.unwrap();
-        assert_eq!(container.ended().unwrap().target, Target::Stop);
+        assert_eq!(container.ended().unwrap().target, Ending::Stop);
     });
 }
 
@@ -102,7 +102,7 @@ fn restart_from_inside_is_reported_and_keeps_the_owners() {
             }
             assert_eq!(watch.next().await.unwrap(), ["2"]);
             end.await.unwrap();
-            assert_eq!(container.ended().unwrap().target, Target::Reboot);
+            assert_eq!(container.ended().unwrap().target, Ending::Reboot);
             assert_eq!(container.crash(), None);
             assert_eq!(container.running(), None);
             running = start(&container, &spec);
@@ -121,7 +121,7 @@ fn killed_containers_can_be_started_again() {
         let end = end_of(&running).unwrap();
         container.kill().unwrap();
         end.await.unwrap();
-        assert_eq!(container.ended().unwrap().target, Target::Stop);
+        assert_eq!(container.ended().unwrap().target, Ending::Stop);
         assert_eq!(container.crash(), Some(containers::Crash::Signal(9)));
 
         for _ in 0..3 {

@@ -1,6 +1,6 @@
 //! The state in memory for failovers.
 
-use super::checks::Checked;
+use super::status::dry_runs::Checked;
 use base::id::{InstanceId, MemberId};
 use lxd_member::context::{Context, FeatureState};
 use std::collections::HashMap;
@@ -9,7 +9,7 @@ use std::time::Instant;
 
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]
-pub(super) struct State {
+pub(crate) struct State {
     /// The result of the latest dry run for each instance.
     pub checks: Mutex<HashMap<InstanceId, Checked>>,
     /// The renewals of leases that members have reported.
@@ -19,6 +19,6 @@ pub(super) struct State {
 impl FeatureState for State {}
 
 /// Returns the state of this feature.
-pub(super) fn state(ctx: &Context) -> &State {
+pub(crate) fn state(ctx: &Context) -> &State {
     ctx.state()
 }

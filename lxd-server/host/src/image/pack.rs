@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use shared_api::backups::Compression;
 use shared_api::disks::IMAGE_FILE;
+use shared_api::exports::Compression;
 use shared_api::images::ImageMetadata;
 
 use super::layout::{METADATA, ROOTFS, TEMPLATES, has_disk};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::id::InstanceId;
-use containers::{Container, Crash, Guard, LibraryInfo, Mark, RetiredGuard, Statistics, Target};
+use containers::{Container, Crash, Ending, Guard, LibraryInfo, Mark, RetiredGuard, Statistics};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ok};
 use machines::spec::Blueprint;
@@ -111,7 +111,7 @@ impl Runtime for Liblxc {
             .map_or_else(|| container.is_frozen(), |state| state.is_paused)
     }
 
-    fn ended(&self, id: InstanceId) -> Option<Target> {
+    fn ended(&self, id: InstanceId) -> Option<Ending> {
         self.container(id).ended().map(|ended| ended.target)
     }
 

@@ -29,9 +29,9 @@ mod trial;
 pub use access::Access;
 pub use console::OpenConsole;
 pub use containers::{
-    Counters, Crash, DiskStatistics, Exec, FileError, FileInfo, FileKind, FileRequest, FileSystem,
-    Inspection, Interface, LibraryInfo, Mark, Modify, NewFile, ResourceLimit, Statistics, Target,
-    Usage, UsbEvents, container_of_peer, interface_index, no_apparmor,
+    Counters, Crash, DiskStatistics, Ending, Exec, FileError, FileInfo, FileKind, FileRequest,
+    FileSystem, Inspection, Interface, LibraryInfo, Mark, Modify, NewFile, ResourceLimit,
+    Statistics, Usage, UsbEvents, container_of_peer, interface_index, no_apparmor,
 };
 pub use files::{Session, Sftp};
 pub use host_names::is_generated_host_name;

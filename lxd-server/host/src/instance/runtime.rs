@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::id::InstanceId;
-use containers::{Crash, Inspection, LibraryInfo, Mark, Statistics, Target};
+use containers::{Crash, Ending, Inspection, LibraryInfo, Mark, Statistics};
 use futures::future::BoxFuture;
 use machines::spec::Blueprint;
 use machines::{Request, State};
@@ -37,7 +37,7 @@ pub trait Runtime: Guard + Machines {
 
     /// Returns how a container has ended. There is no result if it was killed with the host or its monitor, if it was
     /// ended because of the lease, or if its [records](super::records) were deleted.
-    fn ended(&self, id: InstanceId) -> Option<Target>;
+    fn ended(&self, id: InstanceId) -> Option<Ending>;
 
     /// Returns how the init of an ended container has crashed. A forced stop also counts as a crash.
     fn crash(&self, id: InstanceId) -> Option<Crash>;

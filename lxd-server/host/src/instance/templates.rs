@@ -17,7 +17,7 @@ const ALL_FILES_BYTES_MAX: usize = 64 << 20;
 
 /// Writes the files of the templates for the next start of a stopped instance.
 pub(super) async fn apply(instance: &Instance, access: &Access) -> Result<(), Error> {
-    let target = Target { instance, access };
+    let target = RootFiles { instance, access };
     for TemplateFile { path, text, create_only } in render(instance).await? {
         let written = target.write(&path, &text, create_only).await;
         written.map_err(|reason| Error::Template { path, reason })?;
@@ -78,12 +78,12 @@ pub(super) async fn complete(instance: &Instance) {
 }
 
 /// The files of an instance. Their helper keeps all paths below the root file system.
-struct Target<'a> {
+struct RootFiles<'a> {
     instance: &'a Instance,
     access: &'a Access,
 }
 
-impl Target<'_> {
+impl RootFiles<'_> {
     /// Writes a file and creates missing directories above it.
     async fn write(&self, path: &str, text: &str, create_only: bool) -> Result<(), String> {
         if create_only && self.exists(path).await? {

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use shared_api::offsite::Secrets;
+use shared_api::backups::Secrets;
 use tempfile::TempDir;
 
 use super::location::{Location, Server};

@@ -6,7 +6,7 @@ use std::path::{Component, Path};
 
 use futures::stream::{self, BoxStream, StreamExt};
 use serde::Deserialize;
-use shared_api::offsite::{File, FileKind};
+use shared_api::backups::{File, FileKind};
 use tokio::io::DuplexStream;
 use tokio_util::bytes::Bytes;
 use tokio_util::io::ReaderStream;

@@ -314,7 +314,7 @@ fn shorten(text: &str) -> String {
 mod tests {
     use std::os::unix::process::ExitStatusExt;
 
-    use shared_api::offsite::Secrets;
+    use shared_api::backups::Secrets;
 
     use super::*;
 

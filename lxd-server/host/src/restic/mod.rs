@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Deserialize;
-use shared_api::offsite::Secrets;
+use shared_api::backups::Secrets;
 
 use run::Run;
 

@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use containers::Access;
 use jiff::Timestamp;
 use serde::Deserialize;
-use shared_api::offsite::Transfer;
+use shared_api::backups::Transfer;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::ChildStdout;
 

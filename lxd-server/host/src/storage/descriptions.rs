@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use base::id::VolumeId;
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use serde::Deserialize;
-use shared_api::backups::Config;
+use shared_api::exports::Config;
 use shared_api::yaml;
 
 use super::state::ACCESSES;

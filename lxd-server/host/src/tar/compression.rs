@@ -1,6 +1,6 @@
 //! The programs that compress and decompress tarballs.
 
-use shared_api::backups::Compression;
+use shared_api::exports::Compression;
 
 use super::explain;
 use crate::image::{self, Error};

@@ -3,7 +3,7 @@
 use std::fs;
 
 use base::id::TemporaryId;
-use host::backup;
+use host::export;
 use host::image::{self, Files, Room};
 use host::storage::{Pool, volumes};
 use volumes::{Part, Quota, Volume};
@@ -164,7 +164,7 @@ fn invalid_backups_are_rejected() {
         ] {
             script(&sandbox, &format!("{index} >backup/index.yaml; tar -cf backup.tar backup"));
             let error =
-                backup::read_index(&sandbox.scratch().join("backup.tar")).await.unwrap_err();
+                export::read_index(&sandbox.scratch().join("backup.tar")).await.unwrap_err();
             assert!(error.to_string().contains(expected), "{error}");
         }
     });

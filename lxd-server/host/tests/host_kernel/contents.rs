@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use base::id::TemporaryId;
-use host::backup::{self, CUSTOM, Contents};
+use host::export::{self, CUSTOM, Contents};
 use host::image::{self, Files};
 use host::storage::{Pool, volumes};
-use shared_api::backups::Index;
+use shared_api::exports::Index;
 use volumes::{Base, Claim, Format, Incoming, Origin, Part, Quota, Volume};
 
 use crate::rounds::Move;
@@ -223,7 +223,7 @@ fn backups_and_images_keep_everything() {
                 let volumes = outgoing.directories();
                 let index = Index { snapshots, kind: (*kind).to_owned(), ..Index::default() };
                 let contents = Contents { index, volumes };
-                backup::write(&contents, &compression, &scratch).await.unwrap();
+                export::write(&contents, &compression, &scratch).await.unwrap();
                 let mut copy = Volume::custom("default", "copy");
                 if *kind != CUSTOM {
                     let root = &contents.volumes[1];

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use host::backup::{Layout, Parts};
+use host::export::{Layout, Parts};
 use host::image::download::{Client, Progress};
 use host::image::{self, Files, inspect, simplestreams, unpack};
 

@@ -10,7 +10,7 @@ use host::restic::{Error, NewSnapshot, Repository, Stored, Tree};
 use host::storage::volumes::{self, Origin, Quota, Saved, Volume};
 use host::storage::{self, Pool};
 use rustix::fs::inotify;
-use shared_api::offsite::{FileKind, Secrets, Transfer};
+use shared_api::backups::{FileKind, Secrets, Transfer};
 use tokio_util::sync::CancellationToken;
 
 use crate::contents::{AWKWARD, Fixture, kept, snapshot};

@@ -4,7 +4,7 @@ use std::panic::AssertUnwindSafe;
 
 use futures::FutureExt;
 use serde_json::Value;
-use shared_api::offsite::WARNINGS;
+use shared_api::backups::WARNINGS;
 use shared_api::operations::StatusCode;
 
 use super::{Entry, Metadata};

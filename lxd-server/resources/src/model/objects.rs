@@ -3,12 +3,12 @@
 use lxd_member::db::inventory::{Kind, Object, Objects, State};
 use lxd_member::error::{Error, Result};
 use serde_json::{Value, json};
+use shared_api::backups::PlannedRequest;
 use shared_api::cluster::WITNESS;
 use shared_api::config::acl::Selector;
 use shared_api::config::ovn;
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
 use shared_api::config::{Map, fan, project};
-use shared_api::offsite::PlannedRequest;
 use shared_api::paths;
 use shared_api::projects::DEFAULT;
 use std::collections::btree_map::Entry;

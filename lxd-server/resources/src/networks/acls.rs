@@ -3,7 +3,7 @@
 use super::acl_users::{User, Users};
 use super::{Networks, ovn};
 use crate::everywhere::apply_everywhere;
-use crate::model::links::{self, Change, Named, Target};
+use crate::model::links::{self, Change, Named, Referent};
 use crate::model::policy::Policy;
 use crate::model::projects::{self, Place};
 use crate::model::schema;
@@ -117,7 +117,7 @@ pub async fn rename(ctx: &Context, key: &str, new: &str) -> Result<()> {
             acls::rename(tx, key, new_key)?;
 
             let scope = Scope::of_key(key);
-            let acl = Named { kind: Target::Acl, project: scope.project(), name: name_of(key) };
+            let acl = Named { kind: Referent::Acl, project: scope.project(), name: name_of(key) };
             links::apply(tx, acl, Change::RenameTo(new))
         })
         .await

@@ -3,8 +3,8 @@
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, header};
-use shared_api::backups::Overrides;
 use shared_api::disks;
+use shared_api::exports::Overrides;
 use shared_api::operations::Operation;
 
 use crate::http::extract;

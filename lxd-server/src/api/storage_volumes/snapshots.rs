@@ -8,7 +8,7 @@ use serde::Deserialize;
 use shared_api::paths;
 use shared_api::volumes::{VolumePost, VolumeSnapshot, VolumeSnapshotPut, VolumeSnapshotsPost};
 
-use super::Target;
+use super::VolumeRequest;
 use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Query};
@@ -41,7 +41,7 @@ pub(super) fn routes() -> Router {
         .route(paths::STORAGE_VOLUME_SNAPSHOT, rename)
 }
 
-async fn list(target: Target, State(ctx): State<Context>, query: Query) -> Result<Response> {
+async fn list(target: VolumeRequest, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let found = volumes::list_snapshots(&ctx, target.subject()).await?;
     if !query.recursive() {
         let urls = found.into_iter().map(|(url, _)| url);
@@ -55,21 +55,21 @@ async fn list(target: Target, State(ctx): State<Context>, query: Query) -> Resul
 }
 
 async fn create(
-    target: Target,
+    target: VolumeRequest,
     State(ctx): State<Context>,
     Body(request): Body<VolumeSnapshotsPost>,
 ) -> Result<Accepted> {
     volumes::create_snapshot(&ctx, target.subject(), request).await.map(Accepted)
 }
 
-async fn show(target: Target, State(ctx): State<Context>) -> Result<Tagged<VolumeSnapshot>> {
+async fn show(target: VolumeRequest, State(ctx): State<Context>) -> Result<Tagged<VolumeSnapshot>> {
     let found = volumes::get_snapshot(&ctx, target.subject(), &target.part).await?;
     let tag = tag(&found);
     Ok(Tagged(found, tag))
 }
 
 async fn update(
-    target: Target,
+    target: VolumeRequest,
     State(ctx): State<Context>,
     condition: IfMatch,
     method: Method,
@@ -94,7 +94,7 @@ async fn update(
 
 async fn rename(
     Extension(permit): Extension<Permit>,
-    target: Target,
+    target: VolumeRequest,
     State(ctx): State<Context>,
     Body(request): Body<VolumePost>,
 ) -> Result<Accepted> {
@@ -110,7 +110,7 @@ async fn rename(
         .map(Accepted)
 }
 
-async fn delete(target: Target, State(ctx): State<Context>) -> Result<Accepted> {
+async fn delete(target: VolumeRequest, State(ctx): State<Context>) -> Result<Accepted> {
     volumes::delete_snapshot(&ctx, target.subject(), &target.part).await.map(Accepted)
 }
 

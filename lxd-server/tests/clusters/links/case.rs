@@ -30,30 +30,30 @@ impl Case<'_> {
     pub(super) fn create_target(&self) -> Outcome {
         let name = &self.name;
         match self.link.target {
-            Target::BackupTarget => self.add_backup_target(),
-            Target::Interface => self.add_pending(name, "bridge", ""),
-            Target::Member => {}
-            Target::Network if self.link.field == SUBNETS => {
+            Referent::BackupTarget => self.add_backup_target(),
+            Referent::Interface => self.add_pending(name, "bridge", ""),
+            Referent::Member => {}
+            Referent::Network if self.link.field == SUBNETS => {
                 self.add_pending(name, "physical", &format!("ipv4.routes={ROUTE}"));
             }
-            Target::Network if matches!(self.link.holder, Holder::Acl | Holder::Peer) => {
+            Referent::Network if matches!(self.link.holder, Referrer::Acl | Referrer::Peer) => {
                 self.add_pending(name, "ovn", "");
             }
-            Target::Network => {
+            Referent::Network => {
                 add(self.member, name, "ovn", "ipv4.address=10.1.0.1/24");
             }
-            Target::Peer => {
+            Referent::Peer => {
                 self.add_pending(&self.holder(), "ovn", "");
                 self.create(&self.collection(), name, json!({"target_network": "far"}))?;
             }
-            Target::PlacementGroup => {
+            Referent::PlacementGroup => {
                 let keys = map("policy=spread rigor=strict");
                 self.create(&self.collection(), name, json!({"config": keys}))?;
             }
-            Target::Pool => {
+            Referent::Pool => {
                 self.create(&self.collection(), name, json!({"driver": "dir"}))?;
             }
-            Target::Project => {
+            Referent::Project => {
                 self.create(&self.collection(), name, config("features.networks", "true"))?;
             }
             _ => {
@@ -68,24 +68,24 @@ impl Case<'_> {
         let Self { member, link, name } = self;
         let holder = &self.holder();
         match link.holder {
-            Holder::Acl => self.create_acl(),
-            Holder::Certificate => {
+            Referrer::Acl => self.create_acl(),
+            Referrer::Certificate => {
                 member.tenant(name)?;
                 Ok("/1.0/certificates?recursion=1".to_owned())
             }
-            Holder::Group => self.create(GROUPS, holder, self.request()),
-            Holder::Image => {
+            Referrer::Group => self.create(GROUPS, holder, self.request()),
+            Referrer::Image => {
                 let alias = member.get(&format!("/1.0/images/aliases/{IMAGE}"))?;
                 self.patch(&format!("/1.0/images/{}", alias["target"].as_str().unwrap()))
             }
-            Holder::Instance => self.create_instance(),
-            Holder::Member => self.patch("/1.0/cluster/members/node1"),
-            Holder::Network => {
+            Referrer::Instance => self.create_instance(),
+            Referrer::Member => self.patch("/1.0/cluster/members/node1"),
+            Referrer::Network => {
                 let key = link.field.replace('*', "far");
                 self.add_pending(holder, "bridge", &format!("{key}={name}"));
                 Ok(format!("/1.0/networks/{holder}?target=node1"))
             }
-            Holder::NotificationTarget => {
+            Referrer::NotificationTarget => {
                 let config = json!({"url": "(hidden)", "projects": name});
                 self.create(
                     "/1.0/notification-targets",
@@ -93,29 +93,29 @@ impl Case<'_> {
                     json!({"type": "webhook", "config": config}),
                 )
             }
-            Holder::Peer => self.create_peering(),
-            Holder::Policy => self.create(POLICIES, holder, self.request()),
-            Holder::Profile => self.create("/1.0/profiles", holder, self.request()),
-            Holder::Project => self.create("/1.0/projects", holder, self.request()),
-            Holder::Server => self.patch("/1.0"),
-            Holder::Snapshot => {
+            Referrer::Peer => self.create_peering(),
+            Referrer::Policy => self.create(POLICIES, holder, self.request()),
+            Referrer::Profile => self.create("/1.0/profiles", holder, self.request()),
+            Referrer::Project => self.create("/1.0/projects", holder, self.request()),
+            Referrer::Server => self.patch("/1.0"),
+            Referrer::Snapshot => {
                 let url = self.create_instance()?;
                 member.snapshot(&url, "first")?;
                 member.put(&url, json!({"profiles": ["default"]}))?;
                 Ok(format!("{url}/snapshots/first"))
             }
-            Holder::Volume if link.target == Target::Pool => {
+            Referrer::Volume if link.target == Referent::Pool => {
                 let volumes = format!("{}/volumes/custom", self.url());
                 self.create(&volumes, holder, json!({})).map(|_| volumes)
             }
-            Holder::Volume => self.create(LOCAL, holder, self.request()),
+            Referrer::Volume => self.create(LOCAL, holder, self.request()),
         }
     }
 
     /// Renames the target. Networks with interfaces only get their new name in the database, because a cluster rejects
     /// the request and a standalone server would change this machine.
     pub(super) fn rename(&self, new: &str) -> Outcome {
-        let is_on_host = self.link.target == Target::Interface || self.link.field == SUBNETS;
+        let is_on_host = self.link.target == Referent::Interface || self.link.field == SUBNETS;
         if is_on_host && self.link.on_rename != Rule::InUse {
             let renamed = self.member.ctx().db.write_idempotent(|tx| {
                 let network = NETWORKS.by_name(tx, &self.name)?.unwrap();
@@ -135,19 +135,19 @@ impl Case<'_> {
 
     fn collection(&self) -> String {
         let path = match self.link.target {
-            Target::Acl => ACLS,
-            Target::BackupTarget => "/1.0/backup-targets",
-            Target::Group => GROUPS,
-            Target::Interface | Target::Network => "/1.0/networks",
-            Target::Member => "/1.0/cluster/members",
-            Target::Peer => return format!("/1.0/networks/{}/peers", self.holder()),
-            Target::PlacementGroup => "/1.0/placement-groups",
-            Target::Policy => POLICIES,
-            Target::Pool => "/1.0/storage-pools",
-            Target::Profile => "/1.0/profiles",
-            Target::Project => "/1.0/projects",
-            Target::Volume => LOCAL,
-            Target::Zone => "/1.0/network-zones",
+            Referent::Acl => ACLS,
+            Referent::BackupTarget => "/1.0/backup-targets",
+            Referent::Group => GROUPS,
+            Referent::Interface | Referent::Network => "/1.0/networks",
+            Referent::Member => "/1.0/cluster/members",
+            Referent::Peer => return format!("/1.0/networks/{}/peers", self.holder()),
+            Referent::PlacementGroup => "/1.0/placement-groups",
+            Referent::Policy => POLICIES,
+            Referent::Pool => "/1.0/storage-pools",
+            Referent::Profile => "/1.0/profiles",
+            Referent::Project => "/1.0/projects",
+            Referent::Volume => LOCAL,
+            Referent::Zone => "/1.0/network-zones",
         };
         path.to_owned()
     }
@@ -164,7 +164,7 @@ impl Case<'_> {
             "security.acls" => nic(&format!("network=lan security.acls={name}")),
             "source" => disk(name),
             SUBNETS => config(SUBNETS, &format!("{name}:{ROUTE}")),
-            key if self.link.target == Target::Volume => config(key, &format!("local/{name}")),
+            key if self.link.target == Referent::Volume => config(key, &format!("local/{name}")),
             key => config(key, name),
         }
     }
@@ -187,12 +187,12 @@ impl Case<'_> {
     fn create_acl(&self) -> Outcome<String> {
         let name = &self.name;
         let selector = match self.link.target {
-            Target::Network => {
+            Referent::Network => {
                 let peers = format!("{}/peers", self.url());
                 self.create(&peers, "far", json!({"target_network": "far"}))?;
                 format!("@{name}/far")
             }
-            Target::Peer => format!("@{}/{name}", self.holder()),
+            Referent::Peer => format!("@{}/{name}", self.holder()),
             _ => name.clone(),
         };
 
@@ -208,7 +208,7 @@ impl Case<'_> {
         self.add_pending(&holder, "ovn", "");
 
         let mut project = "default";
-        if self.link.target == Target::Project {
+        if self.link.target == Referent::Project {
             project = name;
             self.add_pending(&format!("{name}/{name}"), "ovn", "");
         }
@@ -232,7 +232,7 @@ impl Case<'_> {
             url: self.member.path("missing").display().to_string(),
             repository: String::new(),
             config: map(""),
-            secrets: shared_api::offsite::Secrets::default(),
+            secrets: shared_api::backups::Secrets::default(),
         };
         let stored = self.member.ctx().db.write_idempotent(|tx| backup_targets::store(tx, &target));
         self.member.block_on(stored).unwrap();

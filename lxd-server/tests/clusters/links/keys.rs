@@ -33,20 +33,20 @@ fn accepts_name(key: &Key) -> bool {
 
 /// Returns whether all objects that can have a key of a table are listed as its holders.
 fn is_link(table: &str, key: &str) -> bool {
-    let holders: &[Holder] = match table.split(' ').next().unwrap() {
-        "device" => &[Holder::Instance, Holder::Profile, Holder::Snapshot],
-        "instance" if key.starts_with("volatile.") => &[Holder::Instance],
-        "instance" => &[Holder::Instance, Holder::Profile],
-        "network" => &[Holder::Network],
-        "notification" => &[Holder::NotificationTarget],
-        "project" | "restrictions" => &[Holder::Project],
-        "server" => &[Holder::Server],
-        "volume" => &[Holder::Volume],
+    let holders: &[Referrer] = match table.split(' ').next().unwrap() {
+        "device" => &[Referrer::Instance, Referrer::Profile, Referrer::Snapshot],
+        "instance" if key.starts_with("volatile.") => &[Referrer::Instance],
+        "instance" => &[Referrer::Instance, Referrer::Profile],
+        "network" => &[Referrer::Network],
+        "notification" => &[Referrer::NotificationTarget],
+        "project" | "restrictions" => &[Referrer::Project],
+        "server" => &[Referrer::Server],
+        "volume" => &[Referrer::Volume],
         _ => return false,
     };
 
     // The pool of a disk in a snapshot is that of its instance or volume.
-    let mut holders = holders.iter().filter(|one| **one != Holder::Snapshot || key != "pool");
+    let mut holders = holders.iter().filter(|one| **one != Referrer::Snapshot || key != "pool");
     holders.all(|holder| LINKS.iter().any(|link| link.holder == *holder && link.field == key))
 }
 

@@ -7,7 +7,7 @@ mod snapshots;
 use super::network_rows::{add, map, nic, without_tasks};
 use super::*;
 use case::Case;
-use lxd_resources::model::links::{Holder, LINKS, Link, Rule, Target};
+use lxd_resources::model::links::{LINKS, Link, Referent, Referrer, Rule};
 
 /// Renames and then deletes the target of a link, and compares the results with its rules.
 fn walk(member: &Member, link: &Link, name: String) -> Outcome {
@@ -43,7 +43,7 @@ fn walk(member: &Member, link: &Link, name: String) -> Outcome {
             member.get(&case.url())?;
         }
         // The deletion has passed its checks when it finds that OVN is missing.
-        Rule::Keep if link.target == Target::Network => rejected(deleted, "OVN database"),
+        Rule::Keep if link.target == Referent::Network => rejected(deleted, "OVN database"),
         Rule::Keep => {
             deleted?;
             assert!(is_named(&case.name));
@@ -58,7 +58,7 @@ fn each_link_follows_or_prevents_the_rename_and_deletion_of_its_target() -> Outc
     let [one] = without_tasks()?;
     add(&one, "lan", "ovn", "ipv4.address=10.0.0.1/24");
 
-    let links = LINKS.iter().filter(|link| link.target != Target::Member);
+    let links = LINKS.iter().filter(|link| link.target != Referent::Member);
     (10..).zip(links).try_for_each(|(number, link)| walk(&one, link, format!("n{number}x")))
 }
 
@@ -66,7 +66,7 @@ fn each_link_follows_or_prevents_the_rename_and_deletion_of_its_target() -> Outc
 fn links_follow_the_rename_and_removal_of_a_member() -> Outcome {
     let [one, _two, _three] = cluster()?;
 
-    let links = LINKS.iter().filter(|link| link.target == Target::Member);
+    let links = LINKS.iter().filter(|link| link.target == Referent::Member);
     (2..).zip(links).try_for_each(|(number, link)| walk(&one, link, format!("node{number}")))
 }
 

@@ -1,7 +1,7 @@
 //! Claims of jobs on names in storage pools. A job can only create data with a claim, and its rollback only deletes the
 //! data of that claim. The database alone cannot decide this, because it may be older than the pool.
 
-use super::backups;
+use super::exports;
 use base::id::{InstanceId, SnapshotId, TemporaryId, VolumeId};
 use host::path::Directory;
 use host::storage::volumes::{self, Claim, Volume, is_temporary};
@@ -87,7 +87,7 @@ impl Undo for DiscardData {
         }
         if let User::CustomVolume(id) = self.user {
             // The id is new, so these are the copies that a move has fetched.
-            backups::delete_all(ctx, id)?;
+            exports::delete_all(ctx, id)?;
         }
         discard(ctx, &self.pool, &self.claim).await
     }

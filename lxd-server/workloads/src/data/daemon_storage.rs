@@ -3,7 +3,7 @@
 //! The keys are not stored. Their values are the links `images` and `backups` in the daemon's directory, which change in
 //! one step with the data.
 
-use super::backups;
+use super::exports;
 use base::id::MemberId;
 use host::movable_directory::MovableDirectory;
 use host::path::Directory;
@@ -60,7 +60,7 @@ pub async fn resume(ctx: &Context) {
         }
     }
     if BACKUPS.directory(ctx).target().is_some() {
-        backups::clean_backups(ctx);
+        exports::clean_backups(ctx);
     }
 }
 

@@ -2,12 +2,12 @@
 
 use super::download::Download;
 use super::link::Link;
-use super::{backups, migration, stored};
+use super::{exports, migration, stored};
 use base::id::TemporaryId;
 use base::limits;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use host::backup::{self, Source};
+use host::export::{self, Source};
 use host::image::Error as ArchiveError;
 use host::storage::Pool;
 use host::storage::volumes::{self, Claim, Limits, Part, Quota};
@@ -15,7 +15,7 @@ use lxd_member::context::Context;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::peers::streams::CHUNK_BYTES;
 use lxd_resources::model::errors::host_error;
-use shared_api::backups::Index;
+use shared_api::exports::Index;
 use std::io::{self, Cursor};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream};
@@ -90,23 +90,23 @@ impl Upload {
         let head = Cursor::new(Bytes::from(head));
 
         let beginning = || Source::Stream(Box::new(head.clone()));
-        let proxmox = Box::pin(backup::proxmox::read_config(beginning())).await;
+        let proxmox = Box::pin(export::proxmox::read_config(beginning())).await;
         let proxmox = proxmox.map_err(|error| host_error(&error))?;
         let found = match proxmox {
             Some(_) => Ok(Index::default()),
-            None => Box::pin(backup::read_index(beginning())).await,
+            None => Box::pin(export::read_index(beginning())).await,
         };
 
         let data = AsyncReadExt::chain(head, rest);
         let (index, source, stored) = match found {
             Ok(index) => (index, Source::Stream(Box::new(data)), None),
             Err(ArchiveError::Damaged | ArchiveError::Program(_)) if !is_whole => {
-                let directory = backups::unfinished(ctx)?;
+                let directory = exports::unfinished(ctx)?;
                 let path = directory.path().join("backup");
                 let mut file = tokio::fs::File::create(&path).await.context("store the upload")?;
                 let mut data = BufReader::with_capacity(4 * CHUNK_BYTES, data);
                 tokio::io::copy_buf(&mut data, &mut file).await.context("store the upload")?;
-                let found = Box::pin(backup::read_index(&path)).await;
+                let found = Box::pin(export::read_index(&path)).await;
                 (found.map_err(|error| host_error(&error))?, Source::File(path), Some(directory))
             }
             Err(error) => return Err(host_error(&error)),

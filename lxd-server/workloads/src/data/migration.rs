@@ -9,7 +9,7 @@ use super::transfer::{LocalVolume, parts, read_volumes};
 use base::id::{TemporaryId, VolumeId};
 use base::limits;
 use futures::future::BoxFuture;
-use host::backup;
+use host::export;
 use host::storage::volumes::{Base, Claim, Format, Incoming, Limits};
 use host::storage::{self, Pool};
 use lxd_member::access::Caller;
@@ -21,8 +21,8 @@ use lxd_member::peers::dial::Dialer;
 use lxd_member::peers::streams::CHUNK_BYTES;
 use lxd_resources::model::errors::host_error;
 use serde::{Deserialize, Serialize};
-use shared_api::backups::Index;
 use shared_api::config::pool;
+use shared_api::exports::Index;
 use shared_api::migration::{Peer, SOCKET};
 use shared_api::operations::Operation;
 use shared_api::reason::Reason;
@@ -150,10 +150,10 @@ impl Offer {
             return Err(Error::invalid(text));
         }
 
-        backup::check_index(&offer.index).map_err(|error| host_error(&error))?;
+        export::check_index(&offer.index).map_err(|error| host_error(&error))?;
         let mut names = HashSet::new();
         let is_unique = offer.index.config.iter().all(|config| match config.container {
-            Some(_) if offer.index.kind != backup::CUSTOM => {
+            Some(_) if offer.index.kind != export::CUSTOM => {
                 config.snapshots.iter().all(|one| names.insert(one.name.clone()))
             }
             _ => config.volume_snapshots.iter().all(|one| names.insert(one.name.clone())),

@@ -1,17 +1,16 @@
 //! The data of volumes, for instances and custom volumes alike: transfers, moves, snapshots, refreshes and backup files.
 
-pub mod backups;
 pub mod claims;
 pub mod daemon_storage;
 pub mod dates;
 pub mod delete;
 pub mod download;
-pub mod export;
+pub mod exports;
 pub mod failed_over;
 pub mod foreign;
 pub mod link;
 pub mod migration;
-pub mod moved_backups;
+pub mod moved_exports;
 pub mod moves;
 pub mod original;
 pub mod pause;
@@ -21,4 +20,5 @@ pub(crate) mod shared;
 pub mod snapshot_names;
 pub mod snapshots;
 pub mod stored;
+pub mod streamed_exports;
 pub mod transfer;

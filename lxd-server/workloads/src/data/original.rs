@@ -1,7 +1,7 @@
 //! The instance or custom volume whose data a copy, a refresh or a move receives.
 
 use super::transfer::{Fetch, Purpose, parts};
-use super::{moved_backups, precopy};
+use super::{moved_exports, precopy};
 use base::id::{SnapshotId, VolumeId};
 use futures::future::BoxFuture;
 use host::storage::Pool;
@@ -106,7 +106,7 @@ impl<C: DeserializeOwned + Send + Sync + 'static> Original<C> {
 
     /// Stores the backups of the original as those of the copy.
     pub(crate) async fn fetch_backups(&self, ctx: &Context) -> Result<()> {
-        moved_backups::fetch(ctx, &self.row, self.owner.as_ref(), self.copy).await
+        moved_exports::fetch(ctx, &self.row, self.owner.as_ref(), self.copy).await
     }
 
     /// Returns the snapshots and then the contents as data that is received under `names`.

@@ -2,7 +2,7 @@
 //!
 //! The files are neither hashed nor flushed. They are only read once, and each start of the daemon deletes them.
 
-use super::backups;
+use super::exports;
 use base::limits;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
@@ -57,7 +57,7 @@ impl Arriving {
         noun: &str,
         room: Room,
     ) -> Result<Stored> {
-        let directory = backups::unfinished(ctx)?;
+        let directory = exports::unfinished(ctx)?;
         let path = directory.path().join("upload");
         let room = room.min(Room::of_project(ctx, project).await?);
         let room = room.min(Room::of_directory(directory.path())?);

@@ -27,14 +27,14 @@ use std::net::IpAddr;
 const FAMILIES: [(&str, &str); 2] = [("ipv4", "IPv4"), ("ipv6", "IPv6")];
 
 /// An instance that receives addresses.
-pub(super) struct Holder {
+pub(super) struct Recipient {
     pub id: InstanceId,
     /// The node id of its member.
     pub node: MemberId,
     pub scope: Scope,
 }
 
-impl Holder {
+impl Recipient {
     pub(super) fn of(instance: &Expanded) -> Self {
         Self { id: instance.row.id, node: instance.row.node, scope: instance.scope.clone() }
     }
@@ -58,7 +58,7 @@ impl Sources {
     fn get(
         &mut self,
         tx: &mut Tx<'_>,
-        holder: &Holder,
+        holder: &Recipient,
         family: &'static str,
         nic: &Map,
     ) -> Result<Option<&Source>> {
@@ -93,7 +93,7 @@ struct Source {
 /// along with another instance.
 pub(super) fn add(
     tx: &mut Tx<'_>,
-    holder: &Holder,
+    holder: &Recipient,
     config: &mut Map,
     devices: &Devices,
 ) -> Result<()> {
@@ -104,7 +104,7 @@ pub(super) fn add(
 pub(super) fn add_from(
     tx: &mut Tx<'_>,
     sources: &mut Sources,
-    holder: &Holder,
+    holder: &Recipient,
     config: &mut Map,
     devices: &Devices,
 ) -> Result<()> {
@@ -133,7 +133,7 @@ pub(super) fn add_from(
 pub fn follow_move(tx: &mut Tx<'_>, id: InstanceId, former: &Map) -> Result<()> {
     let Expanded { row, devices, scope, .. } = expand::by_id(tx, id)?;
     let mut config = former.clone();
-    let holder = Holder { id, node: row.node, scope };
+    let holder = Recipient { id, node: row.node, scope };
     add_family(tx, &mut Sources::default(), &holder, "ipv4", &mut config, &devices)?;
     for key in nics(&devices).map(|(name, _)| ipv4_key(name)) {
         if config.get(&key) != row.config.get(&key) {
@@ -148,7 +148,7 @@ pub fn follow_move(tx: &mut Tx<'_>, id: InstanceId, former: &Map) -> Result<()> 
 pub(super) fn require_after_move(tx: &mut Tx<'_>, former: &Instance) -> Result<()> {
     let found = expand::by_id(tx, former.id)?;
     let row = &found.row;
-    let holder = Holder::of(&found);
+    let holder = Recipient::of(&found);
     for (name, nic) in nics(&found.devices) {
         let key = ipv4_key(name);
         let is_lost = former.config.contains_key(&key) && !row.config.contains_key(&key);
@@ -164,9 +164,9 @@ pub(super) fn require_after_move(tx: &mut Tx<'_>, former: &Instance) -> Result<(
 
 /// Returns the reason why an instance would lose an IPv4 address on the member `node`, whose range has none left.
 pub fn shortage_on(tx: &mut Tx<'_>, found: &Expanded, node: MemberId) -> Result<Option<String>> {
-    let here = Holder::of(found);
+    let here = Recipient::of(found);
     let mut needy = Vec::new();
-    let there = Holder { node, ..Holder::of(found) };
+    let there = Recipient { node, ..Recipient::of(found) };
     let mut ranges = |holder, nic| -> Result<_> {
         Ok(source(tx, holder, "ipv4", nic)?.map(|network| address_ranges(&network.config, "ipv4")))
     };
@@ -189,7 +189,7 @@ pub fn shortage_on(tx: &mut Tx<'_>, found: &Expanded, node: MemberId) -> Result<
 fn add_family(
     tx: &mut Tx<'_>,
     sources: &mut Sources,
-    holder: &Holder,
+    holder: &Recipient,
     family: &'static str,
     config: &mut Map,
     devices: &Devices,
@@ -249,7 +249,7 @@ pub(super) fn are_complete(config: &Map, devices: &Devices) -> bool {
 /// Returns an error if a network has no address left for an interface, or if [`check_fixed`] fails.
 pub(super) fn require(
     tx: &mut Tx<'_>,
-    holder: &Holder,
+    holder: &Recipient,
     config: &Map,
     devices: &Devices,
 ) -> Result<()> {
@@ -270,7 +270,7 @@ pub(super) fn require(
 
 /// Rejects a fixed address that another interface has on the same logical network. The ports of stopped instances exist
 /// there as well, so the check cannot wait for the start.
-pub(super) fn check_fixed(tx: &mut Tx<'_>, holder: &Holder, devices: &Devices) -> Result<()> {
+pub(super) fn check_fixed(tx: &mut Tx<'_>, holder: &Recipient, devices: &Devices) -> Result<()> {
     let mut own = Vec::new();
     for (name, nic) in nics(devices) {
         for address in FAMILIES.iter().filter_map(|(family, _)| fixed(nic, family)) {
@@ -333,7 +333,7 @@ fn choose_hwaddr(tx: &mut Tx<'_>, id: InstanceId, owner: &str) -> Result<String>
 }
 
 /// Returns the network that assigns an address to an interface, if any does.
-fn source(tx: &mut Tx<'_>, holder: &Holder, family: &str, nic: &Map) -> Result<Option<Source>> {
+fn source(tx: &mut Tx<'_>, holder: &Recipient, family: &str, nic: &Map) -> Result<Option<Source>> {
     if device::get(nic, &format!("{family}.address")).is_some() || !is_in_default_vlan(nic) {
         return Ok(None);
     }
@@ -357,7 +357,7 @@ pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> 
         .db
         .read_local(|tx| {
             let mut config = found.row.config.clone();
-            add(tx, &Holder::of(&found), &mut config, &found.devices)?;
+            add(tx, &Recipient::of(&found), &mut config, &found.devices)?;
             Ok((config != found.row.config, conflict(tx, &found)?))
         })
         .await?;
@@ -370,7 +370,7 @@ pub(super) async fn refresh(ctx: &Context, found: Expanded) -> Result<Expanded> 
     let device = new_id();
     let written = ctx.db.write_idempotent(|tx| {
         let mut now = expand::by_id(tx, id)?;
-        add(tx, &Holder::of(&now), &mut now.row.config, &now.devices)?;
+        add(tx, &Recipient::of(&now), &mut now.row.config, &now.devices)?;
         change::store(tx, device, &now.row)
     });
     if let Err(error) = written.await {

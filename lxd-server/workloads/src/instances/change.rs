@@ -163,7 +163,7 @@ fn update(
     interface_names::keep(&mut row.config, &present.row.config, &present.devices);
     interface_names::remove_unused(&mut row.config, &devices);
     row.config.extend(interface_names::choose(&row.config, &present.devices, &devices));
-    addresses::add(tx, &addresses::Holder::of(present), &mut row.config, &devices)?;
+    addresses::add(tx, &addresses::Recipient::of(present), &mut row.config, &devices)?;
     let (config, devices) = expand::apply(used.iter(), &row.config, &row.devices);
     let changed = Expanded { row, config, devices, scope: requested.scope };
     apply::check(tx, who, &changed)?;

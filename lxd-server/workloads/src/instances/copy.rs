@@ -75,7 +75,7 @@ impl Wanted {
         let both = [is_here.then(|| instance_lock(id)), self.refresh.then(|| instance_lock(copy))];
         let locked = ctx.jobs.lock(both.into_iter().flatten()).await;
         if self.snapshot.is_none() {
-            super::backups::offsite::read_complete(ctx, id).await?;
+            super::exports::from_backup::read_complete(ctx, id).await?;
         }
 
         let purpose = Purpose::Copy { live: self.live };

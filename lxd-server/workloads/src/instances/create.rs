@@ -308,7 +308,7 @@ pub(super) fn check_settings(
     let pool = check_devices(tx, &row.project, row.id, devices)?;
     check_rules(&Policy::of(tx, who, &row.project)?, row.kind, &row.name, config, devices)?;
 
-    let holder = addresses::Holder::of(changed);
+    let holder = addresses::Recipient::of(changed);
     addresses::check_fixed(tx, &holder, devices)?;
 
     // The same devices can name other networks in another project.

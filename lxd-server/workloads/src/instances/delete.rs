@@ -2,8 +2,8 @@
 
 use super::state::{self, Stop};
 use super::{abandon, apply, lock_named, outages, task};
-use crate::data::backups;
 use crate::data::delete::delete_volumes;
+use crate::data::exports;
 use crate::replicas::retention;
 use base::failpoint::reached;
 use base::id::InstanceId;
@@ -179,7 +179,7 @@ impl InstanceData {
 
 /// Deletes everything that this host knows about an instance, except for its volumes.
 pub(super) async fn forget(ctx: &Context, id: InstanceId) -> Result<()> {
-    backups::delete_all(ctx, id.volume())?;
+    exports::delete_all(ctx, id.volume())?;
     forget_container(ctx, id).await
 }
 

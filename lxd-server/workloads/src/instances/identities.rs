@@ -1,6 +1,6 @@
 //! The values that tell instances apart: MAC addresses, names of interfaces on the host, the UUID and the id for cloud-init.
 
-use super::addresses::Holder;
+use super::addresses::Recipient;
 use base::id::{InstanceId, ProjectId};
 use host::instance::is_generated_host_name;
 use lxd_member::access::{Action, Caller, Entity};
@@ -78,7 +78,7 @@ pub(super) fn check_change(tx: &mut Tx<'_>, former: &Expanded, new: &Expanded) -
 pub(super) fn check_foreign(
     tx: &mut Tx<'_>,
     who: &Caller,
-    holder: &Holder,
+    holder: &Recipient,
     former: &Devices,
     new: &Devices,
 ) -> Result<()> {

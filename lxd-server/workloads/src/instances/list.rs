@@ -1,8 +1,8 @@
 //! Instances as clients see them: rows of the database with the state that their owners report.
 
 use super::snapshots;
-use crate::data::backups;
 use crate::data::dates::time;
+use crate::data::exports;
 use crate::replicas::pause_lock;
 use base::id::{InstanceId, MemberId};
 use futures::future::join_all;
@@ -16,9 +16,9 @@ use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::pools::{self, volume_path};
 use serde::{Deserialize, Serialize};
-use shared_api::backups::InstanceBackup;
 use shared_api::config::Map;
 use shared_api::config::instance::{APPLY_TEMPLATE, POWER, remove_state_keys};
+use shared_api::exports::InstanceBackup;
 use shared_api::instances::{
     Instance, InstanceFull, InstancePut, InstanceState, InstanceStateCpu, InstanceStateMemory,
     InstanceStateNetwork, InstanceStateNetworkAddress, InstanceStateNetworkCounters,
@@ -116,7 +116,7 @@ async fn inspect(
             let state = is_detailed.then(|| state(status, running));
             let last_used = last_used.get(&row.id).cloned().unwrap_or_default();
             let backups =
-                if is_detailed { backups::list(&ctx, row.id.volume()) } else { Ok(Vec::new()) };
+                if is_detailed { exports::list(&ctx, row.id.volume()) } else { Ok(Vec::new()) };
             let keys = state_keys(&ctx, row, status, &last_used);
             (
                 row.id,

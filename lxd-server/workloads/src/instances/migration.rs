@@ -1,7 +1,7 @@
 //! Instances that are sent to other clusters and received from them, with the protocol of `data/migration.rs`.
 
-use super::backups::{self, Restored, disk};
 use super::create::{Draft, build};
+use super::exports::{self, Restored, disk};
 use super::origin::Origin;
 use super::{available_pool, identities, lock_named, refresh, snapshots, state, task};
 use crate::data::foreign::Foreign;
@@ -20,9 +20,9 @@ use lxd_resources::model::names::instance_url;
 use lxd_resources::model::project_limits;
 use lxd_resources::model::projects::Place;
 use lxd_resources::model::root_disk::RootDisk;
-use shared_api::backups::Overrides;
 use shared_api::config::instance::APPLY_TEMPLATE;
 use shared_api::config::interface_names;
+use shared_api::exports::Overrides;
 use shared_api::instances::identity::remove_own_keys;
 use shared_api::instances::{InstanceKind, InstancePost, InstancePut, InstancesPost};
 use shared_api::migration::Peer;
@@ -84,7 +84,7 @@ pub fn receive_migration(
     let _: InstanceKind = request.kind.parse().map_err(Error::invalid)?;
     let _: InstanceName = request.name.parse().map_err(Error::invalid)?;
     let sender = request.source.sender().map_err(Error::invalid)?;
-    backups::forget_host(&mut request.instance.config);
+    exports::forget_host(&mut request.instance.config);
     // The files contain the pending event.
     request.instance.config.remove(APPLY_TEMPLATE);
     let own = ctx.clone();
@@ -106,12 +106,12 @@ async fn send(ctx: Context, link: Link, named: Instance, offered: Offered) -> Re
     let (_locked, found) = link.unless_closed(lock_named(&ctx, &named)).await??;
     let found = match offered {
         Offered::Snapshot(_) => found,
-        _ => backups::offsite::read_complete(&ctx, named.id).await?,
+        _ => exports::from_backup::read_complete(&ctx, named.id).await?,
     };
 
     let has_snapshots = matches!(offered, Offered::WithSnapshots);
     let pool = available_pool(&ctx, &found).await?;
-    let mut index = backups::index(&ctx, &found, &pool.driver, !has_snapshots).await?;
+    let mut index = exports::index(&ctx, &found, &pool.driver, !has_snapshots).await?;
     let contents = if let Offered::Snapshot(name) = offered { Some(name) } else { None };
     // The disk of a snapshot can have another length.
     index.disk_bytes = index.disk_bytes.filter(|_| contents.is_none());
@@ -122,8 +122,8 @@ async fn send(ctx: Context, link: Link, named: Instance, offered: Offered) -> Re
 
 async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     let offer = receive_offer(link, draft).await?;
-    let original = backups::configuration(&offer.index)?;
-    backups::check_changes(&original, &draft.request.instance)?;
+    let original = exports::configuration(&offer.index)?;
+    exports::check_changes(&original, &draft.request.instance)?;
     // Other clients leave out all volatile keys.
     let mut names = original.config.clone();
     names.retain(|key, _| interface_names::device_of(key).is_some());
@@ -140,7 +140,7 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     if draft.id.volume() == offer.id {
         return Err(Error::invalid("The instance is its own copy"));
     }
-    let mut snapshots = backups::saved(draft, &offer.index)?;
+    let mut snapshots = exports::saved(draft, &offer.index)?;
     snapshots.retain(|_| has_snapshots);
     let is_new = !keeps_identity(&original, &draft.request.instance);
     let changes = Overrides::between(&original, &draft.request.instance);
@@ -152,7 +152,7 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
     }
 
     if let Some(copy) = copy {
-        backups::offsite::require_same_type(&copy, &offer.index)?;
+        exports::from_backup::require_same_type(&copy, &offer.index)?;
         let (_locked, found) = link.unless_closed(lock_named(ctx, &copy)).await??;
         let size = RootDisk::of(&found).room();
         let quota = ctx.db.read(|tx| project_limits::quota(tx, &copy.project, size)).await?;
@@ -164,7 +164,7 @@ async fn receive(ctx: &Context, link: &Link, draft: &mut Draft) -> Result<()> {
         return Box::pin(refresh::replace(ctx, &draft.who, &copy, has_snapshots, supplier)).await;
     }
 
-    let found = Box::pin(backups::find_substitutes(ctx, draft, &offer.index, &changes)).await?;
+    let found = Box::pin(exports::find_substitutes(ctx, draft, &offer.index, &changes)).await?;
     let disk_bytes = disk::limit_of(ctx, draft).await?;
     let data = Foreign::Server(link.clone());
     let template_event = is_new.then(|| "copy".to_owned());

@@ -5,7 +5,6 @@ mod addresses;
 mod admission;
 mod apply;
 pub mod autorestart;
-pub mod backups;
 mod change;
 mod console;
 mod copy;
@@ -14,6 +13,7 @@ mod delete;
 mod disk_import;
 mod ephemeral;
 mod exec;
+pub mod exports;
 mod files;
 mod guest;
 mod hotplug;
@@ -51,10 +51,6 @@ mod watch;
 pub use abandon::AbandonedInstances;
 pub use addresses::{follow_move, shortage_on};
 pub use apply::{FirewallRepair, NetworkUsers};
-pub use backups::{
-    backup_url, create_backup, delete_backup, export, get_backup, list_backups, rename_backup,
-    restore_backup,
-};
 pub use change::{Patch, patch, replace};
 pub use console::{clear_console_log, open_console, read_console_log};
 pub use copy::inherit;
@@ -64,6 +60,10 @@ pub use delete::{IfRunning, InstanceData, ReleaseInstance, delete};
 pub use disk_import::{Import, import_disk};
 pub use exec::exec;
 pub use exec::program as exec_program;
+pub use exports::{
+    backup_url, create_backup, delete_backup, export, get_backup, list_backups, rename_backup,
+    restore_backup,
+};
 pub use files::{
     FileInfo, FileKind, FileRequest, Modify, NewFile, change_file, describe_file, open_sftp,
     read_file,

@@ -1,8 +1,8 @@
 //! The origins of the root file systems of instances.
 
-use super::backups::Restored;
 use super::copy;
 use super::create::Draft;
+use super::exports::Restored;
 use crate::data::original::Original;
 use crate::data::transfer::parts;
 use base::id::TemporaryId;

@@ -1,6 +1,6 @@
 //! The keys, devices and addresses of a new instance. They are planned once, outside the write that stores them.
 
-use super::addresses::{self, Holder};
+use super::addresses::{self, Recipient};
 use super::admission::{self, Settings};
 use super::create::{self, Draft, Origin};
 use super::{copy, identities, values};
@@ -179,7 +179,7 @@ impl Planner<'_> {
     fn assign_addresses(&self, tx: &mut Tx<'_>, plan: &mut Plan) -> Result<()> {
         let Plan { basis, own, expanded } = plan;
         let scope = Scope::of_config(&basis.project.name, &basis.project.config);
-        let holder = Holder { id: self.draft.id, node: self.node, scope };
+        let holder = Recipient { id: self.draft.id, node: self.node, scope };
 
         addresses::add(tx, &holder, &mut own.config, &expanded.devices)?;
         addresses::require(tx, &holder, &own.config, &expanded.devices)?;

@@ -1,7 +1,7 @@
 //! The instances that use a changed profile. The transaction that stores the change checks them, and each member then
 //! applies the change to its own.
 
-use super::addresses::{self, Holder, Sources};
+use super::addresses::{self, Recipient, Sources};
 use super::{admission, apply, create, identities, ports};
 use crate::volumes::{Consumer, check_attached};
 use base::id::{MemberId, ProjectId};
@@ -95,7 +95,7 @@ pub fn check_profile(
     for project in all.chunk_by(is_neighbour) {
         // The sums include all instances of the project, whichever one is checked.
         create::check_sums(tx, &project[0]).map_err(|error| blame(error, &project[0]))?;
-        let holder = Holder::of(&project[0]);
+        let holder = Recipient::of(&project[0]);
         identities::check_foreign(tx, who, &holder, &former.devices, &new.devices)?;
         let policy = Policy::of(tx, who, &project[0].row.project)?;
         let mut pools = HashMap::new();
@@ -216,7 +216,7 @@ fn check_devices<'a>(
     let Expanded { row, devices, .. } = one;
     if !pools.contains_key(devices) {
         let pool = create::check_devices(tx, &row.project, row.id, devices)?;
-        addresses::check_fixed(tx, &Holder::of(one), devices)?;
+        addresses::check_fixed(tx, &Recipient::of(one), devices)?;
         pools.insert(devices, pool);
     }
     check_attached(tx, Consumer::of(row), devices)?;
@@ -241,7 +241,7 @@ fn check_config(policy: &Policy, one: &Expanded, changed: &Devices) -> Result<()
 
 /// Stores the addresses that an instance lacks, and replaces those that are no longer valid.
 fn renew_addresses(tx: &mut Tx<'_>, sources: &mut Sources, one: &mut Expanded) -> Result<()> {
-    let holder = Holder::of(one);
+    let holder = Recipient::of(one);
     let former = one.row.config.clone();
     addresses::add_from(tx, sources, &holder, &mut one.row.config, &one.devices)?;
     let mut new = one.row.config.clone();
@@ -253,7 +253,7 @@ fn renew_addresses(tx: &mut Tx<'_>, sources: &mut Sources, one: &mut Expanded) -
 /// Stores the addresses that an instance lacks.
 fn complete_addresses(tx: &mut Tx<'_>, sources: &mut Sources, one: &Expanded) -> Result<()> {
     let mut new = one.row.config.clone();
-    addresses::add_from(tx, sources, &Holder::of(one), &mut new, &one.devices)?;
+    addresses::add_from(tx, sources, &Recipient::of(one), &mut new, &one.devices)?;
     new.retain(|key, _| !one.row.config.contains_key(key));
     instances::add_keys(tx, one.row.id, &new)
 }

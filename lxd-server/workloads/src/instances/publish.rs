@@ -14,8 +14,8 @@ use lxd_resources::images::{self, Alias, Upload};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::projects::Place;
-use shared_api::backups::Compression;
 use shared_api::config::server;
+use shared_api::exports::Compression;
 use shared_api::images::{ImageMetadata, ImagePut, ImagesPost};
 use shared_api::operations::Operation;
 use std::path::Path;
@@ -98,7 +98,7 @@ async fn pack(
         return Err(Error::invalid("Cannot export a running instance as an image"));
     }
     if snapshot.is_none() {
-        super::backups::offsite::read_complete(ctx, found.row.id).await?;
+        super::exports::from_backup::read_complete(ctx, found.row.id).await?;
     }
 
     let owners = || instance::owners(&on_host(ctx, found)?).map_err(|error| host_error(&error));

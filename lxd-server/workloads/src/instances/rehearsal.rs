@@ -1,6 +1,6 @@
 //! The checks of a start that change nothing: before a restart stops an instance, and on the members that would take it over.
 
-use super::{backups, identities, on_host, parents, ports, require_root_disk, resume};
+use super::{exports, identities, on_host, parents, ports, require_root_disk, resume};
 use crate::replicas::lease;
 use host::instance::{Listener, listeners};
 use host::storage::Pool;
@@ -35,7 +35,7 @@ impl<'a> Rehearsal<'a> {
         for (_, pool) in Vec::from_iter(device::pools(&found.devices)) {
             self.pool(pool).await?;
         }
-        backups::offsite::require_complete(&found.row)?;
+        exports::from_backup::require_complete(&found.row)?;
         identities::check_start(ctx, found).await?;
         self.check_proxies(found).await?;
         if needs_ovn(ctx, found).await? {

@@ -2,14 +2,14 @@
 
 use super::outages::{self, Cause};
 use super::{
-    addresses, apply, autorestart, backups, ephemeral, identities, lock_here, on_host, parents,
+    addresses, apply, autorestart, ephemeral, exports, identities, lock_here, on_host, parents,
     reconnect, recovery, rehearsal, require_here, require_root_disk, snapshots, task, watch,
 };
 use crate::data::pause::{control, control_error};
 use crate::replicas::{lease, mirror};
 use crate::volumes;
 use base::id::InstanceId;
-use host::instance::{Control, Target};
+use host::instance::{Control, Ending};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
@@ -238,7 +238,7 @@ pub async fn is_active(ctx: &Context, id: InstanceId) -> Result<bool> {
     match ctx.runtime.is_running(id) {
         true => Ok(true),
         false if outages::is_retried(ctx, id) => Ok(true),
-        false if ctx.runtime.ended(id) == Some(Target::Stop) => Ok(false),
+        false if ctx.runtime.ended(id) == Some(Ending::Stop) => Ok(false),
         false => ctx.local.is_running(id).await,
     }
 }
@@ -260,7 +260,7 @@ pub async fn start(ctx: &Context, id: InstanceId) -> Result<()> {
     if found.row.node != ctx.node.id() {
         return Err(Error::not_found("Instance not found"));
     }
-    backups::offsite::require_complete(&found.row)?;
+    exports::from_backup::require_complete(&found.row)?;
     if found.row.kind.has_block_disks() {
         Box::pin(mirror::before_start(ctx, id)).await?;
     }

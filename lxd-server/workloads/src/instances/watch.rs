@@ -4,7 +4,7 @@ use base::id::InstanceId;
 
 use super::outages::{self, Cause};
 use super::{apply, autorestart, ephemeral, resume, state};
-use host::instance::Target;
+use host::instance::Ending;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
@@ -55,7 +55,7 @@ pub(super) async fn clean_up(ctx: &Context, id: InstanceId) -> Result<()> {
             ctx.events.lifecycle_in(&row.project, event, source, &who, None);
         };
         publish("instance-shutdown");
-        if ctx.runtime.ended(id) == Some(Target::Reboot) {
+        if ctx.runtime.ended(id) == Some(Ending::Reboot) {
             state::start_again(ctx, id).await?;
             publish("instance-restarted");
             return Ok(());

@@ -1,8 +1,8 @@
 //! The data of volumes on this host, and the actions of jobs that create, change, rename and delete it.
 
 use super::pool;
-use crate::data::backups;
 use crate::data::delete::delete_volumes;
+use crate::data::exports;
 use base::failpoint::reached;
 use base::id::VolumeId;
 use host::storage::volumes::{self, Volume, block};
@@ -62,7 +62,7 @@ impl VolumeData {
     pub(super) async fn delete(&self, ctx: &Context) -> Result<()> {
         let row = ctx.db.read(|tx| table::by_id(tx, self.0)).await?;
         let Some(row) = row.filter(|row| row.state != State::Ready) else { return Ok(()) };
-        backups::delete_all(ctx, row.id)?;
+        exports::delete_all(ctx, row.id)?;
         delete_volumes(ctx, &row.pool, &row.on_host(), row.id).await?;
         ctx.db.write_idempotent(|tx| table::delete(tx, row.id)).await
     }

@@ -5,12 +5,12 @@
 
 use super::create::{self, Draft, Origin, announce, build};
 use super::data::{block_size, quota};
-use super::{Subject, backups, refresh, reload_named, task};
+use super::{Subject, exports, refresh, reload_named, task};
 use crate::data::foreign::Foreign;
 use crate::data::link::Link;
 use crate::data::migration::{self, Offer, PROJECT};
 use crate::data::replacement::Supplier;
-use host::backup::CUSTOM;
+use host::export::CUSTOM;
 use host::storage::volumes::Limits;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
@@ -46,7 +46,7 @@ pub async fn offer(
         Box::pin(async move {
             let _locked = link.unless_closed(own.jobs.lock([volume_lock(named.id)])).await?;
             let volume = reload_named(&own, &named).await?;
-            let index = backups::index(&own, &volume, has_snapshots).await?;
+            let index = exports::index(&own, &volume, has_snapshots).await?;
             let offer = Offer { id: volume.id, index, has_snapshots };
             Box::pin(offer.send(&own, &link, snapshot)).await
         })
@@ -103,7 +103,7 @@ pub(super) async fn receive(
         None => {
             let mut config = request.config.clone();
             let description = request.description.clone();
-            backups::forget_storage(&mut config);
+            exports::forget_storage(&mut config);
             super::check_foreign_values(ctx, subject, &config).await?;
             Receiver::New(
                 Draft::new(ctx, subject, config, description, &request.content_type).await?,
@@ -149,7 +149,7 @@ async fn create(
     draft.adapt_to(&original(offer, draft.row(ctx.node.id())));
     let row = draft.row(ctx.node.id());
     create::check(&row)?;
-    let (parts, snapshots) = backups::contents(&offer.index, &row)?;
+    let (parts, snapshots) = exports::contents(&offer.index, &row)?;
     let origin = Origin::Backup { data: Foreign::Server(link.clone()), parts, snapshots };
     build(ctx, &draft, &origin).await?;
     announce(ctx, who, &draft, &ctx.events.location());
@@ -164,7 +164,7 @@ async fn update(
     offer: &Offer,
 ) -> Result<()> {
     refresh::check(&original(offer, copy.clone()), copy)?;
-    let (_, snapshots) = backups::contents(&offer.index, copy)?;
+    let (_, snapshots) = exports::contents(&offer.index, copy)?;
     let quota = ctx.db.read(|tx| project_limits::quota(tx, &copy.project, quota(copy))).await?;
     let sizes = Limits { quota: quota.of_backup(), block_bytes: block_size(copy) };
     let supplier = Supplier::Server { link: link.clone(), snapshots, sizes };

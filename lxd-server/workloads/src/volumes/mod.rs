@@ -3,30 +3,30 @@
 //! Only volumes without users are deleted, renamed and moved separately. The database ensures that: the transaction that does it looks for
 //! users, and each one that adds a user looks for the volume.
 
-mod backups;
 mod change;
 pub mod companions;
 mod copy;
 mod create;
 mod data;
+mod exports;
+pub mod from_backup;
 mod iso;
 mod list;
 mod migration;
-pub mod offsite;
 mod refresh;
 mod relocate;
 mod snapshots;
 pub mod substitutes;
 mod users;
 
-pub use backups::{
-    create_backup, delete_backup, export, get_backup, list_backups, rename_backup, restore,
-};
 pub use change::{Patch, delete, patch, rename_volume, replace};
 pub use copy::{VolumeCopy, receive};
 pub use create::create;
 pub use data::{GrowVolume, ReleaseVolume, RenameVolume, ResizeVolume, VolumeData, resume};
 pub(crate) use data::{block_size, capacity, restore_size};
+pub use exports::{
+    create_backup, delete_backup, export, get_backup, list_backups, rename_backup, restore,
+};
 pub use iso::import_iso;
 pub use list::{get, list, state, url};
 pub use lxd_resources::model::volume_users::find as attached;

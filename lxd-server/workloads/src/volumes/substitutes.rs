@@ -8,8 +8,8 @@ use lxd_member::error::{Error, Result};
 use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::expand::Expanded;
 use lxd_resources::model::volume_users::{find as attached, has_other_users, users_of};
-use shared_api::backups::Index;
 use shared_api::config::{Devices, device};
+use shared_api::exports::Index;
 use shared_api::volumes::REPLACES;
 
 /// The new place of an instance or of its copy, and its devices there.

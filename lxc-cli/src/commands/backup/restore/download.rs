@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use percent_encoding::percent_decode_str;
 use reqwest::Response;
-use shared_api::offsite::{FileKind, FilesPost, SOURCE_HEADER, Selector};
+use shared_api::backups::{FileKind, FilesPost, SOURCE_HEADER, Selector};
 use shared_api::paths;
 
 use super::unpack::{self, Top};

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 use reqwest::Method;
 use serde::de::IgnoredAny;
-use shared_api::offsite::{Plan, PlannedRequest, Step};
+use shared_api::backups::{Plan, PlannedRequest, Step};
 use shared_api::paths;
 
 use crate::commands::backup::repository::{Failures, Repository};

@@ -7,7 +7,7 @@ mod unpack;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
-use shared_api::offsite::{FilesPost, RestorePost, Selector, Subject};
+use shared_api::backups::{FilesPost, RestorePost, Selector, Subject};
 use shared_api::paths;
 
 use super::repository::{Repository, TargetName};

@@ -1,6 +1,6 @@
 //! `lxc backup target add`
 
-use shared_api::offsite::{TargetPut, TargetsPost};
+use shared_api::backups::{TargetPut, TargetsPost};
 use shared_api::paths;
 
 use super::check;

@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use serde_json::json;
-use shared_api::offsite::Reach;
+use shared_api::backups::Reach;
 use shared_api::{extensions, paths};
 
 use crate::commands::backup::repository::{Repository, TargetName};

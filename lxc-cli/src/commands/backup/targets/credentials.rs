@@ -1,7 +1,7 @@
 //! `lxc backup target credentials`
 
 use anyhow::ensure;
-use shared_api::offsite::{Secrets, Target, TargetPut};
+use shared_api::backups::{Secrets, Target, TargetPut};
 use shared_api::paths;
 
 use super::check;

@@ -1,6 +1,6 @@
 //! `lxc backup target list`
 
-use shared_api::offsite::Target;
+use shared_api::backups::Target;
 use shared_api::paths;
 
 use crate::commands::backup::repository::check_supported;

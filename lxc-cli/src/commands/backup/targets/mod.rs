@@ -9,8 +9,8 @@ mod remove;
 mod secrets;
 
 use clap::{Args, Subcommand};
+use shared_api::backups::{Target, TargetPut};
 use shared_api::config::Map;
-use shared_api::offsite::{Target, TargetPut};
 use shared_api::paths;
 
 use super::repository::check_supported;

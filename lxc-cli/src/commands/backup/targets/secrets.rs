@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
-use shared_api::offsite::Secrets;
+use shared_api::backups::Secrets;
 use shared_api::yaml;
 use tokio::io::AsyncReadExt;
 

@@ -48,7 +48,7 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
 
 /// A forward of a network.
 #[derive(Args, Default)]
-pub(crate) struct Target {
+pub(crate) struct ForwardArgs {
     /// Address to which clients connect
     #[arg(value_name = "listen-address")]
     address: String,
@@ -57,8 +57,8 @@ pub(crate) struct Target {
     target: Option<String>,
 }
 
-impl From<Target> for Option<String> {
-    fn from(target: Target) -> Self {
+impl From<ForwardArgs> for Option<String> {
+    fn from(target: ForwardArgs) -> Self {
         target.target
     }
 }
@@ -88,10 +88,10 @@ impl Configured for NetworkForward {
 ### Note that the listen_address and location cannot be changed.
 
 ";
-    type Target = Target;
+    type Target = ForwardArgs;
     type Put = NetworkForwardPut;
 
-    fn path(name: &str, target: &Target) -> String {
+    fn path(name: &str, target: &ForwardArgs) -> String {
         paths::network_forward(name, &target.address)
     }
 

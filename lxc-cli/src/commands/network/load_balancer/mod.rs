@@ -56,14 +56,14 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
 
 /// A load balancer of a network.
 #[derive(Args, Default)]
-pub(crate) struct Target {
+pub(crate) struct LoadBalancerArgs {
     /// Address to which clients connect
     #[arg(value_name = "listen-address")]
     address: String,
 }
 
-impl From<Target> for Option<String> {
-    fn from(_: Target) -> Self {
+impl From<LoadBalancerArgs> for Option<String> {
+    fn from(_: LoadBalancerArgs) -> Self {
         None
     }
 }
@@ -97,10 +97,10 @@ impl Configured for NetworkLoadBalancer {
 ### Note that the listen_address cannot be changed.
 
 ";
-    type Target = Target;
+    type Target = LoadBalancerArgs;
     type Put = NetworkLoadBalancerPut;
 
-    fn path(name: &str, target: &Target) -> String {
+    fn path(name: &str, target: &LoadBalancerArgs) -> String {
         paths::network_load_balancer(name, &target.address)
     }
 

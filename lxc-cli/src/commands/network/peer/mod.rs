@@ -44,14 +44,14 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
 
 /// A peer of a network.
 #[derive(Args, Default)]
-pub(crate) struct Target {
+pub(crate) struct PeerArgs {
     /// Name of the peer
     #[arg(value_name = "peer")]
     peer: String,
 }
 
-impl From<Target> for Option<String> {
-    fn from(_: Target) -> Self {
+impl From<PeerArgs> for Option<String> {
+    fn from(_: PeerArgs) -> Self {
         None
     }
 }
@@ -74,10 +74,10 @@ impl Configured for NetworkPeer {
 ### Note that the name, target_project, target_network and status fields cannot be changed.
 
 ";
-    type Target = Target;
+    type Target = PeerArgs;
     type Put = NetworkPeerPut;
 
-    fn path(name: &str, target: &Target) -> String {
+    fn path(name: &str, target: &PeerArgs) -> String {
         paths::network_peer(name, &target.peer)
     }
 

@@ -11,8 +11,8 @@ use base::id::VolumeId;
 use jiff::Timestamp;
 use lxd_member::db::inventory::{Kind, Object, by_id};
 use serde_json::{Value, json};
+use shared_api::backups::{self, Backup, Plan, Subject};
 use shared_api::instances::NEVER;
-use shared_api::offsite::{self, Backup, Plan, Subject};
 use std::collections::BTreeMap;
 
 /// The backups of one cluster. Each is one hour newer than the one before.
@@ -53,8 +53,8 @@ impl Repository {
                 .collect(),
         };
         let subject = match is_instance {
-            true => Subject { kind: offsite::Kind::Instance, project, pool: String::new(), name },
-            false => Subject { kind: offsite::Kind::Volume, project, pool: parent, name },
+            true => Subject { kind: backups::Kind::Instance, project, pool: String::new(), name },
+            false => Subject { kind: backups::Kind::Volume, project, pool: parent, name },
         };
         self.add(
             Backup { subject, object: object.row, location: member, ..Backup::default() },
@@ -65,7 +65,7 @@ impl Repository {
     /// Backs up the database, which lists these instances and volumes.
     fn save_database(&mut self, rows: &[&Object]) {
         let objects = self.objects.iter().chain(rows.iter().copied()).cloned().collect();
-        let subject = Subject { kind: offsite::Kind::Database, ..Subject::default() };
+        let subject = Subject { kind: backups::Kind::Database, ..Subject::default() };
         self.add(
             Backup { subject, ..Backup::default() },
             Manifest { objects, ..Manifest::default() },
@@ -203,10 +203,10 @@ fn the_source_is_the_other_cluster_that_saved_data_last() {
         ..Backup::default()
     };
     let all = [
-        backup("older", offsite::Kind::Instance, 1),
-        backup("lost", offsite::Kind::Volume, 2),
-        backup("older", offsite::Kind::Database, 3),
-        backup("own", offsite::Kind::Instance, 4),
+        backup("older", backups::Kind::Instance, 1),
+        backup("lost", backups::Kind::Volume, 2),
+        backup("older", backups::Kind::Database, 3),
+        backup("own", backups::Kind::Instance, 4),
     ];
     let choose = |all: &[Backup], requested| {
         source::cluster(all, requested, "own", &mut Vec::new())

@@ -6,7 +6,7 @@ use lxd_member::db::tables::groups;
 use lxd_member::db::tables::members::{self, State};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::{Error, Result};
-use lxd_resources::model::links::{self, Change, Named, Target};
+use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::{member, policy};
 use serde::Deserialize;
 use shared_api::cluster::{ClusterGroup, ClusterGroupPut, ClusterGroupsPost};
@@ -90,7 +90,7 @@ pub async fn rename_group(ctx: &Context, old: &str, new: &str) -> Result<()> {
             return Err(Error::conflict(format_args!("Name \"{new}\" already in use")));
         }
         groups::rename(tx, group.id, new)?;
-        links::apply(tx, Named::in_cluster(Target::Group, old), Change::RenameTo(new))
+        links::apply(tx, Named::in_cluster(Referent::Group, old), Change::RenameTo(new))
     });
     write.await
 }
@@ -104,7 +104,7 @@ pub async fn delete_group(ctx: &Context, name: &str) -> Result<()> {
     let write = ctx.db.write("delete group", |tx| {
         let group = find(tx, name)?;
         groups::delete(tx, group.id)?;
-        links::apply(tx, Named::in_cluster(Target::Group, name), Change::Delete)
+        links::apply(tx, Named::in_cluster(Referent::Group, name), Change::Delete)
     });
     write.await
 }

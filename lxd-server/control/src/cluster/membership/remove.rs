@@ -19,7 +19,7 @@ use lxd_member::jobs::{SharedUndo, StoredAction};
 use lxd_member::peers::{Remote, lookup};
 use lxd_resources::everywhere;
 use lxd_resources::model::delete_protection;
-use lxd_resources::model::links::{self, Change, Named, Target};
+use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::{member, schema};
 use lxd_resources::networks::Networks;
 use lxd_resources::pools::Pools;
@@ -172,7 +172,7 @@ fn delete_member(
         let removal = removals::Removal { fingerprint, node, name, removed_at, attended, parts };
         removals::insert(tx, &removal)?;
     }
-    links::apply(tx, Named::in_cluster(Target::Member, &member.name), Change::Delete)?;
+    links::apply(tx, Named::in_cluster(Referent::Member, &member.name), Change::Delete)?;
     members::remove(tx, member.id)
 }
 

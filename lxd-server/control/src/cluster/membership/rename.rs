@@ -3,7 +3,7 @@
 use lxd_member::context::Context;
 use lxd_member::db::tables::{certificates, members};
 use lxd_member::error::{Error, Result};
-use lxd_resources::model::links::{self, Change, Named, Target};
+use lxd_resources::model::links::{self, Change, Named, Referent};
 use lxd_resources::model::member;
 use shared_api::name::MemberName;
 
@@ -19,7 +19,7 @@ pub async fn rename_member(ctx: &Context, new: &str) -> Result<()> {
         members::rename(tx, own.id, new)?;
         // The certificate identifies the member by its name.
         certificates::rename_member(tx, &own.name, new)?;
-        links::apply(tx, Named::in_cluster(Target::Member, &own.name), Change::RenameTo(new))
+        links::apply(tx, Named::in_cluster(Referent::Member, &own.name), Change::RenameTo(new))
     });
     renamed.await?;
     ctx.events.set_location(own.id, new);

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 
 use super::tree::holes::{CHUNK_BYTES, is_zero};
 use super::{Volume, flush, quota, set_volume_size, snapshot_path};
-use crate::backup::Parts;
+use crate::export::Parts;
 use crate::image::Room;
 use crate::storage::{Error, Pool, blocking, driver, ext4};
 

@@ -5,8 +5,8 @@ use crate::db::Tx;
 use crate::error::{ErrorContext, Result};
 use base::id::TargetId;
 use replicated_sqlite::SqliteRow;
+use shared_api::backups::Secrets;
 use shared_api::config::Map;
-use shared_api::offsite::Secrets;
 use sqlx::Row;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

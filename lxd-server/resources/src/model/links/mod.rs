@@ -6,7 +6,7 @@
 mod list;
 pub mod volumes;
 
-pub use list::{Holder, LINKS, Link, Rule, Target};
+pub use list::{LINKS, Link, Referent, Referrer, Rule};
 
 use super::names::network_url;
 use super::projects::{self, DEFAULT};
@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 /// The target of links.
 #[derive(Clone, Copy, Debug)]
 pub struct Named<'a> {
-    pub kind: Target,
+    pub kind: Referent,
     /// The owning project, which is `default` for objects of the whole cluster.
     pub project: &'a str,
     pub name: &'a str,
@@ -41,7 +41,7 @@ pub enum Change<'a> {
 
 impl<'a> Named<'a> {
     /// Returns an object that belongs to no project.
-    pub const fn in_cluster(kind: Target, name: &'a str) -> Self {
+    pub const fn in_cluster(kind: Referent, name: &'a str) -> Self {
         Self { kind, project: DEFAULT, name }
     }
 }
@@ -59,16 +59,18 @@ pub fn apply(tx: &mut Tx<'_>, object: Named<'_>, change: Change<'_>) -> Result<(
 
         let update = Update { link, object, change };
         match (link.holder, rule) {
-            (Holder::Instance | Holder::Profile, Rule::Follow)
-                if object.kind == Target::PlacementGroup =>
+            (Referrer::Instance | Referrer::Profile, Rule::Follow)
+                if object.kind == Referent::PlacementGroup =>
             {
                 update.follow_in_own_project(tx)?;
             }
-            (Holder::Instance, Rule::Follow) => update.follow_in_instances(tx)?,
-            (Holder::Snapshot, Rule::Follow) => update.follow_in_snapshots(tx)?,
-            (Holder::Project, Rule::Follow | Rule::Reject) => update.apply_to_projects(tx, rule)?,
-            (Holder::Network, Rule::Reject) => update.reject_in_networks(tx)?,
-            (Holder::NotificationTarget, _) => update.apply_to_notification_targets(tx, rule)?,
+            (Referrer::Instance, Rule::Follow) => update.follow_in_instances(tx)?,
+            (Referrer::Snapshot, Rule::Follow) => update.follow_in_snapshots(tx)?,
+            (Referrer::Project, Rule::Follow | Rule::Reject) => {
+                update.apply_to_projects(tx, rule)?
+            }
+            (Referrer::Network, Rule::Reject) => update.reject_in_networks(tx)?,
+            (Referrer::NotificationTarget, _) => update.apply_to_notification_targets(tx, rule)?,
             _ => {}
         }
     }
@@ -79,10 +81,10 @@ pub fn apply(tx: &mut Tx<'_>, object: Named<'_>, change: Change<'_>) -> Result<(
 pub fn apply_to_network(tx: &mut Tx<'_>, network: &Object, change: Change<'_>) -> Result<()> {
     let scope = Scope::of_key(&network.name);
     let name = name_of(&network.name);
-    apply(tx, Named { kind: Target::Network, project: scope.project(), name }, change)?;
+    apply(tx, Named { kind: Referent::Network, project: scope.project(), name }, change)?;
 
     if capabilities(&network.kind).has_interface {
-        apply(tx, Named::in_cluster(Target::Interface, name), change)?;
+        apply(tx, Named::in_cluster(Referent::Interface, name), change)?;
     }
     Ok(())
 }
@@ -92,7 +94,7 @@ pub fn check_interface(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     if !capabilities(&network.kind).has_interface {
         return Ok(());
     }
-    apply(tx, Named::in_cluster(Target::Interface, &network.name), Change::Delete)
+    apply(tx, Named::in_cluster(Referent::Interface, &network.name), Change::Delete)
 }
 
 /// A change of an object, for one link to it.
@@ -134,9 +136,9 @@ impl Update<'_> {
         let mut affected = BTreeSet::new();
         for project in project_table::list(tx)? {
             let owner = match self.object.kind {
-                Target::PlacementGroup => project.name.clone(),
-                Target::Profile => projects::home(tx, &project.name)?.name,
-                Target::Acl | Target::Network => {
+                Referent::PlacementGroup => project.name.clone(),
+                Referent::Profile => projects::home(tx, &project.name)?.name,
+                Referent::Acl | Referent::Network => {
                     Scope::of_config(&project.name, &project.config).project().to_owned()
                 }
                 _ => DEFAULT.to_owned(),
@@ -150,7 +152,7 @@ impl Update<'_> {
     }
 
     fn changed_snapshot(&self, mut saved: Saved) -> Saved {
-        if self.object.kind == Target::Profile {
+        if self.object.kind == Referent::Profile {
             let profiles = saved.profiles.iter().filter_map(|name| self.changed_item(name));
             return Saved { profiles: profiles.collect(), ..saved };
         }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// An address of an instance.
 #[derive(Clone, PartialEq)]
-pub(super) struct Target {
+pub(super) struct InstanceAddress {
     pub instance: InstanceId,
     pub node: MemberId,
     network: String,
@@ -27,7 +27,7 @@ pub(super) async fn find(
     ctx: &Context,
     network: &str,
     addresses: &BTreeSet<IpAddr>,
-) -> Result<Vec<Target>> {
+) -> Result<Vec<InstanceAddress>> {
     if addresses.is_empty() {
         return Ok(Vec::new());
     }
@@ -42,17 +42,21 @@ fn of_instances(
     tx: &mut Tx<'_>,
     mut rows: Vec<Instance>,
     _: MemberId,
-) -> Result<Values<Arc<[Target]>>> {
+) -> Result<Values<Arc<[InstanceAddress]>>> {
     rows.retain(|row| row.state == State::Ready);
     let instances = expand::expand_devices(tx, rows)?;
     let groups = ByNetwork::new(&instances);
 
-    let mut all = Values::<Vec<Target>>::new();
+    let mut all = Values::<Vec<InstanceAddress>>::new();
     for network in groups.networks(tx)? {
         for instance in groups.on(&network) {
             let Instance { id, node, .. } = instance.row;
-            let target =
-                |address| Target { instance: id, node, network: network.name.clone(), address };
+            let target = |address| InstanceAddress {
+                instance: id,
+                node,
+                network: network.name.clone(),
+                address,
+            };
 
             let addresses = leases::addresses_on(std::slice::from_ref(instance), &network);
             all.entry(id).or_default().extend(addresses.into_iter().map(target));

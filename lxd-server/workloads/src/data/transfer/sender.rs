@@ -3,7 +3,7 @@
 use super::{DataRequest, Purpose, no_live_migration, parts};
 use crate::data::precopy;
 use crate::data::shared;
-use crate::data::{moved_backups, moves, pause};
+use crate::data::{moved_exports, moves, pause};
 use base::id::{InstanceId, TemporaryId, VolumeId};
 use host::storage::volumes::{self, Base, Claim, Draft, Format, Origin, Volume};
 use host::storage::{self, Pool};
@@ -111,7 +111,7 @@ pub async fn send_data(ctx: &Context, id: VolumeId, request: DataRequest) -> Res
     let receiver = lookup::existing(ctx, request.receiver).await?;
     let stream = request.id;
     if !request.fetches_backups && !matches!(request.purpose, Purpose::Copy { .. }) {
-        moved_backups::require_none(ctx, id, &receiver)?;
+        moved_exports::require_none(ctx, id, &receiver)?;
     }
 
     // A stream that fails later cannot contain the reason.

@@ -12,7 +12,7 @@ use lxd_member::db::tables::volumes::{self, Kind};
 use lxd_member::db::tables::{profiles, snapshots as snapshot_table};
 use lxd_member::error::Result;
 use lxd_resources::model::expand::UsedProfiles;
-use shared_api::backups::Config;
+use shared_api::exports::Config;
 use shared_api::instances::InstanceSnapshot;
 use shared_api::operations::StatusCode;
 use shared_api::profiles::Profile;

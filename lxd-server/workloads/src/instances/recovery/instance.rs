@@ -115,7 +115,8 @@ fn insert_instance(
     config.extend(one.disk_bytes.map(|length| (DISK_SIZE.to_owned(), length.to_string())));
 
     config.entry(identities::UUID.to_owned()).or_insert(identities::derive(&[&id.to_string()]));
-    let holder = addresses::Holder { id, node: chosen.node, scope: Scope::of(tx, &one.project)? };
+    let holder =
+        addresses::Recipient { id, node: chosen.node, scope: Scope::of(tx, &one.project)? };
     addresses::add(tx, &holder, &mut config, &expanded)?;
     let project = project_table::id(tx, &one.project)?;
     let new = New {

@@ -18,7 +18,7 @@ use lxd_resources::model::cache;
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::instance_view::{InstanceView, Selection, Values};
 use lxd_resources::pools::available_on_host;
-use shared_api::backups::Config;
+use shared_api::exports::Config;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

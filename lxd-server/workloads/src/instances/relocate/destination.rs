@@ -158,7 +158,7 @@ pub(super) fn store(
         return addresses::follow_move(tx, present.row.id, &present.row.config);
     }
     let mut row = arrived.row.clone();
-    addresses::add(tx, &addresses::Holder::of(arrived), &mut row.config, &arrived.devices)?;
+    addresses::add(tx, &addresses::Recipient::of(arrived), &mut row.config, &arrived.devices)?;
     change::store(tx, device_id, &row)?;
     identities::update_cloud_init_id(tx, row.id, &present.config)
 }

@@ -155,7 +155,7 @@ pub(in crate::instances) fn store_restored(
     keep_protection(tx, &mut row, &former)?;
 
     let Expanded { mut row, config, devices, scope } = expand_saved(tx, vec![row])?.remove(0);
-    let holder = addresses::Holder { id: row.id, node: row.node, scope };
+    let holder = addresses::Recipient { id: row.id, node: row.node, scope };
     addresses::add(tx, &holder, &mut row.config, &devices)?;
 
     // A profile may have added interfaces since the snapshot.

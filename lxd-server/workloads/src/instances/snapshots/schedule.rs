@@ -3,8 +3,8 @@
 use super::change::{delete_expired, delete_surplus};
 use super::create::take;
 use super::snapshot_url;
-use crate::data::backups;
 use crate::data::dates::schedule;
+use crate::data::exports;
 use crate::volumes;
 use base::clock;
 use jiff::Timestamp;
@@ -57,7 +57,7 @@ pub async fn follow_schedule(ctx: &Context, last: Timestamp, now: Timestamp) -> 
             "Snapshots of volumes are missing or still present",
             volumes::follow_schedule(ctx, minute(last), minute(now), now).await,
         ),
-        ("Expired backups are still present", backups::delete_expired(ctx, now)),
+        ("Expired backups are still present", exports::delete_expired(ctx, now)),
         ("Expired snapshots are still present", delete_expired(ctx, now).await),
     ];
     let log = |error: &Error| tracing::warn!("{}", error.chain());

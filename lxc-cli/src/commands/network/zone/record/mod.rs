@@ -46,14 +46,14 @@ pub(crate) async fn run(ctx: &Context, group: Group) -> anyhow::Result<()> {
 
 /// A record of a zone.
 #[derive(Args, Default)]
-pub(crate) struct Target {
+pub(crate) struct RecordArgs {
     /// Name of the record, relative to the zone
     #[arg(value_name = "record")]
     record: String,
 }
 
-impl From<Target> for Option<String> {
-    fn from(_: Target) -> Self {
+impl From<RecordArgs> for Option<String> {
+    fn from(_: RecordArgs) -> Self {
         None
     }
 }
@@ -74,10 +74,10 @@ impl Configured for NetworkZoneRecord {
 ###  user.foo: bah
 
 ";
-    type Target = Target;
+    type Target = RecordArgs;
     type Put = NetworkZoneRecordPut;
 
-    fn path(name: &str, target: &Target) -> String {
+    fn path(name: &str, target: &RecordArgs) -> String {
         paths::network_zone_record(name, &target.record)
     }
 

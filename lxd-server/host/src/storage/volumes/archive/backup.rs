@@ -7,7 +7,7 @@ use containers::{IdKind, SharedIds};
 use serde::Deserialize;
 
 use super::machine;
-use crate::backup::{Layout, Parts, Source};
+use crate::export::{Layout, Parts, Source};
 use crate::image::{self, Room};
 use crate::instance;
 use crate::storage::managed::contents;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::backup::Parts;
+use crate::export::Parts;
 use crate::image::{self, Room};
 use crate::storage::Error;
 use crate::storage::volumes::{Quota, block};

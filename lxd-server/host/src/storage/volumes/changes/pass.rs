@@ -51,7 +51,7 @@ struct Pass<'a> {
 }
 
 /// The receiver's file while its blocks are compared.
-struct Target<'a> {
+struct Compared<'a> {
     names: &'a [OsString],
     size: u64,
     /// Whether the file is changed in place, instead of being replaced.
@@ -265,7 +265,7 @@ impl Pass<'_> {
         // A small file is replaced. Its only block is either known or sent.
         let old = old.filter(|old| old.size == size || size > BLOCK_BYTES);
         let is_patch = old.is_some() && size > BLOCK_BYTES;
-        let mut target = Target { names, size, is_patch, is_sparse, is_selected: false };
+        let mut target = Compared { names, size, is_patch, is_sparse, is_selected: false };
         if old.as_ref().is_none_or(|old| old.size != size) {
             self.select(&mut target)?;
         }
@@ -295,7 +295,7 @@ impl Pass<'_> {
         &mut self,
         file: &File,
         range: Range<u64>,
-        target: &mut Target,
+        target: &mut Compared,
         digests: &mut Digests,
     ) -> io::Result<()> {
         let mut data = Vec::new();
@@ -330,14 +330,14 @@ impl Pass<'_> {
     }
 
     /// Sends data of a file. Empty data replaces a block by a hole.
-    fn send_data(&mut self, target: &mut Target, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn send_data(&mut self, target: &mut Compared, offset: u64, data: &[u8]) -> io::Result<()> {
         self.select(target)?;
         section::write(self.to, OsStr::new(""), &Action::Block { offset }, data)
     }
 
     /// Has the receiver create or resize a file, unless it has already done so.
-    fn select(&mut self, target: &mut Target) -> io::Result<()> {
-        let Target { names, size, .. } = *target;
+    fn select(&mut self, target: &mut Compared) -> io::Result<()> {
+        let Compared { names, size, .. } = *target;
         if mem::replace(&mut target.is_selected, true) {
             return Ok(());
         }

@@ -1,0 +1,125 @@
+//! The write that gives an instance and its volumes to the member that takes over.
+
+use super::point_contents::{Arrival, Arriving};
+use crate::protection::plan::seconds_since;
+use base::clock;
+use base::id::{FailoverId, MemberId, PointId, SnapshotId, VolumeId};
+use jiff::Timestamp;
+use lxd_member::db::tables::failovers::{self, Failover, Remainder};
+use lxd_member::db::tables::instances::{self, Instance};
+use lxd_member::db::tables::members;
+use lxd_member::db::tables::replicas::{Replica, Replicated};
+use lxd_member::db::tables::snapshots::{self, Saved, SavedVolume, Snapshot};
+use lxd_member::db::tables::volumes;
+use lxd_member::db::{Tx, new_id};
+use lxd_member::error::{ErrorContext, Result};
+use lxd_workloads::instances as app_instances;
+use lxd_workloads::replicas::activation::insert_copy;
+use lxd_workloads::replicas::scope::Scope;
+use serde_json::Value;
+use shared_api::protection;
+
+/// A failover to the member `node`. Its ids and its date are chosen in advance, because its write may run several
+/// times.
+pub(crate) struct Handover {
+    id: FailoverId,
+    date: Timestamp,
+    node: MemberId,
+    /// The first id for changed devices.
+    device_id: i64,
+}
+
+impl Handover {
+    /// Returns a failover to a member at the present time.
+    pub(crate) fn to(node: MemberId) -> Self {
+        Self { id: FailoverId::random(), date: clock::now(), node, device_id: new_id() }
+    }
+
+    /// Hands over the instance. Without a replica, the new owner has all its data.
+    pub(crate) fn write(
+        &self,
+        tx: &mut Tx<'_>,
+        scope: &Scope,
+        arrival: &Arrival,
+        replica: Option<&Replica>,
+    ) -> Result<Failover> {
+        let row = Instance { devices: arrival.devices.clone(), ..scope.instance.row.clone() };
+        let point = replica.and_then(Replica::complete).map(|held| held.point);
+
+        let mut ids = self.id.get()..;
+        let mut remains = Vec::new();
+        let mut arrived = Vec::new();
+        for volume in &arrival.volumes {
+            if volume.is_copy {
+                insert_copy(tx, &volume.new, self.node, &mut ids)?;
+            } else {
+                let id = ids.next().context("choose an id")?;
+                let lost = self.lost_snapshot(tx, &row, volume.new.id, id)?;
+                remains.push(remainder(tx, volume, point, lost)?);
+                arrived.push(volume.new.clone());
+            }
+        }
+
+        let taken = replica.and_then(|one| scope.taken(one, self.date));
+        let summary = protection::Failover {
+            date: self.date,
+            from: row.member.clone(),
+            to: members::get(tx, self.node)?.context("read this member")?.name,
+            loss: taken.map_or(0, |taken| seconds_since(taken, self.date)),
+            snapshot: String::new(),
+            pending: true,
+            // The data is worth more than the address, which a later move provides.
+            problem: app_instances::shortage_on(tx, &scope.instance, self.node)?
+                .unwrap_or_default(),
+            lacks: arrival.lacks.clone(),
+        };
+        let failover = Failover { id: self.id, instance: row.id, node: row.node, summary, remains };
+
+        failovers::take_over(tx, &failover, self.node, &arrived)?;
+        if row.devices != scope.instance.row.devices {
+            instances::set_devices(tx, self.device_id, &row)?;
+        }
+        app_instances::follow_move(tx, row.id, &row.config)?;
+        Ok(failover)
+    }
+
+    /// Describes the snapshot that will have the newer contents of a volume.
+    fn lost_snapshot(
+        &self,
+        tx: &mut Tx<'_>,
+        row: &Instance,
+        volume: VolumeId,
+        id: i64,
+    ) -> Result<Snapshot<Value>> {
+        let saved = if volume == row.id.volume() {
+            serde_json::to_value(Saved::of(row, String::new()))
+        } else {
+            let config = volumes::by_id(tx, volume)?.context("read a volume")?.config;
+            serde_json::to_value(SavedVolume::new(String::new(), config))
+        };
+
+        Ok(Snapshot {
+            id: SnapshotId::new(id),
+            volume,
+            name: self.date.strftime("lost-%Y%m%d-%H%M%S").to_string(),
+            created: self.date.to_string(),
+            expires: String::new(),
+            saved: saved.context("write a snapshot")?,
+        })
+    }
+}
+
+/// Describes the data that stays on the former owner, and deletes the rows of the snapshots that only it has.
+fn remainder(
+    tx: &mut Tx<'_>,
+    volume: &Arriving,
+    point: Option<PointId>,
+    lost: Snapshot<Value>,
+) -> Result<Remainder> {
+    let Replicated { id, pool, name, .. } = volume.former.clone();
+    let mut snapshots = snapshots::of::<Value>(tx, id)?;
+    snapshots.retain(|snapshot| !volume.new.snapshots.contains(&snapshot.id));
+    snapshots.iter().try_for_each(|snapshot| snapshots::delete(tx, snapshot.id))?;
+
+    Ok(Remainder { id, pool, name, point, snapshots, lost, is_deleted: false })
+}
