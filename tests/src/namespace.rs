@@ -7,7 +7,6 @@ use std::{
     fs::File,
     io::{BufRead, BufReader},
     process::{Child, ChildStdin, Command, Stdio},
-    sync::Mutex,
     thread,
 };
 
@@ -20,6 +19,7 @@ use nix::{
     },
     unistd::Pid,
 };
+use parking_lot::Mutex;
 
 use crate::program;
 
@@ -111,7 +111,7 @@ impl Namespace {
     /// Starts a program inside the namespaces.
     pub fn spawn(&self, command: &mut Command) -> Result<Child> {
         let child = self.enter(|| command.spawn().with_context(|| format!("start {command:?}")))?;
-        self.started.lock().expect("no panic while held").push(child.id());
+        self.started.lock().push(child.id());
         Ok(child)
     }
 
@@ -122,7 +122,7 @@ impl Namespace {
         }
         let _ = kill(pid(self.init), Signal::SIGKILL);
         // The first process ends last, after all others were reaped, including our children.
-        for id in self.started.lock().expect("no panic while held").drain(..) {
+        for id in self.started.lock().drain(..) {
             let _ = waitpid(pid(id), None);
         }
         if let Some((mut child, _)) = self.held.take() {

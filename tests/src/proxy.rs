@@ -5,7 +5,7 @@ use std::{
     io::{self, BufRead, BufReader, Read, Write},
     net::{Shutdown, TcpListener, TcpStream},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
         mpsc,
     },
@@ -13,6 +13,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 
 use crate::{image_server::NAME, namespace::Namespace, rack::SWITCH_ADDRESS};
 
@@ -64,7 +65,7 @@ impl Proxy {
 
     /// Returns the `HOST:PORT` of each request since the last call.
     pub fn take_targets(&self) -> Vec<String> {
-        std::mem::take(&mut *self.targets.lock().expect("no thread panics"))
+        std::mem::take(&mut *self.targets.lock())
     }
 
     /// Closes each new connection after this number of bytes from the server.
@@ -77,7 +78,7 @@ impl Proxy {
         let lines = from_client.by_ref().lines().map_while(Result::ok);
         let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
         let target = head.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default();
-        self.targets.lock().expect("no thread panics").push(target.to_owned());
+        self.targets.lock().push(target.to_owned());
         if !head.iter().any(|line| line.ends_with(CREDENTIALS)) {
             return client.write_all(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n");
         }

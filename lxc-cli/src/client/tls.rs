@@ -1,8 +1,9 @@
 //! TLS with pinned certificates: a server must present the certificate that the user accepted for it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject;
@@ -36,7 +37,7 @@ pub(super) struct Seen(Arc<Mutex<Option<Vec<u8>>>>);
 impl Seen {
     /// Stores another certificate, and returns the former one.
     pub(super) fn replace(&self, new: Option<Vec<u8>>) -> Option<Vec<u8>> {
-        std::mem::replace(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner), new)
+        std::mem::replace(&mut self.0.lock(), new)
     }
 }
 

@@ -4,11 +4,12 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::ensure;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use reqwest::{Body, RequestBuilder, Response};
 use tokio::fs::File;
@@ -156,10 +157,9 @@ impl Upload {
                 .map_ok(|file| ReaderStream::with_capacity(file, CHUNK))
                 .try_flatten()
                 .boxed(),
-            Part::Received(data) => stream::poll_fn(move |task| {
-                data.lock().unwrap_or_else(PoisonError::into_inner).poll_next_unpin(task)
-            })
-            .boxed(),
+            Part::Received(data) => {
+                stream::poll_fn(move |task| data.lock().poll_next_unpin(task)).boxed()
+            }
         });
         let body = stream::iter(parts).flatten().inspect_ok(move |chunk| sent(chunk.len()));
         if let Some(size) = self.size {

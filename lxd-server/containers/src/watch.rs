@@ -6,8 +6,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::io::Result;
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
 use rustix::io::Errno;
 use tokio::io::Interest;
@@ -65,7 +65,7 @@ impl Watch {
     /// directory.
     pub fn add(&self, container: &Container) -> Result<()> {
         // A notification must find the id, so the lock is taken first.
-        let mut containers = self.containers();
+        let mut containers = self.containers.lock();
         let flags = WatchFlags::MOVED_TO | WatchFlags::ONLYDIR;
         let number =
             inotify::add_watch(self.notifications.get_ref(), container.directory(), flags)?;
@@ -97,7 +97,7 @@ impl Watch {
                 Err(Errno::AGAIN) => return Ok(ids),
                 Err(error) => return Err(error.into()),
             };
-            let mut containers = self.containers();
+            let mut containers = self.containers.lock();
             if event.events().contains(ReadFlags::QUEUE_OVERFLOW) {
                 // Notifications were lost.
                 ids.extend(containers.values().cloned());
@@ -107,10 +107,6 @@ impl Watch {
                 ids.extend(containers.get(&event.wd()).cloned());
             }
         }
-    }
-
-    fn containers(&self) -> MutexGuard<'_, HashMap<i32, String>> {
-        self.containers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::fs::{self, File};
 use std::io::{Read, Result};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use containers::{FileSystem, Interface, Running};
+use parking_lot::Mutex;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
@@ -97,11 +98,11 @@ impl Report {
 
 impl Publisher {
     pub(crate) fn read<T>(&self, part: impl FnOnce(&State) -> T) -> T {
-        part(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        part(&self.0.lock())
     }
 
     pub(crate) fn change(&self, change: impl FnOnce(&mut State)) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         change(&mut state);
         state.write().unwrap_or_else(process::report);
     }

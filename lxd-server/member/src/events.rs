@@ -1,8 +1,9 @@
 //! The event stream. A listener that cannot keep up is disconnected, so that it delays nothing else.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use base::id::MemberId;
+use parking_lot::RwLock;
 use serde_json::{Map, Value};
 use shared_api::events::{Change, Event, Kind, Lifecycle, Logging};
 use shared_api::operations::Operation;
@@ -69,17 +70,17 @@ impl Events {
     /// Sets this member's node id and name. Outside a cluster the name is `none`.
     pub fn set_location(&self, node: MemberId, name: &str) {
         let name = name.to_owned();
-        *self.0.location.write().unwrap_or_else(PoisonError::into_inner) = Location { node, name };
+        *self.0.location.write() = Location { node, name };
     }
 
     /// Returns the name of this member in its events and operations.
     pub fn location(&self) -> String {
-        self.0.location.read().unwrap_or_else(PoisonError::into_inner).name.clone()
+        self.0.location.read().name.clone()
     }
 
     /// Returns the node id of this member.
     pub fn node(&self) -> MemberId {
-        self.0.location.read().unwrap_or_else(PoisonError::into_inner).node
+        self.0.location.read().node
     }
 
     /// Returns the lifecycle events that this server has recorded as a member of a cluster.

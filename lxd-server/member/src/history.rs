@@ -4,12 +4,12 @@
 //! such as the start of an instance.
 
 use base::limits;
+use parking_lot::Mutex;
 use shared_api::events::Change;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// The queue and the lock of the file. Methods with a path wait for the disk.
@@ -31,7 +31,7 @@ pub fn is_recorded(action: &str) -> bool {
 impl History {
     /// Queues a change.
     pub fn add(&self, change: Change) {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         if queue.len() < limits::HISTORY_BACKLOG {
             queue.push(change);
         }
@@ -45,8 +45,8 @@ impl History {
 
     /// Appends these changes and the queued ones to the file.
     pub fn write(&self, path: &Path, mut changes: Vec<Change>) -> io::Result<()> {
-        let _locked = lock(&self.file);
-        changes.append(&mut lock(&self.queue));
+        let _locked = self.file.lock();
+        changes.append(&mut self.queue.lock());
         let mut text = Vec::new();
         for change in changes {
             // The line break comes first, because a crash can leave an incomplete line.
@@ -61,17 +61,17 @@ impl History {
 
     /// Returns all changes, including the queued ones.
     pub fn read(&self, path: &Path) -> io::Result<Vec<Change>> {
-        let _locked = lock(&self.file);
+        let _locked = self.file.lock();
         let text = if path.exists() { fs::read(path)? } else { Vec::new() };
         let mut changes: Vec<_> = lines(&text).flat_map(serde_json::from_slice).collect();
-        changes.extend_from_slice(&lock(&self.queue));
+        changes.extend_from_slice(&self.queue.lock());
         Ok(changes)
     }
 
     /// Deletes all changes.
     pub fn clear(&self, path: &Path) -> io::Result<()> {
-        let _locked = lock(&self.file);
-        lock(&self.queue).clear();
+        let _locked = self.file.lock();
+        self.queue.lock().clear();
         private().truncate(true).open(path).map(drop)
     }
 }
@@ -97,10 +97,6 @@ fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 fn private() -> OpenOptions {
     File::options().create(true).write(true).mode(0o600).clone()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -3,10 +3,11 @@
 //! `cargo run --release -p replicated-sqlite --example counter`
 #![allow(clippy::print_stdout)] // an example prints its results
 
+use parking_lot::Mutex;
 use replicated_sqlite::{Db, Error, MemberIdentity, Network, NodeId, Options, Tx};
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::DuplexStream;
 use tokio::task::JoinSet;
@@ -22,7 +23,7 @@ impl Network for Pipes {
     type Stream = DuplexStream;
 
     async fn connect(&self, target: NodeId, _address: &str) -> io::Result<DuplexStream> {
-        let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let members = self.members.lock();
         let member = members.get(&target).ok_or(io::ErrorKind::ConnectionRefused)?.clone();
         let (near, far) = tokio::io::duplex(64 << 10);
         let from = self.from;
@@ -48,7 +49,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let pipes = Pipes { from: node, members: members.clone() };
         let db =
             Db::open(&dir.join(node.to_string()), identity, pipes, &Options::default()).await?;
-        members.lock().unwrap_or_else(PoisonError::into_inner).insert(node, db.clone());
+        members.lock().insert(node, db.clone());
         dbs.push(db);
     }
     println!("opened after {:?}", begun.elapsed());
@@ -70,7 +71,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             );
         }
     }
-    members.lock().unwrap_or_else(PoisonError::into_inner).remove(&1);
+    members.lock().remove(&1);
     let begun = Instant::now();
     let (value, ()) = tokio::join!(dbs[1].write(|tx| add(tx, "after")), dbs[0].close());
     println!("the leader is gone; the next write ({}) took {:?}", value?, begun.elapsed());

@@ -8,10 +8,11 @@ use lxd_member::context::{Context, FeatureState};
 use lxd_member::error::Result;
 use lxd_member::events::{Filter, Subscription};
 use lxd_member::peers::lookup;
+use parking_lot::Mutex;
 use shared_api::events::Event;
 use shared_api::paths;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -75,7 +76,7 @@ impl Listener {
 
 impl SharedStreams {
     fn get_or_open(&self, ctx: &Context) -> Arc<Streams> {
-        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.0.lock();
         if let Some(streams) = shared.upgrade() {
             return streams;
         }

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::Poll;
 
 use axum::body::{Body, Bytes, HttpBody};
@@ -16,6 +16,7 @@ use axum::http::{Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use base::limits;
@@ -74,7 +75,7 @@ impl Shares {
     }
 
     fn of(&self, fingerprint: &str) -> Arc<Share> {
-        let mut clients = lock(&self.clients);
+        let mut clients = self.clients.lock();
         if let Some(share) = clients.get(fingerprint).and_then(Weak::upgrade) {
             return share;
         }
@@ -121,7 +122,7 @@ impl Shares {
 impl Share {
     /// Adds a response, unless the others have `bytes_max` bytes already.
     fn add(self: &Arc<Self>, bytes: Bytes, bytes_max: usize) -> Option<Arc<Unread>> {
-        let mut all = lock(&self.unread);
+        let mut all = self.unread.lock();
         let address = bytes.as_ptr().addr();
         if let Some(shared) = all.get(&address).and_then(Weak::upgrade) {
             return Some(shared);
@@ -163,10 +164,6 @@ async fn next_wakeup() {
         false => Poll::Pending,
     })
     .await;
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

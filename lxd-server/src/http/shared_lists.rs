@@ -4,7 +4,7 @@
 //! each of them. Only requests that arrived before the list was read share it, so every client sees the latest state.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
@@ -12,6 +12,7 @@ use axum::http::response::Parts;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http_body_util::BodyExt;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use super::routing::Rule;
@@ -113,7 +114,7 @@ impl SharedLists {
     }
 
     fn lists(&self) -> MutexGuard<'_, HashMap<Key, List>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

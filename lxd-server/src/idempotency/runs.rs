@@ -11,12 +11,13 @@ use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::peers::{Method, Remote, lookup};
 use lxd_member::tasks::Task;
 use lxd_resources::model::schema;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use shared_api::paths;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -165,7 +166,7 @@ async fn count_minute(ctx: &Context) -> Result<()> {
 impl RunningRequests {
     /// Returns whether this member is processing a request. Waits a few seconds for its completion.
     pub async fn contains(&self, id: &str) -> bool {
-        let end = self.entries().get(id).map(|entry| entry.end.clone());
+        let end = self.entries.lock().get(id).map(|entry| entry.end.clone());
         let Some(mut end) = end else { return false };
         timeout(WAIT_SLICE, end.changed()).await.is_err()
     }
@@ -173,7 +174,7 @@ impl RunningRequests {
     /// Registers a request, after waiting for any other run of it on this member.
     async fn register(&self, request: &Request, deadline: Instant) -> Result<Guard> {
         loop {
-            let mut end = match self.entries().entry(request.id.clone()) {
+            let mut end = match self.entries.lock().entry(request.id.clone()) {
                 Entry::Vacant(slot) => {
                     let (sender, end) = watch::channel(());
                     slot.insert(RunningEntry { digest: request.digest.clone(), end });
@@ -191,10 +192,6 @@ impl RunningRequests {
                 .unwrap_or_default();
         }
     }
-
-    fn entries(&self) -> MutexGuard<'_, HashMap<String, RunningEntry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Removes a request from the running ones when dropped.
@@ -207,7 +204,7 @@ struct Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.id);
+        self.entries.lock().remove(&self.id);
     }
 }
 

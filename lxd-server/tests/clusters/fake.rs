@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,6 +18,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use host::instance::{Access, Control, Error, Inspection, Instance, RunningContainer, Runtime};
 use host::instance::{Crash, Ending, Guard, Inspections, LibraryInfo, Mark, Statistics, records};
+use parking_lot::{Mutex, MutexGuard};
 use shared_api::config::usable::Changes;
 use shared_api::config::{Devices, Map};
 use shared_api::instances::InstanceKind;
@@ -103,7 +104,7 @@ impl Hosts {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         state.enforce_leases();
         state
     }
@@ -157,7 +158,7 @@ impl Fake {
     }
 
     fn local(&self) -> MutexGuard<'_, Local> {
-        self.local.lock().unwrap_or_else(PoisonError::into_inner)
+        self.local.lock()
     }
 
     /// Works on a container of this host, if it runs.

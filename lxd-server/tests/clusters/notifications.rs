@@ -3,8 +3,9 @@
 use super::*;
 use axum::http::{StatusCode, Uri};
 use lxd_member::db::tables::{notification_targets, notifications};
+use parking_lot::Mutex;
 use shared_api::notifications::Message;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
@@ -24,7 +25,7 @@ impl Webhook {
         let bodies = Arc::<Mutex<Vec<Value>>>::default();
         let record = Arc::clone(&bodies);
         let handler = move |uri: Uri, body: String| async move {
-            let mut bodies = record.lock().unwrap();
+            let mut bodies = record.lock();
             bodies.push(serde_json::from_str(&body).unwrap_or_default());
 
             match uri.path() {
@@ -54,7 +55,7 @@ impl Webhook {
 
     /// Returns one field of all requests so far.
     fn received(&self, field: &str) -> Vec<Value> {
-        self.bodies.lock().unwrap().iter().map(|body| body[field].clone()).collect()
+        self.bodies.lock().iter().map(|body| body[field].clone()).collect()
     }
 
     /// Returns the ids of all requests so far, and `notice` for those that report a rejection.
@@ -63,7 +64,7 @@ impl Webhook {
             true => json!("notice"),
             false => body["id"].clone(),
         };
-        self.bodies.lock().unwrap().iter().map(name).collect()
+        self.bodies.lock().iter().map(name).collect()
     }
 }
 

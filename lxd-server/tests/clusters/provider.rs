@@ -5,7 +5,7 @@ mod signer;
 
 pub(crate) use signer::Signer;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
@@ -13,6 +13,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use shared_api::token;
@@ -61,7 +62,7 @@ impl Provider {
     }
 
     pub(super) fn jwt(&self, changes: Value) -> String {
-        self.signer.lock().unwrap().sign(&self.claims(changes))
+        self.signer.lock().sign(&self.claims(changes))
     }
 
     pub(super) fn opaque(&self, changes: Value) -> String {
@@ -70,7 +71,7 @@ impl Provider {
 }
 
 async fn keys(signer: Key) -> Json<Value> {
-    Json(json!({"keys": [{"kty": "unknown"}, signer.lock().unwrap().public()]}))
+    Json(json!({"keys": [{"kty": "unknown"}, signer.lock().public()]}))
 }
 
 async fn exchange(signer: Key, form: String) -> Result<Json<Value>, StatusCode> {
@@ -80,7 +81,7 @@ async fn exchange(signer: Key, form: String) -> Result<Json<Value>, StatusCode> 
     {
         return Err(StatusCode::BAD_REQUEST);
     }
-    Ok(Json(json!({"id_token": signer.lock().unwrap().sign(&claims), "access_token": code})))
+    Ok(Json(json!({"id_token": signer.lock().sign(&claims), "access_token": code})))
 }
 
 async fn user_info(headers: HeaderMap) -> Result<Json<Value>, StatusCode> {

@@ -6,7 +6,7 @@ use std::{
     collections::BTreeSet,
     net::{Ipv4Addr, UdpSocket},
     os::fd::AsRawFd,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -16,6 +16,7 @@ use nix::{
     ifaddrs::getifaddrs,
     sys::socket::{AddressFamily, LinkAddr, SockFlag, SockProtocol, SockType, bind, socket},
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use super::protection::LIMIT;
 use crate::{host::Host, rack::Rack, wait::wait_until};
@@ -92,7 +93,7 @@ impl Answers {
     }
 
     fn all(&self) -> MutexGuard<'_, Vec<Senders>> {
-        self.0.lock().expect("no user of the answers panics")
+        self.0.lock()
     }
 }
 

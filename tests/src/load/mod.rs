@@ -5,13 +5,14 @@ mod client;
 use std::{
     collections::BTreeSet,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 use tokio::{
     sync::Semaphore,
     task::{JoinHandle, JoinSet},
@@ -115,8 +116,8 @@ impl Record {
         self.start.elapsed()
     }
 
-    fn events(&self) -> std::sync::MutexGuard<'_, Vec<Event>> {
-        self.events.lock().unwrap_or_else(PoisonError::into_inner)
+    fn events(&self) -> parking_lot::MutexGuard<'_, Vec<Event>> {
+        self.events.lock()
     }
 
     fn add(&self, event: Event) {

@@ -3,8 +3,8 @@
 use super::status::dry_runs::Checked;
 use base::id::{InstanceId, MemberId};
 use lxd_member::context::{Context, FeatureState};
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::time::Instant;
 
 /// The values that the requests and tasks of this feature share.

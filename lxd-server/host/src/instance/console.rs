@@ -5,10 +5,11 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use base::id::InstanceId;
 use containers::{Console, Container, Terminal, resize_terminal};
+use parking_lot::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::program::{Remote, Streams};
@@ -47,7 +48,7 @@ impl Consoles {
         let new = Session { stop: stop.clone(), ended: ended.clone() };
         let ended = ended.drop_guard();
         let present = {
-            let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut sessions = self.0.lock();
             sessions.retain(|_, session| !session.ended.is_cancelled());
             sessions.insert(id, new)
         };

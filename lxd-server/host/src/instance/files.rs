@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use base::id::InstanceId;
@@ -14,6 +14,7 @@ use futures::future::pending;
 use futures::stream::try_unfold;
 use futures::{FutureExt, Stream};
 use machines::Work;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, split};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::sync::broadcast;
@@ -106,7 +107,7 @@ impl Files {
     pub(super) async fn close(&self, id: InstanceId) {
         // Fails if there are no sessions.
         let _ = self.closed.send(id);
-        let idle = self.lock().get_mut(&id).map(std::mem::take).unwrap_or_default();
+        let idle = self.idle.lock().get_mut(&id).map(std::mem::take).unwrap_or_default();
         for Idle { mut helper, .. } in idle {
             // The helper has ended already if this fails.
             let _ = helper.child.kill().await;
@@ -114,7 +115,7 @@ impl Files {
     }
 
     fn take(&self, id: InstanceId, tree: &Tree) -> Option<Helper> {
-        let mut all = self.lock();
+        let mut all = self.idle.lock();
         let idle = all.get_mut(&id)?;
         // The container may have been started or stopped since then.
         idle.retain(|one| one.helper.tree == *tree);
@@ -124,7 +125,7 @@ impl Files {
     }
 
     fn keep(&self, id: InstanceId, helper: Helper) {
-        let mut all = self.lock();
+        let mut all = self.idle.lock();
         if all.is_empty() {
             tokio::spawn(self.clone().expire());
         }
@@ -135,7 +136,7 @@ impl Files {
     async fn expire(self) {
         loop {
             tokio::time::sleep(limits::FILES_IDLE_TIMEOUT).await;
-            let mut all = self.lock();
+            let mut all = self.idle.lock();
             all.retain(|_, idle| {
                 idle.retain(|one| one.since.elapsed() < limits::FILES_IDLE_TIMEOUT);
                 !idle.is_empty()
@@ -144,10 +145,6 @@ impl Files {
                 return;
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<InstanceId, Vec<Idle>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

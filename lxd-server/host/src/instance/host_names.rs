@@ -4,10 +4,10 @@
 //! reserves a name before it gets rules, and keeps it until they are removed, even if it deletes the interface.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use base::id::InstanceId;
 use containers::{Container, Device, Devices};
+use parking_lot::Mutex;
 
 use super::{Error, Instance, devices, nics};
 
@@ -24,7 +24,7 @@ impl HostNames {
         let recorded = container.devices();
         let wanted = nics::all(instance)?;
         let is_running = container.running().is_some();
-        let mut owners = self.owners();
+        let mut owners = self.0.lock();
         for (_, name) in names(&recorded).filter(|_| is_running) {
             owners.entry(name.to_owned()).or_insert(instance.id);
         }
@@ -48,24 +48,20 @@ impl HostNames {
     pub(super) fn release(&self, container: &Container, id: InstanceId) {
         let attached = container.running().map(|_| container.devices()).unwrap_or_default();
         let is_attached = |name: &str| names(&attached).any(|(_, attached)| attached == name);
-        self.owners().retain(|name, owner| *owner != id || is_attached(name));
+        self.0.lock().retain(|name, owner| *owner != id || is_attached(name));
     }
 
     /// Waits until the kernel has removed the interfaces of a stopped container, which it does in the background if the
     /// monitor was killed.
     pub(super) async fn wait_for_removal(&self, container: &Container, id: InstanceId) {
         let recorded = container.devices();
-        let is_free = |name: &&str| self.owners().get(*name).is_none_or(|owner| *owner == id);
+        let is_free = |name: &&str| self.0.lock().get(*name).is_none_or(|owner| *owner == id);
         let left: Vec<_> =
             names(&recorded).map(|(_, name)| name).filter(is_free).map(str::to_owned).collect();
         if container.ended().is_none() && !left.is_empty() {
             // An interface that remains is reported by the reservation.
             let _ = tokio::task::spawn_blocking(move || containers::wait_for_removal(&left)).await;
         }
-    }
-
-    fn owners(&self) -> MutexGuard<'_, BTreeMap<String, InstanceId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

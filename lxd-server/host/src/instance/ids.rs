@@ -1,6 +1,7 @@
 //! The host ids of the users in containers.
 
 use containers::{Container, IdKind, Ids, SharedIds};
+use parking_lot::Mutex;
 use serde_json::json;
 use shared_api::config::device::get;
 use shared_api::config::{Effective, Map, idmap, setting};
@@ -8,7 +9,6 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 /// The range if `/etc/subuid` has none for root, as in LXD.
 const DEFAULT: (u32, u32) = (1_000_000, 1_000_000_000);
@@ -125,7 +125,7 @@ fn requested(config: &Map, all: (u32, u32)) -> (Option<u32>, u32) {
 /// Reserves ids that no other container has reserved. They stay the same until their number changes.
 fn reserve(container: &Container, count: u32, all: (u32, u32)) -> io::Result<(u32, u32)> {
     static LOCK: Mutex<()> = Mutex::new(());
-    let _locked = LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+    let _locked = LOCK.lock();
     let own = container.directory();
     let mut taken = Vec::new();
     for other in fs::read_dir(own.parent().unwrap_or(own))? {

@@ -1,7 +1,8 @@
 //! Recognises damage of a repository in the messages of restic 0.14 to 0.18.
 
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::check_id;
 use super::messages::is_not_found;
@@ -42,13 +43,13 @@ impl Damage {
 impl Findings {
     /// Returns the damage so far, and forgets it.
     pub fn take(&self) -> Option<Damage> {
-        self.lock().take()
+        self.0.lock().take()
     }
 
     /// Records the damage that a line of restic's standard error reports, if any.
     pub(super) fn read(&self, line: &str) {
         let line = &line.to_lowercase();
-        let mut found = self.lock();
+        let mut found = self.0.lock();
         if let Some(pack) = damaged_pack(line) {
             add(&mut found.get_or_insert_default().packs, Some(pack));
         } else if line.ends_with("invalid data returned") {
@@ -59,10 +60,6 @@ impl Findings {
             let blob = ["blob ", "<tree/", "id "].iter().find_map(|mark| id_after(line, mark));
             add(&mut found.get_or_insert_default().blobs, blob);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Damage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,9 +6,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use nix::sys::statfs::{BTRFS_SUPER_MAGIC, statfs};
+use parking_lot::Mutex;
 use shared_api::config::pool::{INITIAL_SOURCE, WIPE};
 use shared_api::config::{Effective, Map, setting};
 use tokio::runtime::Handle;
@@ -182,7 +182,7 @@ pub(super) fn mount_file_system(pool: &Pool) -> Result<(), Error> {
     if mount::is_mount_point(&path) {
         return Ok(());
     }
-    let _mounting = MOUNTING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _mounting = MOUNTING.lock();
     if mount::is_mount_point(&path) {
         return Ok(());
     }

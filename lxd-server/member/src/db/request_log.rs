@@ -5,11 +5,12 @@ use crate::db::tables::requests::{self, END, RESPONSE};
 use crate::db::{Database, Tx};
 use crate::error::{Error, ErrorContext, Kind, Result};
 use base::id::MemberId;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 tokio::task_local! {
     static CURRENT: Arc<RequestScope>;
@@ -80,7 +81,7 @@ impl RequestScope {
     /// Returns the name under which the next write of this step is recorded: `step`, then `step 2` and so on.
     pub fn name(&self, step: &str) -> String {
         debug_assert!(![END, RESPONSE].contains(&step), "{step:?} is reserved");
-        let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut steps = self.steps.lock();
         let count = steps.entry(step.to_owned()).or_default();
         *count += 1;
         if *count == 1 { step.to_owned() } else { format!("{step} {count}") }

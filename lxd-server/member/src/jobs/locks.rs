@@ -1,10 +1,11 @@
 //! Locks for the objects that jobs change.
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 /// An object that only one job at a time may change, named as in error messages, for example `storage pool "local"`.
@@ -52,12 +53,12 @@ impl Locks {
 
     /// Returns whether the object is locked.
     pub(super) fn is_locked(&self, object: &Object) -> bool {
-        let locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let locks = self.0.lock();
         locks.get(object).and_then(Weak::upgrade).is_some_and(|lock| lock.try_lock().is_err())
     }
 
     fn of(&self, object: &Object) -> Arc<AsyncMutex<()>> {
-        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locks = self.0.lock();
         locks.retain(|_, lock| lock.strong_count() > 0);
         locks.get(object).and_then(Weak::upgrade).unwrap_or_else(|| {
             let lock = Arc::default();

@@ -7,8 +7,8 @@ use crate::context::Context;
 use crate::db::Local;
 use crate::error::Result;
 use futures::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -34,7 +34,7 @@ impl Unfinished {
     }
 
     fn jobs(&self) -> MutexGuard<'_, HashMap<Uuid, (Record, u32)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn on(&self, objects: &BTreeSet<Object>) -> Option<Uuid> {

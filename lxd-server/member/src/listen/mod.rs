@@ -13,10 +13,11 @@ mod unread_body;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use axum::Router;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::{Mutex as AsyncMutex, Semaphore, watch};
@@ -102,12 +103,12 @@ impl Bound {
 impl Listeners {
     /// Sets the services. Must be called once, before any socket is added.
     pub fn start(&self, services: Services) {
-        *self.services() = Some(services);
+        *self.0.services.lock() = Some(services);
     }
 
     /// Serves the API on a unix socket, until [`Self::shutdown`].
     pub fn serve_unix(&self, socket: UnixListener) {
-        let Some(services) = self.services().clone() else { return };
+        let Some(services) = self.0.services.lock().clone() else { return };
         let stop = self.0.stop.clone();
         let connections = self.0.connections.clone();
         let slots = Arc::new(Semaphore::new(limits::UNIX_CONNECTIONS_MAX));
@@ -159,13 +160,13 @@ impl Listeners {
                 Some(bind_error(address, &error))
             }
         };
-        *self.addresses_mut() = bound.values().map(|bound| bound.address).collect();
+        *self.0.addresses.lock() = bound.values().map(|bound| bound.address).collect();
         error_text.map_or(Ok(()), |text| Err(Error::internal(text)))
     }
 
     /// Returns the bound addresses.
     pub fn addresses(&self) -> Vec<SocketAddr> {
-        self.addresses_mut().clone()
+        self.0.addresses.lock().clone()
     }
 
     /// Closes all sockets and waits at most [`limits::DRAIN_TIMEOUT`] for running requests.
@@ -174,8 +175,8 @@ impl Listeners {
         for (_, bound) in std::mem::take(&mut *self.0.bound.lock().await) {
             bound.close().await;
         }
-        self.addresses_mut().clear();
-        *self.services() = None;
+        self.0.addresses.lock().clear();
+        *self.0.services.lock() = None;
         self.0.connections.close();
         if timeout(limits::DRAIN_TIMEOUT, self.0.connections.wait()).await.is_err() {
             tracing::debug!(
@@ -187,7 +188,7 @@ impl Listeners {
     }
 
     fn accept_on(&self, bound: &mut BTreeMap<SocketAddr, Bound>, sockets: Vec<Socket>) {
-        let Some(services) = self.services().clone() else { return };
+        let Some(services) = self.0.services.lock().clone() else { return };
         for Socket { wanted, address, listener } in sockets {
             let stop = self.0.stop.child_token();
             let port = tls::Port {
@@ -200,14 +201,6 @@ impl Listeners {
             let accepting = tokio::spawn(tls::accept(listener, port, stop.clone()));
             bound.insert(wanted, Bound { address, stop, accepting });
         }
-    }
-
-    fn services(&self) -> std::sync::MutexGuard<'_, Option<Services>> {
-        self.0.services.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn addresses_mut(&self) -> std::sync::MutexGuard<'_, Vec<SocketAddr>> {
-        self.0.addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

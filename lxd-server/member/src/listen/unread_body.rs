@@ -4,11 +4,12 @@
 //! instead of the response. Therefore the rest of a short body is read and discarded before the response is sent.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use base::limits;
@@ -32,7 +33,7 @@ pub(super) fn track(body: Incoming) -> (TrackedBody, Unread) {
 impl Unread {
     /// Reads at most [`limits::DISCARDED_BODY_BYTES_MAX`] of the rest. A longer body ends its connection.
     pub(super) async fn discard(self) {
-        let rest = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let rest = self.0.lock().take();
         if let Some(rest) = rest {
             let rest = Limited::new(rest, limits::DISCARDED_BODY_BYTES_MAX);
             // The response is sent in any case.
@@ -65,7 +66,7 @@ impl Body for TrackedBody {
 impl Drop for TrackedBody {
     fn drop(&mut self) {
         if let Some(body) = self.body.take().filter(|body| !body.is_end_stream()) {
-            *self.unread.lock().unwrap_or_else(PoisonError::into_inner) = Some(body);
+            *self.unread.lock() = Some(body);
         }
     }
 }

@@ -4,9 +4,9 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use replicated_sqlite::{Distribution, Histogram};
 
 /// Methods that are counted separately. All others count as "other".
@@ -38,18 +38,18 @@ impl Requests {
     /// Records a response that took this long.
     pub fn record(&self, method: &str, route: &str, status: u16, took: Duration) {
         {
-            let routes = self.0.read().unwrap_or_else(PoisonError::into_inner);
+            let routes = self.0.read();
             if let Some(methods) = routes.get(route) {
                 return series(methods, method).record(status, took);
             }
         }
-        let mut routes = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut routes = self.0.write();
         series(routes.entry(route.to_owned()).or_default(), method).record(status, took);
     }
 
     /// Returns the statistics of all routes, sorted by route and method.
     pub fn statistics(&self) -> Vec<RouteStatistics> {
-        let routes = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let routes = self.0.read();
         let mut all = Vec::new();
         for (route, methods) in &*routes {
             for (series, method) in methods.iter().zip(METHODS) {

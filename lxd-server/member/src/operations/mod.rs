@@ -8,10 +8,11 @@ mod work;
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Map, Value};
 use shared_api::operations::{Class, Operation, StatusCode};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -284,7 +285,7 @@ impl Operations {
     }
 
     fn entries(&self) -> MutexGuard<'_, HashMap<Uuid, Entry>> {
-        self.0.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.entries.lock()
     }
 }
 

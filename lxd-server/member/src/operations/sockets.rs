@@ -3,11 +3,12 @@
 
 use std::collections::HashMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{Sink, StreamExt};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -75,7 +76,7 @@ impl Expected {
     /// # Errors
     /// Forbidden if the secret is wrong or has already been used, or if the operation no longer waits.
     pub(super) fn take(&self, secret: &str) -> Result<oneshot::Sender<Socket>> {
-        let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.0.lock();
         let taken = slots.remove(secret).map(|slot| match slot {
             Slot::Once(sender) => sender,
             Slot::Repeated(queue) => {
@@ -98,7 +99,7 @@ impl Sockets {
     pub fn repeat_first(&mut self) -> BoxStream<'static, Socket> {
         let (queue, mut queued) = mpsc::channel(WAITING_MAX);
         drop(self.waiting.remove(0));
-        let mut slots = self.expected.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.expected.0.lock();
         slots.insert(self.secrets.remove(0), Slot::Repeated(queue));
 
         let upgrades = futures::stream::poll_fn(move |context| queued.poll_recv(context));

@@ -2,9 +2,10 @@
 
 use super::streams::CHUNK_BYTES;
 use futures::{FutureExt, StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use std::io;
 use std::num::NonZeroU64;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncRead;
 use tokio::time::{Instant, sleep_until};
@@ -57,7 +58,7 @@ impl Budget {
         let shared = Arc::clone(&self.0);
         let chunks = ReaderStream::with_capacity(data, CHUNK_BYTES).and_then(move |chunk| {
             let duration = Duration::from_nanos(chunk.len() as u64 * 1_000_000_000 / rate);
-            let mut due = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut due = shared.lock();
             *due = (*due).max(Instant::now() - BURST) + duration;
             sleep_until(*due).map(|()| Ok(chunk))
         });

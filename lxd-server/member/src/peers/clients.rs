@@ -4,8 +4,8 @@ use super::Remote;
 use crate::error::Result;
 use crate::tls::KeyPair;
 use base::limits;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 
 /// HTTP clients, keyed by address and by the SHA-256 of the cluster certificate.
 #[derive(Default)]
@@ -15,7 +15,7 @@ impl Clients {
     /// Returns the client for the member at `address`. It authenticates with the certificate `own`.
     pub(super) fn get(&self, address: &str, fingerprint: &str, own: &KeyPair) -> Result<Remote> {
         let key = (address.to_owned(), fingerprint.to_owned());
-        let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.0.lock();
         if let Some(client) = clients.get(&key) {
             return Ok(client.clone());
         }

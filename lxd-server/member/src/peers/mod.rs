@@ -35,9 +35,10 @@ use base::id::MemberId;
 use clients::Clients;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::RwLock;
 use revocable::Revocable;
 use rustls::pki_types::CertificateDer;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::server::TlsStream;
@@ -72,7 +73,7 @@ impl Node {
 
     /// Returns the current replica.
     pub fn replica(&self) -> Arc<Replica> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.current.read().clone()
     }
 
     /// Returns whether this server is a member of a cluster.
@@ -87,23 +88,20 @@ impl Node {
 
     /// Returns the replica in this directory if it is open for a join.
     pub fn prepared(&self, directory: &str) -> Option<Arc<Replica>> {
-        let serving = self.serving.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let serving = self.serving.read().clone();
         serving.filter(|replica| replica.directory == directory)
     }
 
     /// Accepts connections from other replicas for this replica from now on, or for none.
     pub fn serve_streams(&self, replica: Option<Arc<Replica>>) {
         let acceptor = replica.as_ref().map(|replica| replica.keys().acceptor.clone());
-        *self.serving.write().unwrap_or_else(PoisonError::into_inner) = replica;
+        *self.serving.write() = replica;
         self.acceptors.send_modify(|acceptors| acceptors.replica = acceptor);
     }
 
     /// Replaces the current replica and returns the previous one.
     pub fn exchange(&self, replica: Arc<Replica>) -> Arc<Replica> {
-        std::mem::replace(
-            &mut *self.current.write().unwrap_or_else(PoisonError::into_inner),
-            replica,
-        )
+        std::mem::replace(&mut *self.current.write(), replica)
     }
 
     /// Replaces the certificate of the API port, starting with the next handshake.
@@ -123,7 +121,7 @@ impl ReplicaHandler for Node {
         peer: CertificateDer<'static>,
         stream: TlsStream<TcpStream>,
     ) -> BoxFuture<'static, ()> {
-        let replica = self.serving.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let replica = self.serving.read().clone();
         async move {
             let Some(replica) = replica else { return };
             match transport::sender(&peer, &replica.membership) {

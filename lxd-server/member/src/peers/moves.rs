@@ -4,11 +4,12 @@
 use crate::error::{ErrorContext, Result};
 use crate::tls::{NewFile, write_files};
 use base::id::MemberId;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// The file in the replica's directory.
 const FILE: &str = "addresses.json";
@@ -46,13 +47,13 @@ impl MovedMembers {
         let mut all = self.all();
         all.insert(node, new);
         Self::save(dir, &all)?;
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = all;
+        *self.0.lock() = all;
         Ok(())
     }
 
     /// Returns all changes.
     pub fn all(&self) -> BTreeMap<MemberId, NewAddress> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     /// Returns the address at which to connect to a member. `known` is the address in the database.
@@ -63,7 +64,7 @@ impl MovedMembers {
 
     /// Forgets all changes, because the database contains them.
     pub fn forget(&self, dir: &Path) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.0.lock().clear();
         let _ = std::fs::remove_file(dir.join(FILE));
     }
 }

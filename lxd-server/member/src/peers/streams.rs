@@ -11,11 +11,11 @@ use crate::error::{Error, Result};
 use base::id::TemporaryId;
 use base::limits::{self, TRANSFER_WINDOW_BYTES};
 use futures::{FutureExt, StreamExt, stream};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -70,7 +70,7 @@ impl Streams {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<TemporaryId, mpsc::Sender<Connection>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

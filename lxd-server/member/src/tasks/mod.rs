@@ -5,10 +5,11 @@ mod driver;
 
 use crate::error::{Error, Kind, Result};
 use driver::Slot;
+use parking_lot::Mutex;
 use shared_api::tasks::TaskStatus;
 use std::collections::BTreeMap;
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -113,7 +114,7 @@ impl Tasks {
         T: Task<C>,
     {
         let slot = Arc::new(Slot::new(name, self.stop.clone(), self.created));
-        let former = lock(&self.slots).insert(name, slot.clone());
+        let former = self.slots.lock().insert(name, slot.clone());
         assert!(former.is_none(), "two tasks are called {name}");
         let ctx = ctx.clone();
         let mut reached = self.stage.subscribe();
@@ -123,7 +124,7 @@ impl Tasks {
             }
         };
         // With the box, the runtime's code for a task is compiled only once.
-        lock(&self.drivers).spawn(futures::FutureExt::boxed(drive));
+        self.drivers.lock().spawn(futures::FutureExt::boxed(drive));
     }
 
     /// Starts the tasks of this stage and of earlier ones.
@@ -149,23 +150,19 @@ impl Tasks {
 
     /// Returns the status of each task.
     pub fn statuses(&self) -> BTreeMap<String, TaskStatus> {
-        lock(&self.slots).iter().map(|(name, slot)| ((*name).to_owned(), slot.status())).collect()
+        self.slots.lock().iter().map(|(name, slot)| ((*name).to_owned(), slot.status())).collect()
     }
 
     /// Ends all tasks, also in the middle of a run, as the end of the process does.
     pub async fn abort(&self) {
-        let mut drivers = std::mem::take(&mut *lock(&self.drivers));
+        let mut drivers = std::mem::take(&mut *self.drivers.lock());
         drivers.shutdown().await;
     }
 
     fn slot(&self, name: &str) -> Result<Arc<Slot>> {
-        let slot = lock(&self.slots).get(name).cloned();
+        let slot = self.slots.lock().get(name).cloned();
         slot.ok_or_else(|| Error::not_found(format_args!("Task \"{name}\" not found")))
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -35,8 +35,8 @@ impl<const SECONDS: u64> Task<Arc<Script>> for Probe<SECONDS> {
 
     async fn run(&mut self, script: &Arc<Script>) -> Result<()> {
         self.0 += 1;
-        lock(&script.runs).push((Instant::now(), self.0));
-        let step = lock(&script.steps).pop_front();
+        script.runs.lock().push((Instant::now(), self.0));
+        let step = script.steps.lock().pop_front();
         match step {
             None => {}
             Some(Step::Last(seconds)) => pass(seconds).await,
@@ -68,7 +68,7 @@ impl Daemon {
     /// Returns the second in which each run began, and its number.
     fn runs(&self) -> Vec<(u64, u32)> {
         let second = |(time, number): &(Instant, u32)| ((*time - self.started).as_secs(), *number);
-        lock(&self.script.runs).iter().map(second).collect()
+        self.script.runs.lock().iter().map(second).collect()
     }
 
     fn status(&self) -> TaskStatus {
@@ -102,7 +102,7 @@ async fn periods_end_on_whole_seconds() {
     daemon.tasks.reach(Stage::Serving);
     pass(4).await;
     let start = |(time, _): &(Instant, u32)| (*time - daemon.started).as_millis();
-    assert_eq!(Vec::from_iter(lock(&daemon.script.runs).iter().map(start)), [700, 2000, 4000]);
+    assert_eq!(Vec::from_iter(daemon.script.runs.lock().iter().map(start)), [700, 2000, 4000]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,11 +21,12 @@ pub use settings::{
 };
 
 use crate::error::{ErrorContext, Result};
+use parking_lot::RwLock;
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::thread;
 
 /// The certificates that this host presents.
@@ -56,12 +57,12 @@ impl Store {
 
     /// Returns the certificate of the API port: `cluster.crt` on cluster members, otherwise `server.crt`.
     pub fn public(&self) -> Arc<KeyPair> {
-        self.public.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.public.read().clone()
     }
 
     /// Replaces the certificate of the API port.
     pub fn set_public(&self, key_pair: Arc<KeyPair>) {
-        *self.public.write().unwrap_or_else(PoisonError::into_inner) = key_pair;
+        *self.public.write() = key_pair;
     }
 }
 

@@ -5,7 +5,8 @@
 
 use crate::types::RaftMetrics;
 use openraft::Instant as _;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// The freshness of a replica. Clones share it.
@@ -23,7 +24,7 @@ struct Known {
 impl Freshness {
     /// Notes that no entry after `index` was committed at `moment`. `applied` is the index of this member now.
     pub(crate) fn note(&self, moment: Instant, index: u64, applied: u64) {
-        let mut known = self.known();
+        let mut known = self.0.lock();
         known.settle(applied);
         // One at a time, because a busy member that always lags a little would never reach the latest.
         if known.next.is_none() && known.current.is_none_or(|current| current < moment) {
@@ -45,13 +46,9 @@ impl Freshness {
 
     /// Returns the last time at which this member was current, if it is known.
     pub(crate) fn current(&self, applied: u64) -> Option<Instant> {
-        let mut known = self.known();
+        let mut known = self.0.lock();
         known.settle(applied);
         known.current
-    }
-
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -15,13 +15,14 @@ use futures::stream::{self, Stream};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io::Result;
 use std::ops::{Bound, RangeBounds};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -138,7 +139,7 @@ impl LogStore {
 
     /// Returns the position of the last entry, durable or not.
     pub(crate) fn last(&self) -> Option<LogId> {
-        self.memory().last()
+        self.memory.lock().last()
     }
 
     /// Closes the file once all queued operations are on disk.
@@ -163,7 +164,7 @@ impl LogStore {
     }
 
     fn remove_purged(&self, upto: LogId) {
-        let mut memory = self.memory();
+        let mut memory = self.memory.lock();
         memory.keep(|index| index > upto.index);
         memory.purged = memory.purged.max(Some(upto));
     }
@@ -177,13 +178,9 @@ impl LogStore {
         response.await.map_err(|_| stopped())?
     }
 
-    fn memory(&self) -> std::sync::MutexGuard<'_, Memory> {
-        self.memory.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-    }
-
     /// Returns a range of entries if all of them are in memory, up to `limit` bytes but at least one.
     fn cached(&self, from: u64, until: u64, limit: usize) -> Option<Vec<Entry>> {
-        let memory = self.memory();
+        let memory = self.memory.lock();
         let cached_from = memory.tail.keys().next().copied().unwrap_or(u64::MAX);
         if from.max(memory.purged.map_or(0, |id| id.index + 1)) < cached_from {
             return None;
@@ -212,7 +209,7 @@ impl LogStore {
 impl LogStore {
     /// Returns the last `count` entries of a range that are in memory.
     pub(crate) fn remembered(&self, from: u64, until: u64, count: usize) -> Vec<Entry> {
-        let memory = self.memory();
+        let memory = self.memory.lock();
         let newest = memory.tail.range(from..until).rev().take(count);
         let mut entries: Vec<Entry> = newest.map(|(_, (_, entry))| entry.clone()).collect();
         entries.reverse();
@@ -251,7 +248,7 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>> {
-        Ok(self.memory().vote)
+        Ok(self.memory.lock().vote)
     }
 }
 
@@ -259,7 +256,7 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>> {
-        let memory = self.memory();
+        let memory = self.memory.lock();
         Ok(LogState { last_purged_log_id: memory.purged, last_log_id: memory.last() })
     }
 
@@ -286,7 +283,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<()> {
         self.ask(|reply| Operation::Vote(Ballot::from(*vote), reply)).await?;
-        self.memory().vote = Some(*vote);
+        self.memory.lock().vote = Some(*vote);
         Ok(())
     }
 
@@ -298,7 +295,7 @@ impl RaftLogStorage<Types> for LogStore {
         let mut rows = Vec::new();
         {
             // The entries are readable when this returns, and durable when `flushed` is called.
-            let mut memory = self.memory();
+            let mut memory = self.memory.lock();
             for entry in entries {
                 let body = seal(ENTRY, &Record::of(&entry)?)?;
                 let at = entry.log_id.into();
@@ -312,9 +309,9 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<()> {
         let from = last.map_or(0, |id| id.index + 1);
-        self.memory().keep(|index| index < from);
+        self.memory.lock().keep(|index| index < from);
         self.ask(|reply| Operation::Truncate(last.map(Position::from), reply)).await?;
-        if self.memory().tail.is_empty() && from > 0 {
+        if self.memory.lock().tail.is_empty() && from > 0 {
             // No entry is left in memory, but the last one must stay known.
             let until = from;
             let limit = usize::MAX;
@@ -322,7 +319,7 @@ impl RaftLogStorage<Types> for LogStore {
                 self.ask(|reply| Operation::Read { from: until - 1, until, limit, reply }).await?;
             for body in bodies {
                 let entry = decode_entry(&body)?;
-                self.memory().push(body.len(), entry);
+                self.memory.lock().push(body.len(), entry);
             }
         }
         Ok(())

@@ -7,10 +7,11 @@ use crate::types::NodeId;
 use crate::{Db, Status};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use rand::Rng;
 use rand::seq::{IteratorRandom, SliceRandom};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 /// A command of an operator.
 pub(super) struct Command {
@@ -40,7 +41,7 @@ impl World {
     /// Handles the result of the last command, or starts another.
     pub(super) fn run_commands(&mut self) {
         if let Some(command) = self.command.take() {
-            let result = command.result.lock().expect("nobody panics with it").take();
+            let result = command.result.lock().take();
             let (id, restarts) = command.at;
             let lost = self.hosts.get(&id).is_none_or(|host| host.restarts != restarts);
             match result {
@@ -160,7 +161,7 @@ impl World {
         let host = &self.hosts[&at];
         host.spawn(async move {
             let done = work.await.map_err(|error| error.to_string());
-            *slot.lock().expect("nobody panics with it") = Some(done);
+            *slot.lock() = Some(done);
         });
         let at = (at, host.restarts);
         let deadline = self.now + 8_000;

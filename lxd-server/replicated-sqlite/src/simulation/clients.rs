@@ -4,10 +4,11 @@ use crate::simulation::history::{Operation, Outcome};
 use crate::simulation::workload;
 use crate::simulation::world::World;
 use crate::types::NodeId;
+use parking_lot::Mutex;
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// The operations of all clients and their responses. Clones share them.
 #[derive(Clone, Default)]
@@ -29,8 +30,8 @@ struct Response {
 }
 
 impl Record {
-    pub(super) fn open(&self) -> std::sync::MutexGuard<'_, Operations> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn open(&self) -> parking_lot::MutexGuard<'_, Operations> {
+        self.0.lock()
     }
 }
 

@@ -134,7 +134,7 @@ impl World {
         let closed = self.closed.clone();
         self.hosts[&id].spawn(async move {
             db.close().await;
-            closed.lock().expect("nobody panics with it").push(id);
+            closed.lock().push(id);
         });
     }
 

@@ -4,9 +4,10 @@ use crate::simulation::disk::{self, Speed};
 use crate::simulation::net::{Net, Stream};
 use crate::types::NodeId;
 use crate::{Db, MemberIdentity, Options};
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{Instant, advance, sleep_until};
@@ -63,13 +64,13 @@ impl Host {
 
     /// Returns its database, once it is open.
     pub(super) fn db(&self) -> Option<Db> {
-        let opened = self.process.as_ref()?.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        let opened = self.process.as_ref()?.opened.lock();
         opened.as_ref()?.as_ref().ok().cloned()
     }
 
     /// Returns the error if it could not be opened.
     pub(super) fn failure(&self) -> Option<String> {
-        let opened = self.process.as_ref()?.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        let opened = self.process.as_ref()?.opened.lock();
         opened.as_ref()?.as_ref().err().cloned()
     }
 
@@ -87,7 +88,7 @@ impl Host {
         runtime.spawn(async move {
             let db = Db::open(&dir, identity, net, &options).await;
             let db = db.map_err(|error| error.to_string());
-            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(db);
+            *slot.lock() = Some(db);
         });
         let started = runtime.block_on(async { Instant::now() });
         self.process = Some(Process { runtime, opened, started, age: 0.0 });

@@ -1,6 +1,7 @@
 //! The trace of a simulation. Replays compare its digest, people read its text.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 /// The trace of a simulation. Clones share it.
 #[derive(Clone)]
@@ -21,17 +22,13 @@ impl Trace {
         Self(Arc::new(Mutex::new(State { now: 0, hasher, printed, violations: Vec::new() })), level)
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the time, in ms since the start.
     pub(super) fn tick(&self, now: u64) {
-        self.state().now = now;
+        self.0.lock().now = now;
     }
 
     pub(super) fn log(&self, line: &str) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let now = state.now;
         state.hasher.update(&now.to_le_bytes());
         state.hasher.update(line.as_bytes());
@@ -43,18 +40,18 @@ impl Trace {
     /// Records a violated invariant, which ends the simulation.
     pub(super) fn violation(&self, rule: &str) {
         self.log(&format!("VIOLATION: {rule}"));
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let line = format!("at {} ms: {rule}", state.now);
         state.violations.push(line);
     }
 
     pub(super) fn verdict(&self) -> Result<(), String> {
-        let state = self.state();
+        let state = self.0.lock();
         if state.violations.is_empty() { Ok(()) } else { Err(state.violations.join("\n")) }
     }
 
     pub(super) fn digest(&self) -> String {
-        self.state().hasher.finalize().to_hex()[..16].to_owned()
+        self.0.lock().hasher.finalize().to_hex()[..16].to_owned()
     }
 }
 

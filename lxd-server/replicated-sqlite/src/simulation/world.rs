@@ -16,11 +16,12 @@ use crate::types::NodeId;
 use crate::{Db, Error, Options, Tx};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Longest time until everything works again after the last fault, in ms.
@@ -318,7 +319,7 @@ impl World {
 
     /// Ends the processes of members that have closed.
     fn end_closed(&mut self) {
-        let closed = std::mem::take(&mut *self.closed.lock().expect("nobody panics with it"));
+        let closed = std::mem::take(&mut *self.closed.lock());
         for id in closed {
             let restarts = self.closing.remove(&id);
             if let Some(host) = self.hosts.get_mut(&id)
@@ -369,10 +370,10 @@ impl World {
         let work = work(db);
         self.hosts[&at].spawn(async move {
             let done = work.await;
-            *slot.lock().expect("nobody panics with it") = Some(done);
+            *slot.lock() = Some(done);
         });
-        self.until("a call", |_| result.lock().expect("nobody panics with it").is_some())?;
-        let done = result.lock().expect("nobody panics with it").take();
+        self.until("a call", |_| result.lock().is_some())?;
+        let done = result.lock().take();
         done.expect("waited for").map_err(|error| error.to_string())
     }
 

@@ -1,8 +1,9 @@
 //! A pool of connections for reading, which are opened on demand.
 
 use crate::sqlite::connection::{Connection, OpenOptions};
+use parking_lot::{Mutex, MutexGuard};
 use std::ops::{Deref, DerefMut};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Largest number of connections.
@@ -58,7 +59,7 @@ impl Readers {
 
 impl Pool {
     fn idle(&self) -> MutexGuard<'_, Option<Vec<Connection>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 }
 

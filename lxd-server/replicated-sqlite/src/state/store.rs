@@ -10,12 +10,13 @@ use crate::state::progress::{self, Progress};
 use crate::state::readers::Readers;
 use crate::state::schema;
 use crate::types::{NodeId, Value};
+use parking_lot::RwLock;
 use rusqlite::config::DbConfig;
 use std::collections::BTreeSet;
 use std::io::Result;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, RwLock};
 use tokio::sync::{
     MappedMutexGuard, Mutex, MutexGuard, OwnedMappedMutexGuard, OwnedMutexGuard, watch,
 };
@@ -146,7 +147,7 @@ impl Store {
     }
 
     pub(crate) fn readers(&self) -> Readers {
-        self.0.readers.read().unwrap_or_else(std::sync::PoisonError::into_inner).clone()
+        self.0.readers.read().clone()
     }
 
     /// Switches to another generation. Running readers finish on the old one.
@@ -156,8 +157,7 @@ impl Store {
         let old = slot.replace(writers);
         self.0.generation.store(generation, Ordering::Relaxed);
         let pool = {
-            let mut current =
-                self.0.readers.write().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let mut current = self.0.readers.write();
             std::mem::replace(&mut *current, readers)
         };
 

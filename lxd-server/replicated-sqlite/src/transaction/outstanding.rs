@@ -1,8 +1,8 @@
 //! The ids of this member's transactions, and the oldest one in progress. The leader deletes its records of older ones.
 
 use crate::types::{NodeId, TxId};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Assigns transaction ids.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Outstanding {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

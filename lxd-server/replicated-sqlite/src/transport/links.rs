@@ -1,7 +1,7 @@
 //! This member's links to all others, which are reconnected whenever they are lost.
 
 use crate::options::Options;
-use crate::transport::link::{Contact, Link, Report, lock};
+use crate::transport::link::{Contact, Link, Report};
 use crate::transport::pace::{FACTOR_MAX, Pace};
 use crate::transport::wire::{Hello, Purpose, Request, Response, Welcome};
 use crate::transport::{Duplex, Lost, Transport, frame};
@@ -9,10 +9,11 @@ use crate::types::{MemberIdentity, NodeId, Submission, Verdict, Vote};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::raft::VoteRequest;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
@@ -63,14 +64,14 @@ impl Links {
 
     /// Returns the repeated delay of a member's responses, or `None` if it does not respond at all.
     pub(crate) fn delay(&self, member: NodeId) -> Option<Duration> {
-        lock(&self.0.links).get(&member)?.0.delay()
+        self.0.links.lock().get(&member)?.0.delay()
     }
 
     /// Returns the link to a member, after creating it if necessary.
     pub(crate) fn link(&self, target: NodeId, address: &str) -> Arc<Link> {
-        let mut links = lock(&self.0.links);
+        let mut links = self.0.links.lock();
         if let Some((link, _)) = links.get(&target) {
-            address.clone_into(&mut lock(&link.address));
+            address.clone_into(&mut link.address.lock());
             return link.clone();
         }
         let link =
@@ -89,7 +90,7 @@ impl Links {
         members: &BTreeMap<NodeId, String>,
     ) {
         let gone = |target: &NodeId| former.contains_key(target) && !members.contains_key(target);
-        lock(&self.0.links).retain(|target, _| !gone(target));
+        self.0.links.lock().retain(|target, _| !gone(target));
         for (target, address) in members.iter().filter(|(id, _)| **id != self.0.identity.node) {
             self.link(*target, address);
         }
@@ -98,7 +99,7 @@ impl Links {
     /// Notes the members without a vote, whose links carry fewer pings and heartbeats.
     pub(crate) fn set_learners(&self, learners: &BTreeSet<NodeId>) {
         let is_learner = learners.contains(&self.0.identity.node);
-        for (target, (link, _)) in &*lock(&self.0.links) {
+        for (target, (link, _)) in &*self.0.links.lock() {
             let is_to_learner = learners.contains(target);
             link.is_to_learner.store(is_to_learner, Ordering::Relaxed);
             link.joins_learners.store(is_learner && is_to_learner, Ordering::Relaxed);
@@ -107,20 +108,20 @@ impl Links {
 
     /// Returns this member's knowledge of all others.
     pub(crate) fn contacts(&self) -> BTreeMap<NodeId, Contact> {
-        let links = lock(&self.0.links);
+        let links = self.0.links.lock();
         links.iter().map(|(target, (link, _))| (*target, link.contact())).collect()
     }
 
     /// Notes that a member has opened a stream to this one.
     pub(crate) fn appeared(&self, member: NodeId) {
-        if let Some((link, _)) = lock(&self.0.links).get(&member) {
+        if let Some((link, _)) = self.0.links.lock().get(&member) {
             link.appeared();
         }
     }
 
     /// Notes a request of another member.
     pub(crate) fn called(&self, member: NodeId) {
-        if let Some((link, _)) = lock(&self.0.links).get(&member) {
+        if let Some((link, _)) = self.0.links.lock().get(&member) {
             link.called();
         }
     }
@@ -151,7 +152,7 @@ impl Links {
 
     /// Ends all links.
     pub(crate) fn close(&self) {
-        lock(&self.0.links).clear();
+        self.0.links.lock().clear();
     }
 
     /// Opens a separate stream to a member.
@@ -160,8 +161,8 @@ impl Links {
         target: NodeId,
         purpose: Purpose,
     ) -> io::Result<Box<dyn Duplex>> {
-        let address = match lock(&self.0.links).get(&target) {
-            Some((link, _)) => lock(&link.address).clone(),
+        let address = match self.0.links.lock().get(&target) {
+            Some((link, _)) => link.address.lock().clone(),
             None => return Err(io::ErrorKind::NotConnected.into()),
         };
         timeout(self.0.pace.silence(), self.0.open(target, address, purpose)).await?
@@ -221,7 +222,7 @@ impl Links {
     }
 
     fn existing(&self, target: NodeId) -> Result<Arc<Link>, Lost> {
-        lock(&self.0.links).get(&target).map(|(link, _)| link.clone()).ok_or(Lost::Silent)
+        self.0.links.lock().get(&target).map(|(link, _)| link.clone()).ok_or(Lost::Silent)
     }
 }
 
@@ -294,7 +295,7 @@ async fn maintain(link: Arc<Link>, shared: Weak<Inner>) {
     let mut overdue = None;
     loop {
         let Some(inner) = shared.upgrade() else { return };
-        let address = lock(&link.address).clone();
+        let address = link.address.lock().clone();
         let attempt = inner.open(link.target(), address.clone(), Purpose::Calls);
         let limit = inner.options.silence();
         drop(inner);

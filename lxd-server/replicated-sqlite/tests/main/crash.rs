@@ -2,11 +2,11 @@
 
 use crate::cluster::{Cluster, add, get, number, run, within};
 use crate::wire::Wire;
+use parking_lot::Mutex;
 use replicated_sqlite::{Connection, Db, Error, OpenOptions, Options, Tx};
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The directory of the child process of [`every_acknowledged_write_survives_kill_9`], which runs the same test.
@@ -201,7 +201,7 @@ async fn a_write_whose_member_stops_may_still_take_effect() {
     let write = tokio::spawn(async move {
         let stop_during_write = |tx: &mut Tx<'_>| {
             let value = add(tx, "a", 1)?;
-            begun.lock().unwrap().take().map(|begun| begun.send(()));
+            begun.lock().take().map(|begun| begun.send(()));
             while writer.status().stopped.is_none() {
                 std::thread::yield_now();
             }

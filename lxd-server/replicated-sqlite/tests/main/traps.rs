@@ -1,8 +1,8 @@
 //! Tests of cases that changesets, sqlx and SQLite do not handle automatically.
 
 use crate::cluster::{Cluster, add, get, number, run, within};
+use parking_lot::Mutex;
 use replicated_sqlite::{Error, Options, Reason, Tx, Value};
-use std::sync::Mutex;
 
 /// The error type of a closure.
 #[derive(Debug)]
@@ -346,7 +346,7 @@ async fn slow_closures_are_interrupted_without_affecting_others() {
             let db = db.clone();
             async move {
                 let hold = |_: &mut Tx<'_>| {
-                    let mut started = started.lock().unwrap();
+                    let mut started = started.lock();
                     started.0.take().map(|started| started.send(()));
                     // Receiving fails as soon as the sender is dropped.
                     let _ = started.1.recv();

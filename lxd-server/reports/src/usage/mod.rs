@@ -10,11 +10,11 @@ use lxd_member::context::{Context, FeatureState};
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::tasks::Task;
 use lxd_resources::model::expand;
+use parking_lot::{Mutex, MutexGuard};
 use series::Series;
 use shared_api::usage::{Usage, UsageSample};
 use std::collections::HashMap;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Returns the usage of an instance of this member. Needs no quorum.
@@ -87,7 +87,7 @@ fn of(ctx: &Context, subject: Subject) -> Usage {
 }
 
 fn all_series(ctx: &Context) -> MutexGuard<'_, HashMap<Subject, Series>> {
-    ctx.state::<State>().0.lock().unwrap_or_else(PoisonError::into_inner)
+    ctx.state::<State>().0.lock()
 }
 
 /// Adds the samples between two readings. The series of a deleted instance disappears with its last sample.

@@ -18,7 +18,7 @@ use shared_api::config::pool::WIPE;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::marker::PhantomData;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Number of objects that a starting daemon starts concurrently.
@@ -295,11 +295,11 @@ pub(crate) async fn start<K: ObjectKind>(ctx: &Context, object: &Object) -> Resu
 
 /// The lookups of several starts. A change of the database replaces them, so that no start undoes a later request.
 #[derive(Default)]
-struct SharedLookups<L>(std::sync::Mutex<(Option<Revision>, Arc<L>)>);
+struct SharedLookups<L>(parking_lot::Mutex<(Option<Revision>, Arc<L>)>);
 
 impl<L: Default> SharedLookups<L> {
     fn current(&self, ctx: &Context) -> Arc<L> {
-        let mut shared = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.0.lock();
         let (revision, lookups) = &mut *shared;
         if !revision.as_ref().is_some_and(|revision| ctx.db.is_current(revision)) {
             *revision = Some(ctx.db.revision());

@@ -2,9 +2,9 @@
 
 use super::shared;
 use lxd_member::context::Context;
+use parking_lot::Mutex;
 use shared_api::paths;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Returns the problems of this host.
 pub fn of(ctx: &Context) -> &Problems {
@@ -18,19 +18,19 @@ pub struct Problems(Mutex<Found>);
 impl Problems {
     /// Replaces the problems of all objects of a collection.
     pub fn set_objects(&self, collection: &'static str, problems: Vec<(String, String)>) {
-        self.found().objects.insert(collection, problems);
+        self.0.lock().objects.insert(collection, problems);
     }
 
     /// Returns the reason why the pool or network with this URL could not be started.
     pub fn of_object(&self, url: &str) -> Option<String> {
-        let found = self.found();
+        let found = self.0.lock();
         let problem = found.objects.values().flatten().find(|(other, _)| other == url);
         found.disks.get(url).or(problem.map(|(_, reason)| reason)).cloned()
     }
 
     /// Records why the disk of the pool with this URL has failed, or that the pool works. Returns the former reason.
     pub fn set_disk(&self, url: String, reason: Option<String>) -> Option<String> {
-        let mut found = self.found();
+        let mut found = self.0.lock();
         if let Some(reason) = reason {
             return found.disks.insert(url, reason);
         }
@@ -41,27 +41,23 @@ impl Problems {
 
     /// Returns the reason why the disk of the pool with this URL has failed.
     pub fn of_disk(&self, url: &str) -> Option<String> {
-        self.found().disks.get(url).cloned()
+        self.0.lock().disks.get(url).cloned()
     }
 
     /// Forgets the failed disks of all pools except those with these URLs.
     pub fn retain_disks(&self, urls: &[String]) {
-        self.found().disks.retain(|url, _| urls.contains(url));
+        self.0.lock().disks.retain(|url, _| urls.contains(url));
     }
 
     /// Returns the problems of pools and networks, by the URL of their collection.
     pub fn objects(&self) -> BTreeMap<&'static str, Vec<(String, String)>> {
-        let found = self.found();
+        let found = self.0.lock();
         let mut all = found.objects.clone();
 
         let pools = all.entry(paths::STORAGE_POOLS).or_default();
         pools.retain(|(url, _)| !found.disks.contains_key(url));
         pools.extend(found.disks.clone());
         all
-    }
-
-    fn found(&self) -> MutexGuard<'_, Found> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,9 +5,9 @@ use super::shared;
 use crate::everywhere::kind::HostObject;
 use lxd_member::context::Context;
 use lxd_member::tasks;
+use parking_lot::MutexGuard;
 use shared_api::config::Map;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{MutexGuard, PoisonError};
 
 /// Removes and returns the name of a changed network.
 pub fn next(ctx: &Context) -> Option<String> {
@@ -37,9 +37,9 @@ pub(super) fn forget(ctx: &Context, name: &str) {
 }
 
 fn keys(ctx: &Context) -> MutexGuard<'_, BTreeMap<String, Map>> {
-    shared::state(ctx).keys.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).keys.lock()
 }
 
 fn names(ctx: &Context) -> MutexGuard<'_, BTreeSet<String>> {
-    shared::state(ctx).changed.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).changed.lock()
 }

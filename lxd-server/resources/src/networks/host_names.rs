@@ -5,10 +5,10 @@
 use super::repeat;
 use base::id::MemberId;
 use lxd_member::context::Context;
+use parking_lot::Mutex;
 use shared_api::address::{Address, PORT};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::sync::{Mutex, PoisonError};
 
 /// The IP addresses of members by node id, with `None` for a name that cannot be resolved.
 pub(super) type Hosts = BTreeMap<MemberId, Option<IpAddr>>;
@@ -59,7 +59,7 @@ async fn resolve(ctx: &Context, address: &str) -> Option<IpAddr> {
     repeat::request(ctx);
     let found = look_up(&address).await;
 
-    let mut known = RESOLVED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = RESOLVED.lock();
     match found {
         Ok(found) => {
             known.insert(host.clone(), found.ip());

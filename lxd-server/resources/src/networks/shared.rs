@@ -5,10 +5,10 @@ use super::ovn::host_side::Attempt;
 use super::ovn::northbound::Writer;
 use super::probe::steps::Probes;
 use lxd_member::context::{Context, FeatureState};
+use parking_lot::Mutex;
 use shared_api::config::Map;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 /// The values that the requests and tasks of this feature share.

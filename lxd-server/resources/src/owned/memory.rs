@@ -9,11 +9,11 @@ use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_member::tasks::Task;
+use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
 use shared_api::paths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -94,11 +94,11 @@ pub fn measure() -> u64 {
 }
 
 fn known_without_hypervisor(ctx: &Context) -> MutexGuard<'_, BTreeSet<MemberId>> {
-    shared::state(ctx).without_hypervisor.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).without_hypervisor.lock()
 }
 
 fn known(ctx: &Context) -> MutexGuard<'_, BTreeMap<MemberId, u64>> {
-    shared::state(ctx).memory.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).memory.lock()
 }
 
 #[cfg(test)]

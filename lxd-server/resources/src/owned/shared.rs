@@ -3,8 +3,9 @@
 use super::reservations::Expected;
 use base::id::MemberId;
 use lxd_member::context::{Context, FeatureState};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, Weak};
+use std::sync::Weak;
 
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]

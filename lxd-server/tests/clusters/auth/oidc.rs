@@ -35,7 +35,7 @@ fn each_login_updates_the_groups_of_the_same_account() -> Outcome {
     rejected(open(json!({"sub": "2"}), json!({})).map(drop), "another user");
     rejected(open(json!({"sub": "2"}), json!({"sub": "2"})).map(drop), "another account");
 
-    *provider.signer.lock().unwrap() = Signer::default();
+    *provider.signer.lock() = Signer::default();
     let second = open(json!({}), json!({}))?;
     assert_eq!(first.get(CURRENT_IDENTITY)?["effective_groups"], json!([]));
 

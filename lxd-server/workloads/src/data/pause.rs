@@ -6,9 +6,9 @@ use host::instance::Control;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
 use lxd_member::jobs::{Job, Undo};
+use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
 use std::io;
-use std::sync::{MutexGuard, PoisonError};
 
 /// Runs a step of a job while the processes of instances are paused. Files that change while they are copied would be
 /// damaged or missing.
@@ -67,7 +67,7 @@ pub(crate) fn control_error(error: io::Error) -> Error {
 }
 
 fn pauses(ctx: &Context) -> MutexGuard<'_, Vec<InstanceId>> {
-    shared::state(ctx).pauses.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).pauses.lock()
 }
 
 /// An entry of [`pauses`], which ends with this value.

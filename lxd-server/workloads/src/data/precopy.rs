@@ -10,8 +10,8 @@ use host::storage::{self, Pool};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_resources::model::errors::host_error;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
@@ -38,7 +38,7 @@ impl Precopies {
     }
 
     pub fn lock(&self) -> MutexGuard<'_, HashMap<MoveId, mpsc::Sender<Request>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 use super::precopy::Precopies;
 use base::id::InstanceId;
 use lxd_member::context::{Context, FeatureState};
-use std::sync::Mutex;
+use parking_lot::Mutex;
 
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]

@@ -13,13 +13,13 @@ use lxd_member::error::Result;
 use lxd_member::tasks::AUTOSTART;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::names::instance_url;
+use parking_lot::MutexGuard;
 use shared_api::config::{Effective, setting};
 use shared_api::health;
 use shared_api::warnings::Severity;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -124,7 +124,7 @@ fn stop_request(ctx: &Context, id: InstanceId) -> PathBuf {
 }
 
 fn restarts(ctx: &Context) -> MutexGuard<'_, BTreeMap<InstanceId, Restart>> {
-    shared::state(ctx).restarts.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).restarts.lock()
 }
 
 #[cfg(test)]

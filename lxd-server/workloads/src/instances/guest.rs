@@ -10,6 +10,7 @@ use lxd_member::events::Filter;
 use lxd_resources::events::{self, Listener};
 use lxd_resources::images;
 use lxd_resources::model::expand::{self, Expanded};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use shared_api::config::device::get;
 use shared_api::config::{Devices, Effective, Map, setting};
@@ -18,7 +19,7 @@ use shared_api::images::Image;
 use shared_api::instances::InstanceKind;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The connections of each instance to the guest API.
@@ -39,7 +40,7 @@ impl Guests {
     pub fn identify(&self, socket: &impl AsFd) -> Option<Guest> {
         let id = instance::container_of_peer(socket).ok()?.and_then(|id| id.parse().ok());
         let connections = {
-            let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = self.0.lock();
             let new = || Arc::new(Semaphore::new(limits::GUEST_CONNECTIONS_PER_INSTANCE));
             all.entry(id).or_insert_with(new).clone()
         };

@@ -11,13 +11,13 @@ use lxd_member::db::tables::warnings::Condition;
 use lxd_member::error::{ErrorContext, Result};
 use lxd_member::tasks::{GUARDING, WARNINGS};
 use lxd_resources::model::names::instance_url;
+use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
 use shared_api::health;
 use shared_api::warnings::Severity;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The reason why an instance does not run. It is also stored with the records of its container.
@@ -156,7 +156,7 @@ fn file(ctx: &Context, id: InstanceId) -> PathBuf {
 
 fn outages(ctx: &Context) -> MutexGuard<'_, BTreeMap<InstanceId, Outage>> {
     let all = &shared::state(ctx).outages;
-    all.lock().unwrap_or_else(PoisonError::into_inner)
+    all.lock()
 }
 
 #[cfg(test)]

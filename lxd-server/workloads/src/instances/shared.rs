@@ -5,8 +5,8 @@ use super::outages::Outage;
 use base::id::InstanceId;
 use host::network::InstanceFirewall;
 use lxd_member::context::{Context, FeatureState};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]

@@ -14,9 +14,9 @@ use lxd_member::db::tables::replicas::{self, Contents, Replica, Replicated};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::peers::bandwidth::{self, Data};
 use lxd_member::peers::{lookup, streams};
+use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
-use std::sync::{MutexGuard, PoisonError};
 use tokio_util::io::{ReaderStream, StreamReader};
 
 /// The error of a replica whose holder has other data than the database says.
@@ -116,7 +116,7 @@ pub fn require_begun(ctx: &Context, id: InstanceId, point: PointId) -> Result<()
 
 /// Returns the latest point of each instance whose transfer has begun.
 fn begun(ctx: &Context) -> MutexGuard<'_, HashMap<InstanceId, PointId>> {
-    shared::state(ctx).begun.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).begun.lock()
 }
 
 /// Returns the error for a round that a later one, a move or a failover has ended.

@@ -16,12 +16,12 @@ use lxd_member::peers::lookup;
 use lxd_member::tasks::{GUARDED_STARTS, LastRun, Task};
 use lxd_resources::model::cache;
 use lxd_resources::networks::floating;
+use parking_lot::MutexGuard;
 use replicated_sqlite::leases::{LEASE, Lengths, Timing, Wanted};
 use shared_api::paths;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -313,7 +313,7 @@ fn remaining(ctx: &Context) -> Duration {
 }
 
 fn lease(ctx: &Context) -> MutexGuard<'_, Lease> {
-    shared::state(ctx).lease.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).lease.lock()
 }
 
 fn is_kept_running(ctx: &Context) -> bool {

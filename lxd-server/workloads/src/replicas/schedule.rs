@@ -14,8 +14,8 @@ use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_member::tasks::Task;
+use parking_lot::MutexGuard;
 use std::collections::HashMap;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
@@ -176,7 +176,7 @@ pub async fn replicate_now(ctx: &Context, is_selected: impl Fn(InstanceId) -> bo
 
 /// Returns the costs of the latest rounds of this member.
 pub fn costs(ctx: &Context) -> MutexGuard<'_, HashMap<Key, Cost>> {
-    shared::state(ctx).costs.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).costs.lock()
 }
 
 /// Returns the instances with each of their holders that can receive a round now.

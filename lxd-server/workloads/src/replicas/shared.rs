@@ -7,8 +7,9 @@ use super::schedule::{Cost, Key};
 use base::id::{InstanceId, PointId};
 use lxd_member::context::{Context, FeatureState};
 use lxd_member::peers::bandwidth::Budget;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// The values that the requests and tasks of this feature share.

@@ -3,11 +3,12 @@
 use std::{
     collections::{BTreeSet, HashMap},
     io,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::Result;
+use parking_lot::Mutex;
 use replicated_sqlite::{Db, Error, MemberIdentity, Network, NodeId, Options, Tx, sqlx};
 use tests::{api::block_on, flavour::Flavour, keep};
 use tokio::{io::DuplexStream, task::JoinSet};
@@ -56,7 +57,7 @@ impl Group {
         add(Row::CoreForm, milliseconds(begin));
         add(Row::Core1, rate(&all[0], 1, window).await?);
         add(Row::Core16, rate(&all[0], 16, window).await?);
-        self.members.lock().unwrap_or_else(PoisonError::into_inner).remove(&1);
+        self.members.lock().remove(&1);
         let begin = Instant::now();
         let write = async {
             all[1].write(|tx| count(tx, "after")).await?;
@@ -78,7 +79,7 @@ impl Group {
             let pipes = Pipes { from: node, members: self.members.clone() };
             let folder = self.folder.join(node.to_string());
             let db = Db::open(&folder, identity, pipes, &Options::default()).await?;
-            self.members.lock().unwrap_or_else(PoisonError::into_inner).insert(node, db.clone());
+            self.members.lock().insert(node, db.clone());
             all.push(db);
         }
         let first = &all[0];
@@ -135,7 +136,7 @@ impl Network for Pipes {
     type Stream = DuplexStream;
 
     async fn connect(&self, target: NodeId, _address: &str) -> io::Result<DuplexStream> {
-        let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let members = self.members.lock();
         let member = members.get(&target).ok_or(io::ErrorKind::ConnectionRefused)?.clone();
         let (near, far) = tokio::io::duplex(64 << 10);
         let from = self.from;

@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::throttle::{Policy, Throttle};
@@ -41,7 +41,7 @@ impl Default for UnknownCertificates {
 impl UnknownCertificates {
     /// Returns whether this certificate was recently looked up and not found.
     pub fn is_unknown(&self, fingerprint: &str) -> bool {
-        self.unknown().get(fingerprint).is_some_and(|since| since.elapsed() < CACHE_DURATION)
+        self.unknown.lock().get(fingerprint).is_some_and(|since| since.elapsed() < CACHE_DURATION)
     }
 
     /// Counts a lookup, after a delay if there were many from this address.
@@ -55,17 +55,13 @@ impl UnknownCertificates {
 
     /// Caches that a certificate is not in the trust list.
     pub fn insert(&self, fingerprint: &str) {
-        let mut unknown = self.unknown();
+        let mut unknown = self.unknown.lock();
         if unknown.len() >= UNKNOWN_MAX {
             unknown.retain(|_, since| since.elapsed() < CACHE_DURATION);
         }
         if unknown.len() < UNKNOWN_MAX {
             unknown.insert(fingerprint.to_owned(), Instant::now());
         }
-    }
-
-    fn unknown(&self) -> MutexGuard<'_, HashMap<String, Instant>> {
-        self.unknown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

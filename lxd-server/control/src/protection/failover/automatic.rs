@@ -15,10 +15,10 @@ use lxd_member::tasks::{LastRun, Task};
 use lxd_resources::model::cache;
 use lxd_workloads::replicas::lease;
 use lxd_workloads::replicas::terms::Terms;
+use parking_lot::MutexGuard;
 use replicated_sqlite::leases::{Fence, Timing};
 use std::collections::HashMap;
 use std::future::pending;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
@@ -128,5 +128,5 @@ pub fn note_renewal(ctx: &Context, node: MemberId) {
 }
 
 fn renewals(ctx: &Context) -> MutexGuard<'_, HashMap<MemberId, Instant>> {
-    shared::state(ctx).renewals.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).renewals.lock()
 }

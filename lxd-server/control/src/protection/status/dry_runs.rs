@@ -8,9 +8,9 @@ use lxd_member::context::Context;
 use lxd_member::error::Result;
 use lxd_member::tasks::Task;
 use lxd_workloads::replicas::scope;
+use parking_lot::MutexGuard;
 use shared_api::protection::Readiness;
 use std::collections::HashMap;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The task that plans the failover of this member's instances.
@@ -56,5 +56,5 @@ pub(crate) fn lasting(ctx: &Context, id: InstanceId) -> Verdict {
 
 fn results(ctx: &Context) -> MutexGuard<'_, HashMap<InstanceId, Checked>> {
     let all = &shared::state(ctx).checks;
-    all.lock().unwrap_or_else(PoisonError::into_inner)
+    all.lock()
 }

@@ -8,10 +8,10 @@ pub use end::{End, Interfaces};
 pub use geneve::{Unmeasurable, geneve_ends};
 
 use base::id::MemberId;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
-use std::sync::{Mutex, PoisonError};
 
 use rustix::net::sockopt::{
     Ipv4PathMtuDiscovery, Ipv6PathMtuDiscovery, set_ip_mtu_discover, set_ipv6_mtu_discover,
@@ -132,7 +132,7 @@ impl Probe {
 
     /// Returns the packets that have arrived since the start.
     pub fn arrivals(&self) -> Arrivals {
-        let mut arrivals = self.arrivals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut arrivals = self.arrivals.lock();
         let prefix = self.prefix();
 
         for payload in self.sockets.values().flat_map(|one| std::iter::from_fn(|| one.receive())) {

@@ -6,9 +6,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 use nix::libc::{EBUSY, ENOENT, ENOTEMPTY, EPERM};
+use parking_lot::Mutex;
 use shared_api::config::pool::PRISTINE;
 use shared_api::config::{Effective, Map, setting};
 
@@ -160,7 +160,7 @@ impl Manager for Images {
         /// An image can remain in the trash if its last clone is deleted at the same time.
         static DELETING: Mutex<()> = Mutex::new(());
         self.release_volume(id)?;
-        let _locked = DELETING.lock().unwrap_or_else(PoisonError::into_inner);
+        let _locked = DELETING.lock();
         let image = self.image(id);
         let remove = || unless(ENOENT, self.rbd(&["rm", "--no-progress", &image]));
         if unless(ENOTEMPTY, remove())?.is_none() {

@@ -7,8 +7,8 @@ mod zvol;
 
 use std::fs;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use shared_api::config::{Effective, Map, setting};
 
 use super::managed::{Manager, POOL, Source};
@@ -303,7 +303,7 @@ impl Manager for Dataset {
 /// Waits until no volume is copied or deleted, because both change which volumes depend on each other.
 fn lock() -> MutexGuard<'static, ()> {
     static LOCK: Mutex<()> = Mutex::new(());
-    LOCK.lock().unwrap_or_else(PoisonError::into_inner)
+    LOCK.lock()
 }
 
 /// Returns whether a dataset exists.

@@ -6,8 +6,9 @@
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result};
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustix::net::{Shutdown, shutdown};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
@@ -76,12 +77,12 @@ struct Held {
 
 impl Release {
     pub(super) fn now(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).cancel();
+        self.0.lock().cancel();
     }
 
     fn renew(&self) -> CancellationToken {
         let new = CancellationToken::new();
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = new.clone();
+        *self.0.lock() = new.clone();
         new
     }
 }

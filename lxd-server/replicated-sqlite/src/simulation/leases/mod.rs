@@ -19,10 +19,11 @@ use daemon::{Daemon, Flaw, LEASES, SCHEMA, Takeover};
 use futures::FutureExt;
 use machines::Machines;
 use operator::Operator;
+use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -79,7 +80,7 @@ impl Site {
     }
 
     fn open(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,10 +4,11 @@ use crate::transport::pace::{Delays, MEMORY, Pace};
 use crate::transport::wire::{Request, Response};
 use crate::transport::{Duplex, Lost, compression, frame};
 use crate::types::NodeId;
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::AsyncRead;
 use tokio::sync::{Notify, mpsc, watch};
@@ -126,13 +127,13 @@ impl Link {
     /// Returns this member's knowledge of the other one.
     pub(super) fn contact(&self) -> Contact {
         let silence = self.pace.silence();
-        let Report { problem, removed } = lock(&self.report).clone();
+        let Report { problem, removed } = self.report.lock().clone();
         let silent_since = self.silent_since();
-        let called = *lock(&self.called);
+        let called = *self.called.lock();
         let end = |time: Option<Instant>| time.unwrap_or(self.since) + ONE_WAY_SILENCES * silence;
         Contact {
             last: silent_since.max(called).map(|last| last.min(end(silent_since)).min(end(called))),
-            answered: *lock(&self.answered),
+            answered: *self.answered.lock(),
             calls: end(called) > Instant::now(),
             since: self.since,
             connected: matches!(*self.state.borrow(), State::Up(_)),
@@ -143,13 +144,13 @@ impl Link {
 
     /// Returns the time from which the other member's silence on this stream counts.
     fn silent_since(&self) -> Option<Instant> {
-        let answered = *lock(&self.answered);
-        answered.max(*lock(&self.omitted))
+        let answered = *self.answered.lock();
+        answered.max(*self.omitted.lock())
     }
 
     /// Returns the repeated delay of the other member's responses, or `None` if it does not respond at all.
     pub(super) fn delay(&self) -> Option<Duration> {
-        let delay = lock(&self.delays).repeated();
+        let delay = self.delays.lock().repeated();
         (!delay.is_zero() || matches!(*self.state.borrow(), State::Up(_))).then_some(delay)
     }
 
@@ -222,15 +223,15 @@ impl Link {
 
     /// Records the time of a request of the other member, which proves contact as well as a response does.
     pub(super) fn called(&self) {
-        *lock(&self.called) = Some(Instant::now());
+        *self.called.lock() = Some(Instant::now());
     }
 
     fn answered(&self) {
-        *lock(&self.answered) = Some(Instant::now());
+        *self.answered.lock() = Some(Instant::now());
     }
 
     pub(super) fn set_report(&self, report: Report) {
-        let before = std::mem::replace(&mut *lock(&self.report), report.clone());
+        let before = std::mem::replace(&mut *self.report.lock(), report.clone());
         if before != report {
             self.changed();
         }
@@ -264,7 +265,7 @@ impl Link {
     pub(super) fn down(&self, lost: Lost) {
         let state = if lost == Lost::Gone { State::Gone } else { State::Seeking };
         if let State::Up(connection) = self.state.send_replace(state) {
-            *lock(&connection.answers.open) = None;
+            *connection.answers.open.lock() = None;
             self.changed();
         }
     }
@@ -274,8 +275,8 @@ impl Link {
         loop {
             let (number, response): (u64, Response) = frame::read(&mut reader).await?;
             self.answered();
-            if let Some((_, sent)) = lock(&answers.measured).take_if(|(call, _)| *call == number) {
-                lock(&self.delays).note(sent.elapsed());
+            if let Some((_, sent)) = answers.measured.lock().take_if(|(call, _)| *call == number) {
+                self.delays.lock().note(sent.elapsed());
             }
             let response = match response {
                 Response::Problem(problem) => {
@@ -288,7 +289,7 @@ impl Link {
                 }
                 response => response,
             };
-            let caller = lock(&answers.open).as_ref().and_then(|open| open.get(&number).cloned());
+            let caller = answers.open.lock().as_ref().and_then(|open| open.get(&number).cloned());
             if let Some(caller) = caller {
                 // The caller may have given up.
                 let _ = caller.send(response).await;
@@ -315,7 +316,7 @@ impl Link {
 
             if omissions_left > 0 && self.may_omit_ping(pinged) {
                 omissions_left -= 1;
-                *lock(&self.omitted) = Some(Instant::now());
+                *self.omitted.lock() = Some(Instant::now());
                 continue;
             }
 
@@ -363,7 +364,7 @@ impl Answers {
 
     /// Measures the round trip of a call, unless another one is being measured. One stall therefore counts once.
     fn measure(&self, number: u64) {
-        let mut measured = lock(&self.measured);
+        let mut measured = self.measured.lock();
         if measured.is_none_or(|(_, sent)| sent.elapsed() > MEMORY) {
             *measured = Some((number, Instant::now()));
         }
@@ -375,7 +376,7 @@ impl Connection {
     pub(crate) fn ticket(&self) -> Ticket {
         let number = self.answers.next_number();
         let (sender, receiver) = mpsc::channel(QUEUE);
-        if let Some(open) = &mut *lock(&self.answers.open) {
+        if let Some(open) = &mut *self.answers.open.lock() {
             open.insert(number, sender);
         }
         Ticket { number, connection: self.clone(), receiver }
@@ -409,7 +410,7 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        if let Some(open) = &mut *lock(&self.connection.answers.open) {
+        if let Some(open) = &mut *self.connection.answers.open.lock() {
             open.remove(&self.number);
         }
     }
@@ -422,10 +423,6 @@ impl TicketSender {
     pub(crate) async fn send(&self, request: Request) -> Result<(), ()> {
         self.1.send((self.0, request)).await.map_err(drop)
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ pub fn apply(tx: &mut Tx<'_>, object: Named<'_>, change: Change<'_>) -> Result<(
             (Referrer::Instance, Rule::Follow) => update.follow_in_instances(tx)?,
             (Referrer::Snapshot, Rule::Follow) => update.follow_in_snapshots(tx)?,
             (Referrer::Project, Rule::Follow | Rule::Reject) => {
-                update.apply_to_projects(tx, rule)?
+                update.apply_to_projects(tx, rule)?;
             }
             (Referrer::Network, Rule::Reject) => update.reject_in_networks(tx)?,
             (Referrer::NotificationTarget, _) => update.apply_to_notification_targets(tx, rule)?,

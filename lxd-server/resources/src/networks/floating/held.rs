@@ -12,8 +12,8 @@ use lxd_member::db::tables::floating_addresses::{self, Assignment};
 use lxd_member::error::Result;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::MutexGuard;
 use tokio::task::JoinHandle;
@@ -81,8 +81,8 @@ pub(super) fn want_lease(ctx: &Context, is_wanted: bool) {
     shared::state(ctx).wants_lease.store(is_wanted, Ordering::SeqCst);
 }
 
-pub(super) fn lease(ctx: &Context) -> std::sync::MutexGuard<'_, Lease> {
-    shared::state(ctx).floating_lease.lock().unwrap_or_else(PoisonError::into_inner)
+pub(super) fn lease(ctx: &Context) -> parking_lot::MutexGuard<'_, Lease> {
+    shared::state(ctx).floating_lease.lock()
 }
 
 pub(super) async fn lock(ctx: &Context) -> MutexGuard<'_, Held> {

@@ -1,9 +1,9 @@
 //! The floating addresses that the kernel of this host has rejected. No check predicts that, so the member remembers it.
 
 use super::{Finding, Floating};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -26,12 +26,12 @@ struct Rejection {
 impl Rejections {
     pub(super) fn record(&self, floating: &Floating, reason: String) {
         let parent = floating.settings.parent.clone();
-        self.lock().insert(floating.address, Rejection { at: Instant::now(), parent, reason });
+        self.0.lock().insert(floating.address, Rejection { at: Instant::now(), parent, reason });
     }
 
     /// Returns the best answer that this member may give for an address.
     pub(super) fn finding(&self, floating: &Floating) -> Finding {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         all.retain(|_, one| one.at.elapsed() < YIELD);
 
         match all.get(&floating.address).filter(|one| one.parent == floating.settings.parent) {
@@ -39,10 +39,6 @@ impl Rejections {
             Some(_) => Finding::LastResort,
             None => Finding::Suitable,
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<IpAddr, Rejection>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

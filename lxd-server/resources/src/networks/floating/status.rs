@@ -10,11 +10,11 @@ use lxd_member::db::tables::objects::NETWORKS;
 use lxd_member::db::tables::warnings::Condition;
 use lxd_member::db::tables::{floating_addresses, members, network_forwards};
 use lxd_member::error::Result;
+use parking_lot::MutexGuard;
 use shared_api::health;
 use shared_api::warnings::Severity;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{MutexGuard, PoisonError};
 
 /// A forward or load balancer that would not survive the loss of a member.
 struct Fragile {
@@ -61,7 +61,7 @@ pub async fn fragile_forwards(ctx: &Context) -> Result<BTreeMap<InstanceId, BTre
 
 /// Returns the reasons why the leader could not assign addresses.
 pub(super) fn reasons(ctx: &Context) -> MutexGuard<'_, BTreeMap<IpAddr, String>> {
-    shared::state(ctx).unassigned.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).unassigned.lock()
 }
 
 fn kept_by_offline_member(tx: &mut Tx<'_>, address: IpAddr) -> Result<Option<String>> {

@@ -12,9 +12,9 @@ use lxd_member::context::Context;
 use lxd_member::db::Revision;
 use lxd_member::db::tables::config;
 use lxd_member::error::{Error, Kind, Result};
+use parking_lot::{Mutex, MutexGuard};
 use shared_api::config::Effective;
 use shared_api::config::ovn::{CA_CERT, CLIENT_CERT, CLIENT_KEY, CONNECTION};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Limit of the attempts to write while other members write too.
 const ATTEMPTS_MAX: usize = 8;
@@ -153,5 +153,5 @@ pub(super) async fn database(ctx: &Context) -> Result<Northbound> {
 }
 
 fn runs(ctx: &Context) -> MutexGuard<'_, Runs> {
-    shared::state(ctx).ovn_writer.runs.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).ovn_writer.runs.lock()
 }

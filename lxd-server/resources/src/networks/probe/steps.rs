@@ -17,11 +17,12 @@ use lxd_member::db::tables::objects::Object;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 use lxd_member::peers::lookup::{self, OtherMember};
 use lxd_member::tasks;
+use parking_lot::{Mutex, MutexGuard};
 use shared_api::config::{Effective, setting};
 use shared_api::paths;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -205,6 +206,6 @@ impl Probes {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, Arc<Probe>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

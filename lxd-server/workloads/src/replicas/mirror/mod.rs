@@ -25,9 +25,10 @@ use lxd_member::db::tables::replicas::{self, Replica};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::jobs::Object;
 use lxd_member::peers::lookup::OtherMember;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
@@ -275,7 +276,7 @@ impl Mirror {
     }
 
     fn links(&self) -> MutexGuard<'_, HashMap<MemberId, Arc<Link>>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
+        self.links.lock()
     }
 }
 
@@ -309,7 +310,7 @@ fn find(ctx: &Context, id: InstanceId) -> Option<Arc<Mirror>> {
 }
 
 fn all(ctx: &Context) -> MutexGuard<'_, HashMap<InstanceId, Arc<Mirror>>> {
-    shared::state(ctx).mirrors.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).mirrors.lock()
 }
 
 /// Returns what is locked while a mirror starts or ends. It is locked after the instance.

@@ -10,8 +10,8 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::replicas;
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::jobs::{Locked, Object};
+use parking_lot::MutexGuard;
 use std::collections::HashMap;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::{block_in_place, spawn_blocking};
@@ -111,5 +111,5 @@ pub(crate) async fn blocking<T: Send + 'static>(
 }
 
 fn links(ctx: &Context) -> MutexGuard<'_, HashMap<InstanceId, CancellationToken>> {
-    shared::state(ctx).links.lock().unwrap_or_else(PoisonError::into_inner)
+    shared::state(ctx).links.lock()
 }

@@ -16,9 +16,10 @@ mod scene;
 mod sequence;
 mod steps;
 
-use std::{collections::BTreeMap, sync::Mutex, thread};
+use std::{collections::BTreeMap, thread};
 
 use anyhow::{Context, Result, ensure};
+use parking_lot::Mutex;
 use tests::history::random::Random;
 
 use model::Guest;
@@ -45,20 +46,20 @@ fn run(guest: Guest) -> Result<()> {
     let clusters = setting("MODEL_CLUSTERS", 1)?;
 
     let groups = Mutex::new(seeds.chunk_by(|one, next| one / GROUP_SIZE == next / GROUP_SIZE));
-    let next_group = || groups.lock().expect("no thread panics with the lock").next();
+    let next_group = || groups.lock().next();
     let summary = Mutex::new(Summary::default());
     thread::scope(|scope| {
         for _ in 0..clusters {
             scope.spawn(|| {
                 while let Some(seeds) = next_group() {
                     let sequences = run_group(guest, seeds);
-                    summary.lock().expect("no thread panics with the lock").add(&sequences);
+                    summary.lock().add(&sequences);
                 }
             });
         }
     });
 
-    let Summary { passed, failed, counts } = summary.into_inner()?;
+    let Summary { passed, failed, counts } = summary.into_inner();
     for (name, count) in counts {
         println!("{count:6} {name}");
     }

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use base::id::InstanceId;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::RwLock;
 
 use super::switch::{OWNER, Switch};
@@ -153,5 +153,5 @@ fn own_interfaces<'a>(
 }
 
 fn all_wanted() -> MutexGuard<'static, BTreeMap<PathBuf, Wanted>> {
-    WANTED.lock().unwrap_or_else(PoisonError::into_inner)
+    WANTED.lock()
 }
