@@ -1,6 +1,8 @@
 //! Tests of whole clusters in this process. The daemons have real databases, connections and `dir` pools, but their
 //! containers are [fake](fake::Fake), so the tests need no root.
 
+#![cfg(test)]
+
 mod api;
 mod auth;
 mod backups;
@@ -46,6 +48,7 @@ mod notifications;
 mod offline_owners;
 mod options;
 mod outages;
+mod pauses;
 mod placement;
 mod placement_groups;
 mod policies;

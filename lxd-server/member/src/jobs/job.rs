@@ -69,6 +69,13 @@ impl Job {
         self.save().await
     }
 
+    /// Drops the undo action of a step that the job has reversed itself. The action may still run after a crash.
+    pub fn forget<A: Undo>(&mut self, action: &A) -> Result<()> {
+        let action = StoredAction::undo(action)?;
+        self.record.undo.retain(|other| *other != action);
+        Ok(())
+    }
+
     /// Records the action that completes the job, then runs it. From now on the job is not rolled back unless
     /// completing it proves impossible.
     ///

@@ -1,43 +1,56 @@
-//! Pausing instances while their files are copied.
+//! Pausing instances while their files are copied. Overlapping jobs share a pause, which lasts until the last one ends.
 
 use super::shared;
 use base::id::InstanceId;
+use futures::FutureExt;
 use host::instance::Control;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
-use lxd_member::jobs::{Job, Undo};
+use lxd_member::jobs::{Job, Locked, Object, Undo};
 use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeSet, HashMap};
 use std::io;
+use std::sync::{Arc, Weak};
+
+/// The pause of an instance that jobs rely on.
+pub(crate) struct Pause {
+    /// The lock of [`exclude`], which these jobs hold together.
+    users: Weak<Locked>,
+    /// Whether a job has frozen the instance. Otherwise it is stopped, or a client has frozen it.
+    is_temporary: bool,
+}
 
 /// Runs a step of a job while the processes of instances are paused. Files that change while they are copied would be
-/// damaged or missing.
+/// damaged or missing. The caller has locked the instances or their volumes, so that none of them starts.
 pub async fn during<T>(
     ctx: &Context,
     job: &mut Job,
     ids: &[InstanceId],
     step: impl Future<Output = Result<T>>,
 ) -> Result<T> {
-    let mut paused = Vec::new();
-    for &id in ids {
-        if ctx.runtime.is_running(id) && !ctx.runtime.is_frozen(id) {
-            job.undo(&Unpause(id)).await?;
-            paused.push(Pause::record(ctx, id));
-            control(ctx, id, Control::Freeze).await?;
-        }
+    let mut shares = Vec::new();
+    for &id in BTreeSet::from_iter(ids) {
+        shares.push(Share::take(ctx, job, id).boxed().await?);
     }
 
     let done = step.await;
-    for pause in paused {
-        control(ctx, pause.id, Control::Unfreeze).await?;
+    for share in shares {
+        share.release(ctx, job).boxed().await?;
     }
     done
+}
+
+/// Waits until no job relies on the pause of an instance, and keeps new ones waiting. Only then may the caller freeze or
+/// resume it.
+pub(crate) async fn exclude(ctx: &Context, id: InstanceId) -> Locked {
+    ctx.jobs.lock([Object::named("processes of instance", &id.to_string())]).await
 }
 
 /// Returns whether an instance is frozen until a client resumes it.
 pub(crate) fn is_indefinite(ctx: &Context, id: InstanceId) -> bool {
     let pauses = pauses(ctx);
-    !pauses.contains(&id) && ctx.runtime.is_frozen(id)
+    !pauses.get(&id).is_some_and(|pause| pause.is_temporary) && ctx.runtime.is_frozen(id)
 }
 
 /// Continues the processes of an instance after a crash.
@@ -48,12 +61,8 @@ impl Undo for Unpause {
     const NAME: &'static str = "continue instance";
 
     async fn undo(self, ctx: &Context) -> Result<()> {
-        // The pause of a machine may still be in progress.
-        if ctx.runtime.is_running(self.0) {
-            control(ctx, self.0, Control::Unfreeze).await
-        } else {
-            Ok(())
-        }
+        let _excluded = exclude(ctx, self.0).await;
+        resume(ctx, self.0).await
     }
 }
 
@@ -66,25 +75,60 @@ pub(crate) fn control_error(error: io::Error) -> Error {
     Error::internal("Failed to control the instance").caused_by(error)
 }
 
-fn pauses(ctx: &Context) -> MutexGuard<'_, Vec<InstanceId>> {
-    shared::state(ctx).pauses.lock()
-}
-
-/// An entry of [`pauses`], which ends with this value.
-struct Pause {
-    ctx: Context,
+/// One job's part in a [`Pause`]. If it is dropped, the rollback of the job resumes the instance.
+struct Share {
     id: InstanceId,
+    users: Arc<Locked>,
 }
 
-impl Pause {
-    fn record(ctx: &Context, id: InstanceId) -> Self {
-        pauses(ctx).push(id);
-        Self { ctx: ctx.clone(), id }
+impl Share {
+    async fn take(ctx: &Context, job: &mut Job, id: InstanceId) -> Result<Self> {
+        let _turn = ctx.jobs.lock([users_lock(id)]).await;
+        let present = pauses(ctx).get(&id).and_then(|pause| pause.users.upgrade());
+        let users = match present {
+            Some(users) => users,
+            None => Arc::new(exclude(ctx, id).await),
+        };
+
+        // Each job records the undo action, because any of them can be the last one.
+        let is_temporary = ctx.runtime.is_running(id) && !is_indefinite(ctx, id);
+        if is_temporary {
+            job.undo(&Unpause(id)).await?;
+        }
+
+        pauses(ctx).insert(id, Pause { users: Arc::downgrade(&users), is_temporary });
+        if is_temporary && !ctx.runtime.is_frozen(id) {
+            control(ctx, id, Control::Freeze).await?;
+        }
+        Ok(Self { id, users })
+    }
+
+    async fn release(self, ctx: &Context, job: &mut Job) -> Result<()> {
+        let Self { id, users } = self;
+        let _turn = ctx.jobs.lock([users_lock(id)]).await;
+        let is_temporary = pauses(ctx).get(&id).is_some_and(|pause| pause.is_temporary);
+        if is_temporary && Arc::strong_count(&users) == 1 {
+            resume(ctx, id).await?;
+        }
+
+        // The next job counts the users as soon as it has its turn.
+        drop(users);
+        job.forget(&Unpause(id))
     }
 }
 
-impl Drop for Pause {
-    fn drop(&mut self) {
-        pauses(&self.ctx).retain(|id| *id != self.id);
-    }
+async fn resume(ctx: &Context, id: InstanceId) -> Result<()> {
+    // The pause of a machine may still be in progress, so the instance need not be frozen.
+    if ctx.runtime.is_running(id) { control(ctx, id, Control::Unfreeze).await } else { Ok(()) }
+}
+
+/// Returns what is locked while a job joins or leaves a pause.
+fn users_lock(id: InstanceId) -> Object {
+    Object::named("users of the pause of instance", &id.to_string())
+}
+
+fn pauses(ctx: &Context) -> MutexGuard<'_, HashMap<InstanceId, Pause>> {
+    let mut pauses = shared::state(ctx).pauses.lock();
+    pauses.retain(|_, pause| pause.users.strong_count() > 0);
+    pauses
 }

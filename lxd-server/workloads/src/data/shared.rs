@@ -1,15 +1,17 @@
 //! The state in memory for copies and transfers of volumes.
 
+use super::pause::Pause;
 use super::precopy::Precopies;
 use base::id::InstanceId;
 use lxd_member::context::{Context, FeatureState};
 use parking_lot::Mutex;
+use std::collections::HashMap;
 
 /// The values that the requests and tasks of this feature share.
 #[derive(Default)]
 pub(crate) struct State {
     /// The instances that jobs have paused.
-    pub pauses: Mutex<Vec<InstanceId>>,
+    pub pauses: Mutex<HashMap<InstanceId, Pause>>,
     /// The running instances that are leaving their place.
     pub precopies: Precopies,
 }

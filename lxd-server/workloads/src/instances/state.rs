@@ -5,7 +5,7 @@ use super::{
     addresses, apply, autorestart, ephemeral, exports, identities, lock_here, on_host, parents,
     reconnect, recovery, rehearsal, require_here, require_root_disk, snapshots, task, watch,
 };
-use crate::data::pause::{control, control_error};
+use crate::data::pause::{self, control, control_error};
 use crate::replicas::{lease, mirror};
 use crate::volumes;
 use base::id::InstanceId;
@@ -189,6 +189,7 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
             "instance-restarted"
         }
         Action::Freeze => {
+            let _excluded = pause::exclude(ctx, id).await;
             require_running(ctx, id, "The container isn't running")?;
             if ctx.runtime.is_frozen(id) {
                 return Err(Error::invalid("The container is already frozen"));
@@ -201,6 +202,8 @@ async fn change(ctx: &Context, who: &Caller, found: &Expanded, action: &Action) 
             if !ctx.runtime.is_frozen(id) {
                 return Err(Error::invalid("The container is already running"));
             }
+
+            let _excluded = pause::exclude(ctx, id).await;
             control(ctx, id, Control::Unfreeze).await?;
             "instance-resumed"
         }
@@ -356,14 +359,16 @@ const HALT_INTERVAL: Duration = Duration::from_secs(3);
 /// Ends a container.
 pub(super) async fn halt(ctx: &Context, id: InstanceId, how: Stop) -> Result<()> {
     let mut ended = ctx.runtime.end(id).map_err(control_error)?;
-    if how != Stop::Forced && ctx.runtime.is_frozen(id) {
-        control(ctx, id, Control::Unfreeze).await?;
+    match how {
+        Stop::Forced => control(ctx, id, Control::Kill).await?,
+        Stop::Clean(_) => {
+            let _excluded = within(how, pause::exclude(ctx, id)).await?;
+            if ctx.runtime.is_frozen(id) {
+                control(ctx, id, Control::Unfreeze).await?;
+            }
+            control(ctx, id, Control::Halt).await?;
+        }
     }
-    let (action, limit) = match how {
-        Stop::Forced => (Control::Kill, None),
-        Stop::Clean(limit) => (Control::Halt, limit),
-    };
-    control(ctx, id, action).await?;
 
     let ended = async {
         loop {
@@ -373,14 +378,15 @@ pub(super) async fn halt(ctx: &Context, id: InstanceId, how: Stop) -> Result<()>
             }
         }
     };
-    let ended = match limit {
-        Some(limit) => timeout(limit, ended).await.map_err(|_| {
-            let text = "Failed shutting down instance, status is \"Running\": shutting down the container failed";
-            Error::new(Kind::Unavailable, text)
-        })?,
-        None => ended.await,
-    };
-    ended.map_err(control_error)
+    within(how, ended).await?.map_err(control_error)
+}
+
+/// Waits for a step of a stop until its time limit.
+async fn within<T>(how: Stop, step: impl Future<Output = T>) -> Result<T> {
+    let Stop::Clean(Some(limit)) = how else { return Ok(step.await) };
+    let text =
+        "Failed shutting down instance, status is \"Running\": shutting down the container failed";
+    timeout(limit, step).await.map_err(|_| Error::unavailable(text))
 }
 
 fn require_running(ctx: &Context, id: InstanceId, otherwise: &str) -> Result<()> {

@@ -379,8 +379,8 @@ impl<'a> Round<'a> {
         }
 
         let needs_pause = captures.len() > 1 || captures.iter().any(Capture::needs_pause);
-        let paused = Vec::from_iter((needs_pause && !ctx.runtime.is_frozen(id)).then_some(id));
-        let locks = Vec::from_iter(paused.iter().copied().map(pause_lock));
+        let paused = Vec::from_iter(needs_pause.then_some(id));
+        let locks = (needs_pause && !pause::is_indefinite(ctx, id)).then(|| pause_lock(id));
         let fixed = async {
             let mut parts = Vec::new();
             let taken = clock::now();
