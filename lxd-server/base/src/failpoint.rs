@@ -1,4 +1,7 @@
-//! Failpoints: places at which tests can have a debug build of the daemon killed.
+//! Failpoints: places at which tests can have a debug build of the daemon killed or delayed.
+
+use rustix::process::{Signal, getpid, kill_process};
+use std::sync::OnceLock;
 
 /// Names of all failpoints, in the order in which each use case passes them: bootstrap, disabling clustering, a join
 /// (at the joiner, then at the member that handles it), removal, certificate replacement, key rotation, leaving, creating,
@@ -89,45 +92,32 @@ pub const NAMES: [&str; 79] = [
     "salvage: delivered",
 ];
 
-/// The failpoint of this process, which is chosen once at its start.
-#[cfg(debug_assertions)]
-mod chosen {
-    use super::NAMES;
-    use std::sync::OnceLock;
+type Handler = Box<dyn Fn(&str) + Send + Sync>;
 
-    static CHOSEN: OnceLock<String> = OnceLock::new();
+static HANDLER: OnceLock<Handler> = OnceLock::new();
 
-    pub(super) fn choose(name: &str) -> Result<(), String> {
-        if !NAMES.contains(&name) {
-            return Err(format!("Unknown failpoint {name:?}"));
-        }
-        CHOSEN.get_or_init(|| name.to_owned());
-        Ok(())
-    }
-
-    pub(super) fn reached(name: &str) {
-        debug_assert!(NAMES.contains(&name), "unknown failpoint {name:?}");
-        if CHOSEN.get().is_some_and(|chosen| chosen == name) {
-            let own = rustix::process::getpid();
-            let _ = rustix::process::kill_process(own, rustix::process::Signal::KILL);
-        }
-    }
+/// Sets the function that this process calls at each failpoint, unless it has one.
+pub fn set_handler(handler: impl Fn(&str) + Send + Sync + 'static) {
+    HANDLER.get_or_init(|| Box::new(handler));
 }
 
-/// Selects the failpoint at which this process is killed. Fails for an unknown name.
-#[cfg(debug_assertions)]
+/// Selects the failpoint at which this process is killed as by `kill -9`. Fails for an unknown name.
 pub fn choose(name: &str) -> Result<(), String> {
-    chosen::choose(name)
+    let chosen = NAMES.into_iter().find(|known| *known == name);
+    let chosen = chosen.ok_or_else(|| format!("Unknown failpoint {name:?}"))?;
+
+    set_handler(move |name| {
+        if name == chosen {
+            let _ = kill_process(getpid(), Signal::KILL);
+        }
+    });
+    Ok(())
 }
 
-/// Kills the process as `kill -9` does if this failpoint was chosen. Does nothing in release builds.
-#[cfg_attr(
-    not(debug_assertions),
-    allow(clippy::missing_const_for_fn, reason = "not const in debug builds")
-)]
+/// Calls the handler. Does nothing in release builds.
 pub fn reached(name: &str) {
-    #[cfg(debug_assertions)]
-    chosen::reached(name);
-    #[cfg(not(debug_assertions))]
-    let _ = name;
+    debug_assert!(NAMES.contains(&name), "unknown failpoint {name:?}");
+    if let Some(handler) = HANDLER.get().filter(|_| cfg!(debug_assertions)) {
+        handler(name);
+    }
 }

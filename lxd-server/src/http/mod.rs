@@ -13,6 +13,7 @@ pub mod extract;
 pub(crate) mod fairness;
 pub(crate) mod filter;
 mod forward;
+pub(crate) mod job_steps;
 pub mod owner;
 pub(crate) mod request_metrics;
 pub mod respond;

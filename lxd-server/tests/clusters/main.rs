@@ -31,6 +31,7 @@ mod jobs;
 mod last_copies;
 mod links;
 mod live_moves;
+mod lost_quorum;
 mod machine_exports;
 mod machine_images;
 mod machine_imports;

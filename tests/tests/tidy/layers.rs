@@ -16,6 +16,7 @@ const AREAS: &[(&str, &[&str])] = &[
 /// and the SQL of an operator needs none.
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("src/http/authentication.rs", "lxd_member::db"),
+    ("src/http/job_steps.rs", "lxd_member::db"),
     ("src/http/stale_reads.rs", "lxd_member::db"),
     ("src/api/internal/sql.rs", "lxd_member::db"),
 ];

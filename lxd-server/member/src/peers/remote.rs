@@ -1,6 +1,7 @@
 //! Requests to another member, or to a member of a cluster that this host is about to join.
 
 use super::ConnectError;
+use crate::db::patience;
 use crate::error::{Error, ErrorContext, Kind, Result};
 use crate::tls::{self, KeyPair};
 use base::limits;
@@ -101,7 +102,7 @@ impl Remote {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T> {
-        let request = self.client.post(format!("https://{}{path}", self.address)).json(body);
+        let request = self.request(Method::POST, path).json(body);
         let response = request.send().await.map_err(|error| self.connect_error(&error))?;
         let metadata = self.metadata(response).await?;
         serde_json::from_value(metadata).context(format_args!("read {path} of {}", self.address))
@@ -113,7 +114,7 @@ impl Remote {
         path: &str,
         body: &B,
     ) -> Result<impl AsyncRead + Send + Unpin + use<B>> {
-        let request = self.client.post(format!("https://{}{path}", self.address)).json(body);
+        let request = self.request(Method::POST, path).json(body);
         let response = request.send().await.map_err(|error| self.connect_error(&error))?;
         if !response.status().is_success() {
             self.metadata(response).await?;
@@ -124,7 +125,7 @@ impl Remote {
 
     /// Opens a separate connection that carries bytes in both directions.
     pub async fn upgrade(&self, path: &str) -> Result<Upgraded> {
-        let request = self.client.get(format!("https://{}{path}", self.address));
+        let request = self.request(Method::GET, path);
         let request = request.header(CONNECTION, "upgrade").header(UPGRADE, Self::PROTOCOL);
         let response = tokio::time::timeout(limits::PEER_TIMEOUT, request.send()).await;
         let response = response.map_err(|_| self.lost())?;
@@ -192,13 +193,20 @@ impl Remote {
         body: Option<Value>,
         agent: &str,
     ) -> Result<Value> {
-        let url = format!("https://{}{path}", self.address);
-        let mut request = self.client.request(method, url).header("User-Agent", agent);
+        let mut request = self.request(method, path).header("User-Agent", agent);
         if let Some(body) = body {
             request = request.json(&body);
         }
         let response = request.timeout(limits::JOIN_TIMEOUT).send().await;
         self.metadata(response.map_err(|error| self.connect_error(&error))?).await
+    }
+
+    fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
+        let request = self.client.request(method, format!("https://{}{path}", self.address));
+        match patience::begun() {
+            Some(begun) => request.header(patience::AGE, begun.elapsed().as_millis().to_string()),
+            None => request,
+        }
     }
 
     /// Returns the metadata of an answer, or its error.

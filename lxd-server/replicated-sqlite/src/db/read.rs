@@ -53,6 +53,7 @@ impl Db {
     /// Waits until this member has applied all entries that were committed before the call.
     async fn catch_up(&self, deadline: Instant) -> Result<(), Error> {
         loop {
+            self.await_quorum(deadline).await;
             self.ready(deadline, false)?;
             let (reply, index) = oneshot::channel();
             self.0.reads.send(reply).await.map_err(|_| Error::Stopped)?;

@@ -37,6 +37,7 @@ impl Db {
         let mut write =
             Write { ticket: &ticket, deadline, attempt: 0, conflicts: 0, unanswered: false };
         loop {
+            self.await_quorum(deadline).await;
             self.ready(deadline, write.unanswered)?;
             let (result, verdict) = self.attempt(&write, &work).await?;
             let ran = result.is_some();
@@ -118,6 +119,7 @@ impl Db {
     async fn fence(&self, write: &mut Write<'_>) -> Result<(u64, u32), Error> {
         let nothing = |_: &mut Tx<'_>| Ok::<_, Error>(());
         loop {
+            self.await_quorum(write.deadline).await;
             self.ready(write.deadline, true)?;
             match self.attempt(write, &nothing).await?.1 {
                 Verdict::Committed { index, attempt } => return Ok((index, attempt)),

@@ -57,6 +57,32 @@ async fn requests_fail_without_a_majority() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn earlier_work_waits_for_the_majority_and_writes_once() {
+    let cluster = Cluster::start(3, Options::default()).await;
+    let leader = cluster.leader().await;
+    let new_work = || cluster.db(leader).for_work_since(Some(Instant::now().into()));
+    let db = new_work();
+    db.read(|tx| get(tx, "a")).await.unwrap();
+    for other in (1..=3).filter(|id| *id != leader) {
+        cluster.wire.cut(leader, other);
+    }
+
+    let repair = async {
+        db.watch().wait_for(|status| !status.quorum).await.unwrap();
+        let late = new_work().write(|tx| add(tx, "a", 10)).await;
+        assert!(matches!(late, Err(Error::Unavailable { may_take_effect: false, .. })), "{late:?}");
+        cluster.wire.restore_links();
+    };
+    let write = db.write(|tx| add(tx, "a", 1));
+    let read = db.read(|tx| get(tx, "b"));
+    let (written, read, ()) = within(futures::future::join3(write, read, repair)).await;
+
+    written.unwrap();
+    assert_eq!(read.unwrap(), None);
+    assert_eq!(db.read(|tx| get(tx, "a")).await.unwrap(), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_disconnected_leader_is_replaced_and_its_writes_take_effect_once() {
     let cluster = Cluster::start(3, Options::default()).await;
     let leader = cluster.leader().await;

@@ -6,6 +6,7 @@
 use super::claims;
 use base::failpoint::reached;
 use base::id::{MemberId, MoveId, VolumeId};
+use futures::FutureExt;
 use lxd_member::context::Context;
 use lxd_member::db::tables::moves;
 use lxd_member::error::{Error, Result};
@@ -121,7 +122,7 @@ impl<P: OldPlace> Departure<'_, P> {
     async fn await_receiver(&self, ctx: &Context, job: &mut Job) -> Result<()> {
         let _awaited = ctx.jobs.lock([awaited(self.id)]).await;
         let Some(member) = self.receiver else {
-            return Box::pin(self.old.receive_here(ctx, job, self.request, self.progress)).await;
+            return self.old.receive_here(ctx, job, self.request, self.progress).boxed().await;
         };
         let gone = async {
             self.urgent.cancelled().await;

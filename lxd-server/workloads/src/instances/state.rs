@@ -12,6 +12,7 @@ use base::id::InstanceId;
 use host::instance::{Control, Ending};
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
+use lxd_member::db::patience;
 use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::operations::NewOperation;
@@ -40,7 +41,10 @@ pub async fn change_state(
     let ctx = ctx.clone();
     let who = who.clone();
     let operations = ctx.operations.clone();
-    operations.spawn(task, move |_| async move { run(&ctx, &who, &found, &action).await })
+    let work = async move { run(&ctx, &who, &found, &action).await };
+
+    // Instances start and stop without a quorum, so waiting for one would only delay them.
+    operations.spawn(task, |_| patience::since(None, work))
 }
 
 /// Changes the power state of all instances of a project on this member that can take the action.
@@ -70,7 +74,7 @@ pub async fn change_all(
     let operations = ctx.operations.clone();
     operations.spawn(task, move |_| async move {
         for one in &found {
-            match run(&ctx, &who, one, &action).await {
+            match patience::since(None, run(&ctx, &who, one, &action)).await {
                 // The instance is in the wanted state already.
                 Err(error) if error.kind == Kind::Invalid => {}
                 done => done.map_err(|error| error.prefix(&one.row.name))?,

@@ -3,6 +3,7 @@
 use super::sender::{LocalVolume, has_subvolumes, open};
 use super::{DataRequest, Purpose};
 use base::id::{TemporaryId, VolumeId};
+use futures::FutureExt;
 use host::storage::volumes::{self, Base, Claim, Format, Incoming};
 use host::storage::{self, Pool};
 use lxd_member::context::Context;
@@ -81,7 +82,7 @@ impl Fetch<'_> {
             let data = self.open(ctx, id, format, base).await?;
             incoming.receive(self.names, id, data).await.map_err(host)
         };
-        let received = Box::pin(received).await;
+        let received = received.boxed().await;
 
         received.and(incoming.delete().await.map_err(host))
     }
