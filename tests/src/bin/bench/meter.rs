@@ -22,6 +22,11 @@ pub(crate) fn memory(id: u32) -> Result<f64> {
     memory_field(id, "smaps_rollup", "Pss:")
 }
 
+/// Returns the resident memory of a process that belongs to no file, in MiB.
+pub(crate) fn anonymous(id: u32) -> Result<f64> {
+    memory_field(id, "smaps_rollup", "Anonymous:")
+}
+
 /// Returns the largest resident memory (RSS) of a process since [`reset_peak`], in MiB.
 pub(crate) fn peak(id: u32) -> Result<f64> {
     memory_field(id, "status", "VmHWM:")

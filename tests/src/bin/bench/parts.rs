@@ -24,6 +24,7 @@ pub(crate) const ROUND: &[Part] = &[
 pub(crate) const ONCE: &[Part] = &[
     both("sizes of the programs", crate::round::sizes),
     without_lxd("8,100 writes", crate::growth::written),
+    without_lxd("short-lived containers", crate::churn::run),
     both("many profiles", crate::growth::profiles),
     both("many daemons", crate::daemons::run),
     both("many pools and networks", crate::objects::lists),

@@ -15,6 +15,19 @@ pub(super) const ROWS: &[Row] = &[Row::DataDirMove, Row::DataBtrfsLastRound, Row
 const DISK_MEBIBYTES: u32 = 1024;
 /// Keeps replacing the first MiB of the large file, until the container stops.
 const WRITER: &str = "while dd if=/dev/urandom of=/disk bs=1M count=1 conv=notrunc; do sleep 0.02; done >/dev/null 2>&1 &";
+/// Creates the keys for SSH, and the configuration `ssh` of its client, in the current directory.
+const SSH_KEYS: &str = r#"
+ssh-keygen -q -t ed25519 -N '' -f server
+ssh-keygen -q -t ed25519 -N '' -f client
+echo "* $(cat server.pub)" >known
+printf '%s\n' "IdentityFile $PWD/client" "UserKnownHostsFile $PWD/known" 'BatchMode yes' >ssh
+"#;
+/// Starts Debian's sshd with these keys. Its shells read no startup files of this machine's user.
+const SSHD: &str = r#"
+mkdir /run/sshd
+/usr/sbin/sshd -f /dev/null -h "$PWD/server" -o "AuthorizedKeysFile $PWD/client.pub" -o StrictModes=no \
+    -o PasswordAuthentication=no -o "SetEnv HOME=$HOME"
+"#;
 
 pub(super) fn measure(stage: &Stage, recorder: &mut Recorder) -> Result<()> {
     if recorder.report.includes(&[Row::DataDirMove]) {
@@ -34,7 +47,7 @@ pub(super) fn measure(stage: &Stage, recorder: &mut Recorder) -> Result<()> {
     Ok(())
 }
 
-/// Measures the move of a stopped Debian container in a `dir` pool, and rsync without a network.
+/// Measures the move of a stopped Debian container in a `dir` pool, and rsync over SSH between the same hosts.
 fn measure_directory(stage: &Stage, recorder: &mut Recorder) -> Result<()> {
     let first = &stage.rack.hosts[0];
     image::debian()?.import(first)?;
@@ -57,22 +70,46 @@ fn measure_directory(stage: &Stage, recorder: &mut Recorder) -> Result<()> {
         files::evict(&files(owner, &volume)).map(|()| owner)
     };
 
-    recorder.daemon(Row::DataDirMove, || {
+    let ssh = start_ssh(stage)?;
+    let rsync = || {
+        let from = evict()?;
+        let to = stage.next(from);
+        let copy = to.sh(&format!("mktemp --directory -p {}", Driver::Dir.directory()))?;
+        let copy = copy.trim();
+
+        // A second connection for the flush would add a login.
+        let receiver = format!(r#"run() {{ rsync "$@" && sync --file-system {copy}; }}; run"#);
+        let options = format!("-aHAX --numeric-ids --rsh '{ssh}' --rsync-path '{receiver}'");
+        let line = format!("rsync {options} {volume}/ {}:{copy}", to.address);
+        let seconds = stage.seconds(from, &line)?;
+        census.check(&files(to, copy)).map(|()| seconds)
+    };
+
+    recorder.repeat(&[Row::DataDirMove], |recorder| {
+        if recorder.has_plain_tools {
+            recorder.report.add_plain(Row::DataDirMove, 0, rsync()?);
+        }
+
         let from = evict()?;
         let to = stage.next(from);
         let seconds = stage.seconds(from, &format!("lxc move web --target {}", to.name))?;
-        census.check(&files(to, &volume)).map(|()| seconds)
-    })?;
+        census.check(&files(to, &volume))?;
 
-    recorder.plain(&[Row::DataDirMove], || {
-        let host = evict()?;
-        let copy = format!("{}/plain", Driver::Dir.directory());
-        let line = format!("rsync -aHAX --numeric-ids {volume}/ {copy}; sync --file-system {copy}");
-        let seconds = stage.seconds(host, &line)?;
-
-        census.check(&files(host, &copy))?;
-        host.sh(&format!("rm -r {copy}")).map(|_| seconds)
+        recorder.add(Row::DataDirMove, seconds);
+        Ok(seconds)
     })
+}
+
+/// Lets the hosts log in to each other, and returns the command of the client.
+fn start_ssh(stage: &Stage) -> Result<String> {
+    let folder = stage.rack.folder.display();
+    stage.rack.hosts[0].sh(&format!("cd {folder}{SSH_KEYS}"))?;
+
+    for host in &stage.rack.hosts {
+        host.sh(&format!("cd {folder}{SSHD}")).context("start sshd from openssh-server")?;
+    }
+
+    Ok(format!("ssh -F {folder}/ssh"))
 }
 
 /// Moves a running container with a large file, and returns the bytes of the last round. Earlier releases do not log them.

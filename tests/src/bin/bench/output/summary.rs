@@ -78,6 +78,7 @@ const TOPICS: &[Topic] = &[
         title: "Resources",
         entries: &[
             entry(Row::InstanceDaemon).bar("Memory"),
+            entry(Row::ChurnMemory),
             entry(Row::IdleCpu).bar("Idle processor time"),
             entry(Row::SizeLxd).bar("Size of the daemon"),
         ],

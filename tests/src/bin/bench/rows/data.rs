@@ -48,7 +48,7 @@ pub(super) const LINES: &[Line] = &[
     line(Row::DataDebianDowntime, Growth, Seconds, "Debian: downtime of a running move")
         .plain(RESTART),
     line(Row::DataDirMove, Growth, Seconds, "Debian: move to another member, `dir`")
-        .plain("`rsync -aHAX`")
+        .plain("`rsync -aHAX` over SSH")
         .within(1.0),
     line(
         Row::DataBtrfsLastRound,

@@ -11,6 +11,8 @@ pub(super) const LINES: &[Line] = &[
     line(Row::MemoryIdle, Always, Mebibytes, "memory of a member after joining (PSS)").limit(15.0),
     line(Row::WrittenMemory, Growth, Mebibytes, "memory of the leader after 8,100 writes (PSS)")
         .limit(30.0),
+    line(Row::ChurnMemory, Growth, Mebibytes, "anonymous memory after 300 short-lived containers")
+        .limit(50.0),
     line(Row::WrittenDisk, Growth, Mebibytes, "database directory after 8,100 writes").limit(20.0),
     line(Row::IdleCpu, Long, Percent, "idle leader: processor time").lxd(2.0),
     line(Row::DaemonsIdleCpu, Growth, Percent, "idle leader of {} members: processor time")

@@ -139,6 +139,7 @@ pub(crate) enum Row {
     // Resources
     MemoryIdle,
     WrittenMemory,
+    ChurnMemory,
     WrittenDisk,
     IdleCpu,
     DaemonsIdleCpu,
