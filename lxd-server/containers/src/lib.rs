@@ -9,6 +9,7 @@
 //!
 //! All `unsafe` code for instances is in this crate.
 
+pub mod allocator;
 mod apparmor;
 mod bridge_vlans;
 mod cgroup;
