@@ -8,11 +8,9 @@ mod differences;
 mod examples;
 mod render;
 
-use std::collections::BTreeMap;
-
 #[test]
 fn man_pages_are_current() {
-    render::check(lxc_cli::command(), "lxc", &BTreeMap::new());
+    render::check(lxc_cli::command(), "lxc");
 }
 
 #[test]

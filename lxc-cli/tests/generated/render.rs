@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders of generated files.
-const FOLDERS: [&str; 2] = ["man", "completions"];
+const FOLDERS: [&str; 2] = ["man/man1", "completions"];
 
 /// Man pages that the pages of the programs refer to.
 const SEE_ALSO: &str = "lxd-getting-started(7), lxd-clustering(7), lxd-operating(7)";
@@ -13,14 +13,10 @@ const SEE_ALSO: &str = "lxd-getting-started(7), lxd-clustering(7), lxd-operating
 /// The program whose completion scripts are generated from those of `lxc`.
 const COMPLETED: &str = "lxd";
 
-/// Fails when a file of this program is missing, stale or left over. `pages` are man pages beside those of the
-/// commands, by file name.
-pub(crate) fn check(command: clap::Command, name: &str, pages: &BTreeMap<String, String>) {
+/// Fails when a file of this program is missing, stale or left over.
+pub(crate) fn check(command: clap::Command, name: &str) {
     let fresh = tempfile::tempdir().expect("a folder");
     render(fresh.path(), command, name);
-    for (file, text) in pages {
-        fs::write(fresh.path().join("man").join(file), text).expect("man pages are written");
-    }
     let fresh = read(fresh.path(), name);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     if is_update() {
@@ -77,7 +73,7 @@ fn read(root: &Path, name: &str) -> BTreeMap<PathBuf, String> {
         for entry in fs::read_dir(root.join(folder)).into_iter().flatten().flatten() {
             let file = entry.file_name().to_string_lossy().into_owned();
             let program = file.trim_start_matches('_').split(['.', '-']).next().unwrap_or_default();
-            if program == name && (folder == "man" || name == COMPLETED) {
+            if program == name && (folder == "man/man1" || name == COMPLETED) {
                 let text = fs::read_to_string(entry.path()).expect("a text");
                 files.insert(Path::new(folder).join(file), text);
             }

@@ -12,7 +12,7 @@ use shared_api::config::{
 use crate::render::is_update;
 
 /// The file name of the page in `man/guide`.
-pub(crate) const PAGE: &str = "configuration.md";
+const PAGE: &str = "configuration.md";
 
 const INTRODUCTION: &str = "\
 # Configuration keys
@@ -123,7 +123,7 @@ fn storage_and_networks() -> Vec<Section> {
 }
 
 /// Returns the page.
-pub(crate) fn page() -> String {
+fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for Section { heading, text, keys } in sections() {
         let _ = write!(page, "\n## {heading}\n\n");

@@ -7,7 +7,7 @@ use shared_api::auth::{Entitlement, EntityType};
 
 use crate::render::is_update;
 
-pub(crate) const PAGE: &str = "entitlements.md";
+const PAGE: &str = "entitlements.md";
 
 const INTRODUCTION: &str = "# Entitlements
 
@@ -15,7 +15,7 @@ A [permission](access.md#permissions) grants one of these entitlements on an ent
 An entitlement to change or use an entity includes viewing it.
 ";
 
-pub(crate) fn page() -> String {
+fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     for kind in EntityType::ALL {
         page.push_str(&format!("\n## {kind}\n\n| Entitlement | Meaning |\n| --- | --- |\n"));

@@ -12,7 +12,6 @@ mod examples;
 mod extension_keys;
 mod key_effects;
 mod lxd_keys;
-mod manual;
 #[path = "../../../lxc-cli/tests/generated/render.rs"]
 mod render;
 
@@ -20,8 +19,16 @@ use std::path::Path;
 
 #[test]
 fn man_pages_and_completions_are_current() {
+    render::check(lxd_commands::args::command(), "lxd");
+}
+
+#[test]
+fn the_manual_converts_to_man_pages() {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../man/guide");
-    render::check(lxd_commands::args::command(), "lxd", &manual::pages(&guide));
+
+    for (file, text) in man_pages::pages(&guide).unwrap() {
+        assert!(text.contains(".SH NAME"), "{file} has no title");
+    }
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub(crate) fn generated(files: &[File]) -> Vec<String> {
     };
     let stray = files.iter().filter(|file| match file.path.split_once('/') {
         Some(("man", name)) if name.starts_with("guide/") => false,
-        Some(("man", name)) => !of_ours(name, ".1") && !of_ours(name, ".7"),
+        Some(("man", name)) => !name.strip_prefix("man1/").is_some_and(|name| of_ours(name, ".1")),
         Some(("completions", name)) => {
             let zsh = name.strip_prefix('_').is_some_and(|name| of_ours(name, ""));
             !(of_ours(name, ".bash") || of_ours(name, ".fish") || zsh)
@@ -101,11 +101,12 @@ fn misplaced_files_are_rejected() {
     check(top_level, "tests/x.sh", "", 0);
     check(top_level, ".ci/run", "", 0);
     for (path, violations) in [
-        ("man/lxc.1", 0),
-        ("man/lxc-cluster-add.1", 0),
-        ("man/old.1", 1),
+        ("man/lxc.1", 1),
+        ("man/man1/lxc.1", 0),
+        ("man/man1/lxc-cluster-add.1", 0),
+        ("man/man1/old.1", 1),
         ("man/lxc.md", 1),
-        ("man/lxd-operating.7", 0),
+        ("man/lxd-operating.7", 1),
         ("man/guide/operating.md", 0),
         ("completions/lxc.bash", 0),
         ("completions/_lxd", 0),

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::{fs, io};
 
 use pulldown_cmark::{Event, HeadingLevel, Options, Parser, Tag, TagEnd};
 use roff::{Inline, Roff, bold, italic, line_break, roman};
-
-use crate::{configuration, entitlements};
 
 /// The pages of `man/guide` that operators need on a host without a network, and their man pages.
 const PAGES: &[(&str, &str)] = &[
@@ -25,7 +24,7 @@ const PAGES: &[(&str, &str)] = &[
     ("projects.md", "lxd-projects"),
     ("access.md", "lxd-access"),
     ("single-sign-on.md", "lxd-single-sign-on"),
-    (entitlements::PAGE, "lxd-entitlements"),
+    ("entitlements.md", "lxd-entitlements"),
     ("backups.md", "lxd-backups"),
     ("protection.md", "lxd-protection"),
     ("export-and-import.md", "lxd-export-and-import"),
@@ -38,20 +37,16 @@ const PAGES: &[(&str, &str)] = &[
     ("remote-clients.md", "lxd-remote-clients"),
     ("web-interface.md", "lxd-web-interface"),
     ("rest-api.md", "lxd-rest-api"),
-    (configuration::PAGE, "lxd-configuration"),
+    ("configuration.md", "lxd-configuration"),
     ("security.md", "lxd-security"),
     ("differences-from-lxd.md", "lxd-differences"),
 ];
 
-/// Returns the man pages by file name.
-pub(crate) fn pages(guide: &Path) -> BTreeMap<String, String> {
+/// Returns the man pages by file name. Panics on Markdown that has no form in man pages, such as HTML.
+pub fn pages(guide: &Path) -> io::Result<BTreeMap<String, String>> {
     let convert = |(source, name): (&str, &'static str)| {
-        let text = match source {
-            configuration::PAGE => configuration::page(),
-            entitlements::PAGE => entitlements::page(),
-            _ => std::fs::read_to_string(guide.join(source)).expect("the page exists"),
-        };
-        (format!("{name}.7"), Page::new(name).convert(&text))
+        let text = fs::read_to_string(guide.join(source))?;
+        Ok((format!("{name}.7"), Page::new(name).convert(&text)))
     };
     PAGES.iter().copied().map(convert).collect()
 }
