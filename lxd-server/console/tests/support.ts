@@ -1,4 +1,4 @@
-// The cluster that tests/console has started, and the steps that tests share.
+// The cluster that tests/run console has started, and the steps that tests share.
 
 import { execFileSync } from "node:child_process";
 import { AxeBuilder } from "@axe-core/playwright";

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::{Command, Stdio};
 
-/// Number of seeds that the tests run. `tests/seeds` runs new ones.
+/// Number of seeds that the tests run. `tests/run seeds` runs new ones.
 const FIXED: u64 = 228;
 /// Number of tests that share them.
 const SHARES: u64 = 4;

@@ -1,4 +1,4 @@
-//! The plans of tunnels. `tests/vm networks` tests encrypted ones in the kernel.
+//! The plans of tunnels. `tests/run vm-networks` tests encrypted ones in the kernel.
 
 use std::collections::BTreeMap;
 

@@ -6,7 +6,7 @@ use crate::simulation::leases::operator::Operator;
 use crate::simulation::tests::{child, run, scenario, seeds, simulate};
 use crate::simulation::world::World;
 
-/// Number of seeds that the tests run. `tests/seeds` runs new ones.
+/// Number of seeds that the tests run. `tests/run seeds` runs new ones.
 const FIXED: u64 = 24;
 /// Number of seeds within which a flaw must be noticed. The search ends at the first one that does.
 const SEARCH: u64 = 100;
