@@ -4,28 +4,14 @@
 mod values;
 
 use crate::args;
-use clap::builder::StyledStr;
-use clap::{Arg, Command};
+use clap::ArgMatches;
+use clap_complete::engine;
 use lxd_member::error::Result;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 /// The first argument of calls by the scripts.
 pub const COMMAND: &str = "__complete";
-
-/// The descriptions of candidates by their text.
-type Candidates = BTreeMap<String, String>;
-
-/// The words before the cursor.
-struct Line<'a> {
-    command: &'a Command,
-    /// The positional arguments.
-    arguments: Vec<&'a str>,
-    /// The values of options by their ids.
-    options: BTreeMap<&'a str, &'a str>,
-    /// The option whose value is the next word.
-    pending: Option<&'a Arg>,
-}
 
 /// Prints the candidates for the last word of a command line.
 pub fn run(words: &[OsString]) -> Result<()> {
@@ -36,77 +22,40 @@ pub fn run(words: &[OsString]) -> Result<()> {
     Ok(())
 }
 
-fn candidates(words: &[&str]) -> Candidates {
-    let [_, earlier @ .., current] = words else { return Candidates::new() };
-    let mut root = args::command();
-    root.build();
+/// Returns the descriptions of the candidates by their text.
+fn candidates(words: &[&str]) -> BTreeMap<String, String> {
+    let Some((current, earlier)) = words.split_last() else { return BTreeMap::new() };
+    let mut root = values::attach(args::command(), &parse(earlier));
 
-    let mut found = Line::parse(&root, earlier).complete(current);
-    // Tabs and line breaks would separate candidates.
-    found.retain(|text, _| text.starts_with(*current) && !text.contains(char::is_control));
+    // The engine would mistake the value in `--group daemon` for a command.
+    let mut line = Vec::from_iter(words.iter().map(OsString::from));
+    for index in 1..earlier.len() {
+        if matches!(earlier[index - 1], "--group" | "--logfile") {
+            line[index] = "VALUE".into();
+        }
+    }
+
+    let mut found = BTreeMap::new();
+    for candidate in engine::complete(&mut root, line, earlier.len(), None).unwrap_or_default() {
+        let Some(text) = candidate.get_value().to_str() else { continue };
+        // Flags are only offered after a dash. Tabs and line breaks would separate candidates.
+        let is_wanted = current.starts_with('-') || !text.starts_with('-');
+        if is_wanted && !text.contains(char::is_control) {
+            let help = candidate.get_help().map(ToString::to_string).unwrap_or_default();
+            found.insert(text.to_owned(), help.replace('\n', " "));
+        }
+    }
     found
 }
 
-impl<'a> Line<'a> {
-    fn parse(command: &'a Command, words: &[&'a str]) -> Self {
-        let mut line =
-            Self { command, arguments: Vec::new(), options: BTreeMap::new(), pending: None };
-        for &word in words {
-            if let Some(option) = line.pending.take() {
-                line.options.insert(option.get_id().as_str(), word);
-            } else if let Some((flag, value)) = word.split_once('=')
-                && let Some(option) = line.option(flag)
-            {
-                line.options.insert(option.get_id().as_str(), value);
-            } else if word.starts_with('-') {
-                line.pending = line.option(word);
-            } else if let Some(inner) = line.command.find_subcommand(word) {
-                line.command = inner;
-            } else {
-                line.arguments.push(word);
-            }
-        }
-        line
+/// Returns the arguments of the innermost command of an incomplete line.
+fn parse(words: &[&str]) -> ArgMatches {
+    let lenient = args::command().ignore_errors(true);
+    let mut given = lenient.try_get_matches_from(words).unwrap_or_default();
+    while let Some((_, inner)) = given.remove_subcommand() {
+        given = inner;
     }
-
-    fn complete(&self, current: &str) -> Candidates {
-        if let Some(option) = self.pending {
-            return self.values(option, "", current);
-        }
-        if let Some((flag, value)) = current.split_once('=')
-            && let Some(option) = self.option(flag)
-        {
-            return self.values(option, &format!("{flag}="), value);
-        }
-        if current.starts_with('-') {
-            let flag =
-                |one: &Arg| Some((format!("--{}", one.get_long()?), summary(one.get_help())));
-            return self.command.get_arguments().filter_map(flag).collect();
-        }
-        if let Some(argument) = self.command.get_positionals().nth(self.arguments.len()) {
-            return self.values(argument, "", current);
-        }
-
-        let commands = self.command.get_subcommands();
-        commands.map(|inner| (inner.get_name().to_owned(), summary(inner.get_about()))).collect()
-    }
-
-    fn values(&self, argument: &Arg, prefix: &str, current: &str) -> Candidates {
-        let found = values::list(self, argument, current).unwrap_or_default();
-        found.iter().map(|value| (format!("{prefix}{value}"), String::new())).collect()
-    }
-
-    /// Returns the option with a flag such as `--format` or `-f`, if it takes a value.
-    fn option(&self, flag: &str) -> Option<&'a Arg> {
-        self.command.get_arguments().filter(|one| one.get_action().takes_values()).find(|one| {
-            one.get_long().is_some_and(|long| flag == format!("--{long}"))
-                || one.get_short().is_some_and(|short| flag == format!("-{short}"))
-        })
-    }
-}
-
-fn summary(help: Option<&StyledStr>) -> String {
-    help.map(ToString::to_string).unwrap_or_default().replace('\n', " ")
+    given
 }
 
 #[cfg(test)]
@@ -115,7 +64,7 @@ mod tests {
 
     #[test]
     fn every_argument_completes_or_is_declared_free_text() {
-        let mut root = args::command();
+        let mut root = values::attach(args::command(), &ArgMatches::default());
         root.build();
 
         let mut pending = vec![&root];
@@ -123,9 +72,27 @@ mod tests {
             pending.extend(command.get_subcommands());
             for argument in command.get_arguments().filter(|one| one.get_action().takes_values()) {
                 let name = command.get_name();
-                assert!(values::kind(name, argument).is_some(), "{name}: {}", argument.get_id());
+                let id = argument.get_id().as_str();
+                let is_free = matches!(
+                    (name, id),
+                    ("init", "network_address" | "network_port" | "storage_create_loop")
+                        | (_, "address" | "timeout" | "trust_password" | "wait")
+                );
+                let completes = argument.get::<engine::ArgValueCompleter>().is_some()
+                    || !argument.get_possible_values().is_empty();
+                assert!(completes || is_free, "{name}: {id}");
             }
         }
+    }
+
+    #[test]
+    fn an_incomplete_line_keeps_its_arguments() {
+        let given = parse(&["lxd", "cluster", "restore", "backup", "--object"]);
+        assert_eq!(given.get_raw("file").unwrap().next().unwrap(), "backup");
+
+        let given = parse(&["lxd", "import-lxd", "--member=n1", "dump", "--skip"]);
+        assert_eq!(given.get_raw("source").unwrap().next().unwrap(), "dump");
+        assert_eq!(given.get_raw("member").unwrap().next().unwrap(), "n1");
     }
 
     #[test]
@@ -142,6 +109,8 @@ mod tests {
             ("lxd cluster doctor -f ", "json,text"),
             ("lxd init --storage-backend=b", "--storage-backend=btrfs"),
             ("lxd init --group root", "root"),
+            ("lxd --logfile init dae", "daemon"),
+            ("lxd sql ", "global,local"),
             ("lxd sql g", "global"),
             ("lxd sql global .d", ".dump"),
             ("lxd shutdown --timeout ", ""),

@@ -1,9 +1,11 @@
-//! The kind of value that each argument takes, and the candidates of each kind.
+//! The candidates for the values of arguments.
 
-use super::Line;
 use crate::args::{self, ImportLxd};
 use crate::import;
-use clap::Arg;
+use clap::{ArgMatches, Command};
+use clap_complete::engine::{
+    ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter,
+};
 use lxd_member::db::backup::Backup;
 use lxd_member::db::inventory::{self, Object, Schema};
 use lxd_member::error::{Error, ErrorContext, Result};
@@ -11,6 +13,7 @@ use serde::de::DeserializeOwned;
 use shared_api::cluster::{Cluster, Member};
 use shared_api::config::pool::DRIVERS;
 use shared_api::paths;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,110 +21,83 @@ use std::time::Duration;
 /// Timeout of requests to the daemon. After that, the shell offers no candidates.
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A source of candidates.
-#[derive(Clone, Copy)]
-pub(super) enum Kind {
-    /// Text without candidates, such as a number or a new address.
-    Free,
-    /// The values that the argument declares.
-    Declared,
-    BackupMember,
-    BackupObject,
-    Directory,
-    Driver,
-    File,
-    /// `OBJECT[:NAME]`.
-    LxdEntry,
-    LxdMember,
-    MemberAddress,
-    Query,
-    UserGroup,
+type Candidates = Vec<CompletionCandidate>;
+
+/// A function that lists values, given the earlier arguments and the word at the cursor.
+type Lister = fn(&ArgMatches, &str) -> Result<Candidates>;
+
+/// Adds completers to the arguments of a command and of its subcommands.
+pub(super) fn attach(command: Command, given: &ArgMatches) -> Command {
+    let name = command.get_name().to_owned();
+    command.mut_subcommands(|inner| attach(inner, given)).mut_args(|argument| {
+        let Some(list) = lister(&name, argument.get_id().as_str()) else { return argument };
+        let given = given.clone();
+        argument.add(ArgValueCompleter::new(move |current: &OsStr| {
+            let current = current.to_str().unwrap_or_default();
+            let mut found = list(&given, current).unwrap_or_default();
+            found.retain(|one| one.get_value().to_string_lossy().starts_with(current));
+            found
+        }))
+    })
 }
 
-/// Returns the kind of an argument of a command, if it is declared.
-pub(super) fn kind(command: &str, argument: &Arg) -> Option<Kind> {
-    Some(match (command, argument.get_id().as_str()) {
-        ("import-lxd", "data") | ("init", "storage_pool") => Kind::Directory,
-        ("import-lxd", "member") => Kind::LxdMember,
-        ("import-lxd", "skip") => Kind::LxdEntry,
-        ("init", "storage_backend") => Kind::Driver,
-        ("init", "network_address" | "network_port" | "storage_create_loop") => Kind::Free,
-        ("remove-raft-node", "address") => Kind::MemberAddress,
-        ("restore", "member") => Kind::BackupMember,
-        ("restore", "object") => Kind::BackupObject,
-        ("sql", "query") => Kind::Query,
-        (_, "address" | "timeout" | "trust_password" | "wait") => Kind::Free,
-        (_, "database" | "format") => Kind::Declared,
-        (_, "file" | "logfile" | "source" | "storage_create_device" | "token_file") => Kind::File,
-        (_, "group") => Kind::UserGroup,
+fn lister(command: &str, argument: &str) -> Option<Lister> {
+    Some(match (command, argument) {
+        ("import-lxd", "data") | ("init", "storage_pool") => {
+            |_, current| Ok(entries(PathCompleter::dir(), current))
+        }
+        ("import-lxd", "member") => |given, _| lxd_objects(given).map(member_names),
+        ("import-lxd", "skip") => lxd_entries,
+        ("init", "storage_backend") => |_, _| {
+            let usable = DRIVERS.iter().filter(|driver| driver.capabilities.holds_instances);
+            Ok(plain(usable.map(|driver| driver.name)))
+        },
+        ("remove-raft-node", "address") => |_, _| {
+            let members: Vec<Member> = get(&format!("{}?recursion=1", paths::CLUSTER_MEMBERS))?;
+            Ok(plain(members.iter().map(|one| one.url.trim_start_matches("https://"))))
+        },
+        ("restore", "member") => |given, _| backup_objects(given).map(member_names),
+        ("restore", "object") => {
+            |given, _| Ok(plain(backup_objects(given)?.iter().map(Object::id)))
+        }
+        ("sql", "query") => |_, _| Ok(plain([".dump", ".schema"])),
+        (_, "file" | "logfile" | "source" | "storage_create_device" | "token_file") => {
+            |_, current| Ok(entries(PathCompleter::any(), current))
+        }
+        (_, "group") => |_, _| {
+            let groups = fs::read_to_string("/etc/group").context("read the groups")?;
+            Ok(plain(groups.lines().filter_map(|row| row.split(':').next())))
+        },
         _ => return None,
     })
 }
 
-/// Returns the values of an argument. The caller drops those that do not begin with `current`.
-pub(super) fn list(line: &Line<'_>, argument: &Arg, current: &str) -> Result<Vec<String>> {
-    Ok(match kind(line.command.get_name(), argument).unwrap_or(Kind::Free) {
-        Kind::Free => Vec::new(),
-        Kind::Declared => {
-            argument.get_possible_values().iter().map(|one| one.get_name().to_owned()).collect()
-        }
-        Kind::BackupMember => member_names(backup_objects(line)?),
-        Kind::BackupObject => backup_objects(line)?.iter().map(Object::id).collect(),
-        Kind::Directory => files(current).into_iter().filter(|path| path.ends_with('/')).collect(),
-        Kind::Driver => {
-            let usable = DRIVERS.iter().filter(|driver| driver.capabilities.holds_instances);
-            usable.map(|driver| driver.name.to_owned()).collect()
-        }
-        Kind::File => files(current),
-        Kind::LxdEntry => lxd_entries(line, current)?,
-        Kind::LxdMember => member_names(lxd_objects(line)?),
-        Kind::MemberAddress => {
-            let members: Vec<Member> = get(&format!("{}?recursion=1", paths::CLUSTER_MEMBERS))?;
-            members.iter().map(|one| one.url.trim_start_matches("https://").to_owned()).collect()
-        }
-        Kind::Query => vec![".dump".to_owned(), ".schema".to_owned()],
-        Kind::UserGroup => {
-            let groups = fs::read_to_string("/etc/group").context("read the groups")?;
-            groups.lines().filter_map(|row| row.split(':').next()).map(str::to_owned).collect()
-        }
-    })
-}
-
-/// Returns the entries of the directory that `current` leads to. Directories end with a slash.
-fn files(current: &str) -> Vec<String> {
-    let (directory, start) = current.split_at(current.rfind('/').map_or(0, |slash| slash + 1));
-    let entries = fs::read_dir(args::expand_home(&format!("{directory}.")));
-
-    let mut found = Vec::new();
-    for entry in entries.into_iter().flatten().flatten() {
-        let Ok(name) = entry.file_name().into_string() else { continue };
-        let is_hidden = start.is_empty() && name.starts_with('.');
-        if name.starts_with(start) && !is_hidden {
-            let end = if entry.path().is_dir() { "/" } else { "" };
-            found.push(format!("{directory}{name}{end}"));
-        }
-    }
+/// Lists the whole directory that `current` leads to, because the completer finds no hidden files for `DIR/.`.
+fn entries(completer: PathCompleter, current: &str) -> Candidates {
+    let directory = current.trim_end_matches(|char| char != '/');
+    let mut found = completer.complete(OsStr::new(directory));
+    found.retain(|entry| entry.get_value() != ".");
     found
 }
 
-fn backup_objects(line: &Line<'_>) -> Result<Vec<Object>> {
-    Backup::open(&source(line)?)?.transaction(|tx| inventory::read(tx, Schema::Own))
+fn backup_objects(given: &ArgMatches) -> Result<Vec<Object>> {
+    Backup::open(&path(given, "file")?)?.transaction(|tx| inventory::read(tx, Schema::Own))
 }
 
-fn lxd_objects(line: &Line<'_>) -> Result<Vec<Object>> {
-    let source = source(line)?;
+fn lxd_objects(given: &ArgMatches) -> Result<Vec<Object>> {
+    let source = path(given, "source")?;
     let arguments = ImportLxd { source, dry_run: true, skip: Vec::new(), data: None, member: None };
     import::read(&arguments).map(|(objects, _)| objects)
 }
 
 /// Returns the objects that an import would create, and after a colon their keys and devices.
-fn lxd_entries(line: &Line<'_>, current: &str) -> Result<Vec<String>> {
-    let objects = lxd_objects(line)?;
+fn lxd_entries(given: &ArgMatches, current: &str) -> Result<Candidates> {
+    let objects = lxd_objects(given)?;
     let cluster: Cluster = get(paths::CLUSTER)?;
     let own = if cluster.enabled { cluster.server_name.as_str() } else { "none" };
 
     let mut found = Vec::new();
-    for object in import::select::of_member(objects, line.options.get("member").copied(), own)? {
+    for object in import::select::of_member(objects, value(given, "member"), own)? {
         let id = object.id();
         if current.starts_with(&format!("{id}:")) {
             let keys = object.parts.values().chain([&object.config]).flat_map(|part| part.keys());
@@ -129,18 +105,26 @@ fn lxd_entries(line: &Line<'_>, current: &str) -> Result<Vec<String>> {
         }
         found.push(id);
     }
-    Ok(found)
+    Ok(plain(found))
 }
 
-fn member_names(objects: Vec<Object>) -> Vec<String> {
+fn member_names(objects: Vec<Object>) -> Candidates {
     let members = objects.into_iter().filter(|object| object.kind == inventory::Kind::Member);
-    members.map(|member| member.name).collect()
+    plain(members.map(|member| member.name))
 }
 
-/// Returns the file or directory that the first argument names. A pipe or device could block the shell.
-fn source(line: &Line<'_>) -> Result<PathBuf> {
-    let path = line.arguments.first().copied().map(args::expand_home);
+/// Returns the file or directory that an argument names. A pipe or device could block the shell.
+fn path(given: &ArgMatches, argument: &str) -> Result<PathBuf> {
+    let path = value(given, argument).map(args::expand_home);
     path.filter(|path| path.is_file() || path.is_dir()).context("find the file")
+}
+
+fn value<'a>(given: &'a ArgMatches, argument: &str) -> Option<&'a str> {
+    given.try_get_raw(argument).ok().flatten()?.next()?.to_str()
+}
+
+fn plain<T: Into<OsString>>(texts: impl IntoIterator<Item = T>) -> Candidates {
+    texts.into_iter().map(CompletionCandidate::new).collect()
 }
 
 fn get<T: DeserializeOwned>(path: &str) -> Result<T> {
