@@ -5,6 +5,7 @@
 
 use super::access::Access;
 use super::{report, runs};
+use base::backoff::Backoff;
 use base::limits;
 use futures::future::BoxFuture;
 use lxd_member::context::Context;
@@ -15,9 +16,8 @@ use lxd_resources::model::member::cluster_id;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The pause between attempts doubles from the first to the second time.
-const RETRY_MIN: Duration = Duration::from_millis(500);
-const RETRY_MAX: Duration = Duration::from_secs(60);
+/// The pause between attempts.
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(500), max: Duration::from_secs(60) };
 
 /// Returns the host name for the locks of a run.
 pub(super) fn hostname(ctx: &Context, run: Run) -> String {
@@ -31,7 +31,7 @@ pub(super) async fn retry<'a, T>(
     progress: &Progress,
     work: impl Fn() -> BoxFuture<'a, Result<T>>,
 ) -> Result<T> {
-    let mut pause = RETRY_MIN;
+    let mut pause = BACKOFF.min;
     let mut since = Instant::now();
     loop {
         let error = match work().await {
@@ -48,7 +48,7 @@ pub(super) async fn retry<'a, T>(
 
         // A prune and a backup that begin together can lock each other out.
         progress.unless_cancelled(sleep(pause.mul_f64(rand::random_range(0.5..1.0)))).await?;
-        pause = RETRY_MAX.min(pause * 2);
+        pause = BACKOFF.after(pause);
     }
 }
 

@@ -6,6 +6,7 @@ use super::check;
 use super::contents::Item;
 use super::duties::{self, Occasion, Work};
 use super::runs::{self, Turn};
+use base::backoff::Backoff;
 use base::clock;
 use base::id::RunId;
 use jiff::tz::TimeZone;
@@ -31,8 +32,8 @@ use std::mem;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The pause after a failure doubles from one minute to this.
-const RETRY_MINUTES_MAX: i64 = 60;
+/// The pause after a failure.
+const BACKOFF: Backoff = Backoff::from_secs(60, 3600);
 
 /// Records that are further in the future come from a wrong clock, and delay nothing.
 const CLOCK_ERROR_MAX: SignedDuration = SignedDuration::from_hours(2);
@@ -270,10 +271,7 @@ fn occasion(
     zone: &TimeZone,
 ) -> Option<Occasion> {
     let due = zone.to_timestamp(schedule.latest(zone.to_datetime(now))?).ok()?;
-    let retry = record.failure.as_ref().map(|failure| {
-        let minutes = 2_i64.saturating_pow(failure.count.saturating_sub(1)).min(RETRY_MINUTES_MAX);
-        failure.date + SignedDuration::from_mins(minutes)
-    });
+    let retry = record.failure.as_ref().map(|failure| failure.date + BACKOFF.delay(failure.count));
 
     let is_plausible = |time: &Timestamp| *time < now + CLOCK_ERROR_MAX;
     let served = record.served.filter(is_plausible);

@@ -1,5 +1,6 @@
 //! All limits of the daemon.
 
+use crate::backoff::Backoff;
 use std::time::Duration;
 
 /// Size of the largest request body, in bytes.
@@ -215,10 +216,8 @@ pub const PLACEMENT_RESERVATION_MAX: Duration = Duration::from_secs(15 * 60);
 pub const REPLICA_DELAY_MAX: Duration = Duration::from_secs(30);
 /// Time that a member has to check whether instances would start on it.
 pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Shortest pause before the daemon repeats a failed start of an instance.
-pub const START_RETRY_MIN: Duration = Duration::from_secs(5);
-/// Longest pause before the daemon repeats a failed start of an instance.
-pub const START_RETRY_MAX: Duration = Duration::from_secs(300);
+/// Pause before the daemon repeats a failed start of an instance.
+pub const START_BACKOFF: Backoff = Backoff::from_secs(5, 300);
 /// Time for which an automatic restart is reported, and increases the delay of the next one.
 pub const RESTART_MEMORY: Duration = Duration::from_mins(10);
 /// Longest suspension of automatic failovers.
@@ -239,10 +238,8 @@ pub const BACKUP_PAUSE_MAX: Duration = Duration::from_secs(60);
 pub const REPOSITORY_LOCK_WAIT: Duration = Duration::from_secs(35 * 60);
 /// Time that the receiver of a notification has for one delivery.
 pub const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(20);
-/// Pause after a failed delivery. It doubles with each further failure.
-pub const NOTIFICATION_RETRY_MIN: Duration = Duration::from_secs(2);
-/// The longest such pause.
-pub const NOTIFICATION_RETRY_MAX: Duration = Duration::from_secs(300);
+/// Pause after a failed delivery.
+pub const NOTIFICATION_BACKOFF: Backoff = Backoff::from_secs(2, 300);
 /// Time for which a notification waits for the failovers of a lost member. It exceeds the longest time to failover.
 pub const NOTIFICATION_HOLD_MAX: Duration = Duration::from_secs(7 * 60);
 /// Number of alerts that one notification lists.

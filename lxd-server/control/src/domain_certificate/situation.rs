@@ -1,5 +1,6 @@
 //! Decides from the keys, the stored certificate and earlier attempts when to order and when to warn.
 
+use base::backoff::Backoff;
 use jiff::{SignedDuration, Timestamp};
 use lxd_member::db::Tx;
 use lxd_member::db::tables::config;
@@ -15,9 +16,8 @@ use shared_api::{health, paths};
 /// The type of the warning.
 pub const WARNING: &str = "Domain certificate problem";
 
-/// The pause after the first failure. As it doubles, it keeps Let's Encrypt's limit of five failures in an hour.
-const BACKOFF_MIN: SignedDuration = SignedDuration::from_mins(2);
-const BACKOFF_MAX: SignedDuration = SignedDuration::from_hours(1);
+/// The pause after a failure, which keeps Let's Encrypt's limit of five failures in an hour.
+const BACKOFF: Backoff = Backoff::from_secs(120, 3600);
 
 /// All that the database knows about the domain certificate.
 pub(super) struct Situation {
@@ -133,6 +133,5 @@ pub(super) fn renewal(chain: &Chain) -> Timestamp {
 
 /// Returns the earliest time of the attempt after this number of them, in whole seconds.
 pub(super) fn retry_time(attempts: u32, now: Timestamp) -> Timestamp {
-    let backoff = BACKOFF_MIN.saturating_mul(2_i32.saturating_pow(attempts.saturating_sub(1)));
-    now - SignedDuration::new(0, now.subsec_nanosecond()) + backoff.min(BACKOFF_MAX)
+    now - SignedDuration::new(0, now.subsec_nanosecond()) + BACKOFF.delay(attempts)
 }

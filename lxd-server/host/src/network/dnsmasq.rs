@@ -4,6 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use base::backoff::Backoff;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Group, Pid};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
@@ -21,10 +22,8 @@ use crate::programs::Program;
 const START_TIME_MAX: Duration = Duration::from_secs(5);
 /// Time after SIGTERM until a dnsmasq that has not exited is killed.
 pub(super) const STOP_TIME_MAX: Duration = Duration::from_secs(5);
-/// Delay before the first restart. It doubles with each further restart.
-const RESTART_DELAY_MIN: Duration = Duration::from_secs(1);
-/// Longest delay before a restart. A dnsmasq that ran longer than this restarts with the shortest delay again.
-const RESTART_DELAY_MAX: Duration = Duration::from_secs(60);
+/// Delay before a restart. It is reset if dnsmasq ran for longer than the maximum.
+const BACKOFF: Backoff = Backoff::from_secs(1, 60);
 /// Length to which lines of dnsmasq's log are cut, in bytes.
 const LOG_LINE_BYTES_MAX: usize = 1024;
 
@@ -82,7 +81,7 @@ impl Drop for Service {
 
 /// Restarts dnsmasq whenever it exits, until `stop` is cancelled.
 async fn supervise(plan: Plan, mut process: Process, stop: CancellationToken) {
-    let mut delay = RESTART_DELAY_MIN;
+    let mut delay = BACKOFF.min;
     loop {
         let started = Instant::now();
         let status = tokio::select! {
@@ -90,15 +89,15 @@ async fn supervise(plan: Plan, mut process: Process, stop: CancellationToken) {
             status = process.exit_status() => status,
         };
         tracing::warn!(network = plan.name, status, message = process.last_line, "dnsmasq exited");
-        if started.elapsed() > RESTART_DELAY_MAX {
-            delay = RESTART_DELAY_MIN;
+        if started.elapsed() > BACKOFF.max {
+            delay = BACKOFF.min;
         }
         process = loop {
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = time::sleep(delay) => {}
             }
-            delay = (delay * 2).min(RESTART_DELAY_MAX);
+            delay = BACKOFF.after(delay);
             match Process::start(program(&plan)).await {
                 Ok(process) => break process,
                 Err(error) => {

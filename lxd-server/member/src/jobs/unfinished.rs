@@ -6,16 +6,14 @@ use super::locks::{Locked, Object};
 use crate::context::Context;
 use crate::db::Local;
 use crate::error::Result;
+use base::backoff::Backoff;
 use futures::future::join_all;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeSet, HashMap};
-use std::time::Duration;
 use uuid::Uuid;
 
-/// Pause before the first retry. It doubles with each retry.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// Longest pause before a retry.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Pause before a retry.
+const BACKOFF: Backoff = Backoff::from_secs(1, 60);
 
 /// The unfinished jobs, with the number of attempts to complete or undo them.
 pub(super) struct Unfinished(Mutex<HashMap<Uuid, (Record, u32)>>);
@@ -83,10 +81,9 @@ impl Jobs {
         let jobs = self.clone();
         let ctx = ctx.clone();
         runtime.spawn(async move {
-            let pause = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(attempts)).min(PAUSE_MAX);
             tokio::select! {
                 () = ctx.stop.cancelled() => return,
-                () = tokio::time::sleep(pause) => {}
+                () = tokio::time::sleep(BACKOFF.delay(attempts + 1)) => {}
             }
             // Another job may have retried it and scheduled the next retry.
             let kept = jobs.0.unfinished.jobs().get(&id).map(|(_, attempts)| *attempts);

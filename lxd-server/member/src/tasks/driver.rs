@@ -2,6 +2,7 @@
 
 use super::{LastRun, Task};
 use crate::error::{Error, Kind, Result};
+use base::backoff::Backoff;
 use base::clock;
 use futures::FutureExt;
 use shared_api::tasks::TaskStatus;
@@ -12,9 +13,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-/// Pause before the restart after a panic. It doubles if the task panics again within [`BACK_OFF_MAX`].
-const BACK_OFF_MIN: Duration = Duration::from_secs(1);
-const BACK_OFF_MAX: Duration = Duration::from_secs(60);
+/// Pause before the restart after a panic. It is reset if the task ran for longer than the maximum.
+const BACKOFF: Backoff = Backoff::from_secs(1, 60);
 
 /// Periods end on multiples of this time, so that an idle daemon wakes once for all tasks.
 const GRID: Duration = Duration::from_secs(1);
@@ -64,17 +64,16 @@ impl Slot {
 
     /// Repeats the task until the daemon stops, and restarts it after each panic.
     pub(super) async fn drive<C: Sync, T: Task<C>>(&self, ctx: &C, new: fn(&C) -> T) {
-        let mut back_off = Duration::ZERO;
+        let mut pause = Duration::ZERO;
         loop {
             let started = Instant::now();
             // The state that a panic may have left inconsistent is dropped.
             let repeated = AssertUnwindSafe(self.repeat(ctx, new)).catch_unwind();
             let Err(panic) = repeated.await else { return };
             self.record_panic(panic);
-            let is_repeat = started.elapsed() < BACK_OFF_MAX;
-            back_off = if is_repeat { back_off * 2 } else { Duration::ZERO };
-            back_off = back_off.clamp(BACK_OFF_MIN, BACK_OFF_MAX);
-            self.stop.run_until_cancelled(sleep(back_off)).await;
+            let is_repeat = started.elapsed() < BACKOFF.max;
+            pause = if is_repeat { BACKOFF.after(pause) } else { BACKOFF.min };
+            self.stop.run_until_cancelled(sleep(pause)).await;
             // Without a period, nothing else would repeat the interrupted work.
             if T::PERIOD.is_none() && !T::RUNS_AT_START {
                 self.wake();

@@ -1,6 +1,7 @@
 //! The leader's deliveries: queued messages in their order, heartbeats, and the repetitions for Alertmanager.
 
-use super::sending::{self, Attempt, BackOff, REPEAT};
+use super::sending::{self, Attempt, REPEAT};
+use base::limits::NOTIFICATION_BACKOFF;
 use futures::FutureExt;
 use host::notify;
 use lxd_member::context::Context;
@@ -10,7 +11,7 @@ use lxd_member::error::Result;
 use shared_api::config::{Effective, setting};
 use shared_api::notifications::{Alert, Kind, Message};
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 /// A separate sender for each target, so that a slow receiver delays no other.
@@ -39,7 +40,7 @@ impl Senders {
 }
 
 async fn keep_sending(ctx: Context, target: Target) {
-    let mut back_off = BackOff::default();
+    let mut pause = Duration::ZERO;
     loop {
         let round = async {
             if let Some(attempt) = send_all(&ctx, &target).await? {
@@ -55,10 +56,11 @@ async fn keep_sending(ctx: Context, target: Target) {
             tracing::warn!(name = target.name, "A delivery was postponed: {}", error.chain());
             false
         });
-        match (has_succeeded, period(&target)) {
-            (true, _) => back_off = BackOff::default(),
-            (false, Some(period)) => timeout(period, back_off.wait()).await.unwrap_or_default(),
-            (false, None) => back_off.wait().await,
+        if has_succeeded {
+            pause = Duration::ZERO;
+        } else {
+            pause = NOTIFICATION_BACKOFF.after(pause);
+            sleep(period(&target).map_or(pause, |period| period.min(pause))).await;
         }
     }
 }

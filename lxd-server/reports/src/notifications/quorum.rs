@@ -1,9 +1,10 @@
 //! Reports of a lost quorum. Of the members that reach each other, the one with the lowest id sends them.
 
 use super::news;
-use super::sending::{self, BackOff, REPEAT};
+use super::sending::{self, REPEAT};
 use base::clock;
 use base::id::{MemberId, NotificationTargetId};
+use base::limits::NOTIFICATION_BACKOFF;
 use futures::FutureExt;
 use lxd_member::context::Context;
 use lxd_member::db::Status;
@@ -96,12 +97,15 @@ async fn keep_sending(ctx: Context, target: Target, alert: Alert) {
         message.alerts.extend(open.unwrap_or_default().into_values());
     }
 
-    let mut back_off = BackOff::default();
+    let mut pause = Duration::ZERO;
     loop {
         match sending::send(&ctx, &target, &message).await {
             Ok(()) if is_repeated => tokio::time::sleep(REPEAT).await,
             Ok(()) => return,
-            Err(_) => back_off.wait().await,
+            Err(_) => {
+                pause = NOTIFICATION_BACKOFF.after(pause);
+                tokio::time::sleep(pause).await;
+            }
         }
     }
 }

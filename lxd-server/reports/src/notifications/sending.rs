@@ -1,7 +1,6 @@
 //! Single attempts to reach a target from this member.
 
 use base::clock;
-use base::limits::{NOTIFICATION_RETRY_MAX, NOTIFICATION_RETRY_MIN};
 use host::notify::{self, Receiver};
 use lxd_member::context::Context;
 use lxd_member::db::tables::notification_targets::{self, Outcome, Target};
@@ -17,17 +16,6 @@ pub(super) const REPEAT: Duration = Duration::from_secs(60);
 
 /// The result of an attempt.
 pub(super) type Attempt = std::result::Result<(), notify::Error>;
-
-/// The growing pause after failed attempts.
-#[derive(Default)]
-pub(super) struct BackOff(Duration);
-
-impl BackOff {
-    pub(super) async fn wait(&mut self) {
-        self.0 = (self.0 * 2).clamp(NOTIFICATION_RETRY_MIN, NOTIFICATION_RETRY_MAX);
-        tokio::time::sleep(self.0).await;
-    }
-}
 
 /// Creates a message with a new id.
 pub(super) fn message(ctx: &Context, alerts: Vec<Alert>) -> Message {

@@ -4,7 +4,7 @@
 use super::outages::{self, Cause};
 use super::shared;
 use base::id::InstanceId;
-use base::limits::{RESTART_MEMORY, START_RETRY_MAX};
+use base::limits::{RESTART_MEMORY, START_BACKOFF};
 use host::instance;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
@@ -35,7 +35,7 @@ impl Restart {
     /// Returns the restart of an instance that has just ended. Only the first one of a series has no delay.
     fn after(former: Option<&Self>, reason: String) -> Self {
         let former = former.filter(|former| former.is_recent());
-        let delay = former.map_or(Duration::ZERO, |former| outages::next_delay(Some(former.delay)));
+        let delay = former.map_or(Duration::ZERO, |former| START_BACKOFF.after(former.delay));
         Self { reason, ended: Instant::now(), delay }
     }
 
@@ -101,7 +101,7 @@ pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
         let row = ctx.db.read_local(|tx| instances::by_id(tx, id)).await?;
         all.extend(row.filter(|row| row.node == ctx.node.id()).map(|row| Condition {
             kind: health::RESTARTED,
-            severity: if delay < START_RETRY_MAX { Severity::Moderate } else { Severity::High },
+            severity: if delay < START_BACKOFF.max { Severity::Moderate } else { Severity::High },
             url: instance_url(&row.project, &row.name),
             project: row.project,
             message: match delay.as_secs() {

@@ -3,7 +3,7 @@
 
 use super::shared;
 use base::id::InstanceId;
-use base::limits::{START_RETRY_MAX, START_RETRY_MIN};
+use base::limits::START_BACKOFF;
 use host::instance;
 use lxd_member::context::Context;
 use lxd_member::db::tables::instances;
@@ -51,7 +51,7 @@ pub(super) fn record(ctx: &Context, id: InstanceId, cause: Cause) -> bool {
     let text = serde_json::to_vec(&cause).expect("plain data is valid JSON");
     let mut all = outages(ctx);
     let is_new = all.get(&id).is_none_or(|former| former.cause != cause);
-    let delay = next_delay(all.get(&id).map(|former| former.delay));
+    let delay = START_BACKOFF.after(all.get(&id).map_or(Duration::ZERO, |former| former.delay));
     all.insert(id, Outage { cause, since: Instant::now(), delay });
     drop(all);
 
@@ -146,10 +146,6 @@ pub async fn conditions(ctx: &Context) -> Result<Vec<Condition>> {
     Ok(all)
 }
 
-pub(super) fn next_delay(former: Option<Duration>) -> Duration {
-    (former.unwrap_or_default() * 2).clamp(START_RETRY_MIN, START_RETRY_MAX)
-}
-
 fn file(ctx: &Context, id: InstanceId) -> PathBuf {
     instance::records(&ctx.dir, id).join("outage")
 }
@@ -165,8 +161,8 @@ mod tests {
 
     #[test]
     fn the_delay_doubles_up_to_a_limit() {
-        let delays =
-            std::iter::successors(Some(next_delay(None)), |last| Some(next_delay(Some(*last))));
+        let first = START_BACKOFF.after(Duration::ZERO);
+        let delays = std::iter::successors(Some(first), |last| Some(START_BACKOFF.after(*last)));
         let seconds = Vec::from_iter(delays.take(8).map(|delay| delay.as_secs()));
         assert_eq!(seconds, [5, 10, 20, 40, 80, 160, 300, 300]);
     }

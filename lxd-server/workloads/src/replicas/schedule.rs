@@ -4,6 +4,7 @@ use super::round::{Occasion, Outcome, Round};
 use super::scope::{self, Scope};
 use super::shared;
 use super::{holders, mirror, replica_lock};
+use base::backoff::Backoff;
 use base::id::{InstanceId, MemberId};
 use futures::FutureExt;
 use futures::future::join_all;
@@ -19,9 +20,8 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// The pause after a failed round doubles from the first to the second time, unless the interval is shorter.
-const RETRY_MIN: Duration = Duration::from_secs(2);
-const RETRY_MAX: Duration = Duration::from_secs(300);
+/// The pause after a failed round, unless the interval is shorter.
+const BACKOFF: Backoff = Backoff::from_secs(2, 300);
 /// Longest time between two choices of the holders. They also depend on the connections, which are not in the database.
 const ASSIGNMENT: Duration = Duration::from_secs(10);
 
@@ -119,7 +119,7 @@ impl Rounds {
             };
             let result = result.unwrap_or_else(|panic| Err(Error::internal(panic)));
 
-            let pause = state.retry.map_or(RETRY_MIN, |pause| RETRY_MAX.min(pause * 2));
+            let pause = BACKOFF.after(state.retry.unwrap_or_default());
             *state = State {
                 running: None,
                 ended: Some(ctx.started.elapsed()),
@@ -152,7 +152,7 @@ impl State {
         let is_missing = !scope.replicas.iter().any(|one| one.node == holder && is_current(one));
         let is_early = is_missing || mirror::is_long(ctx, scope.id(), holder);
 
-        let pause = self.retry.or(is_early.then_some(RETRY_MIN));
+        let pause = self.retry.or(is_early.then_some(BACKOFF.min));
         pause.is_some_and(|pause| now >= ended + pause)
     }
 }

@@ -5,6 +5,7 @@ use super::MEMBERSHIP;
 use super::rejoin::rejoin;
 use super::replica::{self, database_dir};
 use crate::cluster::leader::control_loop;
+use base::backoff::Backoff;
 use host::disk;
 use lxd_member::context::Context;
 use lxd_member::error::{ErrorContext, Kind, Result};
@@ -17,8 +18,8 @@ use std::time::{Duration, Instant};
 
 /// Interval between checks of the disk.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Longest pause before a replica that fails repeatedly is reopened.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// Pause before a stopped replica is reopened.
+const BACKOFF: Backoff = Backoff { min: INTERVAL, max: Duration::from_secs(60) };
 /// Free disk space in bytes below which a leader transfers the leadership.
 const FREE_MIN: u64 = 16 << 20;
 
@@ -58,8 +59,8 @@ impl Task<Context> for ReplicaRecovery {
 
         // The pause grows if the replica stops repeatedly.
         let last = self.reopened.unwrap_or(Reopening { ended: ctx.started, pause: INTERVAL });
-        let is_repeat = last.ended.elapsed() < PAUSE_MAX;
-        let pause = if is_repeat { (last.pause * 2).min(PAUSE_MAX) } else { INTERVAL };
+        let is_repeat = last.ended.elapsed() < BACKOFF.max;
+        let pause = if is_repeat { BACKOFF.after(last.pause) } else { BACKOFF.min };
 
         let outcome = reopen(ctx, &replica, pause).await;
         match &outcome {

@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::throttle::{Policy, Throttle};
+use base::backoff::Backoff;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
 
 /// Limit of queued password checks.
@@ -17,8 +18,7 @@ const QUEUE_MAX: usize = 32;
 /// Correct credentials are accepted at any time, after a delay if there were more than five failures.
 const FAILURES: Policy = Policy {
     allowance: 5,
-    delay: Duration::from_millis(500),
-    delay_max: Duration::from_secs(8),
+    backoff: Backoff { min: Duration::from_millis(500), max: Duration::from_secs(8) },
     wait_max: Duration::from_secs(20),
     rejection: "Too many wrong passwords or tokens, try again later",
     reset_after: Duration::from_secs(600),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep_until};
 
+use base::backoff::Backoff;
 use lxd_member::error::{Error, Kind, Result};
 use lxd_member::listen::network;
 
@@ -18,10 +19,8 @@ const ADDRESSES_MAX: usize = 1024;
 pub struct Policy {
     /// Number of events without a delay.
     pub allowance: u32,
-    /// The first delay. It doubles with every further event.
-    pub delay: Duration,
-    /// The longest delay.
-    pub delay_max: Duration,
+    /// The delay after further events.
+    pub backoff: Backoff,
     /// The longest time that an attempt is queued. Further attempts are rejected.
     pub wait_max: Duration,
     /// The error for rejected attempts.
@@ -92,8 +91,7 @@ impl Throttle {
         if extra == 0 || entry.last.elapsed() > self.policy.reset_after {
             return Ok(now);
         }
-        let delay = self.policy.delay.saturating_mul(2_u32.saturating_pow(extra - 1));
-        let turn = entry.next.max(now) + delay.min(self.policy.delay_max);
+        let turn = entry.next.max(now) + self.policy.backoff.delay(extra);
         if turn - now > self.policy.wait_max {
             return Err(Error::new(Kind::Busy, self.policy.rejection));
         }
@@ -112,8 +110,7 @@ mod tests {
 
     const POLICY: Policy = Policy {
         allowance: 2,
-        delay: Duration::from_secs(1),
-        delay_max: Duration::from_secs(4),
+        backoff: Backoff { min: Duration::from_secs(1), max: Duration::from_secs(4) },
         wait_max: Duration::from_secs(9),
         rejection: "Too many events",
         reset_after: Duration::from_secs(60),

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::throttle::{Policy, Throttle};
+use base::backoff::Backoff;
 use lxd_member::error::Result;
 
 /// Time for which a certificate counts as unknown without another lookup.
@@ -18,8 +19,7 @@ const UNKNOWN_MAX: usize = 1024;
 /// Limits for the lookups of one address.
 const LOOKUPS: Policy = Policy {
     allowance: 20,
-    delay: Duration::from_millis(50),
-    delay_max: Duration::from_millis(200),
+    backoff: Backoff { min: Duration::from_millis(50), max: Duration::from_millis(200) },
     wait_max: Duration::from_secs(10),
     rejection: "Too many requests with unknown certificates or tokens, try again later",
     reset_after: Duration::from_secs(5),
