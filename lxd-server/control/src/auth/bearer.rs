@@ -1,6 +1,6 @@
 //! Issuing and revoking bearer tokens. An identity has at most one.
 
-use super::directory::{self, Listed, Name, acts_as, object};
+use super::directory::{self, Name, acts_as, object};
 use super::secrets;
 use base::clock;
 use jiff::Timestamp;
@@ -56,8 +56,8 @@ pub async fn revoke(ctx: &Context, who: &Caller, name: &Name) -> Result<()> {
 }
 
 fn find(tx: &mut Tx<'_>, who: &Caller, name: &Name) -> Result<Identity> {
-    match directory::find(tx, who, name)? {
-        Listed::Identity(identity) if identity.method == AuthMethod::Bearer => Ok(identity),
+    match directory::find(tx, who, name)?.identity {
+        Some(identity) if identity.method == AuthMethod::Bearer => Ok(identity),
         _ => Err(Error::invalid("Only bearer identities have tokens")),
     }
 }

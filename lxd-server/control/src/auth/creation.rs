@@ -111,7 +111,7 @@ fn insert(tx: &mut Tx<'_>, who: &Caller, new: &Identity, groups: &[String]) -> R
     }
 
     let Identity { method, name, .. } = new;
-    if directory::all(tx)?.iter().any(|other| other.method() == *method && other.name() == name) {
+    if directory::all(tx)?.iter().any(|other| other.method == *method && other.name == *name) {
         return Err(Error::conflict(format_args!(
             "Identity \"{}/{name}\" already exists",
             method.name()

@@ -1,9 +1,11 @@
 //! Identities and the entries of the trust list as one list, in which clients find them by name or id.
 
 use super::groups;
-use lxd_member::access::{Action, Caller, EntityType, Object, Principal, not_authorized};
+use lxd_member::access::{
+    Action, Caller, Entity, EntityType, Object, Principal, authorize, not_authorized,
+};
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::Holder;
+use lxd_member::db::tables::auth_tokens::{Holder, Token};
 use lxd_member::db::tables::certificates::{self, Certificate, Kind};
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::error::{Error, Result};
@@ -19,10 +21,19 @@ pub struct Name {
     name_or_id: String,
 }
 
-/// An item of the list.
-pub(super) enum Listed {
-    Identity(Identity),
-    Entry(Certificate),
+/// An identity or an entry of the trust list.
+pub(super) struct Client {
+    pub(super) method: AuthMethod,
+    /// A fingerprint, an email address or a UUID.
+    pub(super) identifier: String,
+    pub(super) name: String,
+    /// The client as its tokens refer to it.
+    pub(super) holder: Holder,
+    pub(super) can_log_in: bool,
+    /// The stored identity, or `None` for an entry of the trust list.
+    pub(super) identity: Option<Identity>,
+    kind: &'static str,
+    certificate: String,
 }
 
 impl Name {
@@ -37,94 +48,91 @@ impl Name {
     }
 }
 
-impl Listed {
-    pub(super) fn method(&self) -> AuthMethod {
-        match self {
-            Self::Identity(identity) => identity.method,
-            Self::Entry(_) => AuthMethod::Tls,
-        }
-    }
-
-    pub(super) fn name(&self) -> &str {
-        let (Self::Identity(Identity { name, .. }) | Self::Entry(Certificate { name, .. })) = self;
-        name
-    }
-
-    /// Returns the item as the holder of a session, unless it cannot use the API as a client.
-    pub(super) fn holder(&self) -> Option<Holder> {
-        match self {
-            Self::Identity(identity) => {
-                (!identity.is_pending()).then_some(Holder::Identity(identity.id))
-            }
-            Self::Entry(entry) => {
-                (entry.kind == Kind::Client).then(|| Holder::Entry(entry.fingerprint.clone()))
-            }
-        }
-    }
-
+impl Client {
     pub(super) fn is_visible(&self, who: &Caller) -> bool {
-        match self {
-            Self::Identity(identity) => who.may(Action::View, &object(identity)),
-            Self::Entry(entry) => {
-                who.may(Action::View, &Object::global(EntityType::Certificate, &entry.fingerprint))
-                    || who.may(Action::View, &everybody())
-            }
+        if let Some(identity) = &self.identity {
+            return who.may(Action::View, &object(identity));
+        }
+        who.may(Action::View, &Object::global(EntityType::Certificate, &self.identifier))
+            || who.may(Action::View, &everybody())
+    }
+
+    /// Checks that the caller may end the sessions of this client.
+    pub(super) fn authorize_logout(&self, who: &Caller) -> Result<()> {
+        match &self.identity {
+            Some(identity) if acts_as(who, identity) => Ok(()),
+            Some(identity) => authorize(who, Action::Delete, &object(identity)),
+            None if who.fingerprint() == Some(&self.identifier) => Ok(()),
+            None => authorize(who, Action::Administer, Entity::Server),
         }
     }
 
-    /// Returns the item with the groups that the caller may see.
+    /// Returns the client with the groups that the caller may see.
     pub(super) fn show(&self, who: &Caller) -> api::Identity {
-        let common = api::Identity {
-            authentication_method: self.method().name().to_owned(),
-            kind: self.kind().to_owned(),
-            name: self.name().to_owned(),
+        let groups = self.identity.as_ref().map(|identity| groups::visible(who, &identity.groups));
+        api::Identity {
+            authentication_method: self.method.name().to_owned(),
+            kind: self.kind.to_owned(),
+            id: self.identifier.clone(),
+            name: self.name.clone(),
+            tls_certificate: self.certificate.clone(),
+            groups: groups.unwrap_or_default(),
             ..api::Identity::default()
-        };
-
-        match self {
-            Self::Identity(identity) => api::Identity {
-                id: identity.identifier.clone(),
-                tls_certificate: identity.certificate.clone(),
-                groups: groups::visible(who, &identity.groups),
-                ..common
-            },
-            Self::Entry(entry) => api::Identity {
-                id: entry.fingerprint.clone(),
-                tls_certificate: entry.certificate.clone(),
-                ..common
-            },
         }
     }
+}
 
-    fn kind(&self) -> &'static str {
-        match self {
-            Self::Identity(identity) => match identity.method {
+impl From<Identity> for Client {
+    fn from(identity: Identity) -> Self {
+        Self {
+            method: identity.method,
+            identifier: identity.identifier.clone(),
+            name: identity.name.clone(),
+            holder: Holder::Identity(identity.id),
+            can_log_in: !identity.is_pending(),
+            kind: match identity.method {
                 AuthMethod::Tls if identity.is_pending() => "Client certificate (pending)",
                 AuthMethod::Tls => "Client certificate",
                 AuthMethod::Oidc => "OIDC client",
                 AuthMethod::Bearer => BEARER_TYPE,
             },
-            Self::Entry(entry) => match entry.kind {
+            certificate: identity.certificate.clone(),
+            identity: Some(identity),
+        }
+    }
+}
+
+impl From<Certificate> for Client {
+    fn from(entry: Certificate) -> Self {
+        Self {
+            method: AuthMethod::Tls,
+            identifier: entry.fingerprint.clone(),
+            name: entry.name,
+            holder: Holder::Entry(entry.fingerprint),
+            can_log_in: entry.kind == Kind::Client,
+            kind: match entry.kind {
                 Kind::Client if entry.restricted => "Client certificate (restricted)",
                 Kind::Client => "Client certificate (unrestricted)",
                 Kind::Metrics if entry.restricted => "Metrics certificate (restricted)",
                 Kind::Metrics => "Metrics certificate (unrestricted)",
                 Kind::Server => "Server certificate",
             },
+            certificate: entry.certificate,
+            identity: None,
         }
     }
 }
 
-/// Returns all items, sorted by method and name.
-pub(super) fn all(tx: &mut Tx<'_>) -> Result<Vec<Listed>> {
-    let mut all = Vec::from_iter(identities::list(tx)?.into_iter().map(Listed::Identity));
-    all.extend(certificates::list(tx)?.into_iter().map(Listed::Entry));
-    all.sort_by(|a, b| (a.method(), a.name()).cmp(&(b.method(), b.name())));
+/// Returns all clients, sorted by method and name.
+pub(super) fn all(tx: &mut Tx<'_>) -> Result<Vec<Client>> {
+    let mut all = Vec::from_iter(identities::list(tx)?.into_iter().map(Client::from));
+    all.extend(certificates::list(tx)?.into_iter().map(Client::from));
+    all.sort_by(|a, b| (a.method, &a.name).cmp(&(b.method, &b.name)));
     Ok(all)
 }
 
-/// Returns an item that the caller may see. The error does not reveal whether another one exists.
-pub(super) fn find(tx: &mut Tx<'_>, who: &Caller, name: &Name) -> Result<Listed> {
+/// Returns a client that the caller may see. The error does not reveal whether another one exists.
+pub(super) fn find(tx: &mut Tx<'_>, who: &Caller, name: &Name) -> Result<Client> {
     let Name { method, name_or_id } = name;
     if let Some(found) = by_id(tx, *method, name_or_id)?.filter(|found| found.is_visible(who)) {
         return Ok(found);
@@ -133,7 +141,7 @@ pub(super) fn find(tx: &mut Tx<'_>, who: &Caller, name: &Name) -> Result<Listed>
     // Users choose their names at the provider, and could take the address of someone who has not logged in yet.
     let is_address = *method == AuthMethod::Oidc && name_or_id.contains('@');
     let mut named = if is_address { Vec::new() } else { all(tx)? };
-    named.retain(|one| one.method() == *method && one.name() == name_or_id && one.is_visible(who));
+    named.retain(|one| one.method == *method && one.name == *name_or_id && one.is_visible(who));
 
     match named.pop() {
         Some(found) if named.is_empty() => Ok(found),
@@ -145,10 +153,19 @@ pub(super) fn find(tx: &mut Tx<'_>, who: &Caller, name: &Name) -> Result<Listed>
     }
 }
 
-/// Returns the item of a client, or `None` for root.
-pub(super) fn own(tx: &mut Tx<'_>, who: &Caller) -> Result<Option<Listed>> {
+/// Returns the calling client, or `None` for root.
+pub(super) fn own(tx: &mut Tx<'_>, who: &Caller) -> Result<Option<Client>> {
     let Some(Principal { method: Some(method), id, .. }) = who.principal() else { return Ok(None) };
     by_id(tx, *method, id)?.ok_or_else(not_authorized).map(Some)
+}
+
+/// Returns the client whose rights a token has, or `None` for root.
+pub(super) fn of_token(tx: &mut Tx<'_>, token: &Token) -> Result<Option<Client>> {
+    Ok(match &token.holder {
+        Holder::Root => None,
+        Holder::Identity(id) => identities::get(tx, *id)?.map(Client::from),
+        Holder::Entry(fingerprint) => certificates::get(tx, fingerprint)?.map(Client::from),
+    })
 }
 
 /// Returns whether the caller acts as an identity, and is not limited to reading.
@@ -168,9 +185,9 @@ pub(super) fn everybody() -> Object {
     Object::all(EntityType::Identity, "")
 }
 
-fn by_id(tx: &mut Tx<'_>, method: AuthMethod, id: &str) -> Result<Option<Listed>> {
+fn by_id(tx: &mut Tx<'_>, method: AuthMethod, id: &str) -> Result<Option<Client>> {
     match identities::find(tx, method, id)? {
-        None if method == AuthMethod::Tls => Ok(certificates::get(tx, id)?.map(Listed::Entry)),
-        found => Ok(found.map(Listed::Identity)),
+        None if method == AuthMethod::Tls => Ok(certificates::get(tx, id)?.map(Client::from)),
+        found => Ok(found.map(Client::from)),
     }
 }

@@ -1,13 +1,13 @@
 //! Listing, changing and deleting identities. Entries of the trust list follow the rules of that list.
 
-use super::directory::{self, Listed, Name, object};
+use super::directory::{self, Client, Name, object};
 use super::{groups, principals};
 use crate::cluster::trust::certificates::{self, Change};
 use base::clock;
 use lxd_member::access::{Action, Caller, Grant, authorize};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{self, Holder, Kind};
+use lxd_member::db::tables::auth_tokens::{self, Kind};
 use lxd_member::db::tables::{deleted_accounts, identities as table};
 use lxd_member::error::{Error, Result};
 use lxd_member::tls::fingerprint;
@@ -31,7 +31,7 @@ pub async fn list(
 ) -> Result<Vec<Identity>> {
     let read = ctx.db.read(|tx| {
         let mut all = directory::all(tx)?;
-        all.retain(|one| method.is_none_or(|method| method == one.method()) && one.is_visible(who));
+        all.retain(|one| method.is_none_or(|method| method == one.method) && one.is_visible(who));
 
         let tokens = lasting_tokens(tx)?;
         Ok(all.iter().map(|one| with_expiry(who, one, &tokens)).collect())
@@ -66,7 +66,7 @@ pub async fn current(ctx: &Context, who: &Caller) -> Result<IdentityInfo> {
         identity: Identity { expires_at: principal.expires_at, ..identity },
         effective_permissions: principal.rights.grants().iter().map(Grant::permission).collect(),
         effective_groups: principal.groups,
-        fine_grained: matches!(own, Some(Listed::Identity(_))),
+        fine_grained: own.is_some_and(|own| own.identity.is_some()),
     })
 }
 
@@ -82,17 +82,18 @@ pub async fn change(
         let found = directory::find(tx, who, name)?;
         let wanted = edit(found.show(who))?;
 
-        match found {
-            Listed::Identity(identity) => apply(tx, who, &identity, &wanted),
-            Listed::Entry(_) if !wanted.groups.is_empty() => Err(Error::invalid(
-                "Certificates of the trust list cannot belong to groups; remove it there, and create an identity",
-            )),
-            Listed::Entry(entry) => {
-                let change = Change { certificate: Some(wanted.tls_certificate), ..Change::default() };
-                let new = certificates::change_entry(tx, &entry.fingerprint, &change, who, |_| Ok(()))?;
-                Ok(Event::new("certificate-updated", paths::certificate(new)))
-            }
+        if let Some(identity) = &found.identity {
+            return apply(tx, who, identity, &wanted);
         }
+        if !wanted.groups.is_empty() {
+            return Err(Error::invalid(
+                "Certificates of the trust list cannot belong to groups; remove it there, and create an identity",
+            ));
+        }
+
+        let change = Change { certificate: Some(wanted.tls_certificate), ..Change::default() };
+        let new = certificates::change_entry(tx, &found.identifier, &change, who, |_| Ok(()))?;
+        Ok(Event::new("certificate-updated", paths::certificate(new)))
     });
 
     let Event { action, url } = write.await?;
@@ -103,19 +104,19 @@ pub async fn change(
 /// Deletes an identity with its tokens and sessions.
 pub async fn delete(ctx: &Context, who: &Caller, name: &Name) -> Result<()> {
     let now = clock::now();
-    let write = ctx.db.write("delete", |tx| match directory::find(tx, who, name)? {
-        Listed::Identity(identity) => {
-            authorize(who, Action::Delete, &object(&identity))?;
-            table::delete(tx, &identity)?;
-            if identity.method == AuthMethod::Oidc {
-                deleted_accounts::insert(tx, &identity.account, now)?;
-            }
-            Ok(Event::new("identity-deleted", object(&identity).url()))
+    let write = ctx.db.write("delete", |tx| {
+        let found = directory::find(tx, who, name)?;
+        let Some(identity) = found.identity else {
+            let deleted = certificates::delete_entry(tx, &found.identifier, who)?;
+            return Ok(Event::new("certificate-deleted", paths::certificate(deleted)));
+        };
+
+        authorize(who, Action::Delete, &object(&identity))?;
+        table::delete(tx, &identity)?;
+        if identity.method == AuthMethod::Oidc {
+            deleted_accounts::insert(tx, &identity.account, now)?;
         }
-        Listed::Entry(entry) => {
-            let deleted = certificates::delete_entry(tx, &entry.fingerprint, who)?;
-            Ok(Event::new("certificate-deleted", paths::certificate(deleted)))
-        }
+        Ok(Event::new("identity-deleted", object(&identity).url()))
     });
 
     let Event { action, url } = write.await?;
@@ -168,11 +169,7 @@ fn lasting_tokens(tx: &mut Tx<'_>) -> Result<Vec<auth_tokens::Token>> {
     Ok([auth_tokens::list(tx, Kind::Bearer)?, auth_tokens::list(tx, Kind::Trust)?].concat())
 }
 
-fn with_expiry(who: &Caller, listed: &Listed, tokens: &[auth_tokens::Token]) -> Identity {
-    let mut shown = listed.show(who);
-    if let Listed::Identity(identity) = listed {
-        let token = tokens.iter().find(|token| token.holder == Holder::Identity(identity.id));
-        shown.expires_at = token.and_then(auth_tokens::Token::expiry);
-    }
-    shown
+fn with_expiry(who: &Caller, client: &Client, tokens: &[auth_tokens::Token]) -> Identity {
+    let token = tokens.iter().find(|token| token.holder == client.holder);
+    Identity { expires_at: token.and_then(auth_tokens::Token::expiry), ..client.show(who) }
 }

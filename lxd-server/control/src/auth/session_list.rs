@@ -1,13 +1,12 @@
 //! Listing and ending the sessions of single sign-on and of login links. The permissions on an identity apply to its sessions.
 
-use super::directory::{Listed, acts_as, object};
+use super::directory::{self, Client};
 use base::clock;
 use jiff::Timestamp;
 use lxd_member::access::{Action, Caller, Entity, authorize};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{self, Holder, Kind, Token};
-use lxd_member::db::tables::{certificates, identities};
+use lxd_member::db::tables::auth_tokens::{self, Kind, Token};
 use lxd_member::error::{Error, Result};
 use shared_api::auth::{AuthMethod, OidcSession};
 use shared_api::paths;
@@ -16,7 +15,7 @@ use shared_api::paths;
 struct Open {
     token: Token,
     /// `None` for root.
-    user: Option<Listed>,
+    user: Option<Client>,
 }
 
 /// Returns the sessions that the caller may see, of one user or of all.
@@ -38,10 +37,8 @@ pub async fn delete(ctx: &Context, who: &Caller, uuid: &str) -> Result<()> {
     let write = ctx.db.write("delete", |tx| {
         let Open { token, user } = find(tx, who, uuid, now)?;
         match &user {
-            Some(Listed::Identity(user)) if acts_as(who, user) => {}
-            Some(Listed::Identity(user)) => authorize(who, Action::Delete, &object(user))?,
-            Some(Listed::Entry(entry)) if who.fingerprint() == Some(&entry.fingerprint) => {}
-            _ => authorize(who, Action::Administer, Entity::Server)?,
+            Some(user) => user.authorize_logout(who)?,
+            None => authorize(who, Action::Administer, Entity::Server)?,
         }
         auth_tokens::delete(tx, token.id)
     });
@@ -57,11 +54,7 @@ fn visible(tx: &mut Tx<'_>, who: &Caller, now: Timestamp) -> Result<Vec<Open>> {
 
     let mut all = Vec::new();
     for token in tokens.into_iter().filter(|token| token.expires_at > now) {
-        let user = match &token.holder {
-            Holder::Root => None,
-            Holder::Identity(id) => identities::get(tx, *id)?.map(Listed::Identity),
-            Holder::Entry(fingerprint) => certificates::get(tx, fingerprint)?.map(Listed::Entry),
-        };
+        let user = directory::of_token(tx, &token)?;
         if who.is_admin() || user.as_ref().is_some_and(|user| user.is_visible(who)) {
             all.push(Open { token, user });
         }
@@ -76,10 +69,8 @@ fn find(tx: &mut Tx<'_>, who: &Caller, uuid: &str, now: Timestamp) -> Result<Ope
 
 fn show(Open { token, user }: Open) -> OidcSession {
     let (email, username) = match user {
-        Some(Listed::Identity(user)) if user.method == AuthMethod::Oidc => {
-            (user.identifier, user.name)
-        }
-        Some(user) => (String::new(), format!("{}/{}", user.method().name(), user.name())),
+        Some(user) if user.method == AuthMethod::Oidc => (user.identifier, user.name),
+        Some(user) => (String::new(), format!("{}/{}", user.method.name(), user.name)),
         None => (String::new(), "root".to_owned()),
     };
 

@@ -133,7 +133,7 @@ fn authorize_link(who: &Caller, identity: &str) -> Result<()> {
 async fn holder(ctx: &Context, who: &Caller, identity: &str) -> Result<Holder> {
     authorize_link(who, identity)?;
 
-    let listed = match identity.split_once('/') {
+    let client = match identity.split_once('/') {
         Some((method, name)) => {
             let name = Name::new(method, name)?;
             Some(ctx.db.read(|tx| directory::find(tx, who, &name)).await?)
@@ -142,8 +142,8 @@ async fn holder(ctx: &Context, who: &Caller, identity: &str) -> Result<Holder> {
         None => return Err(Error::invalid("Name the identity as METHOD/NAME, such as tls/laptop")),
     };
 
-    let Some(listed) = listed else { return Ok(Holder::Root) };
-    listed.holder().ok_or_else(|| {
+    let Some(client) = client else { return Ok(Holder::Root) };
+    client.can_log_in.then_some(client.holder).ok_or_else(|| {
         Error::invalid(format_args!(
             "Identity {identity:?} is pending or not a client, so it cannot log in"
         ))
