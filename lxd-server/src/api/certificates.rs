@@ -50,10 +50,7 @@ async fn create(
         Peer::Tls { .. } | Peer::Unix { .. } => None,
     };
     Ok(match certificates::add(&ctx, &request, &caller, connection_certificate).await? {
-        Added::Certificate(fingerprint) => {
-            Created { location: paths::certificate(fingerprint) }.into_response()
-        }
-        Added::Identity { url } => Created { location: url }.into_response(),
+        Added::Trusted(location) => Created { location }.into_response(),
         Added::Token(operation) => Accepted(*operation).into_response(),
     })
 }

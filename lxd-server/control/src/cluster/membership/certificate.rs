@@ -3,12 +3,13 @@
 
 use super::accept;
 use crate::cluster::this_server::{MEMBERSHIP, replica};
+use crate::cluster::trust::client_tokens;
 use crate::domain_certificate;
 use base::failpoint::reached;
 use futures::FutureExt;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
-use lxd_member::db::tables::{client_tokens, cluster_certificate, identities, tokens};
+use lxd_member::db::tables::{cluster_certificate, tokens};
 use lxd_member::db::{Changes, Tx};
 use lxd_member::error::{Error, ErrorContext, Result};
 use lxd_member::peers::lookup;
@@ -87,13 +88,7 @@ pub(super) fn void_tokens(tx: &mut Tx<'_>) -> Result<VoidTokens> {
         tokens::delete(tx, token.id)?;
         void.void_tokens.push(token.name);
     }
-    for token in client_tokens::list(tx)? {
-        void.void_tokens.push(token.name);
-    }
-    for identity in identities::list(tx)?.into_iter().filter(|one| one.is_pending()) {
-        void.void_tokens.push(format!("tls/{}", identity.name));
-    }
-    client_tokens::delete_all(tx)?;
+    void.void_tokens.extend(client_tokens::revoke_all(tx)?);
     Ok(void)
 }
 

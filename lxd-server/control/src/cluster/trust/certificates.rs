@@ -2,7 +2,7 @@
 
 pub use lxd_member::db::tables::certificates::Certificate as Entry;
 
-use super::client_tokens::{self, Redeemed};
+use super::client_tokens;
 use crate::cluster::shared;
 use crate::cluster::{self, Credential};
 use lxd_member::access::{Action, Caller, Entity, EntityType, Object, authorize, not_authorized};
@@ -14,7 +14,6 @@ use lxd_member::error::{Error, Result};
 use lxd_member::tls::fingerprint;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use shared_api::auth::AuthMethod;
 use shared_api::certificates::{AddToken, CertificatePut, CertificatesPost, pem};
 use shared_api::cluster::JoinToken;
 use shared_api::config::server::TRUST_PASSWORD;
@@ -51,10 +50,8 @@ pub async fn get(ctx: &Context, prefix: &str, caller: &Caller) -> Result<Certifi
 
 /// The result of a request to trust a client.
 pub enum Added {
-    /// The certificate with this fingerprint is trusted, or may join.
-    Certificate(String),
-    /// A pending identity has received the certificate.
-    Identity { url: String },
+    /// The URL of a client that is trusted now, or of a server that may join.
+    Trusted(String),
     /// A token with which a client can add its certificate.
     Token(Box<Operation>),
 }
@@ -91,7 +88,7 @@ pub async fn add(
         ("server", Some(Presented::Join(credential))) => {
             let fingerprint = fingerprint(&der);
             cluster::admit(ctx, &fingerprint, &pem(&der), credential, caller).await?;
-            return Ok(Added::Certificate(fingerprint));
+            return Ok(Added::Trusted(paths::certificate(fingerprint)));
         }
         ("client", None | Some(Presented::Join(Credential::Password))) => Kind::Client,
         ("metrics", None | Some(Presented::Join(Credential::Password))) => Kind::Metrics,
@@ -102,17 +99,13 @@ pub async fn add(
     let entry = entry(&der, common_name, kind, request)?;
     match &credential {
         Some(Presented::Client(token)) => {
-            if client_tokens::redeem(ctx, token, &entry, caller).await? == Redeemed::Identity {
-                let url = paths::identity(AuthMethod::Tls.name(), &entry.fingerprint);
-                ctx.events.lifecycle("identity-updated", &url, caller, None);
-                return Ok(Added::Identity { url });
-            }
+            return client_tokens::redeem(ctx, token, &entry, caller).await.map(Added::Trusted);
         }
         Some(Presented::Join(_)) => insert(ctx, &entry, "Client is already trusted").await?,
         None => insert(ctx, &entry, "Certificate already in trust store").await?,
     }
     publish(ctx, "certificate-created", &entry.fingerprint, caller);
-    Ok(Added::Certificate(entry.fingerprint))
+    Ok(Added::Trusted(paths::certificate(entry.fingerprint)))
 }
 
 /// Adds an entry. `duplicate_text` is the error message if it already exists.

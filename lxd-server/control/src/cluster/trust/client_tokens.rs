@@ -1,4 +1,5 @@
-//! Tokens with which clients add their own certificates: creating, listing and redeeming them.
+//! Tokens with which clients add their own certificates: creating, listing and redeeming them. A token either adds an
+//! entry to the trust list, or completes a pending identity.
 
 use crate::environment::environment;
 use base::clock;
@@ -14,9 +15,11 @@ use lxd_member::db::tables::{config, members};
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::{member, projects, schema, tokens};
 use serde::{Deserialize, Serialize};
+use shared_api::auth::AuthMethod;
 use shared_api::certificates::{AddToken, AddTokenMetadata, CertificatesPost};
 use shared_api::expiry::Expiry;
 use shared_api::operations::{Operation, StatusCode};
+use shared_api::paths;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
@@ -24,8 +27,8 @@ use uuid::Uuid;
 const EXPIRY: &str = "core.remote_token_expiry";
 
 /// The origin of a token that was used.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Redeemed {
+#[derive(Serialize, Deserialize)]
+enum Redeemed {
     /// The operation with this id. The certificate is in the trust list now.
     Operation(Uuid),
     /// A pending identity, which has the certificate now.
@@ -84,7 +87,7 @@ pub async fn operations(ctx: &Context) -> Result<Vec<Operation>> {
     Ok(valid.map(|token| operation(ctx, token)).collect())
 }
 
-/// Adds a certificate with a token, which is used up. The token determines the name and permissions of `new`.
+/// Adds a certificate with a token, which is used up and determines the name and permissions. Returns the client's URL.
 ///
 /// # Errors
 /// Forbidden if the token is unknown or no longer valid. Such attempts are counted for the caller's address. Busy after
@@ -94,7 +97,7 @@ pub async fn redeem(
     presented: &AddToken,
     new: &Certificate,
     caller: &Caller,
-) -> Result<Redeemed> {
+) -> Result<String> {
     schema::require_step(&ctx.db, schema::CLIENT_TOKENS)?;
     let row = lxd_member::db::new_id();
     let now = clock::now();
@@ -117,12 +120,28 @@ pub async fn redeem(
     let source = caller.address().map(|address| address.ip());
     let redeemed = attempts.guard(source, "client token", write).await?;
 
-    if let Redeemed::Operation(id) = redeemed {
-        attempts.succeeded(source);
-        let used = Operation { may_cancel: false, ..tokens::operation(ctx, id, now, &()) };
-        tokens::publish_end(ctx, used, StatusCode::Success);
-    }
-    Ok(redeemed)
+    let (action, url) = match redeemed {
+        Redeemed::Identity => {
+            ("identity-updated", paths::identity(AuthMethod::Tls.name(), &new.fingerprint))
+        }
+        Redeemed::Operation(id) => {
+            attempts.succeeded(source);
+            let used = Operation { may_cancel: false, ..tokens::operation(ctx, id, now, &()) };
+            tokens::publish_end(ctx, used, StatusCode::Success);
+            ("certificate-created", paths::certificate(&new.fingerprint))
+        }
+    };
+    ctx.events.lifecycle(action, &url, caller, None);
+    Ok(url)
+}
+
+/// Revokes all tokens, and returns the names of their clients.
+pub(crate) fn revoke_all(tx: &mut Tx<'_>) -> Result<Vec<String>> {
+    let entries = client_tokens::list(tx)?.into_iter().map(|token| token.name);
+    let pending = identities::list(tx)?.into_iter().filter(Identity::is_pending);
+
+    client_tokens::delete_all(tx)?;
+    Ok(entries.chain(pending.map(|identity| format!("tls/{}", identity.name))).collect())
 }
 
 /// Returns the time at which a new token expires, if it does.
