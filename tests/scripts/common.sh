@@ -6,8 +6,6 @@ cd "$here/.."
 target=$(readlink -m "${CARGO_TARGET_DIR:-target}")
 command -v cargo >/dev/null || PATH=$HOME/.cargo/bin:$PATH
 
-# Huge pages in rustc's allocator, jemalloc, shorten the type checks of the large crates.
-export MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always}
 # Incremental compilation slows down a first build. Once a plain cargo command has used it, the scripts share that build.
 compgen -G "$target/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use lxd_member::access::{Action, Caller, authorize};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{self, Holder, Kind, Token};
+use lxd_member::db::tables::auth_tokens::{self, Grantee, Kind, Token};
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::error::{Error, Result};
 use shared_api::auth::AuthMethod;
@@ -26,7 +26,7 @@ pub async fn issue(ctx: &Context, who: &Caller, name: &Name, expiry: &str) -> Re
     let now = clock::now();
     let expires_at = end(expiry, now)?;
     let secret = secrets::bearer(ctx, &identity.identifier, now, expires_at)?;
-    let holder = Holder::Identity(identity.id);
+    let holder = Grantee::Identity(identity.id);
     let token = Token { expires_at, ..Token::new(Kind::Bearer, holder, &secret, now) };
 
     let write = ctx.db.write_idempotent(|tx| {

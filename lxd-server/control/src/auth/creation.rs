@@ -8,7 +8,7 @@ use base::clock;
 use lxd_member::access::{Action, Caller, authorize};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{self, Holder, Kind, Token};
+use lxd_member::db::tables::auth_tokens::{self, Grantee, Kind, Token};
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::error::{Error, Result};
 use lxd_resources::model::tokens;
@@ -55,7 +55,7 @@ pub async fn pending(ctx: &Context, who: &Caller, request: &IdentitiesTlsPost) -
     let now = clock::now();
     let expiry = ctx.db.read(|tx| client_tokens::expiry(tx, now)).await?;
     let secret = tokens::secret();
-    let mut token = Token::new(Kind::Trust, Holder::Identity(new.id), &secret, now);
+    let mut token = Token::new(Kind::Trust, Grantee::Identity(new.id), &secret, now);
     token.expires_at = expiry.unwrap_or(token.expires_at);
 
     let write = ctx.db.write("create", |tx| {
@@ -86,7 +86,7 @@ fn replace_token(tx: &mut Tx<'_>, id: i64, token: &Token) -> Result<()> {
     if !identities::get(tx, id)?.is_some_and(|identity| identity.is_pending()) {
         return Err(Error::not_found("The token of this request was used, revoked or has expired"));
     }
-    auth_tokens::insert(tx, &Token { holder: Holder::Identity(id), ..token.clone() })
+    auth_tokens::insert(tx, &Token { holder: Grantee::Identity(id), ..token.clone() })
 }
 
 fn draft(who: &Caller, method: AuthMethod, name: &str) -> Result<Identity> {

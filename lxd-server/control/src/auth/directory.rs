@@ -5,7 +5,7 @@ use lxd_member::access::{
     Action, Caller, Entity, EntityType, Object, Principal, authorize, not_authorized,
 };
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{Holder, Token};
+use lxd_member::db::tables::auth_tokens::{Grantee, Token};
 use lxd_member::db::tables::certificates::{self, Certificate, Kind};
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::error::{Error, Result};
@@ -28,7 +28,7 @@ pub(super) struct Client {
     pub(super) identifier: String,
     pub(super) name: String,
     /// The client as its tokens refer to it.
-    pub(super) holder: Holder,
+    pub(super) holder: Grantee,
     pub(super) can_log_in: bool,
     /// The stored identity, or `None` for an entry of the trust list.
     pub(super) identity: Option<Identity>,
@@ -88,7 +88,7 @@ impl From<Identity> for Client {
             method: identity.method,
             identifier: identity.identifier.clone(),
             name: identity.name.clone(),
-            holder: Holder::Identity(identity.id),
+            holder: Grantee::Identity(identity.id),
             can_log_in: !identity.is_pending(),
             kind: match identity.method {
                 AuthMethod::Tls if identity.is_pending() => "Client certificate (pending)",
@@ -108,7 +108,7 @@ impl From<Certificate> for Client {
             method: AuthMethod::Tls,
             identifier: entry.fingerprint.clone(),
             name: entry.name,
-            holder: Holder::Entry(entry.fingerprint),
+            holder: Grantee::Entry(entry.fingerprint),
             can_log_in: entry.kind == Kind::Client,
             kind: match entry.kind {
                 Kind::Client if entry.restricted => "Client certificate (restricted)",
@@ -162,9 +162,9 @@ pub(super) fn own(tx: &mut Tx<'_>, who: &Caller) -> Result<Option<Client>> {
 /// Returns the client whose rights a token has, or `None` for root.
 pub(super) fn of_token(tx: &mut Tx<'_>, token: &Token) -> Result<Option<Client>> {
     Ok(match &token.holder {
-        Holder::Root => None,
-        Holder::Identity(id) => identities::get(tx, *id)?.map(Client::from),
-        Holder::Entry(fingerprint) => certificates::get(tx, fingerprint)?.map(Client::from),
+        Grantee::Root => None,
+        Grantee::Identity(id) => identities::get(tx, *id)?.map(Client::from),
+        Grantee::Entry(fingerprint) => certificates::get(tx, fingerprint)?.map(Client::from),
     })
 }
 

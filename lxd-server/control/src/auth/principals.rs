@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use lxd_member::access::{Caller, Principal, Proof, Rights};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{self, Holder, Token};
+use lxd_member::db::tables::auth_tokens::{self, Grantee, Token};
 use lxd_member::db::tables::certificates::{self, Certificate};
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::db::tables::{auth_groups, permissions};
@@ -101,9 +101,9 @@ pub(super) fn of_proof(
     let Some(token) = token.filter(|token| is_valid(token, now)) else { return Ok(None) };
 
     let holder = match &token.holder {
-        Holder::Root => Some(root()),
-        Holder::Entry(fingerprint) => of_certificate(tx, fingerprint)?,
-        Holder::Identity(id) => {
+        Grantee::Root => Some(root()),
+        Grantee::Entry(fingerprint) => of_certificate(tx, fingerprint)?,
+        Grantee::Identity(id) => {
             identities::get(tx, *id)?.map(|identity| of_identity(tx, identity)).transpose()?
         }
     };

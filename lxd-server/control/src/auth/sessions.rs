@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use lxd_member::access::{Action, Caller, Entity, Proof, authorize, not_authorized};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{self, Device, Holder, Kind, Token};
+use lxd_member::db::tables::auth_tokens::{self, Device, Grantee, Kind, Token};
 use lxd_member::error::{self, Error, Result};
 use lxd_resources::model::tokens;
 use serde_json::Map;
@@ -130,7 +130,7 @@ fn authorize_link(who: &Caller, identity: &str) -> Result<()> {
     authorize(who, action, Entity::Server)
 }
 
-async fn holder(ctx: &Context, who: &Caller, identity: &str) -> Result<Holder> {
+async fn holder(ctx: &Context, who: &Caller, identity: &str) -> Result<Grantee> {
     authorize_link(who, identity)?;
 
     let client = match identity.split_once('/') {
@@ -142,7 +142,7 @@ async fn holder(ctx: &Context, who: &Caller, identity: &str) -> Result<Holder> {
         None => return Err(Error::invalid("Name the identity as METHOD/NAME, such as tls/laptop")),
     };
 
-    let Some(client) = client else { return Ok(Holder::Root) };
+    let Some(client) = client else { return Ok(Grantee::Root) };
     client.can_log_in.then_some(client.holder).ok_or_else(|| {
         Error::invalid(format_args!(
             "Identity {identity:?} is pending or not a client, so it cannot log in"
@@ -159,7 +159,7 @@ fn remember(ctx: &Context, link: Token) -> String {
 
 async fn redeem(ctx: &Context, visitor: &Visitor, secret: &str) -> Result<Session> {
     let token = secrets::session();
-    let draft = Token::new(Kind::Session, Holder::Root, &token, clock::now());
+    let draft = Token::new(Kind::Session, Grantee::Root, &token, clock::now());
     let draft = Token { device: visitor.device(), ..draft };
 
     let memory = &state(ctx).memory;

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use lxd_member::access::{Caller, Principal, Proof, Rights};
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{self, Holder, Kind, Token};
+use lxd_member::db::tables::auth_tokens::{self, Grantee, Kind, Token};
 use lxd_member::db::tables::deleted_accounts;
 use lxd_member::db::tables::identities::{self, Identity};
 use lxd_member::error::{self, Error, Result};
@@ -95,7 +95,7 @@ impl Login {
         secret: &str,
         expires_at: Timestamp,
     ) -> Result<()> {
-        let token = Token::new(kind, Holder::Identity(self.user.id), secret, clock::now());
+        let token = Token::new(kind, Grantee::Identity(self.user.id), secret, clock::now());
         let token = Token { expires_at, device: visitor.device(), ..token };
 
         let write = ctx.db.write_idempotent(|tx| {
@@ -107,7 +107,7 @@ impl Login {
             check(tx, &new, self.issued_at)?;
 
             identities::store(tx, &new)?;
-            auth_tokens::insert(tx, &Token { holder: Holder::Identity(new.id), ..token.clone() })?;
+            auth_tokens::insert(tx, &Token { holder: Grantee::Identity(new.id), ..token.clone() })?;
             Ok(old
                 .map_or(Some("identity-created"), |old| (old != new).then_some("identity-updated")))
         });

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
-use lxd_member::db::tables::auth_tokens::{self, Holder};
+use lxd_member::db::tables::auth_tokens::{self, Grantee};
 use lxd_member::db::tables::certificates::{self, Certificate};
 use lxd_member::db::tables::client_tokens::{self, Token};
 use lxd_member::db::tables::identities::{self, Identity};
@@ -159,7 +159,7 @@ fn find_pending(tx: &mut Tx<'_>, presented: &AddToken, now: Timestamp) -> Result
     };
 
     match token.holder {
-        Holder::Identity(id) if token.expires_at > now => identities::get(tx, id),
+        Grantee::Identity(id) if token.expires_at > now => identities::get(tx, id),
         _ => Err(Error::forbidden("Token has expired")),
     }
 }

@@ -33,7 +33,7 @@ pub enum Kind {
 
 /// The client whose rights a token has.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Holder {
+pub enum Grantee {
     Root,
     Identity(i64),
     /// The entry of the trust list with this fingerprint.
@@ -53,7 +53,7 @@ pub struct Token {
     pub id: i64,
     pub kind: Kind,
     pub hash: String,
-    pub holder: Holder,
+    pub holder: Grantee,
     /// The proof with which the token was requested, and with which it ends.
     pub parent: Option<Proof>,
     pub created_at: Timestamp,
@@ -80,7 +80,7 @@ impl Kind {
 
 impl Token {
     /// Returns a token with new ids that does not expire.
-    pub fn new(kind: Kind, holder: Holder, secret: &str, now: Timestamp) -> Self {
+    pub fn new(kind: Kind, holder: Grantee, secret: &str, now: Timestamp) -> Self {
         Self {
             id: crate::db::new_id(),
             kind,
@@ -126,9 +126,9 @@ pub fn find(tx: &mut Tx<'_>, secret: &str) -> Result<Option<Token>> {
 /// Stores a token. If its holder has too many of its kind, those that expire first are deleted.
 pub fn insert(tx: &mut Tx<'_>, new: &Token) -> Result<()> {
     let (identity, entry) = match &new.holder {
-        Holder::Root => (None, None),
-        Holder::Identity(id) => (Some(*id), None),
-        Holder::Entry(fingerprint) => (None, Some(fingerprint.as_str())),
+        Grantee::Root => (None, None),
+        Grantee::Identity(id) => (Some(*id), None),
+        Grantee::Entry(fingerprint) => (None, Some(fingerprint.as_str())),
     };
     let (parent_id, parent_fingerprint) = match &new.parent {
         None => (None, None),
@@ -222,13 +222,13 @@ fn token(row: &SqliteRow) -> Result<Token> {
     let fingerprint = |column: usize| row.get::<Option<String>, _>(column);
     let time =
         |column: usize| Timestamp::from_microsecond(row.get(column)).unwrap_or(Timestamp::MAX);
-    let holder = id(3).map(Holder::Identity).or(fingerprint(4).map(Holder::Entry));
+    let holder = id(3).map(Grantee::Identity).or(fingerprint(4).map(Grantee::Entry));
 
     Ok(Token {
         id: row.get(0),
         kind: kind.context("read the type of a token")?,
         hash: row.get(2),
-        holder: holder.unwrap_or(Holder::Root),
+        holder: holder.unwrap_or(Grantee::Root),
         parent: id(5).map(Proof::Token).or(fingerprint(6).map(Proof::Certificate)),
         created_at: time(7),
         expires_at: time(8),
