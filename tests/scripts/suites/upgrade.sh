@@ -11,10 +11,13 @@ for commit in $commits; do
     echo "Building release $commit" >&2
     mkdir -p "$programs.build/programs"
     git archive "$commit" | tar --extract --directory "$programs.build"
+    names=(lxd lxc)
+    [ ! -d "$programs.build/lxd-server/machines" ] || names+=(lxd-agent)
+
     # The releases share the builds of their dependencies.
     (cd "$programs.build" && cargo clean --quiet --locked --target-dir ../cargo --workspace &&
-        CARGO_INCREMENTAL=0 cargo build --locked --target-dir ../cargo --workspace --bin lxd --bin lxc)
-    cp "$target"/releases/cargo/debug/{lxd,lxc} "$programs.build/programs"
+        CARGO_INCREMENTAL=0 cargo build --locked --target-dir ../cargo --workspace "${names[@]/#/--bin=}")
+    cp "${names[@]/#/$target/releases/cargo/debug/}" "$programs.build/programs"
     mv "$programs.build/programs" "$programs"
     rm -rf "$programs.build"
 done

@@ -6,6 +6,7 @@ pub mod protected;
 pub mod requests;
 pub mod scenarios;
 pub mod stored;
+mod teams;
 
 use std::{fmt, fs, path::PathBuf};
 
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     flavour::{Flavour, built, workspace},
     host::Host,
+    rack::Rack,
 };
 
 /// A release, identified by the first seven or eight digits of its commit.
@@ -38,12 +40,12 @@ impl Release {
         Ok(all)
     }
 
-    /// Returns the folder in which `tests/upgrade` keeps `lxd` and `lxc` of this release.
+    /// Returns the folder in which `tests/run upgrade` keeps `lxd` and `lxc` of this release.
     pub fn programs(self) -> Result<PathBuf> {
         Ok(built()?.with_file_name("releases").join(self.to_string()))
     }
 
-    /// Returns the path of a file that `tests/upgrade --record` has written for this release.
+    /// Returns the path of a file that `tests/run upgrade -- --record` has written for this release.
     #[must_use]
     pub fn recorded(self, name: &str) -> PathBuf {
         workspace().join("tests/releases").join(self.to_string()).join(name)
@@ -54,6 +56,13 @@ impl fmt::Display for Release {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:0digits$x}", self.commit, digits = self.digits)
     }
+}
+
+/// Returns three hosts that can hold all [`objects`].
+fn three_hosts(name: &str, flavour: Flavour) -> Result<Rack> {
+    let mut rack = Rack::new(name, flavour, 3)?;
+    rack.hosts.iter_mut().for_each(Host::emulate_machines);
+    Ok(rack)
 }
 
 /// Runs the `lxc` of a flavour on a host, once for each line, and returns the last output. A line with `MEMBER` runs

@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{lxc, protected};
+use super::{lxc, protected, teams};
 use crate::{
     api::{Api, block_on},
     host::Host,
@@ -77,7 +77,7 @@ const CHANGES: &str = "
 /// Creates the files that [`INSTANCES`] needs.
 const FILES: &str = r#"
     echo kept >/run/marker
-    mkdir -p /run/tiny/rootfs/etc && cd /run/tiny
+    mkdir -p /run/tiny/rootfs/etc; cd /run/tiny
     printf 'architecture: %s\ncreation_date: 1767225600\n' "$(uname -m)" >metadata.yaml
     tar --create --gzip --file ../tiny.tar.gz metadata.yaml rootfs
 "#;
@@ -141,6 +141,10 @@ impl Objects {
             protected::create(rack)?;
             urls.extend(protected::URLS);
         }
+        if api.get(teams::GROUPS).is_ok() {
+            teams::create(first)?;
+            urls.extend(teams::URLS);
+        }
         lxc(first, first.flavour, TOKENS)?;
         let read = |url: &str| Ok((url.to_owned(), api.get(url).context(url.to_owned())?));
         urls.into_iter().map(read).collect::<Result<_>>().map(Self)
@@ -156,6 +160,11 @@ impl Objects {
     #[must_use]
     pub fn have_protection(&self) -> bool {
         self.0.contains_key(protected::POLICIES)
+    }
+
+    /// Returns whether the release has the objects of [`teams`].
+    pub(super) fn have_teams(&self) -> bool {
+        self.0.contains_key(teams::GROUPS)
     }
 
     /// Checks that node1 shows every field of every object as the release did, and that the tokens, the settings of
@@ -190,6 +199,9 @@ impl Objects {
         }
         if self.have_protection() {
             protected::change(first)?;
+        }
+        if self.have_teams() {
+            teams::change(first)?;
         }
 
         let export = Api::of(first).request(Method::GET, "/1.0/instances/web/backups/kept/export");

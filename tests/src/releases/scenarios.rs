@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::{Release, lxc, objects::Objects, protected, requests};
+use super::{Release, lxc, objects::Objects, protected, requests, teams, three_hosts};
 use crate::{
     api::Api,
     cluster::{self, BRIDGE, Cluster},
@@ -66,7 +66,7 @@ struct Filled {
 impl Filled {
     fn new(name: &str, release: Release) -> Result<Self> {
         let former = Flavour::Released(release);
-        let rack = Rack::new(&format!("{name}-{release}"), former, 3)?;
+        let rack = three_hosts(&format!("{name}-{release}"), former)?;
         let daemons = Cluster::form(&rack)?.daemons;
         let first = &rack.hosts[0];
         let objects = Objects::create(&rack)?;
@@ -98,6 +98,9 @@ impl Filled {
             }
             if self.objects.have_protection() {
                 protected::use_objects(host, client)?;
+            }
+            if self.objects.have_teams() {
+                teams::use_objects(host, client)?;
             }
         }
         if self.objects.have_instances() {
@@ -211,6 +214,16 @@ fn versions(release: Release) -> Result<()> {
     let mut rack = Rack::new(&format!("versions-{release}"), former, 2)?;
     let mut daemons = Cluster::form(&rack)?.daemons;
     rack.add(Flavour::Ours)?;
+
+    // The present code may still have the schema and the extensions of the latest release, so it acts as its successor.
+    let mut own = env!("CARGO_PKG_VERSION").to_owned();
+    if Release::all()?.last() == Some(&release) {
+        own += ".1";
+        for host in &mut rack.hosts[1..] {
+            host.environment.push(("LXD_NEXT_RELEASE".to_owned(), "1".to_owned()));
+        }
+    }
+
     let [first, _, joiner] = &rack.hosts[..] else { unreachable!("a host was added") };
     let _joiner = Daemon::start_ready(joiner)?;
     let joined = cluster::join(joiner, &cluster::token(first, &joiner.name)?);
@@ -221,7 +234,6 @@ fn versions(release: Release) -> Result<()> {
     cluster::wait_online(upgraded, 2)?;
     let status = Api::of(upgraded).get("/1.0/cluster/upgrade")?;
     let outdated = [0, 1].map(|index| status["members"][index]["outdated"] == true);
-    let own = env!("CARGO_PKG_VERSION");
     ensure!(outdated == [true, false] && status["members"][1]["version"] == own, "{status}");
     let both = format!("Server version: 5.0.2\nServer release: {own}\n");
     ensure!(lxc(upgraded, Flavour::Ours, "version")?.ends_with(&both));

@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result};
 
-use super::{Release, objects::Objects, protected};
+use super::{Release, objects::Objects, protected, three_hosts};
 use crate::{cluster::Cluster, flavour::Flavour, host::Host, program, rack::Rack};
 
 const ARCHIVE: &str = "cluster.tar.xz";
@@ -13,7 +13,7 @@ const OBJECTS: &str = "objects.json";
 
 /// Creates a cluster with the programs of the release, and stores its files.
 pub fn record(release: Release) -> Result<()> {
-    let mut rack = Rack::new(&format!("record-{release}"), Flavour::Released(release), 3)?;
+    let mut rack = three_hosts(&format!("record-{release}"), Flavour::Released(release))?;
     let daemons = Cluster::form(&rack)?.daemons;
     let objects = Objects::create(&rack)?;
     daemons.into_iter().try_for_each(|daemon| daemon.stop().map(drop))?;
@@ -27,8 +27,9 @@ pub fn record(release: Release) -> Result<()> {
 
 /// Returns three hosts with the stored files and the present programs, and the objects that they must have.
 pub fn unpack(release: Release) -> Result<(Rack, Objects)> {
-    let rack = Rack::new(&format!("stored-{release}"), Flavour::Ours, 3)?;
-    tar(&rack, release, &["--extract"]).context("run tests/upgrade --record for a new release")?;
+    let rack = three_hosts(&format!("stored-{release}"), Flavour::Ours)?;
+    tar(&rack, release, &["--extract"])
+        .context("use ./tests/run upgrade -- --record for a new release")?;
     let objects: Objects = serde_json::from_slice(&fs::read(rack.folder.join(OBJECTS))?)?;
     if objects.have_protection() {
         protected::start_services(&rack)?;
