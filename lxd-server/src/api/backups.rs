@@ -14,7 +14,7 @@ use shared_api::paths;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::{Arrival, Choice, Owner};
-use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
+use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged, listing};
 use crate::http::revocation;
 use crate::http::routing::{Router, Scope, delete, get, post, put};
 use lxd_backups::{Downloaded, Handover, targets};
@@ -81,10 +81,7 @@ fn complete(subject: &mut Subject, query: &Query) {
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let all = targets::list(&ctx, &who).await?;
-    if query.recursive() {
-        return Ok(Sync(all).into_response());
-    }
-    Ok(Sync(Vec::from_iter(all.iter().map(|target| url(&target.name)))).into_response())
+    Ok(listing(&query, all, |target| url(&target.name)))
 }
 
 async fn add(

@@ -21,7 +21,7 @@ use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
 use crate::http::owner::{Arrival, Choice, Owner};
-use crate::http::respond::{Accepted, Empty, Sync, Tagged};
+use crate::http::respond::{Accepted, Empty, Tagged, listing};
 use crate::http::revocation;
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, Entity, EntityType, Object, Permit, authorize};
@@ -72,16 +72,10 @@ async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<R
             || who.may(Action::View, &Object::new(EntityType::Image, project, &image.fingerprint))
     });
     let found = filter::apply(found, query.get("filter"))?;
-    if query.recursive() {
-        return Ok(Sync(found).into_response());
-    }
-    let urls = found.iter().map(|image| {
-        images::url(
-            &image.fingerprint,
-            if image.project.is_empty() { project } else { &image.project },
-        )
-    });
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    Ok(listing(&query, found, |image| {
+        let project = if image.project.is_empty() { project } else { &image.project };
+        images::url(&image.fingerprint, project)
+    }))
 }
 
 async fn show(

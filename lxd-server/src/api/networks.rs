@@ -1,7 +1,7 @@
 //! `/1.0/networks`, and requests between members about networks.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use serde_json::Map;
 use shared_api::config;
 use shared_api::name::NetworkName;
@@ -15,7 +15,7 @@ use super::network_changes::Changer;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
-use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::respond::{Created, Empty, Sync, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, Entity, EntityType, Object, authorize};
 use lxd_member::context::Context;
@@ -58,13 +58,8 @@ async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Resul
             .may(Action::Inspect, &Object::new(EntityType::Network, query.project(), &network.name))
             || (!network.managed && caller.may(Action::ViewInterfaces, Entity::Server))
     });
-    if query.recursive() {
-        let networks: Vec<Network> =
-            networks.into_iter().map(|one| seen_by(&caller, one)).collect();
-        return Ok(Sync(networks).into_response());
-    }
-    let urls = networks.iter().map(|network| scoped::url(&scope.key(&network.name)));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    let seen = networks.into_iter().map(|network| seen_by(&caller, network)).collect();
+    Ok(listing(&query, seen, |network| scoped::url(&scope.key(&network.name))))
 }
 
 async fn create(

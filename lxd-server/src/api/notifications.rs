@@ -1,14 +1,14 @@
 //! `/1.0/notification-targets`.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::notifications::{Target, TargetPut, TargetsPost};
 use shared_api::paths;
 
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
-use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{Router, Scope, get, post};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
@@ -31,10 +31,7 @@ pub(super) fn routes() -> Router {
 
 async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
     let all = targets::list(&ctx).await?;
-    if query.recursive() {
-        return Ok(Sync(all).into_response());
-    }
-    Ok(Sync(Vec::from_iter(all.iter().map(|one| url(&one.name)))).into_response())
+    Ok(listing(&query, all, |target| url(&target.name)))
 }
 
 async fn create(

@@ -1,7 +1,7 @@
 //! `/1.0/placement-groups`.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use serde_json::Map;
 use shared_api::paths;
 use shared_api::placement::{
@@ -10,7 +10,7 @@ use shared_api::placement::{
 
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
-use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, EntityType, Object};
 use lxd_member::context::Context;
@@ -36,12 +36,7 @@ async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<R
         Object::new(EntityType::PlacementGroup, &group.project, &group.name)
     });
     all.iter_mut().for_each(|group| who.retain_urls(&mut group.used_by));
-    if query.recursive() {
-        return Ok(Sync(all).into_response());
-    }
-
-    let urls = all.iter().map(|group| url(&group.project, &group.name));
-    Ok(Sync(Vec::from_iter(urls)).into_response())
+    Ok(listing(&query, all, |group| url(&group.project, &group.name)))
 }
 
 async fn create(

@@ -1,13 +1,13 @@
 //! `/1.0/protection/policies`.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::paths;
 use shared_api::protection::{PoliciesPost, Policy, PolicyPut};
 
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
-use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{Router, Scope, get, post, put};
 use lxd_control::protection::policies;
 use lxd_member::access::{Action, Caller};
@@ -25,10 +25,8 @@ pub(super) fn routes() -> Router {
 
 async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let all = policies::list(&ctx.db).await?.into_iter();
-    if query.recursive() {
-        return Ok(Sync(Vec::from_iter(all.map(|one| seen_by(&who, one)))).into_response());
-    }
-    Ok(Sync(Vec::from_iter(all.map(|one| paths::protection_policy(one.name)))).into_response())
+    let seen = all.map(|policy| seen_by(&who, policy)).collect();
+    Ok(listing(&query, seen, |policy| paths::protection_policy(policy.name)))
 }
 
 async fn create(

@@ -1,14 +1,14 @@
 //! `/1.0/projects`.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use serde_json::Map;
 use shared_api::paths;
 use shared_api::projects::{Project, ProjectPost, ProjectPut, ProjectState, ProjectsPost};
 
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
-use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
+use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, Entity};
 use lxd_member::context::Context;
@@ -32,11 +32,7 @@ async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Resul
     let mut projects = projects::list(&ctx.db).await?;
     projects.retain(|project| caller.may(Action::Inspect, Entity::Project(&project.name)));
     projects.iter_mut().for_each(|project| caller.retain_urls(&mut project.used_by));
-    if query.recursive() {
-        return Ok(Sync(projects).into_response());
-    }
-    let urls: Vec<String> = projects.iter().map(|project| paths::project(&project.name)).collect();
-    Ok(Sync(urls).into_response())
+    Ok(listing(&query, projects, |project| paths::project(project.name)))
 }
 
 async fn create(

@@ -1,14 +1,14 @@
 //! `/1.0/storage-pools`, and requests between members about storage pools.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::paths;
 use shared_api::storage::{MissingData, Pool, PoolDiskPost, PoolPut, PoolResources, PoolsPost};
 
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
-use crate::http::respond::{Created, Empty, Sync};
+use crate::http::respond::{Created, Empty, Sync, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_control::protection;
 use lxd_member::access::{Action, Caller, Entity, EntityType, Object};
@@ -37,12 +37,8 @@ pub(super) fn routes() -> Router {
 
 async fn list(caller: Caller, State(ctx): State<Context>, query: Query) -> Result<Response> {
     let pools = everywhere::list::<Pools>(&ctx).await?;
-    if query.recursive() {
-        let pools: Vec<Pool> = pools.into_iter().map(|pool| seen_by(&caller, pool)).collect();
-        return Ok(Sync(pools).into_response());
-    }
-    let urls = pools.iter().map(|pool| paths::storage_pool(&pool.name));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    let seen = pools.into_iter().map(|pool| seen_by(&caller, pool)).collect();
+    Ok(listing(&query, seen, |pool| paths::storage_pool(pool.name)))
 }
 
 async fn create(

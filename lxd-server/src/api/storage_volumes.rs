@@ -16,7 +16,7 @@ use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
 use crate::http::owner::Owner;
-use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged};
+use crate::http::respond::{Accepted, Created, Empty, Sync, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, Permit, authorize};
 use lxd_member::context::Context;
@@ -120,11 +120,7 @@ async fn respond(
     let found = volumes::list(ctx, who, pool, query.listed_project(), kind).await?;
     let found = found.into_iter().map(|volume| seen_by(who, volume)).collect();
     let found = filter::apply(found, query.get("filter"))?;
-    if query.recursive() {
-        return Ok(Sync(found).into_response());
-    }
-    let urls = found.iter().map(|volume| volumes::url(pool.unwrap_or(&volume.pool), volume));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    Ok(listing(query, found, |volume| volumes::url(pool.unwrap_or(&volume.pool), &volume)))
 }
 
 async fn create(

@@ -1,13 +1,13 @@
 //! `/1.0/warnings`: conditions that need the attention of an operator.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::paths;
 use shared_api::warnings::{Warning, WarningPut};
 
 use crate::http::extract::{Body, Path, Query};
 use crate::http::filter;
-use crate::http::respond::{Empty, Sync};
+use crate::http::respond::{Empty, Sync, listing};
 use crate::http::routing::{Router, Scope, get, put};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
@@ -28,11 +28,7 @@ async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
     if let Some(project) = query.get("project") {
         found.retain(|warning| warning.project.is_empty() || warning.project == project);
     }
-    if query.recursive() {
-        return Ok(Sync(found).into_response());
-    }
-    let urls: Vec<_> = found.iter().map(|warning| paths::warning(&warning.uuid)).collect();
-    Ok(Sync(urls).into_response())
+    Ok(listing(&query, found, |warning| paths::warning(warning.uuid)))
 }
 
 async fn show(State(ctx): State<Context>, Path(uuid): Path<String>) -> Result<Sync<Warning>> {

@@ -3,13 +3,13 @@
 mod records;
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::paths;
 use shared_api::zones::{NetworkZone, NetworkZonePut, NetworkZonesPost};
 
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
-use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, EntityType, Object};
 use lxd_member::context::Context;
@@ -38,11 +38,7 @@ async fn list(who: Caller, State(ctx): State<Context>, query: Query) -> Result<R
         Object::new(EntityType::NetworkZone, query.project(), &zone.name)
     });
     zones.iter_mut().for_each(|zone| policy.hide_networks(&mut zone.used_by));
-    if query.recursive() {
-        return Ok(Sync(zones).into_response());
-    }
-    let urls = zones.iter().map(|zone| paths::network_zone(&zone.name));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    Ok(listing(&query, zones, |zone| paths::network_zone(zone.name)))
 }
 
 async fn create(

@@ -7,6 +7,7 @@ use shared_api::operations::Operation;
 use shared_api::{paths, response};
 
 use super::etag::ETag;
+use super::extract::Query;
 use lxd_member::listen::conversions::json_headers;
 use lxd_member::listen::json;
 
@@ -73,6 +74,18 @@ impl IntoResponse for Accepted {
         let body = response::Response::accepted(url.clone(), self.0);
         with_location(envelope(StatusCode::ACCEPTED, &body), &url)
     }
+}
+
+/// Responds with the items of a list, or without recursion with their summaries.
+pub(crate) fn listing<T: Serialize, S: Serialize>(
+    query: &Query,
+    all: Vec<T>,
+    summary: impl Fn(T) -> S,
+) -> Response {
+    if query.recursive() {
+        return Sync(all).into_response();
+    }
+    Sync(Vec::from_iter(all.into_iter().map(summary))).into_response()
 }
 
 /// Builds a response with this JSON body.

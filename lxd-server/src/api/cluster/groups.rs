@@ -2,10 +2,10 @@
 
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
-use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{Router, Scope, get, post, put};
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use lxd_control::cluster::{self, GroupPatch};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
@@ -25,11 +25,7 @@ pub(super) fn routes() -> Router {
 
 async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
     let groups = cluster::groups(&ctx).await?;
-    if query.recursive() {
-        return Ok(Sync(groups).into_response());
-    }
-    let urls: Vec<String> = groups.iter().map(|group| paths::cluster_group(&group.name)).collect();
-    Ok(Sync(urls).into_response())
+    Ok(listing(&query, groups, |group| paths::cluster_group(group.name)))
 }
 
 async fn create(

@@ -3,10 +3,10 @@
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::{Arrival, Choice, Owner};
-use crate::http::respond::{Accepted, Empty, Sync, Tagged};
+use crate::http::respond::{Accepted, Empty, Sync, Tagged, listing};
 use crate::http::routing::{Router, Scope, delete, get, post, put};
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use lxd_control::cluster::{self, MemberPatch};
 use lxd_control::maintenance::{evacuate, plan, reboot, restore};
 use lxd_member::access::{Action, Caller};
@@ -36,12 +36,7 @@ pub(super) fn routes() -> Router {
 
 async fn list(State(ctx): State<Context>, query: Query) -> Result<Response> {
     let members = cluster::members(&ctx).await?;
-    if query.recursive() {
-        return Ok(Sync(members).into_response());
-    }
-    let urls: Vec<String> =
-        members.iter().map(|member| paths::cluster_member(&member.server_name)).collect();
-    Ok(Sync(urls).into_response())
+    Ok(listing(&query, members, |member| paths::cluster_member(member.server_name)))
 }
 
 async fn create(

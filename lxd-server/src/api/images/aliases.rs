@@ -1,7 +1,7 @@
 //! `/1.0/images/aliases`.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::images::{
     ImageAliasesEntry, ImageAliasesEntryPost, ImageAliasesEntryPut, ImageAliasesPost,
 };
@@ -10,7 +10,7 @@ use shared_api::paths;
 use super::existing_project;
 use crate::http::etag::ETag;
 use crate::http::extract::{Body, Path, Query};
-use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, EntityType, Object};
 use lxd_member::context::Context;
@@ -34,11 +34,7 @@ async fn list_aliases(who: Caller, State(ctx): State<Context>, query: Query) -> 
     let project = query.project();
     let mut all = images::list_aliases(&ctx.db, project).await?;
     who.retain_visible(&mut all, |one| Object::new(EntityType::ImageAlias, project, &one.name));
-    if query.recursive() {
-        return Ok(Sync(all).into_response());
-    }
-    let urls = all.iter().map(|alias| alias_url(&alias.name, project));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    Ok(listing(&query, all, |alias| alias_url(&alias.name, project)))
 }
 
 async fn create_alias(

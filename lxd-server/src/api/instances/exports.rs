@@ -13,7 +13,7 @@ use tokio_util::io::ReaderStream;
 
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
-use crate::http::respond::{Accepted, Sync};
+use crate::http::respond::{Accepted, Sync, listing};
 use crate::http::routing::{Router, Scope, get, post};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
@@ -63,11 +63,7 @@ async fn list(
 ) -> Result<Response> {
     let project = query.project();
     let all = instances::list_backups(&ctx, project, &name).await?;
-    if query.recursive() {
-        return Ok(Sync(all).into_response());
-    }
-    let urls = all.iter().map(|backup| instances::backup_url(project, &name, &backup.name));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    Ok(listing(&query, all, |backup| instances::backup_url(project, &name, &backup.name)))
 }
 
 async fn create(

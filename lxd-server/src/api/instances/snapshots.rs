@@ -3,7 +3,7 @@
 use axum::Extension;
 use axum::extract::State;
 use axum::http::Method;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::instances::{
     InstanceSnapshot, InstanceSnapshotPost, InstanceSnapshotPut, InstanceSnapshotsPost, NEVER,
 };
@@ -13,7 +13,7 @@ use crate::http::authorization::copy_out;
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
 use crate::http::owner::Owner;
-use crate::http::respond::{Accepted, Sync, Tagged};
+use crate::http::respond::{Accepted, Tagged, listing};
 use crate::http::routing::{Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, Object, Permit, authorize};
 use lxd_member::context::Context;
@@ -46,11 +46,7 @@ async fn list(
     let instance = Object::instance(project, &name);
     found.iter_mut().for_each(|one| who.hide_in_snapshot(&instance, one));
 
-    if query.recursive() {
-        return Ok(Sync(found).into_response());
-    }
-    let urls = found.iter().map(|one| instances::snapshot_url(project, &name, &one.name));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    Ok(listing(&query, found, |one| instances::snapshot_url(project, &name, &one.name)))
 }
 
 async fn create(

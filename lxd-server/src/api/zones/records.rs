@@ -1,13 +1,13 @@
 //! `/1.0/network-zones/ZONE/records`.
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use shared_api::paths;
 use shared_api::zones::{NetworkZoneRecord, NetworkZoneRecordPut, NetworkZoneRecordsPost};
 
 use crate::http::etag::{ETag, IfMatch};
 use crate::http::extract::{Body, Path, Query};
-use crate::http::respond::{Created, Empty, Sync, Tagged};
+use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller};
 use lxd_member::context::Context;
@@ -32,11 +32,7 @@ async fn list(
 ) -> Result<Response> {
     projects::check(&ctx.db, query.project()).await?;
     let records = records::list(&ctx, &zone).await?;
-    if query.recursive() {
-        return Ok(Sync(records).into_response());
-    }
-    let urls = records.iter().map(|record| paths::network_zone_record(&zone, &record.name));
-    Ok(Sync(urls.collect::<Vec<_>>()).into_response())
+    Ok(listing(&query, records, |record| paths::network_zone_record(&zone, &record.name)))
 }
 
 async fn create(
