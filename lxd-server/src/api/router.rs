@@ -13,9 +13,9 @@ use shared_api::paths;
 
 use super::{
     auth, backups, certificates, cluster, domain_certificate, events, images, instances, internal,
-    load_balancers, metadata, metrics, network_acls, network_forwards, network_peers, networks,
-    notifications, operations, placement_groups, policies, profiles, projects, protection,
-    resources, server, storage_pools, storage_volumes, usage, warnings, zones,
+    metadata, metrics, network_acls, network_children, networks, notifications, operations,
+    placement_groups, policies, profiles, projects, protection, resources, server, storage_pools,
+    storage_volumes, usage, warnings, zones,
 };
 use crate::http::authentication::{self, Authenticator};
 use crate::http::chain::{self, Chain};
@@ -90,12 +90,10 @@ fn declarations() -> routing::Router {
         .merge(images::routes())
         .merge(instances::routes())
         .merge(internal::routes())
-        .merge(load_balancers::routes())
         .merge(metadata::routes())
         .merge(metrics::routes())
         .merge(network_acls::routes())
-        .merge(network_forwards::routes())
-        .merge(network_peers::routes())
+        .merge(network_children::routes())
         .merge(networks::routes())
         .merge(operations::routes())
         .merge(placement_groups::routes())

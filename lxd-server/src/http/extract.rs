@@ -5,8 +5,8 @@ use std::convert::Infallible;
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
-use axum::http::Uri;
 use axum::http::request::Parts;
+use axum::http::{Method, Uri};
 use futures::TryStreamExt;
 use http_body_util::{BodyExt, Limited};
 use serde::de::DeserializeOwned;
@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use base::limits;
 use lxd_member::error::{Error, Result};
+use lxd_resources::model::edit::Edit;
 use lxd_workloads::data::stored;
 
 /// A JSON body, decoded by the rules of [`shared_api::json`].
@@ -25,6 +26,20 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for Body<T> {
 
     async fn from_request(request: Request, _: &S) -> Result<Self> {
         parse(&bytes(request).await?).map(Self)
+    }
+}
+
+/// The JSON body of a handler for both PUT, which sends a `T`, and PATCH, which sends a `P`.
+pub(crate) struct EditBody<T, P>(pub Edit<T, P>);
+
+impl<T: DeserializeOwned, P: DeserializeOwned, S: Sync> FromRequest<S> for EditBody<T, P> {
+    type Rejection = Error;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self> {
+        let is_patch = request.method() == Method::PATCH;
+        let text = bytes(request).await?;
+
+        Ok(Self(if is_patch { Edit::Patch(parse(&text)?) } else { Edit::Replace(parse(&text)?) }))
     }
 }
 

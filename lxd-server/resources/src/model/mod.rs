@@ -2,6 +2,7 @@
 
 pub mod cache;
 pub mod delete_protection;
+pub mod edit;
 pub mod errors;
 pub mod expand;
 pub mod grants;

@@ -1,9 +1,11 @@
 //! Network forwards, which send connections to an address on to instances. Those of a bridge belong to one member,
 //! unless their address floats.
 
+use super::children::{Child, Place};
 use super::floating::{self, Floating};
 use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
 use super::ovn::is_logical;
+use crate::model::edit::Edit;
 use base::id::MemberId;
 use futures::FutureExt;
 use lxd_member::context::Context;
@@ -20,17 +22,8 @@ use shared_api::config::{self, Map, device};
 use shared_api::networks::{
     NetworkForward, NetworkForwardPort, NetworkForwardPut, NetworkForwardsPost,
 };
+use shared_api::paths;
 use std::net::IpAddr;
-
-/// The forward that a request names.
-#[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
-    /// The key of the network.
-    pub network: &'a str,
-    pub address: &'a str,
-    /// The name of the member. Only needed if several have a forward for this address.
-    pub target: Option<&'a str>,
-}
 
 /// A change of some fields of a forward. Omitted fields are kept, and an empty value removes a key.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -42,102 +35,129 @@ pub struct Patch {
     ports: Option<Vec<NetworkForwardPort>>,
 }
 
-/// Returns the forwards of a network on all members.
-pub async fn list(ctx: &Context, network: &str) -> Result<Vec<NetworkForward>> {
-    Ok(stored(ctx, network).await?.into_iter().map(|stored| stored.forward).collect())
+impl Child for NetworkForward {
+    const ENTITY: &'static str = "network-forward";
+    type Post = NetworkForwardsPost;
+    type Put = NetworkForwardPut;
+    type Patch = Patch;
+
+    fn path(network: &str, name: &str) -> String {
+        paths::network_forward(network, name)
+    }
+
+    fn name(&self) -> &str {
+        &self.listen_address
+    }
+
+    /// Returns the forwards of a network on all members.
+    async fn list(ctx: &Context, network: &str) -> Result<Vec<Self>> {
+        Ok(stored(ctx, network).await?.into_iter().map(|stored| stored.forward).collect())
+    }
+
+    async fn get(ctx: &Context, place: Place<'_>) -> Result<Self> {
+        let read = ctx.db.read(|tx| {
+            let network = find_network(tx, place.network, "forwards")?;
+            find(tx, &network, place, None)
+        });
+        Ok(read.await?.forward)
+    }
+
+    /// Creates a forward, and returns its address. That of a bridge belongs to a member, by default the one that received
+    /// the request.
+    async fn add(
+        ctx: &Context,
+        network: &str,
+        target: Option<&str>,
+        request: NetworkForwardsPost,
+    ) -> Result<String> {
+        let failed = |error: Error| error.prefix("Failed creating forward");
+        let NetworkForwardsPost { description, config, ports, listen_address } = request;
+        let id = new_id();
+        let here = here(ctx);
+        let new = &without_empty(NetworkForwardPut { description, config, ports });
+        let plan = |tx: &mut Tx<'_>| {
+            let found = find_network(tx, network, "forwards")?;
+            let node = member(tx, target, here)?;
+            let node = has_member(&found, new).then_some(node);
+            check_new(tx, &found, node, &listen_address, new).map_err(failed)
+        };
+
+        let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
+        let created = ctx.db.write("create", |tx| {
+            let stored = plan(tx)?;
+            forwards::save(tx, &StoredForward { id, ..stored })?;
+            assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+            Ok(id)
+        });
+        let id = created.await?;
+        apply(ctx, network, id, None).await.map_err(failed)?;
+        if !parse(&listen_address)?.is_unspecified() {
+            return Ok(listen_address);
+        }
+        let own = stored(ctx, network).await?.into_iter().find(|stored| stored.id == id);
+        own.map(|stored| stored.forward.listen_address).ok_or_else(not_found)
+    }
+
+    async fn change(
+        ctx: &Context,
+        place: Place<'_>,
+        unchanged: impl Fn(&Self) -> Result<()> + Send + Sync,
+        edit: Edit<NetworkForwardPut, Patch>,
+    ) -> Result<()> {
+        let failed = |error: Error| error.prefix("Failed updating forward");
+        let here = here(ctx);
+        let plan = |tx: &mut Tx<'_>| {
+            let network = find_network(tx, place.network, "forwards")?;
+            let former = find(tx, &network, place, Some(here)).map_err(failed)?;
+            unchanged(&former.forward)?;
+
+            let new = without_empty(edit.apply(former.forward.clone(), merge));
+            let listen = parse(&former.forward.listen_address)?;
+            let node = former.node.map_or_else(|| member(tx, place.target, here), Ok)?;
+            let node = has_member(&network, &new).then_some(node);
+            check(tx, &network, node, listen, &new).map_err(failed)?;
+            if node.is_none() && forwards::by_address(tx, &former.forward.listen_address)?.len() > 1
+            {
+                let text =
+                    "Other members have a forward for that listen address; delete those first";
+                return Err(failed(Error::conflict(text)));
+            }
+
+            let NetworkForwardPut { description, config, ports } = new;
+            let forward = Self { description, config, ports, ..former.forward };
+            Ok(StoredForward { id: former.id, network: network.id, node, forward })
+        };
+
+        let assignment = admit(ctx, place.network, &plan).await.map_err(failed)?;
+        let changed = ctx.db.write("change", |tx| {
+            let new = plan(tx)?;
+            let former = forwards::list(tx, new.network)?.into_iter().find(|one| one.id == new.id);
+
+            forwards::save(tx, &new)?;
+            assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+            former.ok_or_else(not_found)
+        });
+        let former = changed.await?;
+        apply(ctx, place.network, former.id, Some(former)).await.map_err(failed)
+    }
+
+    async fn remove(ctx: &Context, place: Place<'_>) -> Result<()> {
+        let failed = |error: Error| error.prefix("Failed deleting forward");
+        let here = here(ctx);
+        let deleted = ctx.db.write("delete", |tx| {
+            let network = find_network(tx, place.network, "forwards")?;
+            let former = find(tx, &network, place, Some(here)).map_err(failed)?;
+            forwards::delete(tx, former.id)?;
+            Ok(former)
+        });
+        let former = deleted.await?;
+        apply(ctx, place.network, former.id, Some(former)).await.map_err(failed)
+    }
 }
 
 /// Returns the forwards of the OVN network with this id.
 pub fn of_logical(tx: &mut Tx<'_>, network: i64) -> Result<Vec<NetworkForward>> {
     Ok(forwards::list(tx, network)?.into_iter().map(|stored| stored.forward).collect())
-}
-
-/// Returns a forward.
-pub async fn get(ctx: &Context, place: Place<'_>) -> Result<NetworkForward> {
-    let read = ctx.db.read(|tx| {
-        let network = find_network(tx, place.network, "forwards")?;
-        find(tx, &network, place, None)
-    });
-    Ok(read.await?.forward)
-}
-
-/// Creates a forward, and returns its address. That of a bridge belongs to a member, by default the one that received the
-/// request.
-pub async fn create(
-    ctx: &Context,
-    network: &str,
-    target: Option<&str>,
-    request: NetworkForwardsPost,
-) -> Result<String> {
-    let failed = |error: Error| error.prefix("Failed creating forward");
-    let NetworkForwardsPost { description, config, ports, listen_address } = request;
-    let id = new_id();
-    let here = here(ctx);
-    let new = &without_empty(NetworkForwardPut { description, config, ports });
-    let plan = |tx: &mut Tx<'_>| {
-        let found = find_network(tx, network, "forwards")?;
-        let node = member(tx, target, here)?;
-        let node = has_member(&found, new).then_some(node);
-        check_new(tx, &found, node, &listen_address, new).map_err(failed)
-    };
-
-    let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
-    let created = ctx.db.write("create", |tx| {
-        let stored = plan(tx)?;
-        forwards::save(tx, &StoredForward { id, ..stored })?;
-        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
-        Ok(id)
-    });
-    let id = created.await?;
-    apply(ctx, network, id, None).await.map_err(failed)?;
-    if !parse(&listen_address)?.is_unspecified() {
-        return Ok(listen_address);
-    }
-    let own = stored(ctx, network).await?.into_iter().find(|stored| stored.id == id);
-    own.map(|stored| stored.forward.listen_address).ok_or_else(not_found)
-}
-
-/// Replaces the writable part of a forward. `unchanged` fails if the client has seen another version.
-pub async fn replace(
-    ctx: &Context,
-    place: Place<'_>,
-    unchanged: impl Fn(&NetworkForward) -> Result<()> + Sync,
-    request: NetworkForwardPut,
-) -> Result<()> {
-    change(ctx, place, &unchanged, &|_| request.clone()).await
-}
-
-/// Changes some fields of a forward. `unchanged` fails if the client has seen another version.
-pub async fn patch(
-    ctx: &Context,
-    place: Place<'_>,
-    unchanged: impl Fn(&NetworkForward) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<()> {
-    change(ctx, place, &unchanged, &|mut present| {
-        let Patch { description, config, ports } = request.clone();
-        present.config.extend(config);
-        NetworkForwardPut {
-            description: description.unwrap_or(present.description),
-            config: present.config,
-            ports: ports.unwrap_or(present.ports),
-        }
-    })
-    .await
-}
-
-/// Deletes a forward.
-pub async fn delete(ctx: &Context, place: Place<'_>) -> Result<()> {
-    let failed = |error: Error| error.prefix("Failed deleting forward");
-    let here = here(ctx);
-    let deleted = ctx.db.write("delete", |tx| {
-        let network = find_network(tx, place.network, "forwards")?;
-        let former = find(tx, &network, place, Some(here)).map_err(failed)?;
-        forwards::delete(tx, former.id)?;
-        Ok(former)
-    });
-    let former = deleted.await?;
-    apply(ctx, place.network, former.id, Some(former)).await.map_err(failed)
 }
 
 /// Checks all forwards of a network whose configuration has changed.
@@ -161,45 +181,13 @@ async fn stored(ctx: &Context, network: &str) -> Result<Vec<StoredForward>> {
     read.await
 }
 
-async fn change(
-    ctx: &Context,
-    place: Place<'_>,
-    unchanged: &(dyn Fn(&NetworkForward) -> Result<()> + Sync),
-    change: &(dyn Fn(NetworkForwardPut) -> NetworkForwardPut + Sync),
-) -> Result<()> {
-    let failed = |error: Error| error.prefix("Failed updating forward");
-    let here = here(ctx);
-    let plan = |tx: &mut Tx<'_>| {
-        let network = find_network(tx, place.network, "forwards")?;
-        let former = find(tx, &network, place, Some(here)).map_err(failed)?;
-        unchanged(&former.forward)?;
-
-        let new = without_empty(change(former.forward.clone().into()));
-        let listen = parse(&former.forward.listen_address)?;
-        let node = former.node.map_or_else(|| member(tx, place.target, here), Ok)?;
-        let node = has_member(&network, &new).then_some(node);
-        check(tx, &network, node, listen, &new).map_err(failed)?;
-        if node.is_none() && forwards::by_address(tx, &former.forward.listen_address)?.len() > 1 {
-            let text = "Other members have a forward for that listen address; delete those first";
-            return Err(failed(Error::conflict(text)));
-        }
-
-        let NetworkForwardPut { description, config, ports } = new;
-        let forward = NetworkForward { description, config, ports, ..former.forward };
-        Ok(StoredForward { id: former.id, network: network.id, node, forward })
-    };
-
-    let assignment = admit(ctx, place.network, &plan).await.map_err(failed)?;
-    let changed = ctx.db.write("change", |tx| {
-        let new = plan(tx)?;
-        let former = forwards::list(tx, new.network)?.into_iter().find(|one| one.id == new.id);
-
-        forwards::save(tx, &new)?;
-        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
-        former.ok_or_else(not_found)
-    });
-    let former = changed.await?;
-    apply(ctx, place.network, former.id, Some(former)).await.map_err(failed)
+fn merge(mut present: NetworkForward, patch: Patch) -> NetworkForwardPut {
+    present.config.extend(patch.config);
+    NetworkForwardPut {
+        description: patch.description.unwrap_or(present.description),
+        config: present.config,
+        ports: patch.ports.unwrap_or(present.ports),
+    }
 }
 
 /// Checks the floating address of a planned forward on the hosts, and returns its first assignment.
@@ -277,8 +265,7 @@ fn find(
     place: Place<'_>,
     here: Option<MemberId>,
 ) -> Result<StoredForward> {
-    let address =
-        place.address.parse().map_or(place.address.to_owned(), |ip: IpAddr| ip.to_string());
+    let address = place.name.parse().map_or(place.name.to_owned(), |ip: IpAddr| ip.to_string());
     let mut found = forwards::list(tx, network.id)?;
     found.retain(|stored| stored.forward.listen_address == address);
     let node = match place.target {

@@ -1,9 +1,11 @@
 //! Load balancers, which distribute connections to an address over instances. In a bridge, every member does that and
 //! checks the instances.
 
+use super::children::{Child, Place};
 use super::floating::{self, Floating};
 use super::listeners::{self, apply_or_restore, check_reachable, find_network, overlap};
 use super::ovn::is_logical;
+use crate::model::edit::Edit;
 use futures::FutureExt;
 use host::network::checked_ports;
 use lxd_member::context::Context;
@@ -21,6 +23,7 @@ use shared_api::load_balancers::{
     NetworkLoadBalancerPut, NetworkLoadBalancerState, NetworkLoadBalancerStateBackendHealth,
     NetworkLoadBalancerStateBackendHealthPort, NetworkLoadBalancersPost,
 };
+use shared_api::paths;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -47,18 +50,105 @@ pub struct Patch {
     ports: Option<Vec<NetworkLoadBalancerPort>>,
 }
 
-/// Returns the load balancers of a network.
-pub async fn list(ctx: &Context, network: &str) -> Result<Vec<NetworkLoadBalancer>> {
-    Ok(stored(ctx, network).await?.into_iter().map(|stored| stored.balancer).collect())
-}
+impl Child for NetworkLoadBalancer {
+    const ENTITY: &'static str = "network-load-balancer";
+    type Post = NetworkLoadBalancersPost;
+    type Put = NetworkLoadBalancerPut;
+    type Patch = Patch;
 
-/// Returns the load balancer of a network for an address.
-pub async fn get(ctx: &Context, network: &str, address: &str) -> Result<NetworkLoadBalancer> {
-    let read = ctx.db.read(|tx| {
-        let network = find(tx, network)?;
-        find_balancer(tx, &network, address)
-    });
-    Ok(read.await?.balancer)
+    fn path(network: &str, name: &str) -> String {
+        paths::network_load_balancer(network, name)
+    }
+
+    fn name(&self) -> &str {
+        &self.listen_address
+    }
+
+    async fn list(ctx: &Context, network: &str) -> Result<Vec<Self>> {
+        Ok(stored(ctx, network).await?.into_iter().map(|stored| stored.balancer).collect())
+    }
+
+    async fn get(ctx: &Context, Place { network, name, .. }: Place<'_>) -> Result<Self> {
+        let read = ctx.db.read(|tx| {
+            let network = find(tx, network)?;
+            find_balancer(tx, &network, name)
+        });
+        Ok(read.await?.balancer)
+    }
+
+    async fn add(
+        ctx: &Context,
+        network: &str,
+        _: Option<&str>,
+        request: NetworkLoadBalancersPost,
+    ) -> Result<String> {
+        let failed = |error: Error| error.prefix("Failed creating load balancer");
+        let NetworkLoadBalancersPost { description, config, backends, ports, listen_address } =
+            request;
+        let id = new_id();
+        let new = &NetworkLoadBalancerPut { description, config, backends, ports };
+        let plan = |tx: &mut Tx<'_>| {
+            let found = find(tx, network)?;
+            check_new(tx, &found, &listen_address, new).map_err(failed)
+        };
+
+        let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
+        let created = ctx.db.write("create", |tx| {
+            let stored = plan(tx)?;
+            balancers::save(tx, &StoredBalancer { id, ..stored })?;
+            assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+            Ok(id)
+        });
+        let id = created.await?;
+        apply_or_restore(ctx, network, |tx| balancers::delete(tx, id)).await.map_err(failed)?;
+        if !parse(&listen_address)?.is_unspecified() {
+            return Ok(listen_address);
+        }
+        let own = stored(ctx, network).await?.into_iter().find(|stored| stored.id == id);
+        own.map(|stored| stored.balancer.listen_address).ok_or_else(not_found)
+    }
+
+    async fn change(
+        ctx: &Context,
+        Place { network, name, .. }: Place<'_>,
+        unchanged: impl Fn(&Self) -> Result<()> + Send + Sync,
+        edit: Edit<NetworkLoadBalancerPut, Patch>,
+    ) -> Result<()> {
+        let failed = |error: Error| error.prefix("Failed updating load balancer");
+        let plan = |tx: &mut Tx<'_>| {
+            let found = find(tx, network)?;
+            let former = find_balancer(tx, &found, name).map_err(failed)?;
+            unchanged(&former.balancer)?;
+            let new = edit.apply(former.balancer.clone(), merge);
+            let listen = parse(&former.balancer.listen_address)?;
+            let balancer = check(tx, &found, listen, &new).map_err(failed)?;
+            Ok(StoredBalancer { balancer, ..former })
+        };
+
+        let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
+        let changed = ctx.db.write("change", |tx| {
+            let new = plan(tx)?;
+            let former = balancers::by_address(tx, &new.balancer.listen_address)?;
+
+            balancers::save(tx, &new)?;
+            assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
+            former.ok_or_else(not_found)
+        });
+        let former = changed.await?;
+        apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
+    }
+
+    async fn remove(ctx: &Context, Place { network, name, .. }: Place<'_>) -> Result<()> {
+        let failed = |error: Error| error.prefix("Failed deleting load balancer");
+        let deleted = ctx.db.write("delete", |tx| {
+            let found = find(tx, network)?;
+            let former = find_balancer(tx, &found, name).map_err(failed)?;
+            balancers::delete(tx, former.id)?;
+            Ok(former)
+        });
+        let former = deleted.await?;
+        apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
+    }
 }
 
 /// Returns the results of this member's health checks.
@@ -67,7 +157,8 @@ pub async fn state(
     network: &str,
     address: &str,
 ) -> Result<NetworkLoadBalancerState> {
-    let balancer = get(ctx, network, address).await?;
+    let balancer =
+        NetworkLoadBalancer::get(ctx, Place { network, name: address, target: None }).await?;
     let offline = ctx.networks.offline_backends(network).await;
     let mut state = NetworkLoadBalancerState::default();
     for (name, port) in checked_ports(&balancer) {
@@ -83,82 +174,6 @@ pub async fn state(
         });
     }
     Ok(state)
-}
-
-/// Creates a load balancer, and returns its address.
-pub async fn create(
-    ctx: &Context,
-    network: &str,
-    request: NetworkLoadBalancersPost,
-) -> Result<String> {
-    let failed = |error: Error| error.prefix("Failed creating load balancer");
-    let NetworkLoadBalancersPost { description, config, backends, ports, listen_address } = request;
-    let id = new_id();
-    let new = &NetworkLoadBalancerPut { description, config, backends, ports };
-    let plan = |tx: &mut Tx<'_>| {
-        let found = find(tx, network)?;
-        check_new(tx, &found, &listen_address, new).map_err(failed)
-    };
-
-    let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
-    let created = ctx.db.write("create", |tx| {
-        let stored = plan(tx)?;
-        balancers::save(tx, &StoredBalancer { id, ..stored })?;
-        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
-        Ok(id)
-    });
-    let id = created.await?;
-    apply_or_restore(ctx, network, |tx| balancers::delete(tx, id)).await.map_err(failed)?;
-    if !parse(&listen_address)?.is_unspecified() {
-        return Ok(listen_address);
-    }
-    let own = stored(ctx, network).await?.into_iter().find(|stored| stored.id == id);
-    own.map(|stored| stored.balancer.listen_address).ok_or_else(not_found)
-}
-
-/// Replaces the writable part of a load balancer. `unchanged` fails if the client has seen another version.
-pub async fn replace(
-    ctx: &Context,
-    network: &str,
-    address: &str,
-    unchanged: impl Fn(&NetworkLoadBalancer) -> Result<()> + Sync,
-    request: NetworkLoadBalancerPut,
-) -> Result<()> {
-    change(ctx, network, address, &unchanged, &|_| request.clone()).await
-}
-
-/// Changes some fields of a load balancer. `unchanged` fails if the client has seen another version.
-pub async fn patch(
-    ctx: &Context,
-    network: &str,
-    address: &str,
-    unchanged: impl Fn(&NetworkLoadBalancer) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<()> {
-    change(ctx, network, address, &unchanged, &|mut present| {
-        let Patch { description, config, backends, ports } = request.clone();
-        present.config.extend(config);
-        NetworkLoadBalancerPut {
-            description: description.unwrap_or(present.description),
-            config: present.config,
-            backends: backends.unwrap_or(present.backends),
-            ports: ports.unwrap_or(present.ports),
-        }
-    })
-    .await
-}
-
-/// Deletes a load balancer.
-pub async fn delete(ctx: &Context, network: &str, address: &str) -> Result<()> {
-    let failed = |error: Error| error.prefix("Failed deleting load balancer");
-    let deleted = ctx.db.write("delete", |tx| {
-        let found = find(tx, network)?;
-        let former = find_balancer(tx, &found, address).map_err(failed)?;
-        balancers::delete(tx, former.id)?;
-        Ok(former)
-    });
-    let former = deleted.await?;
-    apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
 }
 
 /// Checks all load balancers of a network whose configuration has changed.
@@ -182,35 +197,14 @@ async fn stored(ctx: &Context, network: &str) -> Result<Vec<StoredBalancer>> {
     read.await
 }
 
-async fn change(
-    ctx: &Context,
-    network: &str,
-    address: &str,
-    unchanged: &(dyn Fn(&NetworkLoadBalancer) -> Result<()> + Sync),
-    change: &(dyn Fn(NetworkLoadBalancerPut) -> NetworkLoadBalancerPut + Sync),
-) -> Result<()> {
-    let failed = |error: Error| error.prefix("Failed updating load balancer");
-    let plan = |tx: &mut Tx<'_>| {
-        let found = find(tx, network)?;
-        let former = find_balancer(tx, &found, address).map_err(failed)?;
-        unchanged(&former.balancer)?;
-        let new = change(former.balancer.clone().into());
-        let listen = parse(&former.balancer.listen_address)?;
-        let balancer = check(tx, &found, listen, &new).map_err(failed)?;
-        Ok(StoredBalancer { balancer, ..former })
-    };
-
-    let assignment = admit(ctx, network, &plan).await.map_err(failed)?;
-    let changed = ctx.db.write("change", |tx| {
-        let new = plan(tx)?;
-        let former = balancers::by_address(tx, &new.balancer.listen_address)?;
-
-        balancers::save(tx, &new)?;
-        assignment.map_or(Ok(()), |first| floating_addresses::add(tx, first))?;
-        former.ok_or_else(not_found)
-    });
-    let former = changed.await?;
-    apply_or_restore(ctx, network, |tx| balancers::save(tx, &former)).await.map_err(failed)
+fn merge(mut present: NetworkLoadBalancer, patch: Patch) -> NetworkLoadBalancerPut {
+    present.config.extend(patch.config);
+    NetworkLoadBalancerPut {
+        description: patch.description.unwrap_or(present.description),
+        config: present.config,
+        backends: patch.backends.unwrap_or(present.backends),
+        ports: patch.ports.unwrap_or(present.ports),
+    }
 }
 
 /// Checks the floating address of a planned load balancer on the hosts, and returns its first assignment.

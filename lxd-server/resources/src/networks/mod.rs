@@ -6,6 +6,7 @@ pub mod acls;
 pub mod addresses;
 pub mod allocations;
 pub mod changed;
+pub mod children;
 pub mod dns;
 pub mod encryption;
 pub mod floating;

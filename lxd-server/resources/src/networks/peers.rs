@@ -2,10 +2,12 @@
 //!
 //! No request reads a network that has not named the requesting one, so clients learn nothing about other projects.
 
+use super::children::{Child, Place};
 use super::listeners::apply_or_restore;
 use super::ovn::is_logical;
 use super::{Networks, acls};
 use crate::everywhere::{ObjectKind, Patch};
+use crate::model::edit::Edit;
 use host::network::{overlap, ovn};
 use ipnet::IpNet;
 use lxd_member::context::Context;
@@ -19,94 +21,98 @@ use shared_api::config::acl::Selector;
 use shared_api::config::network::subnet;
 use shared_api::config::peer::validate;
 use shared_api::networks::{NetworkPeer, NetworkPeerPut, NetworkPeersPost};
+use shared_api::paths;
 
-/// The peer that a request names.
-#[derive(Clone, Copy, Debug)]
-pub struct Place<'a> {
-    /// The key of the network.
-    pub network: &'a str,
-    pub name: &'a str,
-}
+impl Child for NetworkPeer {
+    const ENTITY: &'static str = "network-peer";
+    type Post = NetworkPeersPost;
+    type Put = NetworkPeerPut;
+    type Patch = Patch;
 
-/// Returns the peers of a network, sorted by name.
-pub async fn list(ctx: &Context, network: &str) -> Result<Vec<NetworkPeer>> {
-    let read = ctx.db.read(|tx| {
-        let network = find_network(tx, network)?;
-        let all = peers::list(tx)?;
-        let own = all.iter().filter(|stored| stored.network == network.id);
-        own.map(|stored| show(tx, stored, &all)).collect()
-    });
-    read.await
-}
-
-/// Returns a peer.
-pub async fn get(ctx: &Context, place: Place<'_>) -> Result<NetworkPeer> {
-    let mut all = list(ctx, place.network).await?.into_iter();
-    all.find(|peer| peer.name == place.name).ok_or_else(not_found)
-}
-
-/// Creates a peer. The networks are connected if its target already has a peer for this network.
-pub async fn create(ctx: &Context, network: &str, request: NetworkPeersPost) -> Result<()> {
-    let failed = |error: Error| error.prefix("Failed creating peer");
-    let NetworkPeersPost { description, config, name, mut target_project, target_network } =
-        request;
-    if target_project.is_empty() {
-        Scope::of_key(network).project().clone_into(&mut target_project);
+    fn path(network: &str, name: &str) -> String {
+        paths::network_peer(network, name)
     }
-    let peer = NetworkPeer { name, target_project, target_network, ..NetworkPeer::default() };
-    let id = new_id();
-    let new = &NetworkPeerPut { description, config };
-    let created = ctx.db.write("create", |tx| {
-        let found = find_network(tx, network)?;
-        let peer = checked(peer.clone(), new.clone()).map_err(failed)?;
-        let stored = StoredPeer { id, network: found.id, key: found.name.clone(), peer };
-        check_new(&stored, &peers::list(tx)?).map_err(failed)?;
-        peers::save(tx, &stored)?;
-        check_subnets(tx, &found).map_err(failed)?;
-        Ok(id)
-    });
-    let id = created.await?;
-    apply_or_restore(ctx, network, |tx| peers::delete(tx, id)).await.map_err(failed)
-}
 
-/// Replaces the description and keys of a peer. `unchanged` fails if the client has seen another version.
-pub async fn replace(
-    ctx: &Context,
-    place: Place<'_>,
-    unchanged: impl Fn(&NetworkPeer) -> Result<()> + Sync,
-    request: NetworkPeerPut,
-) -> Result<()> {
-    change(ctx, place, &unchanged, &|_| request.clone()).await
-}
+    fn name(&self) -> &str {
+        &self.name
+    }
 
-/// Changes the description or some keys of a peer. `unchanged` fails if the client has seen another version.
-pub async fn patch(
-    ctx: &Context,
-    place: Place<'_>,
-    unchanged: impl Fn(&NetworkPeer) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<()> {
-    change(ctx, place, &unchanged, &|mut present| {
-        let Patch { description, config } = request.clone();
-        present.config.extend(config);
-        NetworkPeerPut { description: description.unwrap_or(present.description), ..present }
-    })
-    .await
-}
+    /// Returns the peers of a network, sorted by name.
+    async fn list(ctx: &Context, network: &str) -> Result<Vec<Self>> {
+        let read = ctx.db.read(|tx| {
+            let network = find_network(tx, network)?;
+            let all = peers::list(tx)?;
+            let own = all.iter().filter(|stored| stored.network == network.id);
+            own.map(|stored| show(tx, stored, &all)).collect()
+        });
+        read.await
+    }
 
-/// Deletes a peer that no ACL names. The other side of its peering becomes pending.
-pub async fn delete(ctx: &Context, place: Place<'_>) -> Result<()> {
-    let failed = |error: Error| error.prefix("Failed deleting peer");
-    let deleted = ctx.db.write("delete", |tx| {
-        let former = find(tx, place)?;
-        if !users(tx, &former)?.is_empty() {
-            return Err(failed(Error::invalid("Cannot delete a Peer that is in use")));
+    async fn get(ctx: &Context, place: Place<'_>) -> Result<Self> {
+        let mut all = Self::list(ctx, place.network).await?.into_iter();
+        all.find(|peer| peer.name == place.name).ok_or_else(not_found)
+    }
+
+    /// Creates a peer. The networks are connected if its target already has a peer for this network.
+    async fn add(
+        ctx: &Context,
+        network: &str,
+        _: Option<&str>,
+        request: NetworkPeersPost,
+    ) -> Result<String> {
+        let failed = |error: Error| error.prefix("Failed creating peer");
+        let NetworkPeersPost { description, config, name, mut target_project, target_network } =
+            request;
+        if target_project.is_empty() {
+            Scope::of_key(network).project().clone_into(&mut target_project);
         }
-        peers::delete(tx, former.id)?;
-        Ok(former)
-    });
-    let former = deleted.await?;
-    apply_or_restore(ctx, place.network, |tx| peers::save(tx, &former)).await.map_err(failed)
+        let peer = Self { name, target_project, target_network, ..Self::default() };
+        let id = new_id();
+        let new = &NetworkPeerPut { description, config };
+        let created = ctx.db.write("create", |tx| {
+            let found = find_network(tx, network)?;
+            let peer = checked(peer.clone(), new.clone()).map_err(failed)?;
+            let stored = StoredPeer { id, network: found.id, key: found.name.clone(), peer };
+            check_new(&stored, &peers::list(tx)?).map_err(failed)?;
+            peers::save(tx, &stored)?;
+            check_subnets(tx, &found).map_err(failed)?;
+            Ok(id)
+        });
+        let id = created.await?;
+        apply_or_restore(ctx, network, |tx| peers::delete(tx, id)).await.map_err(failed)?;
+        Ok(peer.name)
+    }
+
+    async fn change(
+        ctx: &Context,
+        place: Place<'_>,
+        unchanged: impl Fn(&Self) -> Result<()> + Send + Sync,
+        edit: Edit<NetworkPeerPut, Patch>,
+    ) -> Result<()> {
+        let changed = ctx.db.write("change", |tx| {
+            let former = find(tx, place)?;
+            unchanged(&former.peer)?;
+            let peer = checked(former.peer.clone(), edit.apply(former.peer.clone(), merge));
+            let peer = peer.map_err(|error| error.prefix("Failed updating peer"))?;
+            peers::save(tx, &StoredPeer { peer, ..former })
+        });
+        changed.await
+    }
+
+    /// Deletes a peer that no ACL names. The other side of its peering becomes pending.
+    async fn remove(ctx: &Context, place: Place<'_>) -> Result<()> {
+        let failed = |error: Error| error.prefix("Failed deleting peer");
+        let deleted = ctx.db.write("delete", |tx| {
+            let former = find(tx, place)?;
+            if !users(tx, &former)?.is_empty() {
+                return Err(failed(Error::invalid("Cannot delete a Peer that is in use")));
+            }
+            peers::delete(tx, former.id)?;
+            Ok(former)
+        });
+        let former = deleted.await?;
+        apply_or_restore(ctx, place.network, |tx| peers::save(tx, &former)).await.map_err(failed)
+    }
 }
 
 /// Returns an error if an ACL names one of the peers of a network, which are deleted with it.
@@ -152,20 +158,12 @@ pub fn check_subnets(tx: &mut Tx<'_>, network: &Object) -> Result<()> {
     Ok(())
 }
 
-async fn change(
-    ctx: &Context,
-    place: Place<'_>,
-    unchanged: &(dyn Fn(&NetworkPeer) -> Result<()> + Sync),
-    change: &(dyn Fn(NetworkPeerPut) -> NetworkPeerPut + Sync),
-) -> Result<()> {
-    let changed = ctx.db.write("change", |tx| {
-        let former = find(tx, place)?;
-        unchanged(&former.peer)?;
-        let peer = checked(former.peer.clone(), change(former.peer.clone().into()));
-        let peer = peer.map_err(|error| error.prefix("Failed updating peer"))?;
-        peers::save(tx, &StoredPeer { peer, ..former })
-    });
-    changed.await
+fn merge(mut present: NetworkPeer, patch: Patch) -> NetworkPeerPut {
+    present.config.extend(patch.config);
+    NetworkPeerPut {
+        description: patch.description.unwrap_or(present.description),
+        config: present.config,
+    }
 }
 
 /// Returns a valid peer with this content, without keys that have empty values.
