@@ -167,6 +167,11 @@ impl Events {
     }
 }
 
+/// Returns the context of the lifecycle event of a rename.
+pub fn old_name(name: &str) -> Map<String, Value> {
+    Map::from_iter([("old_name".to_owned(), name.into())])
+}
+
 impl Subscription {
     /// Returns the next event that the filter admits, or `None` if the subscriber has fallen behind by
     /// [`limits::EVENT_BACKLOG`] events and is cut off.

@@ -10,6 +10,7 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::failovers;
 use lxd_member::db::tables::instances;
 use lxd_member::error::{Error, ErrorContext, Kind, Result};
+use lxd_member::events::old_name;
 use lxd_member::jobs::{Finish, Outcome};
 use lxd_member::volume_names::instance_volume;
 use lxd_resources::model::errors::host_error;
@@ -57,7 +58,7 @@ pub async fn rename(ctx: &Context, place: Place<'_>, old: &str, new: &str) -> Re
             job.must_finish(RenameInstance { id, old: present.row.name, new }).await
         });
         renamed.await?;
-        let context = [("old_name".to_owned(), found.name.clone().into())].into_iter().collect();
+        let context = old_name(&found.name);
         let source = instance_url(project, new.as_str());
         ctx.events.lifecycle_in(project, "instance-renamed", source, &who, Some(context));
         Ok(())

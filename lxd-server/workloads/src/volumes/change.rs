@@ -13,6 +13,7 @@ use lxd_member::db::tables::failovers;
 use lxd_member::db::tables::instances::State;
 use lxd_member::db::tables::volumes::{self as table, Kind, Volume};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
 use lxd_member::operations::Metadata;
 use lxd_resources::model::links;
 use lxd_resources::model::locks::{name_lock, volume_lock};
@@ -130,7 +131,7 @@ pub async fn rename_volume(ctx: &Context, subject: Subject<'_>, new: &str) -> Re
     }
     rename(ctx, &row, new).await?;
     ctx.db.finish_request(Ok(()), |_| Ok(())).await?;
-    let old = Metadata::from_iter([("old_name".to_owned(), row.name.clone().into())]);
+    let old = old_name(&row.name);
     let renamed = Volume { name: new.to_owned(), ..row };
     publish(ctx, subject, "storage-volume-renamed", &renamed, Some(old));
     Ok(())

@@ -18,7 +18,8 @@ use lxd_member::context::Context;
 use lxd_member::db::tables::snapshots::{self as table, SavedVolume, Snapshot};
 use lxd_member::db::tables::volumes::Volume;
 use lxd_member::error::{Error, Result};
-use lxd_member::operations::{Metadata, Notes, Progress};
+use lxd_member::events::old_name;
+use lxd_member::operations::{Notes, Progress};
 use lxd_resources::model::locks::volume_lock;
 use lxd_resources::model::names::located;
 use lxd_resources::model::projects;
@@ -135,7 +136,7 @@ pub async fn rename_backup(
     let who = subject.who.clone();
     let new = new.to_owned();
     ctx.operations.clone().spawn(task, move |_| async move {
-        let old = Metadata::from_iter([("old_name".to_owned(), backup.name.clone().into())]);
+        let old = old_name(&backup.name);
         exports::rename(&ctx, volume.id, &volume.name, backup, &new)?;
         let event = "storage-volume-backup-renamed";
         let source = url(&volume, &new);

@@ -23,6 +23,7 @@ use lxd_member::db::tables::replicas;
 use lxd_member::db::tables::snapshots::{self as table, SavedVolume, Snapshot, TakenBy};
 use lxd_member::db::tables::volumes::{self, Volume};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
 use lxd_member::operations::{Metadata, NewOperation};
 use lxd_resources::model::errors::host_error;
 use lxd_resources::model::locks::volume_lock;
@@ -124,7 +125,7 @@ pub async fn rename_snapshot(
             contents(&volume, &taken).rename(&ctx, job, &new).await
         });
         renamed.await?;
-        let old = Metadata::from_iter([("old_name".to_owned(), taken.name.into())]);
+        let old = old_name(&taken.name);
         let event = "storage-volume-snapshot-renamed";
         let source = snapshot_url(&volume, &new);
         ctx.events.lifecycle_in(&volume.project, event, source, &who, Some(old));

@@ -21,7 +21,7 @@ use host::path::Directory;
 use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::error::{Error, Result};
-use lxd_member::operations::Metadata;
+use lxd_member::events::old_name;
 use lxd_resources::model::expand;
 use shared_api::exports::InstanceBackup;
 use shared_api::operations::Operation;
@@ -77,7 +77,7 @@ pub async fn rename_backup(
     operations.clone().spawn(task, move |_| async move {
         let _locked = lock_here(&ctx, &row).await?;
         rename(&ctx, row.id.volume(), &instance, backup, &new)?;
-        let old = Metadata::from_iter([("old_name".to_owned(), old.into())]);
+        let old = old_name(&old);
         let source = backup_url(&project, &instance, &new);
         let event = "instance-backup-renamed";
         ctx.events.lifecycle_in(&project, event, source, &who, Some(old));

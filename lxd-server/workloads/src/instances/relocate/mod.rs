@@ -27,6 +27,7 @@ use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::db::tables::replicas;
 use lxd_member::db::tables::scope::Scope;
 use lxd_member::error::{Error, Kind, Result};
+use lxd_member::events::old_name;
 use lxd_member::operations::NewOperation;
 use lxd_member::peers::lookup::OtherMember;
 use lxd_resources::model::expand;
@@ -168,7 +169,7 @@ pub async fn relocate(
         let relocation =
             Relocation { who: &who, instance, project: &row.project, receiver, live, progress };
         relocation.run(&ctx, new).await?;
-        let old = [("old_name".to_owned(), row.name.into())].into_iter().collect();
+        let old = old_name(&row.name);
         ctx.events.lifecycle_in(&project, "instance-renamed", source, &who, Some(old));
         Ok(())
     })

@@ -13,7 +13,7 @@ use lxd_member::db::Tx;
 use lxd_member::db::tables::instances::{self, Instance};
 use lxd_member::db::tables::snapshots::{self as table, Snapshot};
 use lxd_member::error::{Error, Kind, Result};
-use lxd_member::operations::Metadata;
+use lxd_member::events::old_name;
 use lxd_resources::model::expand::{self, Expanded};
 use lxd_resources::model::locks::data_lock;
 use lxd_resources::model::protect;
@@ -59,7 +59,7 @@ pub async fn rename_snapshot(
         renamed.await?;
         let project = &found.row.project;
         let name = &found.row.name;
-        let context = Metadata::from_iter([("old_name".to_owned(), old.into())]);
+        let context = old_name(&old);
         let source = snapshot_url(project, name, &new);
         let event = "instance-snapshot-renamed";
         ctx.events.lifecycle_in(project, event, source, &who, Some(context));
