@@ -3,7 +3,6 @@
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use serde_json::Map;
 use shared_api::networks::{
     NetworkAcl, NetworkAclLogEntry, NetworkAclPost, NetworkAclPut, NetworkAclsPost,
 };
@@ -11,7 +10,7 @@ use shared_api::paths;
 
 use super::network_changes::Changer;
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::respond::{Created, Empty, Sync, Tagged};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, EntityType, Object};
@@ -24,7 +23,7 @@ use lxd_resources::networks::{acl_log, scoped};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).post(rename);
+    let change = put(update).patch(update).post(rename);
     let internal = Router::new(Scope::Server)
         .route(paths::INTERNAL_NETWORK_ACL_LOG, get(own_log).needs(Action::Coordinate));
     Router::new(Scope::Project)
@@ -55,9 +54,9 @@ async fn create(
     State(ctx): State<Context>,
     Body(request): Body<NetworkAclsPost>,
 ) -> Result<Created> {
-    let path = paths::network_acl(&request.name);
-    acls::create(&ctx, &changer.key(&request.name), request).await?;
-    Ok(Created { location: changer.publish(&ctx, "network-acl-created", path, None) })
+    let key = changer.key(&request.name);
+    acls::create(&ctx, changer.caller(), &key, request).await?;
+    Ok(Created { location: acls::url(&key) })
 }
 
 async fn show(
@@ -71,27 +70,15 @@ async fn show(
     Ok(Tagged(acl, tag))
 }
 
-async fn replace(
+async fn update(
     changer: Changer,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     condition: IfMatch,
-    Body(request): Body<NetworkAclPut>,
+    EditBody(edit): EditBody<NetworkAclPut, Patch>,
 ) -> Result<Empty> {
-    acls::replace(&ctx, &changer.key(&name), |acl| condition.check(&tag(acl)), request).await?;
-    changer.publish(&ctx, "network-acl-updated", paths::network_acl(&name), None);
-    Ok(Empty)
-}
-
-async fn patch(
-    changer: Changer,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    condition: IfMatch,
-    Body(request): Body<Patch>,
-) -> Result<Empty> {
-    acls::patch(&ctx, &changer.key(&name), |acl| condition.check(&tag(acl)), request).await?;
-    changer.publish(&ctx, "network-acl-updated", paths::network_acl(&name), None);
+    let unchanged = |acl: &NetworkAcl| condition.check(&tag(acl));
+    acls::update(&ctx, changer.caller(), &changer.key(&name), unchanged, edit).await?;
     Ok(Empty)
 }
 
@@ -101,10 +88,8 @@ async fn rename(
     Path(name): Path<String>,
     Body(request): Body<NetworkAclPost>,
 ) -> Result<Created> {
-    acls::rename(&ctx, &changer.key(&name), &request.name).await?;
-    let path = paths::network_acl(&request.name);
-    let context = Map::from_iter([("old_name".to_owned(), name.into())]);
-    Ok(Created { location: changer.publish(&ctx, "network-acl-renamed", path, Some(context)) })
+    acls::rename(&ctx, changer.caller(), &changer.key(&name), &request.name).await?;
+    Ok(Created { location: acls::url(&changer.key(&request.name)) })
 }
 
 async fn delete(
@@ -112,8 +97,7 @@ async fn delete(
     State(ctx): State<Context>,
     Path(name): Path<String>,
 ) -> Result<Empty> {
-    acls::delete(&ctx, &changer.key(&name)).await?;
-    changer.publish(&ctx, "network-acl-deleted", paths::network_acl(&name), None);
+    acls::delete(&ctx, changer.caller(), &changer.key(&name)).await?;
     Ok(Empty)
 }
 

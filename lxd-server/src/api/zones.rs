@@ -8,19 +8,20 @@ use shared_api::paths;
 use shared_api::zones::{NetworkZone, NetworkZonePut, NetworkZonesPost};
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{self, Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller, EntityType, Object};
 use lxd_member::context::Context;
 use lxd_member::error::Result;
+use lxd_resources::everywhere::Patch;
 use lxd_resources::model::policy::Policy;
 use lxd_resources::model::projects;
-use lxd_resources::networks::zones::{self, Patch};
+use lxd_resources::networks::zones;
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch);
+    let change = put(update).patch(update);
     Router::new(Scope::Project)
         .route(paths::NETWORK_ZONES, get(list).needs(Action::View).filtered())
         .route(paths::NETWORK_ZONES, post(create).needs(Action::Create))
@@ -49,8 +50,7 @@ async fn create(
 ) -> Result<Created> {
     projects::check(&ctx.db, query.project()).await?;
     let location = paths::network_zone(&request.name);
-    zones::create(&ctx, request).await?;
-    ctx.events.lifecycle("network-zone-created", &location, &caller, None);
+    zones::create(&ctx, &caller, request).await?;
     Ok(Created { location })
 }
 
@@ -68,33 +68,17 @@ async fn show(
     Ok(Tagged(zone, tag))
 }
 
-async fn replace(
+async fn update(
     caller: Caller,
     State(ctx): State<Context>,
     Path(name): Path<String>,
     query: Query,
     condition: IfMatch,
-    Body(request): Body<NetworkZonePut>,
+    EditBody(edit): EditBody<NetworkZonePut, Patch>,
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
     let unchanged = |zone: &NetworkZone| condition.check(&tag(zone));
-    zones::replace(&ctx, &name, unchanged, request).await?;
-    ctx.events.lifecycle("network-zone-updated", paths::network_zone(&name), &caller, None);
-    Ok(Empty)
-}
-
-async fn patch(
-    caller: Caller,
-    State(ctx): State<Context>,
-    Path(name): Path<String>,
-    query: Query,
-    condition: IfMatch,
-    Body(request): Body<Patch>,
-) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    let unchanged = |zone: &NetworkZone| condition.check(&tag(zone));
-    zones::patch(&ctx, &name, unchanged, request).await?;
-    ctx.events.lifecycle("network-zone-updated", paths::network_zone(&name), &caller, None);
+    zones::update(&ctx, &caller, &name, unchanged, edit).await?;
     Ok(Empty)
 }
 
@@ -105,8 +89,7 @@ async fn delete(
     query: Query,
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
-    zones::delete(&ctx, &name).await?;
-    ctx.events.lifecycle("network-zone-deleted", paths::network_zone(&name), &caller, None);
+    zones::delete(&ctx, &caller, &name).await?;
     Ok(Empty)
 }
 

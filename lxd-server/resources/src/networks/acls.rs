@@ -3,16 +3,19 @@
 use super::acl_users::{User, Users};
 use super::{Networks, ovn};
 use crate::everywhere::apply_everywhere;
+use crate::model::edit::Edit;
 use crate::model::links::{self, Change, Named, Referent};
 use crate::model::policy::Policy;
 use crate::model::projects::{self, Place};
 use crate::model::schema;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::objects::Object;
 use lxd_member::db::tables::scope::{Scope, name_of};
 use lxd_member::db::tables::{network_acls as acls, network_peers};
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::{Error, Result};
+use lxd_member::events::old_name;
 use serde::Deserialize;
 use shared_api::config::acl::{Selector, validate};
 use shared_api::config::{self, Map, device};
@@ -42,96 +45,95 @@ pub async fn get(ctx: &Context, place: Place<'_>, name: &str) -> Result<NetworkA
 }
 
 /// Creates an ACL with the key for the name in the request.
-pub async fn create(ctx: &Context, key: &str, request: NetworkAclsPost) -> Result<()> {
+pub async fn create(
+    ctx: &Context,
+    who: &Caller,
+    key: &str,
+    request: NetworkAclsPost,
+) -> Result<()> {
     let NetworkAclsPost { name, description, egress, ingress, config } = request;
     name.parse::<AclName>().map_err(Error::invalid)?;
     require_upgraded(ctx, ingress.iter().chain(&egress))?;
     let id = new_id();
+    let scope = Scope::of_key(key);
     let new = &NetworkAclPut { description, egress, ingress, config };
-    ctx.db
-        .write("create", |tx| {
-            let acl = checked(tx, key, new.clone())?;
-            let scope = Scope::of_key(key);
-            if Scope::of(tx, scope.project())? != scope {
-                return Err(Error::conflict("The project no longer has its own networks"));
-            }
-            if acls::by_name(tx, key)?.is_some() {
-                return Err(Error::invalid("The network ACL already exists"));
-            }
-            acls::insert(tx, id, &acl)
-        })
-        .await
-}
+    let write = ctx.db.write("create", |tx| {
+        let acl = checked(tx, key, new.clone())?;
 
-/// Replaces the content of an ACL. `unchanged` fails if the client has seen another version.
-pub async fn replace(
-    ctx: &Context,
-    key: &str,
-    unchanged: impl Fn(&NetworkAcl) -> Result<()> + Sync,
-    request: NetworkAclPut,
-) -> Result<()> {
-    require_upgraded(ctx, request.ingress.iter().chain(&request.egress))?;
-    change(ctx, key, &unchanged, &|_| request.clone()).await
-}
-
-/// Changes some fields of an ACL. `unchanged` fails if the client has seen another version.
-pub async fn patch(
-    ctx: &Context,
-    key: &str,
-    unchanged: impl Fn(&NetworkAcl) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<()> {
-    require_upgraded(ctx, request.ingress.iter().chain(&request.egress).flatten())?;
-    change(ctx, key, &unchanged, &|mut present| {
-        let Patch { description, egress, ingress, config } = request.clone();
-        present.config.extend(config);
-        NetworkAclPut {
-            description: description.unwrap_or(present.description),
-            egress: egress.unwrap_or(present.egress),
-            ingress: ingress.unwrap_or(present.ingress),
-            config: present.config,
+        if Scope::of(tx, scope.project())? != scope {
+            return Err(Error::conflict("The project no longer has its own networks"));
         }
-    })
-    .await
+        if acls::by_name(tx, key)?.is_some() {
+            return Err(Error::invalid("The network ACL already exists"));
+        }
+        acls::insert(tx, id, &acl)
+    });
+    write.await?;
+
+    ctx.events.lifecycle_in(scope.project(), "network-acl-created", url(key), who, None);
+    Ok(())
+}
+
+/// Changes an ACL. `unchanged` fails if the client has seen another version.
+pub async fn update(
+    ctx: &Context,
+    who: &Caller,
+    key: &str,
+    unchanged: impl Fn(&NetworkAcl) -> Result<()> + Sync,
+    edit: Edit<NetworkAclPut, Patch>,
+) -> Result<()> {
+    let requested = edit.apply(NetworkAcl::default(), merge);
+    require_upgraded(ctx, requested.ingress.iter().chain(&requested.egress))?;
+    change(ctx, key, unchanged, edit).await?;
+
+    let scope = Scope::of_key(key);
+    ctx.events.lifecycle_in(scope.project(), "network-acl-updated", url(key), who, None);
+    Ok(())
 }
 
 /// Gives an unused ACL the name `new`, also in its own selectors.
-pub async fn rename(ctx: &Context, key: &str, new: &str) -> Result<()> {
+pub async fn rename(ctx: &Context, who: &Caller, key: &str, new: &str) -> Result<()> {
     new.parse::<AclName>().map_err(Error::invalid)?;
-    let new_key = &Scope::of_key(key).key(new);
-    ctx.db
-        .write("rename", |tx| {
-            let mut acl = find(tx, key)?;
-            if acls::by_name(tx, new_key)?.is_some() {
-                return Err(Error::conflict("An ACL by that name exists already"));
+    let scope = Scope::of_key(key);
+    let new_key = &scope.key(new);
+    let write = ctx.db.write("rename", |tx| {
+        let mut acl = find(tx, key)?;
+        if acls::by_name(tx, new_key)?.is_some() {
+            return Err(Error::conflict("An ACL by that name exists already"));
+        }
+        check_unused(tx, key, "rename")?;
+        for rule in acl.ingress.iter_mut().chain(&mut acl.egress) {
+            for list in [&mut rule.source, &mut rule.destination] {
+                let items = list.split(',');
+                let items = items.map(|item| if item == name_of(key) { new } else { item });
+                *list = Vec::from_iter(items).join(",");
             }
-            check_unused(tx, key, "rename")?;
-            for rule in acl.ingress.iter_mut().chain(&mut acl.egress) {
-                for list in [&mut rule.source, &mut rule.destination] {
-                    let items = list.split(',');
-                    let items = items.map(|item| if item == name_of(key) { new } else { item });
-                    *list = Vec::from_iter(items).join(",");
-                }
-            }
-            acls::update(tx, &acl)?;
-            acls::rename(tx, key, new_key)?;
+        }
+        acls::update(tx, &acl)?;
+        acls::rename(tx, key, new_key)?;
 
-            let scope = Scope::of_key(key);
-            let acl = Named { kind: Referent::Acl, project: scope.project(), name: name_of(key) };
-            links::apply(tx, acl, Change::RenameTo(new))
-        })
-        .await
+        let acl = Named { kind: Referent::Acl, project: scope.project(), name: name_of(key) };
+        links::apply(tx, acl, Change::RenameTo(new))
+    });
+    write.await?;
+
+    let context = Some(old_name(name_of(key)));
+    ctx.events.lifecycle_in(scope.project(), "network-acl-renamed", url(new_key), who, context);
+    Ok(())
 }
 
 /// Deletes an unused ACL.
-pub async fn delete(ctx: &Context, key: &str) -> Result<()> {
-    ctx.db
-        .write("delete", |tx| {
-            find(tx, key)?;
-            check_unused(tx, key, "delete")?;
-            acls::delete(tx, key)
-        })
-        .await
+pub async fn delete(ctx: &Context, who: &Caller, key: &str) -> Result<()> {
+    let write = ctx.db.write("delete", |tx| {
+        find(tx, key)?;
+        check_unused(tx, key, "delete")?;
+        acls::delete(tx, key)
+    });
+    write.await?;
+
+    let scope = Scope::of_key(key);
+    ctx.events.lifecycle_in(scope.project(), "network-acl-deleted", url(key), who, None);
+    Ok(())
 }
 
 /// Returns the URL of the ACL with this key.
@@ -205,8 +207,8 @@ async fn read(
 async fn change(
     ctx: &Context,
     key: &str,
-    unchanged: &(dyn Fn(&NetworkAcl) -> Result<()> + Sync),
-    change: &(dyn Fn(NetworkAclPut) -> NetworkAclPut + Sync),
+    unchanged: impl Fn(&NetworkAcl) -> Result<()> + Sync,
+    edit: Edit<NetworkAclPut, Patch>,
 ) -> Result<()> {
     if let Some(ended) = ctx.db.finished_result() {
         return ended;
@@ -214,7 +216,7 @@ async fn change(
     let changed = ctx.db.write("change", |tx| {
         let former = find(tx, key)?;
         unchanged(&with_plain_name(former.clone()))?;
-        let new = checked(tx, key, change(former.clone().into()))?;
+        let new = checked(tx, key, edit.apply(former.clone(), merge))?;
         let users = Users::read(tx, &Scope::of_key(key))?;
         let mut bridges = Vec::new();
         for user in users.of(key) {
@@ -243,6 +245,16 @@ async fn change(
     let restored = ctx.db.finish_request(Err(error), |tx| acls::update(tx, &former)).await;
     apply_to_bridges(ctx, &bridges).await?;
     restored
+}
+
+fn merge(mut present: NetworkAcl, patch: Patch) -> NetworkAclPut {
+    present.config.extend(patch.config);
+    NetworkAclPut {
+        description: patch.description.unwrap_or(present.description),
+        egress: patch.egress.unwrap_or(present.egress),
+        ingress: patch.ingress.unwrap_or(present.ingress),
+        config: present.config,
+    }
 }
 
 async fn apply_to_bridges(ctx: &Context, networks: &[String]) -> Result<()> {

@@ -6,7 +6,7 @@ use shared_api::paths;
 use shared_api::zones::{NetworkZoneRecord, NetworkZoneRecordPut, NetworkZoneRecordsPost};
 
 use crate::http::etag::{ETag, IfMatch};
-use crate::http::extract::{Body, Path, Query};
+use crate::http::extract::{Body, EditBody, Path, Query};
 use crate::http::respond::{Created, Empty, Tagged, listing};
 use crate::http::routing::{Router, Scope, get, post, put};
 use lxd_member::access::{Action, Caller};
@@ -17,7 +17,7 @@ use lxd_resources::networks::zones::records::{self, Patch};
 
 /// Returns the routes of this module.
 pub(super) fn routes() -> Router {
-    let change = put(replace).patch(patch).delete(delete);
+    let change = put(update).patch(update).delete(delete);
     Router::new(Scope::Project)
         .route(paths::NETWORK_ZONE_RECORDS, get(list).needs(Action::View))
         .route(paths::NETWORK_ZONE_RECORDS, post(create).needs(Action::Edit))
@@ -44,8 +44,7 @@ async fn create(
 ) -> Result<Created> {
     projects::check(&ctx.db, query.project()).await?;
     let location = paths::network_zone_record(&zone, &request.name);
-    records::create(&ctx, &zone, request).await?;
-    ctx.events.lifecycle("network-zone-record-created", &location, &caller, None);
+    records::create(&ctx, &caller, &zone, request).await?;
     Ok(Created { location })
 }
 
@@ -60,35 +59,17 @@ async fn show(
     Ok(Tagged(record, tag))
 }
 
-async fn replace(
+async fn update(
     caller: Caller,
     State(ctx): State<Context>,
     Path((zone, name)): Path<(String, String)>,
     query: Query,
     condition: IfMatch,
-    Body(request): Body<NetworkZoneRecordPut>,
+    EditBody(edit): EditBody<NetworkZoneRecordPut, Patch>,
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
     let unchanged = |record: &NetworkZoneRecord| condition.check(&tag(record));
-    records::replace(&ctx, &zone, &name, unchanged, request).await?;
-    let url = paths::network_zone_record(&zone, &name);
-    ctx.events.lifecycle("network-zone-record-updated", url, &caller, None);
-    Ok(Empty)
-}
-
-async fn patch(
-    caller: Caller,
-    State(ctx): State<Context>,
-    Path((zone, name)): Path<(String, String)>,
-    query: Query,
-    condition: IfMatch,
-    Body(request): Body<Patch>,
-) -> Result<Empty> {
-    projects::check(&ctx.db, query.project()).await?;
-    let unchanged = |record: &NetworkZoneRecord| condition.check(&tag(record));
-    records::patch(&ctx, &zone, &name, unchanged, request).await?;
-    let url = paths::network_zone_record(&zone, &name);
-    ctx.events.lifecycle("network-zone-record-updated", url, &caller, None);
+    records::update(&ctx, &caller, &zone, &name, unchanged, edit).await?;
     Ok(Empty)
 }
 
@@ -99,9 +80,7 @@ async fn delete(
     query: Query,
 ) -> Result<Empty> {
     projects::check(&ctx.db, query.project()).await?;
-    records::delete(&ctx, &zone, &name).await?;
-    let url = paths::network_zone_record(&zone, &name);
-    ctx.events.lifecycle("network-zone-record-deleted", url, &caller, None);
+    records::delete(&ctx, &caller, &zone, &name).await?;
     Ok(Empty)
 }
 

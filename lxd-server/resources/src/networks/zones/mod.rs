@@ -5,30 +5,24 @@ pub mod records;
 
 pub use content::readable_by;
 
+use crate::everywhere::Patch;
+use crate::model::edit::Edit;
 use crate::model::names::network_url;
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::tables::objects::{NETWORKS, Object};
 use lxd_member::db::tables::scope::name_of;
 use lxd_member::db::tables::zones;
 use lxd_member::db::{Tx, new_id};
 use lxd_member::error::{Error, Result};
-use serde::Deserialize;
+use shared_api::config::device;
 use shared_api::config::zone::{validate, validate_name};
-use shared_api::config::{self, Map, device};
+use shared_api::paths;
 use shared_api::zones::{NetworkZone, NetworkZonePut, NetworkZonesPost};
 
 /// The keys in which networks name their zones.
 const FORWARD: &str = "dns.zone.forward";
 const REVERSE: [&str; 2] = ["dns.zone.reverse.ipv4", "dns.zone.reverse.ipv6"];
-
-/// A change of some fields of a zone. Omitted fields are kept, and an empty value removes a key.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct Patch {
-    description: Option<String>,
-    #[serde(deserialize_with = "config::lenient")]
-    config: Map,
-}
 
 /// Returns all zones, sorted by name.
 pub async fn list(ctx: &Context) -> Result<Vec<NetworkZone>> {
@@ -53,7 +47,7 @@ pub async fn get(ctx: &Context, name: &str) -> Result<NetworkZone> {
 }
 
 /// Creates a zone.
-pub async fn create(ctx: &Context, request: NetworkZonesPost) -> Result<()> {
+pub async fn create(ctx: &Context, who: &Caller, request: NetworkZonesPost) -> Result<()> {
     let NetworkZonesPost { name, description, config } = request;
     validate_name(&name).map_err(Error::invalid)?;
     let new = NetworkZone { name, ..NetworkZone::default() };
@@ -65,37 +59,34 @@ pub async fn create(ctx: &Context, request: NetworkZonesPost) -> Result<()> {
         }
         zones::insert(tx, id, zone)
     });
-    write.await
+    write.await?;
+
+    ctx.events.lifecycle("network-zone-created", paths::network_zone(&zone.name), who, None);
+    Ok(())
 }
 
-/// Replaces the content of a zone. `unchanged` fails if the client has seen another version.
-pub async fn replace(
+/// Changes a zone. `unchanged` fails if the client has seen another version.
+pub async fn update(
     ctx: &Context,
+    who: &Caller,
     name: &str,
     unchanged: impl Fn(&NetworkZone) -> Result<()> + Sync,
-    request: NetworkZonePut,
+    edit: Edit<NetworkZonePut, Patch>,
 ) -> Result<()> {
-    change(ctx, name, &unchanged, &|_| request.clone()).await
-}
+    let write = ctx.db.write("change", |tx| {
+        let former = find(tx, name)?;
+        unchanged(&former)?;
+        let new = edit.apply(former.clone(), merge);
+        zones::update(tx, &with_content(former, new)?)
+    });
+    write.await?;
 
-/// Changes some fields of a zone. `unchanged` fails if the client has seen another version.
-pub async fn patch(
-    ctx: &Context,
-    name: &str,
-    unchanged: impl Fn(&NetworkZone) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<()> {
-    change(ctx, name, &unchanged, &|mut present| {
-        let Patch { description, config } = request.clone();
-        present.config.extend(config);
-        let description = description.unwrap_or(present.description);
-        NetworkZonePut { description, config: present.config }
-    })
-    .await
+    ctx.events.lifecycle("network-zone-updated", paths::network_zone(name), who, None);
+    Ok(())
 }
 
 /// Deletes an unused zone with its records.
-pub async fn delete(ctx: &Context, name: &str) -> Result<()> {
+pub async fn delete(ctx: &Context, who: &Caller, name: &str) -> Result<()> {
     let write = ctx.db.write("delete", |tx| {
         let zone = find(tx, name)?;
         if !users(&NETWORKS.list(tx)?, &zone.name).is_empty() {
@@ -103,7 +94,10 @@ pub async fn delete(ctx: &Context, name: &str) -> Result<()> {
         }
         zones::delete(tx, name)
     });
-    write.await
+    write.await?;
+
+    ctx.events.lifecycle("network-zone-deleted", paths::network_zone(name), who, None);
+    Ok(())
 }
 
 /// Checks that the zones in the configuration of a network exist.
@@ -125,19 +119,12 @@ pub(crate) fn named_by(network: &Object) -> impl Iterator<Item = &str> {
     [FORWARD].into_iter().chain(REVERSE).filter_map(|key| device::get(&network.config, key))
 }
 
-async fn change(
-    ctx: &Context,
-    name: &str,
-    unchanged: &(dyn Fn(&NetworkZone) -> Result<()> + Sync),
-    change: &(dyn Fn(NetworkZonePut) -> NetworkZonePut + Sync),
-) -> Result<()> {
-    let write = ctx.db.write("change", |tx| {
-        let former = find(tx, name)?;
-        unchanged(&former)?;
-        let new = change(former.clone().into());
-        zones::update(tx, &with_content(former, new)?)
-    });
-    write.await
+fn merge(mut present: NetworkZone, patch: Patch) -> NetworkZonePut {
+    present.config.extend(patch.config);
+    NetworkZonePut {
+        description: patch.description.unwrap_or(present.description),
+        config: present.config,
+    }
 }
 
 fn find(tx: &mut Tx<'_>, name: &str) -> Result<NetworkZone> {

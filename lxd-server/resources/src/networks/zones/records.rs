@@ -1,7 +1,9 @@
 //! Custom records of DNS zones.
 
 use super::find as find_zone;
+use crate::model::edit::Edit;
 use host::dns::{self, Entry};
+use lxd_member::access::Caller;
 use lxd_member::context::Context;
 use lxd_member::db::Tx;
 use lxd_member::db::tables::zones;
@@ -9,6 +11,7 @@ use lxd_member::error::{Error, Result};
 use serde::Deserialize;
 use shared_api::config::zone::validate_record;
 use shared_api::config::{self, Map};
+use shared_api::paths;
 use shared_api::zones::{
     NetworkZoneRecord, NetworkZoneRecordEntry, NetworkZoneRecordPut, NetworkZoneRecordsPost,
 };
@@ -38,7 +41,12 @@ pub async fn get(ctx: &Context, zone: &str, name: &str) -> Result<NetworkZoneRec
 }
 
 /// Creates a record in a zone.
-pub async fn create(ctx: &Context, zone: &str, request: NetworkZoneRecordsPost) -> Result<()> {
+pub async fn create(
+    ctx: &Context,
+    who: &Caller,
+    zone: &str,
+    request: NetworkZoneRecordsPost,
+) -> Result<()> {
     let NetworkZoneRecordsPost { description, entries, config, name } = request;
     let new = &NetworkZoneRecordPut { description, entries, config };
     let write = ctx.db.write("create", |tx| {
@@ -48,63 +56,55 @@ pub async fn create(ctx: &Context, zone: &str, request: NetworkZoneRecordsPost) 
         }
         zones::save_record(tx, zone, &checked(zone, &name, new.clone())?)
     });
-    write.await
+    write.await?;
+
+    let source = paths::network_zone_record(zone, &name);
+    ctx.events.lifecycle("network-zone-record-created", source, who, None);
+    Ok(())
 }
 
-/// Replaces the content of a record. `unchanged` fails if the client has seen another version.
-pub async fn replace(
+/// Changes a record. `unchanged` fails if the client has seen another version.
+pub async fn update(
     ctx: &Context,
+    who: &Caller,
     zone: &str,
     name: &str,
     unchanged: impl Fn(&NetworkZoneRecord) -> Result<()> + Sync,
-    request: NetworkZoneRecordPut,
-) -> Result<()> {
-    change(ctx, zone, name, &unchanged, &|_| request.clone()).await
-}
-
-/// Changes some fields of a record. `unchanged` fails if the client has seen another version.
-pub async fn patch(
-    ctx: &Context,
-    zone: &str,
-    name: &str,
-    unchanged: impl Fn(&NetworkZoneRecord) -> Result<()> + Sync,
-    request: Patch,
-) -> Result<()> {
-    change(ctx, zone, name, &unchanged, &|mut present| {
-        let Patch { description, entries, config } = request.clone();
-        present.config.extend(config);
-        NetworkZoneRecordPut {
-            description: description.unwrap_or(present.description),
-            entries: entries.unwrap_or(present.entries),
-            config: present.config,
-        }
-    })
-    .await
-}
-
-/// Deletes a record of a zone.
-pub async fn delete(ctx: &Context, zone: &str, name: &str) -> Result<()> {
-    let write = ctx.db.write("delete", |tx| {
-        find(tx, zone, name)?;
-        zones::delete_record(tx, zone, name)
-    });
-    write.await
-}
-
-async fn change(
-    ctx: &Context,
-    zone: &str,
-    name: &str,
-    unchanged: &(dyn Fn(&NetworkZoneRecord) -> Result<()> + Sync),
-    change: &(dyn Fn(NetworkZoneRecordPut) -> NetworkZoneRecordPut + Sync),
+    edit: Edit<NetworkZoneRecordPut, Patch>,
 ) -> Result<()> {
     let write = ctx.db.write("change", |tx| {
         let former = find(tx, zone, name)?;
         unchanged(&former)?;
-        let new = change(former.clone().into());
+        let new = edit.apply(former.clone(), merge);
         zones::save_record(tx, zone, &checked(zone, &former.name, new)?)
     });
-    write.await
+    write.await?;
+
+    let source = paths::network_zone_record(zone, name);
+    ctx.events.lifecycle("network-zone-record-updated", source, who, None);
+    Ok(())
+}
+
+/// Deletes a record of a zone.
+pub async fn delete(ctx: &Context, who: &Caller, zone: &str, name: &str) -> Result<()> {
+    let write = ctx.db.write("delete", |tx| {
+        find(tx, zone, name)?;
+        zones::delete_record(tx, zone, name)
+    });
+    write.await?;
+
+    let source = paths::network_zone_record(zone, name);
+    ctx.events.lifecycle("network-zone-record-deleted", source, who, None);
+    Ok(())
+}
+
+fn merge(mut present: NetworkZoneRecord, patch: Patch) -> NetworkZoneRecordPut {
+    present.config.extend(patch.config);
+    NetworkZoneRecordPut {
+        description: patch.description.unwrap_or(present.description),
+        entries: patch.entries.unwrap_or(present.entries),
+        config: present.config,
+    }
 }
 
 fn find(tx: &mut Tx<'_>, zone: &str, name: &str) -> Result<NetworkZoneRecord> {
